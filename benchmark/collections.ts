@@ -19,7 +19,7 @@ import { parseArgs } from 'node:util';
 import type { Redis } from 'ioredis';
 
 import type { ThrowawayCluster } from '../src/testing/throwaway-cluster.ts';
-import { hashOfKey, keyOfName } from '../src/core/pages/tree-keys.ts';
+import { hashOfKey, keyOfName } from '../src/core/btree/tree-keys.ts';
 import type { CollectionResults } from './collection-results.ts';
 import { Started } from './server-process.ts';
 import { clusterPids, residentBytesOf } from './suite/process-stats.ts';

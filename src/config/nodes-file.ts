@@ -16,7 +16,7 @@ import {
   partitionsFor,
 } from '../core/config.ts';
 import { StoreError } from '../core/errors.ts';
-import { sizeWarnings } from '../frontends/caches-schema.ts';
+import { sizeWarnings } from '../frontends/schemas/caches-schema.ts';
 import { storageLimits } from '../storage/storage-limits.ts';
 import {
   canConnectWith,
@@ -33,7 +33,7 @@ import { contradictionsOf, quorumOf, timingOf, warningsOf } from './nodes-checks
 import { checkShape, type NodesFile } from './nodes-schema.ts';
 import { checkUsers } from './users-schema.ts';
 import { membersOf, workersOf, type NodeEntry } from './worker-members.ts';
-import { parseJson, readJsonText } from '../program/json-file.ts';
+import { parseJson, readJsonText } from '../program/json/json-file.ts';
 
 /**
  * Reads and validates a nodes file. `self` is the id of the calling node; CLI commands omit it. Throws a `CONFIG_INVALID` error that lists

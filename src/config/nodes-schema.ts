@@ -5,7 +5,7 @@
 
 import * as z from 'zod';
 
-import { ambiguousNumber, unambiguousForm } from '../core/ambiguous-number.ts';
+import { ambiguousNumber, unambiguousForm } from '../core/text/ambiguous-number.ts';
 import { defaultTiming, isNodeId, type NodeId } from '../core/config.ts';
 import { programLimits } from '../program/program-limits.ts';
 import { clientLimits } from '../frontends/client-limits.ts';
@@ -13,10 +13,10 @@ import { limits } from '../core/limits.ts';
 import { storageLimits } from '../storage/storage-limits.ts';
 import { addressForm, parseAddress, type Address } from '../program/address.ts';
 import { durabilityForm, engines, parseDurability } from './cluster-settings.ts';
-import { problemsOf } from '../program/schema-problems.ts';
-import { cachesSchema } from '../frontends/caches-schema.ts';
+import { problemsOf } from '../program/json/schema-problems.ts';
+import { cachesSchema } from '../frontends/schemas/caches-schema.ts';
 import { parseOrigin } from '../frontends/http/access/cors.ts';
-import { siblingsSchema } from '../frontends/siblings-schema.ts';
+import { siblingsSchema } from '../frontends/schemas/siblings-schema.ts';
 import { userFields, usersSchema } from './users-schema.ts';
 import { problemWithNames } from '../core/groups/group-names.ts';
 import { partitionerNames } from '../core/ring/partitioner.ts';

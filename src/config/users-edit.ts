@@ -4,8 +4,8 @@ import { stat } from 'node:fs/promises';
 import { dirname, resolve } from 'node:path';
 
 import { StoreError } from '../core/errors.ts';
-import { parseJson, readJsonText } from '../program/json-file.ts';
-import { gapOf, lineOf, memberText, withMember, withValue } from '../program/json-member.ts';
+import { parseJson, readJsonText } from '../program/json/json-file.ts';
+import { gapOf, lineOf, memberText, withMember, withValue } from '../program/json/json-member.ts';
 import { programLimits } from '../program/program-limits.ts';
 import { rewriteFile } from '../program/rewrite-file.ts';
 import { parseNodesFile } from './nodes-file.ts';

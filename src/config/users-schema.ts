@@ -10,7 +10,7 @@ import * as z from 'zod';
 
 import { isTokenHash, parsePasswordHash, type PasswordHash } from '../frontends/access/password-hash.ts';
 import { defaultUser, type UserEntry } from '../frontends/access/users.ts';
-import { problemsOf } from '../program/schema-problems.ts';
+import { problemsOf } from '../program/json/schema-problems.ts';
 
 const nameForm = '1 to 64 letters, digits, ".", "_", "@" or "-", beginning with a letter or digit';
 const namePattern = /^[\p{L}\p{N}][\p{L}\p{N}._@-]{0,63}$/u;

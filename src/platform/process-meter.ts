@@ -7,7 +7,7 @@
 
 import { statfs } from 'node:fs/promises';
 import { monitorEventLoopDelay } from 'node:perf_hooks';
-import { Durations } from '../core/durations.ts';
+import { Durations } from '../core/latency/latency-histogram.ts';
 import type { ProcessFigures } from '../frontends/http/monitoring/metric-table.ts';
 import type { CancelTimer, Clock } from '../ports/clock.ts';
 

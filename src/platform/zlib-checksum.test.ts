@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
-import { crc32 } from '../core/crc32.ts';
+import { crc32 } from '../core/bytes/crc32.ts';
 import { zlibChecksum } from './zlib-checksum.ts';
 
 test("zlib's checksum equals the checksum of the core, also when continued from a seed", () => {

@@ -1,10 +1,10 @@
 /**
- * CRC-32 using zlib, which is about twenty times as fast as `core/crc32.ts` on large values. For keys and headers, `core/crc32.ts` is
+ * CRC-32 using zlib, which is about twenty times as fast as `core/bytes/crc32.ts` on large values. For keys and headers, `core/bytes/crc32.ts` is
  * faster, because the overhead of a native call dominates.
  */
 
 import { crc32 as nativeCrc32 } from 'node:zlib';
-import { crc32, type Checksum } from '../core/crc32.ts';
+import { crc32, type Checksum } from '../core/bytes/crc32.ts';
 
 /**
  * Inputs up to this size use the TypeScript implementation. The measured break-even point is about 300 bytes, excluding the cost of the

@@ -12,7 +12,7 @@
  */
 
 import type { NodeId } from '../core/config.ts';
-import type { LoggedLife, NodeLife } from '../core/node-life.ts';
+import type { LoggedLife, NodeLife } from '../core/ring/incarnation.ts';
 import type { ClusterRecord, RecordHead } from '../core/ring/cluster-record.ts';
 
 /**

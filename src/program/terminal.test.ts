@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 
-import { formatDuration } from '../core/duration-text.ts';
+import { formatDuration } from '../core/text/format-duration.ts';
 import { formatBytes, formatTable } from './terminal.ts';
 
 test('columns line up and lines end without blanks', () => {

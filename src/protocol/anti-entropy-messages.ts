@@ -6,8 +6,8 @@
  * repair itself. The codecs below enforce the `limits.tree…` size limits on requests and replies.
  */
 
-import { wallMsMax, type HlcTime } from '../core/hybrid-logical-clock.ts';
-import type { BranchCount, BranchList, KeyFilter } from '../core/key-branch.ts';
+import { wallMsMax, type HlcTime } from '../core/clock/hybrid-logical-clock.ts';
+import type { BranchCount, BranchList, KeyFilter } from '../core/keys/key-branch.ts';
 import { limits } from '../core/limits.ts';
 import { compareTokens, type Token, type TokenRange } from '../core/ring/token.ts';
 import type { SummedVersion, VersionSum } from '../core/tree/version-sum.ts';
@@ -26,7 +26,7 @@ import {
   uint48,
   uint8,
   type Field,
-} from '../core/fields.ts';
+} from '../core/bytes/field-codecs.ts';
 
 /**
  * Whether a replica is authoritative for ("vouches for") a partition.

@@ -13,7 +13,7 @@
 import { limits } from '../core/limits.ts';
 import { formsOf, jsonIn, type MessageForm } from './message-form.ts';
 import { beginFrame, bodyReader, invalidFrame } from './message-frame.ts';
-import { uint32 } from '../core/fields.ts';
+import { uint32 } from '../core/bytes/field-codecs.ts';
 
 /** A pub/sub message as its publisher sent it. */
 export interface ChannelMessage {

@@ -11,7 +11,7 @@ import type { NodeId } from '../core/config.ts';
 import { limits } from '../core/limits.ts';
 import { partitionFloor, type PartitionFloor } from './anti-entropy-messages.ts';
 import { formsOf, nodeIdIn, timeoutMs } from './message-form.ts';
-import { items, shortText, uint32, uint48, type Field } from '../core/fields.ts';
+import { items, shortText, uint32, uint48, type Field } from '../core/bytes/field-codecs.ts';
 
 export type FloorRequest =
   | { readonly kind: 'floor-report'; readonly timeoutMs: number }

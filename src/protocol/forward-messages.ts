@@ -10,7 +10,7 @@
  * The content is opaque here: only the sending and receiving frontends interpret it.
  */
 
-import { shortText, uint32, type Field } from '../core/fields.ts';
+import { shortText, uint32, type Field } from '../core/bytes/field-codecs.ts';
 import { formsOf, timeoutMs } from './message-form.ts';
 
 export interface ForwardRequest {

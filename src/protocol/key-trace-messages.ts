@@ -9,7 +9,7 @@ import { limits } from '../core/limits.ts';
 import type { VersionDigest } from '../core/record/record.ts';
 import { formsOf, key, nodeIdIn, timeoutMs, type MessageForm } from './message-form.ts';
 import { beginFrame, bodyReader, invalidFrame } from './message-frame.ts';
-import { lengthOf, group, items, shortText, type Field } from '../core/fields.ts';
+import { lengthOf, group, items, shortText, type Field } from '../core/bytes/field-codecs.ts';
 
 /**
  * How a version reached a node.

@@ -3,7 +3,7 @@ import { readFileSync } from 'node:fs';
 import { test } from 'node:test';
 import fc from 'fast-check';
 import type { NodeId } from '../core/config.ts';
-import { crc32 } from '../core/crc32.ts';
+import { crc32 } from '../core/bytes/crc32.ts';
 import { StoreError } from '../core/errors.ts';
 import { fingerprintWords, Fingerprints, tokenWords } from '../core/record/fingerprint.ts';
 import { keyBytes, keyOf, keyText, type TokenKey } from '../core/record/key-bytes.ts';

@@ -3,7 +3,7 @@
  *
  *   0  u8   protocol version, 1
  *   1  u8   kind; 64 is added for a traced request (traced-frame.ts)
- *   2  u16  monotonic time of the requester when it sent the request, in ticks (peers/request-age.ts); echoed in replies
+ *   2  u16  monotonic time of the requester when it sent the request, in ticks (peers/rpc/request-age.ts); echoed in replies
  *   4  u32  placement epoch
  *   8  u32  incarnation of the requester
  *  12  u32  sequence
@@ -35,7 +35,7 @@
 
 import type { NodeId } from '../core/config.ts';
 import { isErrorCode } from '../core/errors.ts';
-import { shortText } from '../core/fields.ts';
+import { shortText } from '../core/bytes/field-codecs.ts';
 import { limits } from '../core/limits.ts';
 import { emptySum, type VersionSum } from '../core/tree/version-sum.ts';
 import {
@@ -64,7 +64,7 @@ import { recordReply, recordRequest } from './record-messages.ts';
 import { clientReplies, clientRequests } from './request-codec.ts';
 import { isTraced, withoutTraceparent, withTraceparent } from './traced-frame.ts';
 import { watchRequests } from './watch-message.ts';
-import type { FieldReader } from '../core/field-bytes.ts';
+import type { FieldReader } from '../core/bytes/field-io.ts';
 import type { Partitioner } from '../core/ring/partitioner.ts';
 
 const messageTextMax = 512;

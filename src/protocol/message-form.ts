@@ -13,8 +13,8 @@ import type { Token } from '../core/ring/token.ts';
 import type { Partitioner } from '../core/ring/partitioner.ts';
 import { keyBytes, keyOf, type TokenKey } from '../core/record/key-bytes.ts';
 import type { VersionSum } from '../core/tree/version-sum.ts';
-import { FieldReader } from '../core/field-bytes.ts';
-import { lengthOf, group, uint32, type Field, type FieldsOf } from '../core/fields.ts';
+import { FieldReader } from '../core/bytes/field-io.ts';
+import { lengthOf, group, uint32, type Field, type FieldsOf } from '../core/bytes/field-codecs.ts';
 import { beginFrame, headerBytes, invalidFields, invalidFrame, type MessageHeader } from './message-frame.ts';
 
 /** The codec for one kind of message. */

@@ -3,11 +3,18 @@
  * the fields after the header. The reader checks every length before use.
  */
 
-import { readUint16, readUint32, readUint48, writeUint16, writeUint32, writeUint48 } from '../core/bytes.ts';
-import { takeBytes } from '../core/byte-pool.ts';
-import { FieldReader, FieldWriter } from '../core/field-bytes.ts';
+import {
+  readUint16,
+  readUint32,
+  readUint48,
+  writeUint16,
+  writeUint32,
+  writeUint48,
+} from '../core/bytes/bytes.ts';
+import { takeBytes } from '../core/bytes/byte-pool.ts';
+import { FieldReader, FieldWriter } from '../core/bytes/field-io.ts';
 import { StoreError } from '../core/errors.ts';
-import type { HlcTime } from '../core/hybrid-logical-clock.ts';
+import type { HlcTime } from '../core/clock/hybrid-logical-clock.ts';
 
 const protocolVersion = 1;
 export const headerBytes = 24;

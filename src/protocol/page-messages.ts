@@ -4,11 +4,11 @@
  */
 
 import { nameBytes, type PageName } from '../core/pages/page-name.ts';
-import { isTreeName, type TreeName } from '../core/pages/tree-name.ts';
+import { isTreeName, type TreeName } from '../core/btree/tree-name.ts';
 import type { StoredRecord } from '../core/record/record.ts';
 import { formsOf, record, timeoutMs } from './message-form.ts';
 import { invalidFrame } from './message-frame.ts';
-import { items, shortText, type Field } from '../core/fields.ts';
+import { items, shortText, type Field } from '../core/bytes/field-codecs.ts';
 
 export interface GetPagesRequest {
   readonly kind: 'get-pages';

@@ -17,7 +17,7 @@ import { formOf, formsOf, timeoutMs, tokenKey } from './message-form.ts';
 import { beginFrame, bodyReader, invalidFrame, type MessageHeader } from './message-frame.ts';
 import type { PromiseReply, PrepareRequest, RefusedRecord, LeaseRequest, LeaseReply } from './messages.ts';
 import { longTailOf, readRecord, readRefusal, refusalBytes } from './request-codec.ts';
-import { flag } from '../core/fields.ts';
+import { flag } from '../core/bytes/field-codecs.ts';
 
 const kinds = { claim: 5, claimed: 133 } as const;
 

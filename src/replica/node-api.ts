@@ -1,12 +1,12 @@
 /**
  * The interface that a node offers to its frontends (HTTP, Redis) and to operators: client operations, inspection of the local disk, and
- * status. Client operations return their outcomes as values (`requests/request-outcomes.ts`).
+ * status. Client operations return their outcomes as values (`requests/api/request-outcomes.ts`).
  *
  * The stability floor is a partition's tombstone GC watermark. The cluster record is the versioned membership and settings. A key group is
  * a set of keys that are stored together in one record.
  */
 
-import type { BranchList } from '../core/key-branch.ts';
+import type { BranchList } from '../core/keys/key-branch.ts';
 import type { BlockingKey } from './floor/blocking-keys.ts';
 import type { CachesApi } from './caches/caches-api.ts';
 import type { NodeId, QuorumSettings, SharedSettings } from '../core/config.ts';
@@ -14,9 +14,9 @@ import type { ErrorCode } from '../core/errors.ts';
 import type { StoredRecord, VersionDigest } from '../core/record/record.ts';
 import type { ClusterMember, ClusterRecord, MemberWish, Plan } from '../core/ring/cluster-record.ts';
 import type { Partitioner } from '../core/ring/partitioner.ts';
-import type { TimeBounds } from '../core/time-bounds.ts';
+import type { TimeBounds } from '../core/clock/time-bounds.ts';
 import type { HintSummary, OldestHint, ScanCursor, ScrubReport, StoreStatus } from '../storage/store.ts';
-import type { AdmissionStatus, WaitingClient } from './requests/admission-gate.ts';
+import type { AdmissionStatus, WaitingClient } from './requests/admission/admission-gate.ts';
 import type { AntiEntropyStatus, RepairReport } from './repair/anti-entropy-status.ts';
 import type { ScrubStatus } from './repair/scrub-loop.ts';
 import type { MessagesApi } from './pubsub/message-exchange.ts';
@@ -31,8 +31,8 @@ import type {
   ChangeRequest,
   ChangeTogetherRequest,
   HeldKeys,
-} from './requests/change-request.ts';
-import type { ClientRequests, KeyRequest } from './requests/client-request.ts';
+} from './requests/api/update-request.ts';
+import type { ClientRequests, KeyRequest } from './requests/api/client-request.ts';
 import type {
   KeyEntry,
   PutRequest,
@@ -41,11 +41,11 @@ import type {
   ScanOutcome,
   ScanRequest,
   WriteOutcome,
-} from './requests/request-outcomes.ts';
-import type { Refusal } from './requests/version-check.ts';
+} from './requests/api/request-outcomes.ts';
+import type { Refusal } from './requests/api/write-validation.ts';
 import type { SiblingsApi } from './siblings/siblings-api.ts';
 import type { WorkersApi } from './workers/worker-requests.ts';
-import type { RequestDurations } from './requests/request-durations.ts';
+import type { RequestDurations } from './requests/coordinator/request-durations.ts';
 
 /** A consistent snapshot of several keys. Use `withPages` to read their values, since large values are loaded on demand. */
 export type ReadTogether =

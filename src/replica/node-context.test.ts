@@ -6,7 +6,7 @@ import type { NodeId } from '../core/config.ts';
 import { murmurHash } from '../core/ring/token.ts';
 import { healthyLink } from '../sim/network/link-conditions.ts';
 import type { SimNode } from '../sim/sim-node.ts';
-import type { ReadOutcome, WriteOutcome } from './requests/request-outcomes.ts';
+import type { ReadOutcome, WriteOutcome } from './requests/api/request-outcomes.ts';
 import { preferenceOf } from './node-context.ts';
 import {
   textOf,

@@ -1,7 +1,7 @@
 /** The dependencies of a node: its settings, its platform interfaces (clock, network), its store and its files. */
 
 import type { NodeConfig } from '../core/config.ts';
-import type { Checksum } from '../core/crc32.ts';
+import type { Checksum } from '../core/bytes/crc32.ts';
 import type { ClusterRecord } from '../core/ring/cluster-record.ts';
 import type { Clock } from '../ports/clock.ts';
 import type { Observer } from '../ports/observer.ts';
@@ -11,7 +11,7 @@ import type { Transport } from '../ports/transport.ts';
 import type { Store } from '../storage/store.ts';
 import type { OnPeerLog } from './repair/anti-entropy-requests.ts';
 import type { MembershipOptions } from './members/membership.ts';
-import type { NodeIdentity } from './peers/node-identity.ts';
+import type { NodeIdentity } from './peers/identity/node-identity.ts';
 
 export interface NodeOptions {
   readonly config: NodeConfig;

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { crc32 } from '../core/crc32.ts';
+import { crc32 } from '../core/bytes/crc32.ts';
 import { StoreError } from '../core/errors.ts';
 import { silentObserver } from '../ports/observer.ts';
 import { endsBeforeCut } from '../../test/support/storage/power-cut.ts';
@@ -11,7 +11,7 @@ import { SimRandom } from '../sim/kernel/sim-random.ts';
 import { openLogStore } from '../storage/log-store.ts';
 import type { Store } from '../storage/store.ts';
 import { beginNextLife, NodeProcess } from './node-process.ts';
-import { loadOwnState, NodeIdentity } from './peers/node-identity.ts';
+import { loadOwnState, NodeIdentity } from './peers/identity/node-identity.ts';
 
 const config = configWith({ n: 1, r: 1, w: 1 });
 const known = { incarnation: 9, life: 5 };

@@ -17,8 +17,8 @@ import type { NodeConfig, NodeId } from '../core/config.ts';
 import { errorMessageOf, StoreError } from '../core/errors.ts';
 import { presetClusterId } from '../core/ring/cluster-id.ts';
 import { firstLevel, levelFor } from '../core/ring/cluster-level.ts';
-import { describeKnownLife, describeLife, type NodeLife } from '../core/node-life.ts';
-import { createDeferred } from '../core/open-promise.ts';
+import { describeKnownLife, describeLife, type NodeLife } from '../core/ring/incarnation.ts';
+import { createDeferred } from '../core/async/deferred.ts';
 import {
   foundingRecord,
   foundingVersion,
@@ -40,9 +40,9 @@ import type { Store } from '../storage/store.ts';
 import { vouchedAtStart } from './vouching.ts';
 import type { NodeOptions } from './node-options.ts';
 import { DynamoNode } from './node.ts';
-import { ClusterIdentity } from './peers/cluster-identity.ts';
-import { LifeAdmission } from './peers/life-admission.ts';
-import { loadOwnState, NodeIdentity } from './peers/node-identity.ts';
+import { ClusterIdentity } from './peers/identity/cluster-identity.ts';
+import { LifeAdmission } from './peers/identity/incarnation-check.ts';
+import { loadOwnState, NodeIdentity } from './peers/identity/node-identity.ts';
 
 /** The connections to peers and clients, which are re-created for each incarnation. */
 export interface LifePorts {

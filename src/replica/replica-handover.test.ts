@@ -4,7 +4,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 
 import type { NodeId } from '../core/config.ts';
-import { crc32 } from '../core/crc32.ts';
+import { crc32 } from '../core/bytes/crc32.ts';
 import { StoreError } from '../core/errors.ts';
 import { encodeRecord, type StoredRecord } from '../core/record/record.ts';
 import { runOf } from '../../test/support/core/entry-run-contract.ts';

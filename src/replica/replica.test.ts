@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 
-import { createDeferred } from '../core/open-promise.ts';
+import { createDeferred } from '../core/async/deferred.ts';
 import { noPages, PageTree } from '../core/pages/page-tree.ts';
 import { pushToken } from '../core/record/fingerprint.ts';
 import { placementOf } from '../core/ring/placement.ts';

@@ -1,8 +1,8 @@
-import { LeaseKeeper } from './peers/lease-keeper.ts';
+import { LeaseKeeper } from './consensus/lease-keeper.ts';
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { defaultTiming, type NodeId } from '../core/config.ts';
-import { crc32 } from '../core/crc32.ts';
+import { crc32 } from '../core/bytes/crc32.ts';
 import { limits } from '../core/limits.ts';
 import { decodeRecord, encodeRecord, type StoredRecord } from '../core/record/record.ts';
 import { keyBytes } from '../core/record/key-bytes.ts';
@@ -19,9 +19,9 @@ import type { LogStore } from '../storage/log-store.ts';
 import type { Counters } from './operator/counters.ts';
 import { foundingVersion } from '../core/ring/cluster-record.ts';
 import { murmur3 } from '../core/ring/partitioner.ts';
-import { RemoteCalls } from './peers/remote-calls.ts';
+import { RemoteCalls } from './peers/rpc/remote-calls.ts';
 import type { Replica } from './replica.ts';
-import { RequestAge, tickOf } from './peers/request-age.ts';
+import { RequestAge, tickOf } from './peers/rpc/request-age.ts';
 import { RequestHandler } from './request-handler.ts';
 import {
   nodeClockOn,

@@ -10,8 +10,8 @@
 
 import type { NodeId } from '../core/config.ts';
 import { errorCodeOf, errorMessageOf, type ErrorCode } from '../core/errors.ts';
-import type { HlcTime } from '../core/hybrid-logical-clock.ts';
-import type { MaybePromise } from '../core/maybe-promise.ts';
+import type { HlcTime } from '../core/clock/hybrid-logical-clock.ts';
+import type { MaybePromise } from '../core/async/maybe-promise.ts';
 import type { Partitioner } from '../core/ring/partitioner.ts';
 import type { Clock } from '../ports/clock.ts';
 import type { Observer } from '../ports/observer.ts';
@@ -31,15 +31,15 @@ import type {
 import type { RecordRequest } from '../protocol/record-messages.ts';
 import { longTailOf } from '../protocol/request-codec.ts';
 import type { HealingRequests } from './repair/anti-entropy-requests.ts';
-import type { LeaseKeeper } from './peers/lease-keeper.ts';
+import type { LeaseKeeper } from './consensus/lease-keeper.ts';
 import type { KeyWatch } from './pubsub/key-watch.ts';
 import type { MessageExchange } from './pubsub/message-exchange.ts';
 import type { PageExchange } from './pages/page-exchange.ts';
-import type { NodeClock } from './peers/node-clock.ts';
-import type { RemoteCalls } from './peers/remote-calls.ts';
-import { problemIn } from './peers/traced-calls.ts';
+import type { NodeClock } from './peers/clock/node-clock.ts';
+import type { RemoteCalls } from './peers/rpc/remote-calls.ts';
+import { problemIn } from './peers/rpc/traced-calls.ts';
 import type { Replica } from './replica.ts';
-import { ageErrorMs, type RequestAge } from './peers/request-age.ts';
+import { ageErrorMs, type RequestAge } from './peers/rpc/request-age.ts';
 import type { StabilityFloor } from './floor/stability-floor.ts';
 import type { WorkerRequests } from './workers/worker-requests.ts';
 

@@ -13,8 +13,8 @@ import { NodeGroups, type NodeGroupsOptions } from './groups/node-groups.ts';
 import type { NodeContext } from './node-context.ts';
 import type { NodeOptions } from './node-options.ts';
 import { NotifyingRequests } from './pubsub/key-notifications.ts';
-import type { ClientRequests } from './requests/client-request.ts';
-import { Coordinator } from './requests/coordinator.ts';
+import type { ClientRequests } from './requests/api/client-request.ts';
+import { Coordinator } from './requests/coordinator/coordinator.ts';
 import type { LastingParts, Tenure } from './tenure.ts';
 
 interface PipelineParts {

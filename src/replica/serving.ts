@@ -14,11 +14,11 @@
 
 import type { NodeConfig, NodeId } from '../core/config.ts';
 import { StoreError } from '../core/errors.ts';
-import { createDeferred } from '../core/open-promise.ts';
+import { createDeferred } from '../core/async/deferred.ts';
 import type { CancelTimer, Clock } from '../ports/clock.ts';
 import type { PeerIdentity } from '../ports/transport.ts';
 import { replicaLimits } from './replica-limits.ts';
-import type { AdmissionGate } from './requests/admission-gate.ts';
+import type { AdmissionGate } from './requests/admission/admission-gate.ts';
 
 interface ServingOptions {
   /** Returns the current configuration, whose members may change over time. */

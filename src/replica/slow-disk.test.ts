@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { ChangeRequest } from './requests/change-request.ts';
+import type { ChangeRequest } from './requests/api/update-request.ts';
 import { bytes, keyOf, playOnStage, second } from '../../test/support/replica/stage-harness-contract.ts';
 
 const slowDisk = { operationMicrosMax: 100, syncMicrosMin: 1_500_000, syncMicrosMax: 1_500_001 };

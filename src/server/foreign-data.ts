@@ -6,7 +6,7 @@
  */
 
 import { FileDisk } from '../platform/disk/file-disk.ts';
-import { foreignOwnerOf } from '../replica/peers/node-identity.ts';
+import { foreignOwnerOf } from '../replica/peers/identity/node-identity.ts';
 import { loadNodeState } from '../storage/node-files/node-state.ts';
 import { findPartitionerMismatch } from '../storage/node-files/partitioner-marker.ts';
 import type { PartitionerSettings } from '../core/ring/partitioner.ts';

@@ -29,7 +29,7 @@ import { formatAddress, type Address } from '../program/address.ts';
 import type { PeerTlsSettings } from '../config/cluster-settings.ts';
 import type { ClusterNode } from '../config/cluster-node.ts';
 import { memberOfNode } from '../config/record-nodes.ts';
-import { parseJson, readJsonText } from '../program/json-file.ts';
+import { parseJson, readJsonText } from '../program/json/json-file.ts';
 import { reasonOf } from '../program/system-error.ts';
 
 export const joinedFileName = 'joined.json';

@@ -20,11 +20,11 @@ import { isLoopbackName } from '../frontends/http/access/cross-origin-guard.ts';
 import type { PeerTlsStatus } from '../frontends/http/monitoring/status-routes.ts';
 import type { JoinTerms } from '../frontends/http/admin/members-routes.ts';
 import { requestMemoryOf } from '../frontends/recent/request-memory.ts';
-import { prepareScripts } from '../frontends/redis/command-table.ts';
+import { prepareScripts } from '../frontends/redis/command/command-table.ts';
 import { createRedisFrontend, type RedisFrontendConfig } from '../frontends/redis/redis-server.ts';
 import { compileLua } from '../frontends/redis/scripts/lua-machine.ts';
 import { SentinelPort } from '../frontends/redis/sentinel/sentinel-port.ts';
-import { certificateRefusals, plainRefusals } from '../frontends/tls-wanted.ts';
+import { certificateRefusals, plainRefusals } from '../frontends/sockets/tls-required.ts';
 import { containerGateway } from '../platform/network/container-gateway.ts';
 import {
   canReusePort,

@@ -6,7 +6,7 @@
  */
 
 import { StoreError } from '../core/errors.ts';
-import { createDeferred } from '../core/open-promise.ts';
+import { createDeferred } from '../core/async/deferred.ts';
 import { SystemClock } from '../platform/system-clock.ts';
 import type { Observer } from '../ports/observer.ts';
 import { boundAddressOf, formatAddress, localAddressOf, type Address } from '../program/address.ts';

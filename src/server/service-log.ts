@@ -5,7 +5,7 @@
  * even if the node flaps, or fails ten thousand requests a second.
  */
 
-import { formatDuration } from '../core/duration-text.ts';
+import { formatDuration } from '../core/text/format-duration.ts';
 import type { Clock } from '../ports/clock.ts';
 import type { LogFields, Observer } from '../ports/observer.ts';
 import type { StatusApi } from '../replica/node-api.ts';

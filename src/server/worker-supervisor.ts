@@ -9,7 +9,7 @@
 
 import { exitCodes } from '../program/command-failure.ts';
 import { programLimits } from '../program/program-limits.ts';
-import { createDeferred } from '../core/open-promise.ts';
+import { createDeferred } from '../core/async/deferred.ts';
 import type { CancelTimer, Clock } from '../ports/clock.ts';
 import type { Observer } from '../ports/observer.ts';
 

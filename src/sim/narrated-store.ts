@@ -4,7 +4,7 @@
  */
 
 import type { NodeId } from '../core/config.ts';
-import type { MaybePromise } from '../core/maybe-promise.ts';
+import type { MaybePromise } from '../core/async/maybe-promise.ts';
 import type { StoredRecord, Version } from '../core/record/record.ts';
 import type { MergeResult, Store } from '../storage/store.ts';
 import { keyText, valueText, type TraceLog } from './kernel/trace-log.ts';

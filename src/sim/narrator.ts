@@ -4,7 +4,7 @@
  * A failing seed is run again with a narrator; since runs are deterministic, the log shows exactly what happened.
  */
 
-import { equalBytes } from '../core/bytes.ts';
+import { equalBytes } from '../core/bytes/bytes.ts';
 import type { NodeId } from '../core/config.ts';
 import { formatDot } from '../core/record/dot.ts';
 import { tokenWords } from '../core/record/fingerprint.ts';

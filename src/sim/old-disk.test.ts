@@ -6,7 +6,7 @@
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 import { defaultTiming, type Durability, type NodeId } from '../core/config.ts';
-import { crc32 } from '../core/crc32.ts';
+import { crc32 } from '../core/bytes/crc32.ts';
 import type { Dot } from '../core/record/dot.ts';
 import { storageLimits } from '../storage/storage-limits.ts';
 import { limits } from '../core/limits.ts';

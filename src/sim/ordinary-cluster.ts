@@ -1,7 +1,7 @@
 /** Builds a simulated cluster with typical settings: log-structured stores and, by default, N = 3 and R = W = 2. */
 
 import { defaultTiming, partitionsFor } from '../core/config.ts';
-import { crc32 } from '../core/crc32.ts';
+import { crc32 } from '../core/bytes/crc32.ts';
 import { openLogStore, type LogStoreOptions } from '../storage/log-store.ts';
 import { storageLimits } from '../storage/storage-limits.ts';
 import type { World } from './kernel/world.ts';

@@ -1,6 +1,6 @@
 /** Takes a backup of a simulated cluster and merges it back, as `backup` and `restore --merge` do, but without HTTP. */
 
-import { crc32 } from '../core/crc32.ts';
+import { crc32 } from '../core/bytes/crc32.ts';
 import type { StoredRecord } from '../core/record/record.ts';
 import { writeFormer } from '../frontends/http/kv/unless-newer.ts';
 import { BackupRecords } from '../replica/backup/backup-records.ts';

@@ -6,7 +6,7 @@
  */
 
 import type { NodeConfig, NodeId } from '../core/config.ts';
-import { crc32 } from '../core/crc32.ts';
+import { crc32 } from '../core/bytes/crc32.ts';
 import { firstLevel, latestLevel, levelFor } from '../core/ring/cluster-level.ts';
 import type { ClusterRecord } from '../core/ring/cluster-record.ts';
 import { errorMessageOf, StoreError } from '../core/errors.ts';

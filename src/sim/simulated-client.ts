@@ -8,8 +8,8 @@
 import { formatDot, parseDot, type Dot } from '../core/record/dot.ts';
 import { StoreError } from '../core/errors.ts';
 import type { NodeApi } from '../replica/node-api.ts';
-import type { RequestOptions, WriteOutcome } from '../replica/requests/request-outcomes.ts';
-import type { WaitingClient } from '../replica/requests/admission-gate.ts';
+import type { RequestOptions, WriteOutcome } from '../replica/requests/api/request-outcomes.ts';
+import type { WaitingClient } from '../replica/requests/admission/admission-gate.ts';
 import type { SimClient } from './clients/sim-client.ts';
 import type { SimNode } from './sim-node.ts';
 

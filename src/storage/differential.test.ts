@@ -14,7 +14,7 @@ import { test } from 'node:test';
 import fc from 'fast-check';
 
 import { isNodeId, type NodeId } from '../core/config.ts';
-import { crc32 } from '../core/crc32.ts';
+import { crc32 } from '../core/bytes/crc32.ts';
 import { formatDot } from '../core/record/dot.ts';
 import { runOf } from '../../test/support/core/entry-run-contract.ts';
 import { StoreError } from '../core/errors.ts';

@@ -3,12 +3,12 @@
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 
-import { crc32 } from '../core/crc32.ts';
+import { crc32 } from '../core/bytes/crc32.ts';
 import { StoreError } from '../core/errors.ts';
 import { NewPages, versionName } from '../core/pages/page-name.ts';
 import { noPages, PageTree } from '../core/pages/page-tree.ts';
-import { treeName } from '../core/pages/tree-name.ts';
-import { encodeTreeValue } from '../core/pages/tree-value.ts';
+import { treeName } from '../core/btree/tree-name.ts';
+import { encodeTreeValue } from '../core/btree/tree-value.ts';
 import { runOf } from '../core/record/entry-run.ts';
 import { encodeRecord, type StoredRecord } from '../core/record/record.ts';
 import { murmur3 } from '../core/ring/partitioner.ts';

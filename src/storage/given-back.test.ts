@@ -2,11 +2,11 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { crc32 } from '../core/crc32.ts';
+import { crc32 } from '../core/bytes/crc32.ts';
 import { storageLimits } from './storage-limits.ts';
 import type { DiskFile } from '../ports/disk.ts';
 import { SimDisk } from '../sim/disk/sim-disk.ts';
-import { CompactionFile } from './upkeep/compaction-file.ts';
+import { CompactionFile } from './maintenance/compaction-file.ts';
 import { runOf } from '../../test/support/core/entry-run-contract.ts';
 import { openTestStore, type TestOptions } from '../../test/support/storage/log-store-harness-contract.ts';
 import type { LogStore } from './log-store.ts';

@@ -4,7 +4,7 @@ import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 
 import type { ErrorCode } from '../core/errors.ts';
-import { createDeferred } from '../core/open-promise.ts';
+import { createDeferred } from '../core/async/deferred.ts';
 import type { StoredRecord } from '../core/record/record.ts';
 import { partitionOf } from '../core/ring/token.ts';
 import { SimDisk } from '../sim/disk/sim-disk.ts';

@@ -12,7 +12,7 @@
  */
 
 import { StoreError } from '../core/errors.ts';
-import { wallMsMax } from '../core/hybrid-logical-clock.ts';
+import { wallMsMax } from '../core/clock/hybrid-logical-clock.ts';
 import { formatDot } from '../core/record/dot.ts';
 import { dotsOfEntityTags } from '../frontends/http/kv/entity-tag.ts';
 import { decodeBase64, keyFieldsOf, keyOfFields } from '../frontends/values/json-key.ts';

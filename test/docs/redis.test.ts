@@ -4,7 +4,7 @@ import assert from 'node:assert/strict';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { test } from 'node:test';
 import { clientLimits } from '../../src/frontends/client-limits.ts';
-import { commands } from '../../src/frontends/redis/command-table.ts';
+import { commands } from '../../src/frontends/redis/command/command-table.ts';
 
 const file = new URL('../../docs/reference/redis-commands.md', import.meta.url);
 const page = readFileSync(file, 'utf8');

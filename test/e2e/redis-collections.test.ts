@@ -8,8 +8,8 @@ import { hashCommands } from '../../src/frontends/redis/collections/hash-command
 import { listCommands } from '../../src/frontends/redis/collections/list-commands.ts';
 import { setCommands } from '../../src/frontends/redis/collections/set-commands.ts';
 import { sortedSetCommands } from '../../src/frontends/redis/collections/sorted-set-commands.ts';
-import { optionOf } from '../../src/frontends/redis/command-words.ts';
-import { seededRandom } from '../../src/frontends/redis/seeded-random.ts';
+import { optionOf } from '../../src/frontends/redis/command/command-args.ts';
+import { seededRandom } from '../../src/frontends/redis/engine/seeded-random.ts';
 import { CommandKeys, valueOfReply } from '../support/redis/command-keys.ts';
 import { connectToReferenceRedis, withoutReferenceRedis } from '../support/redis/reference-redis.ts';
 import { multibulk } from '../support/redis/test-harness.ts';

@@ -6,7 +6,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { dumpCommands } from '../../src/frontends/redis/keys/dump-commands.ts';
-import { seededRandom } from '../../src/frontends/redis/seeded-random.ts';
+import { seededRandom } from '../../src/frontends/redis/engine/seeded-random.ts';
 import { CommandKeys } from '../support/redis/command-keys.ts';
 import { commandsOnStreams, comparable, randomStreamCalls } from '../support/redis/stream-calls.ts';
 import { connectToReferenceRedis, withoutReferenceRedis } from '../support/redis/reference-redis.ts';

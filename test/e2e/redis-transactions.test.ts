@@ -8,9 +8,9 @@
 
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
-import { commands } from '../../src/frontends/redis/command-table.ts';
-import type { Command } from '../../src/frontends/redis/command.ts';
-import { seededRandom } from '../../src/frontends/redis/seeded-random.ts';
+import { commands } from '../../src/frontends/redis/command/command-table.ts';
+import type { Command } from '../../src/frontends/redis/command/command.ts';
+import { seededRandom } from '../../src/frontends/redis/engine/seeded-random.ts';
 import { treesFromBytes } from '../../src/replica/pages/tree-pages.ts';
 import { valueOfReply } from '../support/redis/command-keys.ts';
 import { oneOf, randomCall, type Vocabulary } from '../support/redis/random-calls.ts';

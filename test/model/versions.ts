@@ -4,7 +4,7 @@
  */
 
 import type { HeldVersion } from '../../src/core/consensus/acceptor.ts';
-import { crc32 } from '../../src/core/crc32.ts';
+import { crc32 } from '../../src/core/bytes/crc32.ts';
 import type { Dot } from '../../src/core/record/dot.ts';
 import { writtenOf, type History, type VersionWithHistory } from '../../src/core/record/history.ts';
 import { encodeRecord, type StoredRecord } from '../../src/core/record/record.ts';

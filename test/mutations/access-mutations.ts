@@ -4,7 +4,7 @@ import type { Mutation } from './mutation.ts';
 
 const passwords = 'src/frontends/access/password-check.test.ts';
 const byHttp = 'src/frontends/http/access/request-admission.test.ts';
-const byRedis = 'src/frontends/redis/command-admission.test.ts';
+const byRedis = 'src/frontends/redis/command/authorize-call.test.ts';
 
 export const accessMutations: readonly Mutation[] = [
   {
@@ -60,10 +60,10 @@ export const accessMutations: readonly Mutation[] = [
   {
     name: 'access-cursors-tell-nothing',
     guarantee: 'a cursor does not tell whether keys exist that its user may not read',
-    file: 'src/frontends/readable-keys.ts',
+    file: 'src/frontends/access/scan-readable.ts',
     find: '.filter(isShown)',
     replace: '',
-    tests: ['src/frontends/readable-keys.test.ts'],
+    tests: ['src/frontends/access/scan-readable.test.ts'],
   },
   {
     name: 'access-transaction-broken',

@@ -2,7 +2,7 @@
 
 import type { Mutation } from './mutation.ts';
 
-const together = 'src/replica/requests/coordinator.test.ts';
+const together = 'src/replica/requests/coordinator/coordinator.test.ts';
 
 export const togetherMutations: readonly Mutation[] = [
   {
@@ -16,7 +16,7 @@ export const togetherMutations: readonly Mutation[] = [
   {
     name: 'together-waits-for-w',
     guarantee: 'a batched write is acknowledged by W durable copies, not by the first',
-    file: 'src/replica/requests/coordinate-write.ts',
+    file: 'src/replica/requests/coordinator/coordinate-write.ts',
     find: 'const isMet = this.#tallies.isMet(index);',
     replace: 'const isMet = this.#tallies.agreed(index) > 0;',
     tests: [together],
@@ -24,7 +24,7 @@ export const togetherMutations: readonly Mutation[] = [
   {
     name: 'together-refusal-is-no-acknowledgement',
     guarantee: 'an owner that refuses one of many records has acknowledged the others only',
-    file: 'src/replica/requests/coordinate-write.ts',
+    file: 'src/replica/requests/coordinator/coordinate-write.ts',
     find: 'if (refused?.has(index) === true) continue;',
     replace: '',
     tests: [together],
@@ -40,7 +40,7 @@ export const togetherMutations: readonly Mutation[] = [
   {
     name: 'together-hints',
     guarantee: 'an owner that misses many writes at once gets a hint for each',
-    file: 'src/replica/requests/coordinate-write.ts',
+    file: 'src/replica/requests/coordinator/coordinate-write.ts',
     find: 'groups.get(name)?.indexes.push(index) === undefined',
     replace: '!groups.has(name)',
     tests: [together],
@@ -48,7 +48,7 @@ export const togetherMutations: readonly Mutation[] = [
   {
     name: 'together-differing-replicas',
     guarantee: 'a batched read is not answered from one replica when another differs',
-    file: 'src/replica/requests/coordinate-read.ts',
+    file: 'src/replica/requests/coordinator/coordinate-read.ts',
     find: 'held.isSure(index) && held.isSame(index, others)',
     replace: 'held.isSure(index)',
     tests: [together],
@@ -56,7 +56,7 @@ export const togetherMutations: readonly Mutation[] = [
   {
     name: 'together-vouching',
     guarantee: 'the reply of a replica that does not vouch counts for no batched read',
-    file: 'src/replica/requests/replica-reads.ts',
+    file: 'src/replica/replica-reads.ts',
     find: 'return owns(partition) && vouchesFor(partition);',
     replace: 'return owns(partition);',
     tests: ['src/replica/replica.test.ts'],
@@ -64,7 +64,7 @@ export const togetherMutations: readonly Mutation[] = [
   {
     name: 'together-unsure-is-no-answer',
     guarantee: 'replicas that cannot vouch for their data do not count as agreeing',
-    file: 'src/replica/requests/coordinate-read.ts',
+    file: 'src/replica/requests/coordinator/coordinate-read.ts',
     find: 'held.isSure(index) && held.isSame(index, others)',
     replace: 'held.isSame(index, others)',
     tests: [together],
@@ -72,7 +72,7 @@ export const togetherMutations: readonly Mutation[] = [
   {
     name: 'together-vouching-before-the-store',
     guarantee: 'what was read before a node vouched again proves nothing',
-    file: 'src/replica/requests/replica-reads.ts',
+    file: 'src/replica/replica-reads.ts',
     find: '(later) => onlyVouched(later, isVouched)',
     replace: '(later) => later',
     tests: ['src/replica/replica.test.ts'],
@@ -80,7 +80,7 @@ export const togetherMutations: readonly Mutation[] = [
   {
     name: 'together-far-future',
     guarantee: 'batched reads do not trust a version from the far future',
-    file: 'src/replica/requests/coordinate-read.ts',
+    file: 'src/replica/requests/coordinator/coordinate-read.ts',
     find: 'if (!isBelievable) {',
     replace: 'if (false) {',
     tests: [together],
@@ -105,26 +105,26 @@ export const togetherMutations: readonly Mutation[] = [
     name: 'together-owners-share-a-message',
     guarantee:
       'requests whose keys have the same replicas share a message, whatever the order of their preference lists',
-    file: 'src/replica/requests/request-groups.ts',
+    file: 'src/replica/requests/coordinator/request-routes.ts',
     find: 'this.#members.filter((member) => nodes.includes(member))',
     replace: '[...nodes]',
-    tests: ['src/replica/requests/request-groups.test.ts'],
+    tests: ['src/replica/requests/coordinator/request-routes.test.ts'],
   },
   {
     name: 'together-reads-ask-owners-that-stay',
     guarantee: 'reads of partitions that move need no comparison of all their owners',
-    file: 'src/replica/requests/request-groups.ts',
+    file: 'src/replica/requests/coordinator/request-routes.ts',
     find: 'after.includes(node) || rank === 2 ? rank : 1',
     replace: 'rank',
-    tests: ['src/replica/requests/request-groups.test.ts'],
+    tests: ['src/replica/requests/coordinator/request-routes.test.ts'],
   },
   {
     name: 'together-owners-take-turns',
     guarantee: 'batched reads are spread over the replicas that reply equally fast',
-    file: 'src/replica/requests/request-groups.ts',
+    file: 'src/replica/requests/coordinator/request-routes.ts',
     find: 'route.orders[route.rotation]',
     replace: 'route.orders[0]',
-    tests: ['src/replica/requests/request-groups.test.ts'],
+    tests: ['src/replica/requests/coordinator/request-routes.test.ts'],
   },
   {
     name: 'run-is-summed-on-receipt',
@@ -226,10 +226,10 @@ export const togetherMutations: readonly Mutation[] = [
   {
     name: 'dots-together-are-taken',
     guarantee: 'no dot that was given to one of many writes is given again',
-    file: 'src/core/hybrid-logical-clock.ts',
+    file: 'src/core/clock/hybrid-logical-clock.ts',
     find: 'this.#counter = first.counter + count - 1;',
     replace: 'this.#counter = first.counter;',
-    tests: ['src/core/hybrid-logical-clock.test.ts'],
+    tests: ['src/core/clock/hybrid-logical-clock.test.ts'],
   },
   {
     name: 'company-is-waited-for-on-slow-disks-alone',

@@ -18,7 +18,7 @@ export const cacheMutations: readonly Mutation[] = [
   {
     name: 'cache-after-clocks-ahead',
     guarantee: 'a cache stays within its size after all clocks were ahead and set back',
-    file: 'src/replica/peers/node-clock.ts',
+    file: 'src/replica/peers/clock/node-clock.ts',
     find: '    this.#followTime();\n',
     replace: '',
     tests: ofTrimmer,
@@ -26,7 +26,7 @@ export const cacheMutations: readonly Mutation[] = [
   {
     name: 'cache-ages-by-stamps',
     guarantee: 'the ages in a cache are differences of timestamps, also after all clocks were set back',
-    file: 'src/replica/peers/node-clock.ts',
+    file: 'src/replica/peers/clock/node-clock.ts',
     find: 'this.isAheadOfMembers ? this.wallNow : this.nextMs',
     replace: 'this.wallNow',
     tests: ofTrimmer,
@@ -98,7 +98,7 @@ export const cacheMutations: readonly Mutation[] = [
   {
     name: 'reads-wait-for-a-cut',
     guarantee: 'a read waits while only some replicas know that its key was evicted',
-    file: 'src/replica/requests/reconcile-read.ts',
+    file: 'src/replica/requests/coordinator/reconcile-read.ts',
     find: "return this.#hasPast && !this.#expired ? 'past' : this.#unavailable();",
     replace: 'return this.#unavailable();',
     tests: ofTrimmer,

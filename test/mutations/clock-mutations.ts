@@ -2,14 +2,14 @@
 
 import type { Mutation } from './mutation.ts';
 
-const ofLeases = ['src/replica/peers/majority-clock.test.ts'];
-const ofSetBack = ['src/replica/peers/clocks-set-back.test.ts'];
+const ofLeases = ['src/replica/peers/clock/majority-clock.test.ts'];
+const ofSetBack = ['src/replica/peers/clock/clocks-set-back.test.ts'];
 
 export const clockMutations: readonly Mutation[] = [
   {
     name: 'gossip-announces-clock-step',
     guarantee: 'in a large cluster all nodes hear at once of a clock that was set',
-    file: 'src/replica/peers/heartbeat.ts',
+    file: 'src/replica/peers/liveness/heartbeat.ts',
     find: 'return isStepped || state',
     replace: 'return state',
     tests: ['test/simulation/failure-detection.test.ts'],
@@ -17,7 +17,7 @@ export const clockMutations: readonly Mutation[] = [
   {
     name: 'gossip-spreads-suspicion',
     guarantee: 'in a large cluster all nodes know of a silent one as soon as in a small cluster',
-    file: 'src/replica/peers/probe-schedule.ts',
+    file: 'src/replica/peers/liveness/probe-schedule.ts',
     find: 'rumours.push(peer);',
     replace: '',
     tests: ['test/simulation/failure-detection.test.ts'],
@@ -25,15 +25,15 @@ export const clockMutations: readonly Mutation[] = [
   {
     name: 'clock-majorities-intersect',
     guarantee: 'the majority of clocks that sets an expiry intersects the majority that checks it',
-    file: 'src/core/time-bounds.ts',
+    file: 'src/core/clock/time-bounds.ts',
     find: 'Math.floor(clocks / 2) + 1',
     replace: 'Math.ceil(clocks / 2)',
-    tests: ['src/core/time-bounds.test.ts'],
+    tests: ['src/core/clock/time-bounds.test.ts'],
   },
   {
     name: 'ttl-from-latest-time',
     guarantee: 'a TTL counts from a time that a majority of the clocks has not passed',
-    file: 'src/replica/peers/majority-clock.ts',
+    file: 'src/replica/peers/clock/majority-clock.ts',
     find: 'Math.max(nowMs, Math.floor(latestMs))',
     replace: 'nowMs',
     tests: ofLeases,
@@ -57,7 +57,7 @@ export const clockMutations: readonly Mutation[] = [
   {
     name: 'kept-expiry-by-earliest-time',
     guarantee: 'an update that keeps the expiry drops no key early',
-    file: 'src/frontends/redis/key-cell.ts',
+    file: 'src/frontends/redis/engine/key-cell.ts',
     find: 'hasPassed(expiresAtMs, this.time)',
     replace: 'expiresAtMs <= this.nowMs',
     tests: ofLeases,
@@ -65,7 +65,7 @@ export const clockMutations: readonly Mutation[] = [
   {
     name: 'earliest-by-fresh-readings',
     guarantee: 'an old reading of a clock that was set back expires no lease',
-    file: 'src/replica/peers/majority-clock.ts',
+    file: 'src/replica/peers/clock/majority-clock.ts',
     find: 'if (fresh.length === all.length) return byAll;',
     replace: 'return byAll;',
     tests: ofLeases,
@@ -73,7 +73,7 @@ export const clockMutations: readonly Mutation[] = [
   {
     name: 'latest-outlasts-step-back',
     guarantee: 'a fresh reading from just before a clock step expires no lease',
-    file: 'src/replica/peers/majority-clock.ts',
+    file: 'src/replica/peers/clock/majority-clock.ts',
     find: 'this.#greatestRecent(mostMs, own)',
     replace: 'mostMs',
     tests: ofLeases,
@@ -81,7 +81,7 @@ export const clockMutations: readonly Mutation[] = [
   {
     name: 'former-owners-clocks-count',
     guarantee: 'a move to owners with other clocks expires no lease',
-    file: 'src/replica/peers/majority-clock.ts',
+    file: 'src/replica/peers/clock/majority-clock.ts',
     find: 'if (formerMs > -Infinity) earliestMs = Math.min(earliestMs, formerMs);',
     replace: '',
     tests: ofLeases,
@@ -89,7 +89,7 @@ export const clockMutations: readonly Mutation[] = [
   {
     name: 'confirmed-timestamp-is-adopted',
     guarantee: 'a new member issues timestamps above the versions that the cluster stores',
-    file: 'src/replica/peers/node-clock.ts',
+    file: 'src/replica/peers/clock/node-clock.ts',
     find: '    this.#confirmedMs = Math.max(this.#confirmedMs, confirmedMs);\n',
     replace: '',
     tests: ofSetBack,
@@ -98,7 +98,7 @@ export const clockMutations: readonly Mutation[] = [
     name: 'confirmed-timestamp-is-saved',
     guarantee:
       'a new member issues timestamps above stored versions, even if the one peer that knows them has restarted',
-    file: 'src/replica/peers/node-clock.ts',
+    file: 'src/replica/peers/clock/node-clock.ts',
     find: 'return this.#sharesConfirmed ? confirmedMs : 0;',
     replace: 'return 0;',
     tests: ofSetBack,
@@ -106,7 +106,7 @@ export const clockMutations: readonly Mutation[] = [
   {
     name: 'lone-timestamp-is-not-confirmed',
     guarantee: 'one wrong clock does not take the cluster ahead',
-    file: 'src/replica/peers/node-clock.ts',
+    file: 'src/replica/peers/clock/node-clock.ts',
     find: 'if (this.#members.hasMajority && !this.isAheadOfMembers)',
     replace: '',
     tests: ofSetBack,

@@ -3,7 +3,7 @@
 import type { Mutation } from './mutation.ts';
 
 const handshakes = ['src/platform/network/tcp-cluster-id.test.ts'];
-const stories = ['src/replica/peers/cluster-identity.test.ts'];
+const stories = ['src/replica/peers/identity/cluster-identity.test.ts'];
 
 export const clusterIdMutations: readonly Mutation[] = [
   {
@@ -25,7 +25,7 @@ export const clusterIdMutations: readonly Mutation[] = [
   {
     name: 'cluster-id-both-directions',
     guarantee: 'a node with an empty disk does not join a cluster that reaches it by a stale address',
-    file: 'src/replica/peers/cluster-identity.ts',
+    file: 'src/replica/peers/identity/cluster-identity.ts',
     find: 'if (this.#offered.inbound.get(peer) !== this.#offered.outbound.get(peer)) return false;',
     replace: '',
     tests: handshakes,
@@ -33,7 +33,7 @@ export const clusterIdMutations: readonly Mutation[] = [
   {
     name: 'cluster-id-not-for-foreign-data',
     guarantee: 'a data directory of another cluster without an id brings no data in',
-    file: 'src/replica/peers/cluster-identity.ts',
+    file: 'src/replica/peers/identity/cluster-identity.ts',
     find: 'if (knownDisk !== undefined) {',
     replace: 'if (knownDisk === null) {',
     tests: stories,

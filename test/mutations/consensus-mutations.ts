@@ -15,7 +15,7 @@ export const agreementMutations: readonly Mutation[] = [
   {
     name: 'direct-write-keeps-order',
     guarantee: 'a write that goes straight to consensus is ordered after earlier plain writes of its key',
-    file: 'src/replica/requests/write-order.ts',
+    file: 'src/replica/requests/coordinator/write-order.ts',
     find: 'if (this.#inFlight[slot] === 0) send();',
     replace: 'if (slot >= 0) send();',
     tests: ['test/simulation/cost-of-requests.test.ts'],
@@ -95,7 +95,7 @@ export const agreementMutations: readonly Mutation[] = [
   {
     name: 'agreement-hints-acknowledge-no-plain-write',
     guarantee: 'a plain write of a key under consensus is not acknowledged by a hint alone',
-    file: 'src/replica/requests/coordinate-write.ts',
+    file: 'src/replica/requests/coordinator/coordinate-write.ts',
     find: 'hintFor === undefined || this.#agreed?.has(index) !== true',
     replace: 'true',
     tests: [agreement],
@@ -112,7 +112,7 @@ export const agreementMutations: readonly Mutation[] = [
   {
     name: 'agreement-reads-settle',
     guarantee: 'a read does not return a version that a later round may still discard',
-    file: 'src/replica/requests/reconcile-read.ts',
+    file: 'src/replica/requests/coordinator/reconcile-read.ts',
     find: "this.#hasMetPromise ||= refusal?.code === 'CLAIMED';",
     replace: `if (refusal?.code === 'CLAIMED') this.#tally.confirm(from, record.version);`,
     tests: [agreement],
@@ -296,10 +296,10 @@ export const agreementMutations: readonly Mutation[] = [
   {
     name: 'quick-changes-bound-on-disk',
     guarantee: 'no ballot is promised in memory before a bound above it is on disk',
-    file: 'src/replica/peers/node-clock.ts',
+    file: 'src/replica/peers/clock/node-clock.ts',
     find: 'return wallMs <= this.#promisedUntilMs;',
     replace: 'return wallMs >= 0;',
-    tests: ['src/replica/peers/node-clock.test.ts'],
+    tests: ['src/replica/peers/clock/node-clock.test.ts'],
   },
   {
     name: 'quick-changes-known-to-all',

@@ -12,7 +12,7 @@ export const groupMutations: readonly Mutation[] = [
   {
     name: 'groups-late-writes',
     guarantee: 'a write that waited while its group was enabled is not lost outside the group',
-    file: 'src/replica/requests/request-sender.ts',
+    file: 'src/replica/requests/coordinator/request-sender.ts',
     find: 'if (this.#isInGroup(write)) {',
     replace: 'if (false) {',
     tests: [begin],
@@ -53,7 +53,7 @@ export const groupMutations: readonly Mutation[] = [
   {
     name: 'groups-late-reads',
     guarantee: 'a read that waited while its group was enabled finds the key in the group',
-    file: 'src/replica/requests/request-sender.ts',
+    file: 'src/replica/requests/coordinator/request-sender.ts',
     find: 'if (this.#isInGroup(read)) {',
     replace: 'if (false) {',
     tests: [begin],

@@ -73,7 +73,7 @@ export const homeMutations: readonly Mutation[] = [
   {
     name: 'home-answer-waits-until-shown',
     guarantee: 'a client reads nothing older nearby than what it was answered',
-    file: 'src/frontends/shown-here.ts',
+    file: 'src/frontends/forwarding/read-your-writes.ts',
     find: 'if (awaited.size === 0) return;',
     replace: 'if (awaited.size >= 0) return;',
     tests: ['src/frontends/redis/home/distant-waits.test.ts'],

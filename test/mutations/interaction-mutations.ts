@@ -2,7 +2,7 @@
 
 import type { Mutation } from './mutation.ts';
 
-const copies = ['src/replica/requests/separate-copies.test.ts'];
+const copies = ['src/replica/requests/coordinator/separate-copies.test.ts'];
 const failover = ['src/replica/regions/partial-failover.test.ts'];
 const contention = ['src/replica/consensus/contention.test.ts'];
 const blocking = ['src/replica/floor/blocking-keys.test.ts'];
@@ -11,7 +11,7 @@ export const interactionMutations: readonly Mutation[] = [
   {
     name: 'workers-count-as-one-copy',
     guarantee: 'a hint counts only on a machine that has no other copy of the write',
-    file: 'src/replica/requests/routing.ts',
+    file: 'src/replica/requests/coordinator/routing.ts',
     find: 'if (machines === undefined) return !holders.has(node);',
     replace: 'if (owners.length > 0 || machines === undefined) return !holders.has(node);',
     tests: copies,
@@ -27,7 +27,7 @@ export const interactionMutations: readonly Mutation[] = [
   {
     name: 'a-full-hint-store-takes-other-hints',
     guarantee: 'a write succeeds if a fallback can store a hint for any replica that missed it',
-    file: 'src/replica/requests/coordinate-write.ts',
+    file: 'src/replica/requests/coordinator/coordinate-write.ts',
     find: 'else if (asked.counts !== 0)',
     replace: 'else if (asked.counts < 0)',
     tests: copies,

@@ -7,7 +7,7 @@ const ofGroups = ['src/replica/groups/hinted-writes.test.ts'];
 const ofDeletes = ['src/replica/caches/deleted-keys.test.ts'];
 const replay = 'src/replica/repair/replay-writes.ts';
 const lateWrite = 'src/core/consensus/late-write.ts';
-const copies = 'src/replica/requests/write-copies.ts';
+const copies = 'src/replica/requests/coordinator/write-copies.ts';
 const keyState = 'src/replica/consensus/key-state.ts';
 const appender = 'src/storage/write/appender.ts';
 
@@ -55,10 +55,10 @@ export const lateWriteMutations: readonly Mutation[] = [
   {
     name: 'replay-expiry-of-redis',
     guarantee: 'an EXPIRE tells the store that it leaves the value as it is',
-    file: 'src/frontends/redis/key-cell.ts',
+    file: 'src/frontends/redis/engine/key-cell.ts',
     find: '    this.#expiryChanges++;\n',
     replace: '',
-    tests: ['src/frontends/redis/key-cell.test.ts'],
+    tests: ['src/frontends/redis/engine/key-cell.test.ts'],
   },
   {
     name: 'replay-hint-waits-for-quorum',
@@ -95,7 +95,7 @@ export const lateWriteMutations: readonly Mutation[] = [
   {
     name: 'replay-cancel-waits-for-quorum',
     guarantee: 'the answer of one replica cancels no hint',
-    file: 'src/replica/requests/coordinate-write.ts',
+    file: 'src/replica/requests/coordinator/coordinate-write.ts',
     find: 'if (!this.#copies.hasQuorum(index) && needsQuorum(this.#nodeContext, record)) return true;',
     replace: '',
     tests: ofReplay,

@@ -30,7 +30,7 @@ export const operatorMutations: readonly Mutation[] = [
   {
     name: 'slow-disk-and-stamps',
     guarantee: 'a slow disk does not delay the timestamps of writes that other replicas store quickly',
-    file: 'src/replica/peers/node-clock.ts',
+    file: 'src/replica/peers/clock/node-clock.ts',
     find: 'savesAhead * (this.monotonicNow - beganAtMs),',
     replace: '0,',
     tests: ['src/replica/slow-disk.test.ts'],
@@ -38,7 +38,7 @@ export const operatorMutations: readonly Mutation[] = [
   {
     name: 'slow-disk-after-a-pause',
     guarantee: 'a slow disk does not delay the timestamp of the first write after a pause',
-    file: 'src/replica/peers/node-clock.ts',
+    file: 'src/replica/peers/clock/node-clock.ts',
     find: 'else if (this.#aheadMs > boundAheadMs) this.reserve(this.#hasPromised)?.catch(() => undefined);',
     replace: '',
     tests: ['src/replica/slow-disk.test.ts'],

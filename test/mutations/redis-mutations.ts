@@ -30,7 +30,7 @@ export const redisMutations: readonly Mutation[] = [
   {
     name: 'redis-unknown-is-no-failure',
     guarantee: 'a Redis client is told that a write which missed its quorum may be there',
-    file: 'src/frontends/redis/store-replies.ts',
+    file: 'src/frontends/redis/engine/store-replies.ts',
     find: "if (kind === 'unknown') return errorReply(",
     replace: 'if (!kind) return errorReply(',
     tests: [stories],
@@ -38,7 +38,7 @@ export const redisMutations: readonly Mutation[] = [
   {
     name: 'redis-no-quorum-is-no-null',
     guarantee: 'a read without a quorum is an error for a Redis client, not a null',
-    file: 'src/frontends/execute-operation.ts',
+    file: 'src/frontends/operations/execute-operation.ts',
     find: "!(read.code === 'SIBLINGS' && way === 'plain delete')",
     replace: "read.code === 'SIBLINGS' && way !== 'plain delete'",
     tests: [stories],
@@ -57,15 +57,15 @@ export const redisMutations: readonly Mutation[] = [
     file: 'src/frontends/redis/strings/set-command.ts',
     find: 'return condition === undefined && !wantsOld && !keepsExpiry;',
     replace: 'return condition === undefined && !wantsOld;',
-    tests: ['src/frontends/redis/operation.test.ts'],
+    tests: ['src/frontends/redis/engine/operation.test.ts'],
   },
   {
     name: 'redis-delete-meets-late-writes',
     guarantee: 'DEL writes a tombstone also where there seems to be nothing',
-    file: 'src/frontends/redis/key-cell.ts',
+    file: 'src/frontends/redis/engine/key-cell.ts',
     find: "if (this.#value === undefined) return { kind: 'delete' };",
     replace: "if (this.#value === undefined) return { kind: 'keep' };",
-    tests: ['src/frontends/redis/operation.test.ts'],
+    tests: ['src/frontends/redis/engine/operation.test.ts'],
   },
   {
     name: 'redis-script-begins-anew',
@@ -78,10 +78,10 @@ export const redisMutations: readonly Mutation[] = [
   {
     name: 'redis-long-step-begins-anew',
     guarantee: 'a long script or transaction rests on what its keys hold when it takes effect',
-    file: 'src/frontends/redis/long-operation.ts',
+    file: 'src/frontends/redis/engine/time-sliced-operation.ts',
     find: 'if (this.#versionOf === undefined || !isSame(this.#versionOf, versionOf)) {',
     replace: 'if (this.#versionOf === undefined) {',
-    tests: ['src/frontends/redis/long-operation.test.ts'],
+    tests: ['src/frontends/redis/engine/time-sliced-operation.test.ts'],
   },
   {
     name: 'redis-script-memory-ends',
@@ -102,7 +102,7 @@ export const redisMutations: readonly Mutation[] = [
   {
     name: 'redis-no-false-transaction',
     guarantee: 'a transaction on several keys is one step',
-    file: 'src/frontends/redis/plan.ts',
+    file: 'src/frontends/redis/engine/plan.ts',
     find: 'if (isOneOperation && !(areCostly && isPlain) && areTogether)',
     replace: 'if (isOneOperation && session.areGrouped(keys))',
     tests: ['src/frontends/redis/transactions/transfers.test.ts'],
@@ -118,10 +118,10 @@ export const redisMutations: readonly Mutation[] = [
   {
     name: 'redis-touch-replaces-no-later-write',
     guarantee: 'a new expiry of a key that each region writes brings no older value back',
-    file: 'src/frontends/execute-operation.ts',
+    file: 'src/frontends/operations/execute-operation.ts',
     find: '[content, change, version?.dot]',
     replace: '[content, change, undefined]',
-    tests: ['src/frontends/redis/free-keys.test.ts'],
+    tests: ['src/frontends/redis/home/active-active-keys.test.ts'],
   },
   {
     name: 'redis-waiters-see-what-came-before',
@@ -134,10 +134,10 @@ export const redisMutations: readonly Mutation[] = [
   {
     name: 'redis-last-value-counts',
     guarantee: 'of a key that MSET names twice the last value is written',
-    file: 'src/frontends/redis/operation-cells.ts',
+    file: 'src/frontends/redis/engine/operation-cells.ts',
     find: 'if (known !== undefined) return known.cell;',
     replace: 'if (known !== undefined) return this.#cellOf(stored, name, database).cell;',
-    tests: ['src/frontends/redis/several-keys.test.ts'],
+    tests: ['src/frontends/redis/engine/key-batches.test.ts'],
   },
   {
     name: 'redis-key-order',
@@ -270,26 +270,26 @@ export const redisMutations: readonly Mutation[] = [
   {
     name: 'scan-counts-who-vouches',
     guarantee: 'a scan rests on R owners that vouch for holding all they acknowledged',
-    file: 'src/replica/requests/coordinate-scan.ts',
+    file: 'src/replica/requests/coordinator/coordinate-scan.ts',
     find: "return owners.filter((owner) => states.get(owner)?.get(partition)?.vouched === 'yes');",
     replace: 'return owners.filter((owner) => states.has(owner));',
-    tests: ['src/replica/requests/coordinate-scan.test.ts'],
+    tests: ['src/replica/requests/coordinator/coordinate-scan.test.ts'],
   },
   {
     name: 'scan-alone-only-where-others-hold-the-same',
     guarantee: 'a node lists for itself only the partitions of which R owners hold what it holds',
-    file: 'src/replica/requests/coordinate-scan.ts',
+    file: 'src/replica/requests/coordinator/coordinate-scan.ts',
     find: 'return equals.length >= this.#r ? equals : undefined;',
     replace: 'return equals.length > 0 ? equals : undefined;',
-    tests: ['src/replica/requests/coordinate-scan.test.ts'],
+    tests: ['src/replica/requests/coordinator/coordinate-scan.test.ts'],
   },
   {
     name: 'scan-ends-with-the-shortest-answer',
     guarantee: 'a page of a scan ends where the first owner stopped, so that no key is passed over',
-    file: 'src/replica/requests/coordinate-scan.ts',
+    file: 'src/replica/requests/coordinator/coordinate-scan.ts',
     find: 'return compareTokens(left, right) <= 0 ? left : right;',
     replace: 'return compareTokens(left, right) > 0 ? left : right;',
-    tests: ['src/replica/requests/coordinate-scan.test.ts'],
+    tests: ['src/replica/requests/coordinator/coordinate-scan.test.ts'],
   },
   {
     name: 'redis-first-bytes-wait',
@@ -318,7 +318,7 @@ export const redisMutations: readonly Mutation[] = [
   {
     name: 'redis-scripts-of-a-batch-have-own-seeds',
     guarantee: 'each script of a batch has random numbers of its own',
-    file: 'src/frontends/redis/operation-cells.ts',
+    file: 'src/frontends/redis/engine/operation-cells.ts',
     find: 'this.#seeds++',
     replace: 'this.#seeds',
     tests: ['src/frontends/redis/transactions/shared-batches.test.ts'],
@@ -368,7 +368,7 @@ export const redisMutations: readonly Mutation[] = [
   {
     name: 'redis-fields-expire-by-the-majority',
     guarantee: 'a field lasts its TTL for atomic updates, however the clocks differ',
-    file: 'src/frontends/redis/key-cell.ts',
+    file: 'src/frontends/redis/engine/key-cell.ts',
     find: 'value.hideExpired(this.time.earliestMs)',
     replace: 'value.hideExpired(this.time.nowMs)',
     tests: ['src/frontends/redis/collections/field-expiry-at-nodes.test.ts'],
@@ -384,7 +384,7 @@ export const redisMutations: readonly Mutation[] = [
   {
     name: 'redis-batch-drops-stalled-requests',
     guarantee: 'a request whose client gave up during a stall replaces no newer write, also in a batch',
-    file: 'src/frontends/redis/operation-queues.ts',
+    file: 'src/frontends/redis/engine/operation-queues.ts',
     find: 'node.isLeftBehind(part.session)',
     replace: 'node === undefined',
     tests: ['src/frontends/redis/transactions/stalled-batch.test.ts'],
@@ -408,7 +408,7 @@ export const redisMutations: readonly Mutation[] = [
   {
     name: 'messages-follow-their-change',
     guarantee: 'what a script publishes leaves only once its change has taken effect',
-    file: 'src/frontends/redis/operation.ts',
+    file: 'src/frontends/redis/engine/operation.ts',
     find: 'const changes = (this.#changes = cells.changes);',
     replace: 'const changes = (this.#changes = cells.changes);\n      void cells.messages?.send();',
     tests: [messages],

@@ -40,7 +40,7 @@ export const regionMutations: readonly Mutation[] = [
   {
     name: 'region-writes-go-home',
     guarantee: 'a region that follows makes no version by a write',
-    file: 'src/replica/requests/request-sender.ts',
+    file: 'src/replica/requests/coordinator/request-sender.ts',
     find: '? problemWithHome(homes?.of(write))',
     replace: '? undefined',
     tests: twoRegions,

@@ -88,7 +88,7 @@ export const healingMutations: readonly Mutation[] = [
   {
     name: 'lists-bounded-before-allocation',
     guarantee: 'the length of a list from a peer is checked before anything is made of it',
-    file: 'src/core/field-bytes.ts',
+    file: 'src/core/bytes/field-io.ts',
     find: 'if (count > max) {',
     replace: 'if (count < 0) {',
     tests: ['src/protocol/message-codec.test.ts'],

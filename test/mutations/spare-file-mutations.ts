@@ -26,7 +26,7 @@ export const spareFileMutations: readonly Mutation[] = [
     file: 'src/storage/log/spare-files.ts',
     find: 'if (await file.isShared()) return false;',
     replace: '',
-    tests: ['src/storage/log/spare-files.test.ts', 'src/storage/upkeep/backup.test.ts'],
+    tests: ['src/storage/log/spare-files.test.ts', 'src/storage/maintenance/backup.test.ts'],
   },
   {
     name: 'spare-file-being-read',

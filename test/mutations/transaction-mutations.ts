@@ -17,7 +17,7 @@ export const transactionMutations: readonly Mutation[] = [
   {
     name: 'store-errors-abort-the-transaction',
     guarantee: 'an error of the store never stays with one command while the others commit',
-    file: 'src/frontends/redis/operation.ts',
+    file: 'src/frontends/redis/engine/operation.ts',
     find: 'if (!isRefusalOfCommand(error)) throw error;\n        reply = error.reply;',
     replace: 'if (error instanceof MissingPages) throw error;\n        reply = replyOfThrown(error);',
     tests: [aborted],
@@ -25,7 +25,7 @@ export const transactionMutations: readonly Mutation[] = [
   {
     name: 'an-abort-spares-the-batch',
     guarantee: 'a transaction that is aborted by a temporary error does not fail the others of its batch',
-    file: 'src/frontends/redis/operation-queues.ts',
+    file: 'src/frontends/redis/engine/operation-queues.ts',
     find: 'failed.length > 1 && !this.#isUnavailable &&',
     replace: "failed.length > 1 && !answer.text.startsWith('TRYAGAIN') &&",
     tests: [aborted],

@@ -82,7 +82,7 @@ export const uptimeMutations: readonly Mutation[] = [
   {
     name: 'field-expiry-is-expiry-only',
     guarantee: 'changing the expiry of a hash field does not undo a hinted delete',
-    file: 'src/frontends/redis/key-cell.ts',
+    file: 'src/frontends/redis/engine/key-cell.ts',
     find: 'if (this.#value !== undefined) this.#expiryChanges++;',
     replace: '',
     tests: ['src/frontends/redis/collections/field-expiry-at-nodes.test.ts'],
@@ -90,7 +90,7 @@ export const uptimeMutations: readonly Mutation[] = [
   {
     name: 'message-number-wraps',
     guarantee: 'messages keep flowing after their 32-bit number has wrapped',
-    file: 'src/core/serial-number.ts',
+    file: 'src/core/clock/serial-number.ts',
     find: 'expected + ((lowBits - expected) | 0)',
     replace: 'lowBits',
     tests: wrapping,

@@ -16,18 +16,18 @@ export const workerMutations: readonly Mutation[] = [
   {
     name: 'workers-hint-on-another-machine',
     guarantee: 'the hint for an owner is not kept on the machine of another copy where there is one without',
-    file: 'src/replica/requests/routing.ts',
+    file: 'src/replica/requests/coordinator/routing.ts',
     find: '!taken.has(zones.get(fallback))',
     replace: 'true',
-    tests: ['src/replica/requests/routing.test.ts'],
+    tests: ['src/replica/requests/coordinator/routing.test.ts'],
   },
   {
     name: 'workers-read-where-hints-are',
     guarantee: 'a read asks the very nodes that a write has given hints to',
-    file: 'src/replica/requests/routing.ts',
+    file: 'src/replica/requests/coordinator/routing.ts',
     find: 'targets.push(fallback);\n    asked.add(fallback);',
     replace: 'targets.push(fallback);',
-    tests: ['src/replica/requests/routing.test.ts'],
+    tests: ['src/replica/requests/coordinator/routing.test.ts'],
   },
   {
     name: 'workers-not-left-behind',

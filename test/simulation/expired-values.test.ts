@@ -7,7 +7,7 @@ import { defaultTiming } from '../../src/core/config.ts';
 import { levelFor } from '../../src/core/ring/cluster-level.ts';
 import { murmurHash } from '../../src/core/ring/token.ts';
 import { murmur3 } from '../../src/core/ring/partitioner.ts';
-import { crc32 } from '../../src/core/crc32.ts';
+import { crc32 } from '../../src/core/bytes/crc32.ts';
 import { stubOf } from '../../src/core/record/expired-stub.ts';
 import { encodeRecord, type StoredRecord } from '../../src/core/record/record.ts';
 import { KeyState } from '../../src/replica/consensus/key-state.ts';

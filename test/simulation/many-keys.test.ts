@@ -6,7 +6,7 @@ import { test } from 'node:test';
 import { limits } from '../../src/core/limits.ts';
 import { levelFor } from '../../src/core/ring/cluster-level.ts';
 import type { NodeApi } from '../../src/replica/node-api.ts';
-import type { ScanOutcome, ScanPlace } from '../../src/replica/requests/request-outcomes.ts';
+import type { ScanOutcome, ScanPlace } from '../../src/replica/requests/api/request-outcomes.ts';
 import { inMacrotask } from '../../src/sim/kernel/drain.ts';
 import { runWorld, type World } from '../../src/sim/kernel/simulation.ts';
 import { ordinaryCluster } from '../../src/sim/ordinary-cluster.ts';

@@ -4,7 +4,7 @@ import assert from 'node:assert/strict';
 import { createHash } from 'node:crypto';
 import { test } from 'node:test';
 
-import { createDeferred } from '../../src/core/open-promise.ts';
+import { createDeferred } from '../../src/core/async/deferred.ts';
 import { murmur3 } from '../../src/core/ring/partitioner.ts';
 import { decodeMessage } from '../../src/protocol/message-codec.ts';
 import { limitMemory } from '../../src/sim/clients/scarce-memory.ts';

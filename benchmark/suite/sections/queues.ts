@@ -9,7 +9,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 
 import { Queue, Worker, type Job } from 'bullmq';
 
-import { createDeferred } from '../../../src/core/open-promise.ts';
+import { createDeferred } from '../../../src/core/async/deferred.ts';
 import { countMs, latencies, percentilesOf } from '../../latencies.ts';
 import { alternately, type Bench } from '../bench.ts';
 import type { RunningContestant } from '../contestants.ts';

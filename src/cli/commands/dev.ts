@@ -5,7 +5,7 @@ import { resolve } from 'node:path';
 
 import { Command } from 'commander';
 
-import { createDeferred } from '../../core/open-promise.ts';
+import { createDeferred } from '../../core/async/deferred.ts';
 import { nodesMax, TestCluster } from '../../testing/test-cluster.ts';
 import { formatTable, say } from '../../program/terminal.ts';
 import { parseInteger, withExamples, withPrivateFiles } from '../options/command-options.ts';

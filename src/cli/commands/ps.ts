@@ -10,7 +10,7 @@ import {
   type LocalCluster,
 } from '../../server/local-cluster/local-cluster.ts';
 import { healthOf, readinessOf } from '../../program/api-client/health-check.ts';
-import { formatDuration } from '../../core/duration-text.ts';
+import { formatDuration } from '../../core/text/format-duration.ts';
 import { formatTable, say } from '../../program/terminal.ts';
 
 export const psCommand = withExamples(

@@ -12,7 +12,7 @@ import { resolve } from 'node:path';
 import { Command, InvalidArgumentError, Option } from 'commander';
 
 import type { Durability } from '../../core/config.ts';
-import { createDeferred } from '../../core/open-promise.ts';
+import { createDeferred } from '../../core/async/deferred.ts';
 import { errorMessageOf, isError } from '../../core/errors.ts';
 import { programLimits } from '../../program/program-limits.ts';
 import type { Observer } from '../../ports/observer.ts';

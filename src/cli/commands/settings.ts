@@ -1,7 +1,7 @@
 /** `mini-dynamo settings`: shows the cluster-wide settings, and changes them online. */
 
-import { sizeWarnings } from '../../frontends/caches-schema.ts';
-import { withAmbiguousNumbersQuoted } from '../../program/json-file.ts';
+import { sizeWarnings } from '../../frontends/schemas/caches-schema.ts';
+import { withAmbiguousNumbersQuoted } from '../../program/json/json-file.ts';
 import { cachesText, endedText, settingsText } from '../output/settings-text.ts';
 import { UsageFailure } from '../../program/command-failure.ts';
 import { withExamples } from '../options/command-options.ts';

@@ -20,8 +20,8 @@ import { loginVariable } from '../../program/api-client/login.ts';
 import { clientAddressOf, quorumFor, startedNodes } from '../../config/cluster-settings.ts';
 import { parseNodesFile } from '../../config/nodes-file.ts';
 import { UsageFailure } from '../../program/command-failure.ts';
-import { parseJson, readJsonText } from '../../program/json-file.ts';
-import { lineOf, withMember } from '../../program/json-member.ts';
+import { parseJson, readJsonText } from '../../program/json/json-file.ts';
+import { lineOf, withMember } from '../../program/json/json-member.ts';
 import { reasonOf } from '../../program/system-error.ts';
 import {
   createAuthority,

@@ -2,7 +2,7 @@
 
 import { Command, InvalidArgumentError, Option } from 'commander';
 
-import { fractionWarning } from '../../core/ambiguous-number.ts';
+import { fractionWarning } from '../../core/text/ambiguous-number.ts';
 import { remark } from '../../program/terminal.ts';
 import { parseAddress, type Address } from '../../program/address.ts';
 import { defaultConfigPath, defaultDataRoot } from '../../config/nodes-file-choice.ts';

@@ -2,7 +2,7 @@
 
 import { levelFor } from '../../core/ring/cluster-level.ts';
 import { namedPartitions } from '../../core/ring/cluster-record.ts';
-import { formatDuration } from '../../core/duration-text.ts';
+import { formatDuration } from '../../core/text/format-duration.ts';
 import { formatBytes, formatTable } from '../../program/terminal.ts';
 import type { ClusterPage, PlanPage } from '../../frontends/http/openapi/response-schemas.ts';
 

@@ -1,6 +1,6 @@
 /** Formats the output of the `regions` command. */
 
-import { durationText, formatDuration } from '../../core/duration-text.ts';
+import { durationText, formatDuration } from '../../core/text/format-duration.ts';
 import { formatTable } from '../../program/terminal.ts';
 import type { AnswerTo } from '../../program/api-client/routes.ts';
 

@@ -18,8 +18,8 @@ import { faultKinds, type FaultKind } from '../../sim/plans/fault-kinds.ts';
 import { frailNodesMax, type SwarmPlan } from '../../sim/plans/swarm-plan.ts';
 import { scenarios } from '../../sim/scenarios/scenario-list.ts';
 import { uniqueValueBytesMin } from '../../sim/clients/unique-value.ts';
-import { problemsOf } from '../../program/schema-problems.ts';
-import { parseJson, readJsonText } from '../../program/json-file.ts';
+import { problemsOf } from '../../program/json/schema-problems.ts';
+import { parseJson, readJsonText } from '../../program/json/json-file.ts';
 import { printedCommand } from '../../program/printed-command.ts';
 
 export interface Scenario {

@@ -11,7 +11,7 @@ import { inMacrotask } from '../../sim/kernel/drain.ts';
 import { playStory, type PlayedStory } from '../../sim/stories/play-story.ts';
 import { storySeed } from '../../sim/stories/story-script.ts';
 import { CommandFailure, UsageFailure } from '../../program/command-failure.ts';
-import { readJsonText } from '../../program/json-file.ts';
+import { readJsonText } from '../../program/json/json-file.ts';
 import { say } from '../../program/terminal.ts';
 
 /** Plays a story. `source` is a file path, a playground link, or just the link's fragment (starting with `#`). */

@@ -11,7 +11,7 @@
  * intent is the provisional version that a multi-key transaction writes before it commits.
  */
 
-import { hlcCounterMax } from '../hybrid-logical-clock.ts';
+import { hlcCounterMax } from '../clock/hybrid-logical-clock.ts';
 import { reservedBallotAgainst } from '../record/reserved-ballots.ts';
 import { compareDots, type Dot } from '../record/dot.ts';
 import { isUpToBase, type Ancestor } from '../record/history.ts';

@@ -6,7 +6,7 @@
  * So the rule compares write times. An adopted value keeps its original write time, which marks it as a copy.
  */
 
-import { compareTimes } from '../hybrid-logical-clock.ts';
+import { compareTimes } from '../clock/hybrid-logical-clock.ts';
 import { compareDots } from '../record/dot.ts';
 import { valueTime, writtenOf, type VersionWithHistory } from '../record/history.ts';
 import type { LateVersion } from '../ring/homes.ts';

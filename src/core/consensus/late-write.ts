@@ -7,7 +7,7 @@
  * a rewrite. The late write is then inserted into the key's history at its own timestamp, and the round builds on that write.
  */
 
-import { compareTimes } from '../hybrid-logical-clock.ts';
+import { compareTimes } from '../clock/hybrid-logical-clock.ts';
 import type { Dot } from '../record/dot.ts';
 import { writtenTime } from '../record/former-dot.ts';
 import {

@@ -3,8 +3,8 @@
  * atomic operation. A key that is configured to keep siblings (concurrent versions) never belongs to a group.
  */
 
-import { equalBytes } from '../bytes.ts';
-import type { KeyFilter } from '../key-branch.ts';
+import { equalBytes } from '../bytes/bytes.ts';
+import type { KeyFilter } from '../keys/key-branch.ts';
 import { keyBytes, keyOf, type KeyBytes } from '../record/key-bytes.ts';
 import type { SiblingKeys } from '../siblings/sibling-keys.ts';
 import { NamedGroups } from './named-groups.ts';

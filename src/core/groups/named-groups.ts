@@ -10,7 +10,7 @@
  * `@db1/{shop}:stock` is in the group `{shop}`.
  */
 
-import type { KeyFilter } from '../key-branch.ts';
+import type { KeyFilter } from '../keys/key-branch.ts';
 import { beginsWith, keyBytes, type KeyBytes } from '../record/key-bytes.ts';
 import { isLedger } from '../transactions/ledger.ts';
 import type { Partitioner } from '../ring/partitioner.ts';

@@ -9,7 +9,7 @@ import {
   type Branch,
   type Entry,
   type TreePage,
-} from './page.ts';
+} from '../btree/page.ts';
 
 export interface PageLimits {
   /** A page larger than this is split, unless it has only one entry. */

@@ -10,10 +10,10 @@
  * even if a log replay restores the page.
  */
 
-import { readUint16, readUint48, writeUint16, writeUint32, writeUint48 } from '../bytes.ts';
-import { crc32 } from '../crc32.ts';
+import { readUint16, readUint48, writeUint16, writeUint32, writeUint48 } from '../bytes/bytes.ts';
+import { crc32 } from '../bytes/crc32.ts';
 import { StoreError } from '../errors.ts';
-import type { HlcTime } from '../hybrid-logical-clock.ts';
+import type { HlcTime } from '../clock/hybrid-logical-clock.ts';
 import type { Dot } from '../record/dot.ts';
 
 /** A page name, `nameBytes` bytes long. */

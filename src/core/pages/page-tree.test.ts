@@ -3,12 +3,12 @@ import { test } from 'node:test';
 import fc from 'fast-check';
 
 import { textOfName, StoredPages } from '../../../test/support/pages/stored-pages.ts';
-import { compareBytes } from '../bytes.ts';
+import { compareBytes } from '../bytes/bytes.ts';
 import type { PageLimits } from './page-cut.ts';
 import type { PageName } from './page-name.ts';
 import { MissingPages, pageLimits, PageTree, type PageSource } from './page-tree.ts';
-import type { Entry, Page } from './page.ts';
-import { keyOfName } from './tree-keys.ts';
+import type { Entry, Page } from '../btree/page.ts';
+import { keyOfName } from '../btree/tree-keys.ts';
 
 const encoder = new TextEncoder();
 const decoder = new TextDecoder();

@@ -8,7 +8,7 @@
  * Simplification: a small page is merged with one neighbour; entries are not otherwise rebalanced between pages.
  */
 
-import { compareBytes } from '../bytes.ts';
+import { compareBytes } from '../bytes/bytes.ts';
 import { StoreError } from '../errors.ts';
 import {
   branchesOf,
@@ -36,8 +36,8 @@ import {
   type Page,
   type TreePage,
   type TreesPage,
-} from './page.ts';
-import { PageMap } from './page-map.ts';
+} from '../btree/page.ts';
+import { PageMap } from '../btree/page-map.ts';
 import type { NewPages, PageName } from './page-name.ts';
 
 /** Looks up pages that are in memory. */

@@ -3,7 +3,7 @@ import test from 'node:test';
 
 import fc from 'fast-check';
 
-import { crc32 } from '../crc32.ts';
+import { crc32 } from '../bytes/crc32.ts';
 import { copyHistoryAfter } from './copied-history.ts';
 import { hideFields } from './hidden-fields.ts';
 import { ancestorsMax, historyAfter, longAncestorsMax, type History } from './history.ts';

@@ -3,7 +3,7 @@
  * update. The encoded result equals that of `historyAfter`, which handles every case that is not a plain copy.
  */
 
-import { readUint16, readUint48 } from '../bytes.ts';
+import { readUint16, readUint48 } from '../bytes/bytes.ts';
 import { attemptMsMax } from './hidden-fields.ts';
 import { ancestorOf, ancestorsMax, isRecent, type History, type Proposal } from './history.ts';
 import { ancestorBytes, repeatsFlag, versionField, wholeFlag, type StoredRecord } from './record.ts';

@@ -5,7 +5,7 @@
  * generation of that node's disk. A node whose disk was lost or rolled back comes back as a new actor, so it can never issue a dot twice.
  */
 
-import { compareTimes, type HlcTime } from '../hybrid-logical-clock.ts';
+import { compareTimes, type HlcTime } from '../clock/hybrid-logical-clock.ts';
 
 export interface Dot extends HlcTime {
   /** The writer's id. It is part of the ETag, so it is limited to 1 to 255 printable ASCII characters, excluding space and `"`. */

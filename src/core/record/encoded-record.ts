@@ -1,6 +1,6 @@
 /** Reads individual fields of an encoded record (record.ts) without decoding the whole record. */
 
-import { readUint16, readUint48 } from '../bytes.ts';
+import { readUint16, readUint48 } from '../bytes/bytes.ts';
 import { outOfRange, StoreError } from '../errors.ts';
 import { recordKeyOffset, tombstoneFlag } from './record.ts';
 import type { Token } from '../ring/token.ts';

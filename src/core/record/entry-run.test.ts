@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
-import { readUint32 } from '../bytes.ts';
-import { crc32 } from '../crc32.ts';
+import { readUint32 } from '../bytes/bytes.ts';
+import { crc32 } from '../bytes/crc32.ts';
 import { decodeRun, encodeRun, entryHeaderBytes } from './entry-run.ts';
 import { runOf } from '../../../test/support/core/entry-run-contract.ts';
 import { StoreError } from '../errors.ts';

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
 
-import { crc32 } from '../crc32.ts';
+import { crc32 } from '../bytes/crc32.ts';
 import { seenOne } from '../siblings/seen.ts';
 import { joinedActor, joinRecords, plainRecordOf, recordOf, siblingsOf } from '../siblings/sibling-record.ts';
 import { stubOf } from './expired-stub.ts';

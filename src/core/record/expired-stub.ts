@@ -12,8 +12,8 @@
  * siblings that a returning replica may hold.
  */
 
-import { readUint16, writeUint16, writeUint32 } from '../bytes.ts';
-import type { Checksum } from '../crc32.ts';
+import { readUint16, writeUint16, writeUint32 } from '../bytes/bytes.ts';
+import type { Checksum } from '../bytes/crc32.ts';
 import { assert } from '../errors.ts';
 import { encodeSiblings, siblingsType } from '../siblings/sibling-bytes.ts';
 import { holdsSiblings, joinedActor, siblingsOf } from '../siblings/sibling-record.ts';

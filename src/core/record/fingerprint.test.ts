@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
 import { Fingerprints } from './fingerprint.ts';
-import { compareTimes, wallMsMax, zeroTime } from '../hybrid-logical-clock.ts';
+import { compareTimes, wallMsMax, zeroTime } from '../clock/hybrid-logical-clock.ts';
 import { writeVersionWords } from '../tree/version-sum.ts';
 
 const versions = fc.record({

@@ -14,7 +14,7 @@
  */
 
 import { outOfRange } from '../errors.ts';
-import type { HlcTime } from '../hybrid-logical-clock.ts';
+import type { HlcTime } from '../clock/hybrid-logical-clock.ts';
 import type { Token } from '../ring/token.ts';
 
 /** Number of words in a fingerprint, and in a token. */

@@ -14,7 +14,7 @@
  */
 
 import type { Timing } from '../config.ts';
-import { compareTimes, type HlcTime } from '../hybrid-logical-clock.ts';
+import { compareTimes, type HlcTime } from '../clock/hybrid-logical-clock.ts';
 import type { Dot } from './dot.ts';
 
 const blockMs = 1_024;

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
-import { crc32 } from '../crc32.ts';
+import { crc32 } from '../bytes/crc32.ts';
 import { hideFields } from './hidden-fields.ts';
 import { ancestorOf, ancestorsMax, fateOf, historyAfter, writtenOf, type History } from './history.ts';
 import { decodeRecord, encodeRecord, type StoredRecord } from './record.ts';

@@ -7,8 +7,8 @@
  * level 1 mistake the fake ancestor for a real one, and copy it into later versions. The checksum detects such a stale `written`.
  */
 
-import { crc32 } from '../crc32.ts';
-import { compareTimes, wallMsMax, type HlcTime } from '../hybrid-logical-clock.ts';
+import { crc32 } from '../bytes/crc32.ts';
+import { compareTimes, wallMsMax, type HlcTime } from '../clock/hybrid-logical-clock.ts';
 import type { Ancestor, History } from './history.ts';
 
 /** The `actorSum` that identifies `lastTransaction`. It is stored on disk, so it must never change; hidden-fields.test.ts checks this. */

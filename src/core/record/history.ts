@@ -9,9 +9,9 @@
  * a version that stores an unchanged value under a later ballot.
  */
 
-import type { ByteRange } from '../bytes.ts';
-import { crc32 } from '../crc32.ts';
-import { compareTimes, type HlcTime } from '../hybrid-logical-clock.ts';
+import type { ByteRange } from '../bytes/bytes.ts';
+import { crc32 } from '../bytes/crc32.ts';
+import { compareTimes, type HlcTime } from '../clock/hybrid-logical-clock.ts';
 import { compareDots, type Dot } from './dot.ts';
 import { writtenTime } from './former-dot.ts';
 import type { TaggedFields } from './tagged-fields.ts';

@@ -1,7 +1,7 @@
 /** A key represented as a range of a larger array, so that it can be read without copying. */
 
 import { outOfRange } from '../errors.ts';
-import { equalRanges } from '../bytes.ts';
+import { equalRanges } from '../bytes/bytes.ts';
 import type { Token } from '../ring/token.ts';
 
 export interface KeyBytes {

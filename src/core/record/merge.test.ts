@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
-import { crc32 } from '../crc32.ts';
+import { crc32 } from '../bytes/crc32.ts';
 import { compareVersions, mergeRecords, supersedes } from './merge.ts';
 import { decodeRecord, encodeRecord, type StoredRecord } from './record.ts';
 import { murmur3 } from '../ring/partitioner.ts';

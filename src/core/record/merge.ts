@@ -8,7 +8,7 @@
  * tie is broken by tombstone flag, checksum, expiry and finally the raw bytes, so that all replicas still converge.
  */
 
-import { compareBytes } from '../bytes.ts';
+import { compareBytes } from '../bytes/bytes.ts';
 import { compareDots } from './dot.ts';
 import { assert } from '../errors.ts';
 import type { StoredRecord, VersionDigest } from './record.ts';

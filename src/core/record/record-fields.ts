@@ -3,7 +3,7 @@
 import type { Dot } from './dot.ts';
 import { StoreError } from '../errors.ts';
 import type { History } from './history.ts';
-import { wallMsMax } from '../hybrid-logical-clock.ts';
+import { wallMsMax } from '../clock/hybrid-logical-clock.ts';
 import { checkActor, checkContentType } from './record-text.ts';
 
 const keyBytesFormatMax = 0xffff;

@@ -1,6 +1,6 @@
 /** Reads properties of a record's value directly from the encoded bytes, so that callers can copy the value without creating a subarray. */
 
-import { readUint32 } from '../bytes.ts';
+import { readUint32 } from '../bytes/bytes.ts';
 import type { StoredRecord } from './record.ts';
 
 /** Length of the value, which is the last field of the record; 0 for a tombstone. */

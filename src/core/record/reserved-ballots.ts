@@ -3,7 +3,7 @@
  * can use these ballots without a prepare phase, so replicas must not promise them to any other proposer.
  */
 
-import { hlcCounterMax } from '../hybrid-logical-clock.ts';
+import { hlcCounterMax } from '../clock/hybrid-logical-clock.ts';
 import { compareDots, type Dot } from './dot.ts';
 
 /** Number of ballots that a version reserves. */

@@ -15,9 +15,9 @@
  * to ignore requires a new compatibility level.
  */
 
-import { readUint16, readUint48, writeUint16, writeUint48 } from '../bytes.ts';
+import { readUint16, readUint48, writeUint16, writeUint48 } from '../bytes/bytes.ts';
 import { StoreError } from '../errors.ts';
-import type { HlcTime } from '../hybrid-logical-clock.ts';
+import type { HlcTime } from '../clock/hybrid-logical-clock.ts';
 
 export interface TaggedFields {
   /**

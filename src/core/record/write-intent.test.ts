@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 
-import { crc32 } from '../crc32.ts';
+import { crc32 } from '../bytes/crc32.ts';
 import { encodeIntent, decodeIntent, possibleRecords } from './write-intent.ts';
 import { decodeRecord, encodeRecord, verifyRecord } from './record.ts';
 import { murmur3 } from '../ring/partitioner.ts';

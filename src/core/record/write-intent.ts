@@ -13,8 +13,8 @@
  * written through consensus. It is never a tombstone and never expires, so no replica garbage-collects it.
  */
 
-import type { Checksum } from '../crc32.ts';
-import { FieldReader, FieldWriter } from '../field-bytes.ts';
+import type { Checksum } from '../bytes/crc32.ts';
+import { FieldReader, FieldWriter } from '../bytes/field-io.ts';
 import { StoreError } from '../errors.ts';
 import type { Dot } from './dot.ts';
 import { historyAfter } from './history.ts';

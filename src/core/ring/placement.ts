@@ -17,7 +17,7 @@
 
 import type { Member, NodeId } from '../config.ts';
 import { StoreError } from '../errors.ts';
-import { jointOwners, type Holders } from '../quorum.ts';
+import { jointOwners, type Holders } from './quorum.ts';
 import { firstLevel } from './cluster-level.ts';
 import { assignLeads } from './placement-leads.ts';
 import { assignOwners } from './placement-owners.ts';

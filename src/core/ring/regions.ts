@@ -12,7 +12,7 @@
  */
 
 import type { NodeId, QuorumSettings, SharedSettings } from '../config.ts';
-import { crc32 } from '../crc32.ts';
+import { crc32 } from '../bytes/crc32.ts';
 import type { PartitionerName } from './partitioner.ts';
 
 /** A node of another region. */

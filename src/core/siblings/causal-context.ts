@@ -10,9 +10,9 @@
  * overwrite, it may then return the overwritten version until it has caught up.
  */
 
-import { readUint32, writeUint32 } from '../bytes.ts';
-import type { Checksum } from '../crc32.ts';
-import { compareTimes } from '../hybrid-logical-clock.ts';
+import { readUint32, writeUint32 } from '../bytes/bytes.ts';
+import type { Checksum } from '../bytes/crc32.ts';
+import { compareTimes } from '../clock/hybrid-logical-clock.ts';
 import { keyBytes, keyText } from '../record/key-bytes.ts';
 import { coversAny, partOfSeen, type Seen } from './seen.ts';
 import { decodeSeen, encodeSeen } from './sibling-bytes.ts';

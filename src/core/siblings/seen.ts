@@ -12,7 +12,7 @@
  * span is stored under the version's actor id, prefixed with `~`. Earlier releases preserve such spans.
  */
 
-import { compareTimes, type HlcTime } from '../hybrid-logical-clock.ts';
+import { compareTimes, type HlcTime } from '../clock/hybrid-logical-clock.ts';
 import { compareDots, type Dot } from '../record/dot.ts';
 
 /** The range of timestamps from `after` (exclusive) to `to` (inclusive). */

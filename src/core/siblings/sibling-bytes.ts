@@ -21,9 +21,9 @@
  * wall milliseconds and u16 counter. The encoding is canonical: equal states give identical bytes.
  */
 
-import { FieldReader, FieldWriter } from '../field-bytes.ts';
-import { lengthOf, type Field } from '../fields.ts';
-import type { HlcTime } from '../hybrid-logical-clock.ts';
+import { FieldReader, FieldWriter } from '../bytes/field-io.ts';
+import { lengthOf, type Field } from '../bytes/field-codecs.ts';
+import type { HlcTime } from '../clock/hybrid-logical-clock.ts';
 import { actorTexts, contentTypes } from '../record/record-text.ts';
 import type { Seen, Span } from './seen.ts';
 import type { Sibling, SiblingState } from './sibling-state.ts';

@@ -8,9 +8,9 @@
  * different order. If the dots do differ, anti-entropy reconciles the records.
  */
 
-import { equalBytes } from '../bytes.ts';
-import type { Checksum } from '../crc32.ts';
-import type { HlcTime } from '../hybrid-logical-clock.ts';
+import { equalBytes } from '../bytes/bytes.ts';
+import type { Checksum } from '../bytes/crc32.ts';
+import type { HlcTime } from '../clock/hybrid-logical-clock.ts';
 import { compareDots, type Dot } from '../record/dot.ts';
 import { compareVersions, mergeRecords } from '../record/merge.ts';
 import { decodeIntent } from '../record/write-intent.ts';

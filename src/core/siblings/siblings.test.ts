@@ -2,8 +2,8 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
 
-import { crc32 } from '../crc32.ts';
-import type { HlcTime } from '../hybrid-logical-clock.ts';
+import { crc32 } from '../bytes/crc32.ts';
+import type { HlcTime } from '../clock/hybrid-logical-clock.ts';
 import { compareDots, type Dot } from '../record/dot.ts';
 import { encodeRecord, type StoredRecord } from '../record/record.ts';
 import { contextOf, seenOf } from './causal-context.ts';

@@ -14,8 +14,8 @@
  * A ledger's key is `@db0/steps/<node>/<number>`. It belongs to no key group, and keeps no siblings.
  */
 
-import { FieldReader, FieldWriter } from '../field-bytes.ts';
-import { lengthOf, items, shortText, type Field } from '../fields.ts';
+import { FieldReader, FieldWriter } from '../bytes/field-io.ts';
+import { lengthOf, items, shortText, type Field } from '../bytes/field-codecs.ts';
 import { StoreError } from '../errors.ts';
 import type { Dot } from '../record/dot.ts';
 import { beginsWith, type KeyBytes } from '../record/key-bytes.ts';

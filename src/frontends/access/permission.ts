@@ -1,6 +1,6 @@
 /**
  * The permissions that requests need when authentication is enabled. Each HTTP route (`http/route.ts`) and each Redis command
- * (`redis/define-command.ts`) declares the permission that it needs.
+ * (`redis/command/define-command.ts`) declares the permission that it needs.
  *
  * A request that accesses no key may still need a permission, because it can use the node's CPU, reveal information or affect other
  * clients.

@@ -4,8 +4,8 @@
  * A user who may write a key may read it too, since most updates return the previous value.
  */
 
-import { equalRanges } from '../../core/bytes.ts';
-import { literalStartOf } from '../../core/glob.ts';
+import { equalRanges } from '../../core/bytes/bytes.ts';
+import { literalStartOf } from '../../core/keys/glob.ts';
 import type { PasswordHash } from './password-hash.ts';
 
 /** A user's entry in the users file. */

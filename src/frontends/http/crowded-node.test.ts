@@ -5,7 +5,7 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { ReadOutcome } from '../../replica/requests/request-outcomes.ts';
+import type { ReadOutcome } from '../../replica/requests/api/request-outcomes.ts';
 import type { MemoryNode } from '../../../test/support/frontends/memory-node.ts';
 import { multibulk, startRedisHarness } from '../../../test/support/redis/test-harness.ts';
 import { requestText, startHarness } from '../../../test/support/frontends/test-harness.ts';

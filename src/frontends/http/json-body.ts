@@ -6,7 +6,7 @@
  */
 
 import { StoreError } from '../../core/errors.ts';
-import { TimeSlices } from '../time-slices.ts';
+import { TimeSlices } from '../operations/time-slices.ts';
 
 export const jsonLimits = {
   /**

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { tooFewAnswered } from '../../../test/support/frontends/memory-node.ts';
 import { test } from 'node:test';
-import { createDeferred } from '../../core/open-promise.ts';
+import { createDeferred } from '../../core/async/deferred.ts';
 import { clientLimits } from '../client-limits.ts';
 import {
   requestText,

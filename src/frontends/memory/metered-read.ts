@@ -3,7 +3,7 @@
 import { errorCodeOf, errorMessageOf, StoreError } from '../../core/errors.ts';
 import type { Token } from '../../core/ring/token.ts';
 import { PagesBehind, type LoadedPages } from '../../replica/pages/tree-pages.ts';
-import type { ReadMemory } from '../../replica/requests/request-outcomes.ts';
+import type { ReadMemory } from '../../replica/requests/api/request-outcomes.ts';
 import type { Reservation } from './reservation.ts';
 
 const deferred = { code: 'OVERLOADED', message: 'the read has to wait for memory' } as const;

@@ -7,7 +7,7 @@
  */
 
 import { StoreError } from '../../core/errors.ts';
-import { sizeText } from '../../core/size-text.ts';
+import { sizeText } from '../../core/text/format-size.ts';
 import { clientLimits } from '../client-limits.ts';
 import type { BudgetWaiter, ReplyBudget } from './reply-budget.ts';
 

@@ -17,7 +17,7 @@ import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
 import { test, type TestContext } from 'node:test';
 import { tooFewAnswered } from '../../../test/support/frontends/memory-node.ts';
-import type { WriteOutcome } from '../../replica/requests/request-outcomes.ts';
+import type { WriteOutcome } from '../../replica/requests/api/request-outcomes.ts';
 import { treesFromBytes } from '../../replica/pages/tree-pages.ts';
 import { parseStory, renderStory } from '../../sim/stories/story-script.ts';
 import { splitInlineArguments } from './protocol/inline-arguments.ts';

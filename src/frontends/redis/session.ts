@@ -7,29 +7,29 @@
  * versions of a key that are kept side by side, as in Dynamo. Plain reads and writes use quorums, without Paxos.
  */
 
-import { equalBytes } from '../../core/bytes.ts';
+import { equalBytes } from '../../core/bytes/bytes.ts';
 import type { Dot } from '../../core/record/dot.ts';
 import { keyBytes } from '../../core/record/key-bytes.ts';
-import type { WaitingClient } from '../../replica/requests/admission-gate.ts';
+import type { WaitingClient } from '../../replica/requests/admission/admission-gate.ts';
 import type { Observer } from '../../ports/observer.ts';
 import type { Random } from '../../ports/random.ts';
 import type { Span } from '../../ports/tracing.ts';
 import { isAllowed, type Access } from '../access/access.ts';
 import type { Permission } from '../access/permission.ts';
 import type { User, Users } from '../access/users.ts';
-import type { Store } from '../execute-operation.ts';
+import type { Store } from '../operations/execute-operation.ts';
 import type { ReplyBudget } from '../memory/reply-budget.ts';
 import type { NodeApi } from '../../replica/node-api.ts';
-import type { ReadOutcome } from '../../replica/requests/request-outcomes.ts';
-import type { CommandError, ProtocolVersion, Reply } from './reply.ts';
-import { storedKeyOf, type Database } from './database.ts';
+import type { ReadOutcome } from '../../replica/requests/api/request-outcomes.ts';
+import type { CommandError, ProtocolVersion, Reply } from './protocol/reply.ts';
+import { storedKeyOf, type Database } from './databases/database.ts';
 import type { ClusterClients } from './cluster/cluster-clients.ts';
 import type { ClusterMember } from './cluster/cluster-slots.ts';
 import type { ClientsOfNodes } from './connection/clients-of-nodes.ts';
-import { currentSpan } from './command-span.ts';
+import { currentSpan } from './command/command-span.ts';
 import { SessionSubscriptions } from './pubsub/session-subscriptions.ts';
 import type { ScanPlaces } from './keys/scan-cursor.ts';
-import type { LastRead } from './last-read.ts';
+import type { LastRead } from './engine/decoded-value-cache.ts';
 import type { MeteredRequest, OperationMeter } from './memory/operation-meter.ts';
 import type { EarlierWrites } from './scripts/early-scripts.ts';
 import type { EventShares } from './pubsub/event-shares.ts';

@@ -14,7 +14,7 @@
 
 import { StoreError } from '../../core/errors.ts';
 import type { PageTree } from '../../core/pages/page-tree.ts';
-import { sizeText } from '../../core/size-text.ts';
+import { sizeText } from '../../core/text/format-size.ts';
 import { clientLimits } from '../client-limits.ts';
 import type { Element } from './collections/collection.ts';
 import { expiringFormat, Hash } from './collections/hash.ts';

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 
 import { noPages, PageTree } from '../../core/pages/page-tree.ts';
-import type { Entry, TreePage } from '../../core/pages/page.ts';
+import type { Entry, TreePage } from '../../core/btree/page.ts';
 import type { Collection } from './collection-codec.ts';
 import { partsOf } from './collection-parts.ts';
 import { Hash } from './collections/hash.ts';

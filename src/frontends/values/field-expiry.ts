@@ -4,7 +4,7 @@ import { StoreError } from '../../core/errors.ts';
 import { levelFor } from '../../core/ring/cluster-level.ts';
 import type { NodeApi } from '../../replica/node-api.ts';
 import { withPages } from '../../replica/pages/tree-pages.ts';
-import type { ReadOutcome } from '../../replica/requests/request-outcomes.ts';
+import type { ReadOutcome } from '../../replica/requests/api/request-outcomes.ts';
 import {
   decodeCollection,
   encodeCollection,

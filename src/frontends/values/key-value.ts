@@ -7,7 +7,7 @@
 
 import { StoreError } from '../../core/errors.ts';
 import type { PageTree } from '../../core/pages/page-tree.ts';
-import { storedBytes } from '../../core/pages/tree-value.ts';
+import { storedBytes } from '../../core/btree/tree-value.ts';
 import {
   collectionKinds,
   decodeCollection,

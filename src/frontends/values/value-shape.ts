@@ -1,7 +1,7 @@
 /** The type and size of a collection, computed from its root pages alone. */
 
 import { noPages, PageTree } from '../../core/pages/page-tree.ts';
-import { decodeTreeValue } from '../../core/pages/tree-value.ts';
+import { decodeTreeValue } from '../../core/btree/tree-value.ts';
 import type { Version } from '../../core/record/record.ts';
 import type { TreePages } from '../../replica/pages/tree-pages.ts';
 import { decodeValue, longValueOf, storedBytesOf } from './key-value.ts';

@@ -1,14 +1,14 @@
 /** Assembles large collections into one value, for HTTP reads. They are converted part by part, from one version, within a reservation. */
 
 import { StoreError } from '../../core/errors.ts';
-import { storedBytes } from '../../core/pages/tree-value.ts';
-import { sizeText } from '../../core/size-text.ts';
+import { storedBytes } from '../../core/btree/tree-value.ts';
+import { sizeText } from '../../core/text/format-size.ts';
 import type { KeyValueApi } from '../../replica/node-api.ts';
-import type { ReadOutcome } from '../../replica/requests/request-outcomes.ts';
+import type { ReadOutcome } from '../../replica/requests/api/request-outcomes.ts';
 import { restIsAway, withPages, type TreePages } from '../../replica/pages/tree-pages.ts';
 import { clientLimits } from '../client-limits.ts';
 import type { ReadMeter } from '../memory/metered-read.ts';
-import { nextSlice } from '../time-slices.ts';
+import { nextSlice } from '../operations/time-slices.ts';
 import { decodeCollection, encodeCollection, type Collection } from './collection-codec.ts';
 import { partFrom, type CollectionPart } from './collection-parts.ts';
 import { expiringHashOf } from './field-expiry.ts';

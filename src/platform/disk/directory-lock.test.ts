@@ -7,7 +7,7 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import { withoutLinux, withoutPosix, withoutProgram } from '../../../test/support/skips.ts';
 import { StoreError } from '../../core/errors.ts';
-import { createDeferred } from '../../core/open-promise.ts';
+import { createDeferred } from '../../core/async/deferred.ts';
 import { lockDirectory } from './directory-lock.ts';
 import { isRunning, ownIdentity } from './process-identity.ts';
 

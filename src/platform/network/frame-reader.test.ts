@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
-import { writeUint32 } from '../../core/bytes.ts';
+import { writeUint32 } from '../../core/bytes/bytes.ts';
 import { limits } from '../../core/limits.ts';
 import { pieceFlag } from './frame-format.ts';
 import { FrameReader } from './frame-reader.ts';

@@ -10,8 +10,8 @@
  * memory by announcing a 60 MiB frame that it never sends.
  */
 
-import { giveBack } from '../../core/byte-pool.ts';
-import { readUint32 } from '../../core/bytes.ts';
+import { giveBack } from '../../core/bytes/byte-pool.ts';
+import { readUint32 } from '../../core/bytes/bytes.ts';
 import { limits } from '../../core/limits.ts';
 import { lengthBytes, pieceFlag } from './frame-format.ts';
 

@@ -11,10 +11,10 @@
  *            1  u16  length of the body, at most 600
  *            3       body
  *   hello    0  u32  incarnation counter
- *            4  u32  incarnation nonce, see `core/node-life.ts`
+ *            4  u32  incarnation nonce, see `core/ring/incarnation.ts`
  *            8  u32  placement epoch
  *           12  u32  placement fingerprint
- *           16  u48  number of entries in the node's log at startup, see `core/node-life.ts`
+ *           16  u48  number of entries in the node's log at startup, see `core/ring/incarnation.ts`
  *           22  u32  incarnation counter at which the current disk generation began
  *           26  u8   length of the node id, then the id
  *               u8   length of the cluster name, then the name in UTF-8. A node with a cluster id appends "/" and the id, so
@@ -42,14 +42,14 @@
  * format in all versions, so that incompatible nodes can still log why they cannot connect.
  */
 
-import { readUint16, readUint32, writeUint32 } from '../../core/bytes.ts';
-import { FieldReader, FieldWriter } from '../../core/field-bytes.ts';
+import { readUint16, readUint32, writeUint32 } from '../../core/bytes/bytes.ts';
+import { FieldReader, FieldWriter } from '../../core/bytes/field-io.ts';
 import { isNodeId, type NodeId } from '../../core/config.ts';
 import { StoreError } from '../../core/errors.ts';
 import { isClusterId } from '../../core/ring/cluster-id.ts';
 import { firstLevel, latestLevel, levelFor } from '../../core/ring/cluster-level.ts';
 import { isPartitionerName, type PartitionerName } from '../../core/ring/partitioner.ts';
-import { isGeneration, type LoggedLife, type NodeLife } from '../../core/node-life.ts';
+import { isGeneration, type LoggedLife, type NodeLife } from '../../core/ring/incarnation.ts';
 import type { ClusterOffer } from '../../ports/transport.ts';
 
 export interface SpokenVersions {

@@ -12,7 +12,7 @@
 import type { NodeId } from '../../core/config.ts';
 import { isExpectedCluster } from '../../core/ring/cluster-id.ts';
 import type { StrangerTerms } from '../../core/ring/regions.ts';
-import { describeKnownLife, describeLife } from '../../core/node-life.ts';
+import { describeKnownLife, describeLife } from '../../core/ring/incarnation.ts';
 import type { ClusterAdmission, Introduction, LifeRefusal, PeerIdentity } from '../../ports/transport.ts';
 import { agreedSiblings } from './siblings-setting.ts';
 import type { Hello, HandshakeRefusal, RefusalCode, SpokenVersions } from './handshake-codec.ts';

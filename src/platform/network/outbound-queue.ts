@@ -11,7 +11,7 @@
  */
 
 import type { Writable } from 'node:stream';
-import { writeUint32 } from '../../core/bytes.ts';
+import { writeUint32 } from '../../core/bytes/bytes.ts';
 import { networkLimits } from '../network-limits.ts';
 import { limits } from '../../core/limits.ts';
 import { lengthBytes, pieceFlag } from './frame-format.ts';

@@ -5,7 +5,7 @@
  * If one node kept all siblings of a key and another kept only the latest version, the replicas would never converge.
  */
 
-import { crc32 } from '../../core/crc32.ts';
+import { crc32 } from '../../core/bytes/crc32.ts';
 import type { SiblingPrefix } from '../../core/siblings/sibling-keys.ts';
 
 /**

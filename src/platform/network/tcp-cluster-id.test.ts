@@ -8,7 +8,7 @@ import { withTlsMembers } from '../../../test/support/platform/transport-contrac
 import { RecordingHandler } from '../../../test/support/ports/transport-contract.ts';
 import { levelFor } from '../../core/ring/cluster-level.ts';
 import type { PeersRecord } from '../../ports/transport.ts';
-import { ClusterIdentity } from '../../replica/peers/cluster-identity.ts';
+import { ClusterIdentity } from '../../replica/peers/identity/cluster-identity.ts';
 import { spokenAt } from './handshake-codec.ts';
 
 const [n1, n2] = [nodeId('n1'), nodeId('n2')];

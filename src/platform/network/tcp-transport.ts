@@ -10,7 +10,7 @@ import type { Socket } from 'node:net';
 import type { NodeId } from '../../core/config.ts';
 import { limits } from '../../core/limits.ts';
 import { networkLimits } from '../network-limits.ts';
-import { isSameLife, type NodeLife } from '../../core/node-life.ts';
+import { isSameLife, type NodeLife } from '../../core/ring/incarnation.ts';
 import { isExpectedCluster } from '../../core/ring/cluster-id.ts';
 import { firstLevel } from '../../core/ring/cluster-level.ts';
 import { knownRegions } from '../../core/ring/cluster-record.ts';
@@ -29,7 +29,7 @@ import type {
   Transport,
   TransportHandler,
 } from '../../ports/transport.ts';
-import { LifeAdmission } from '../../replica/peers/life-admission.ts';
+import { LifeAdmission } from '../../replica/peers/identity/incarnation-check.ts';
 import { AddressAnswers } from './address-answers.ts';
 import { LogThrottle } from './log-throttle.ts';
 import {

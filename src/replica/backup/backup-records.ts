@@ -5,7 +5,7 @@
  */
 
 import type { NodeId } from '../../core/config.ts';
-import type { Checksum } from '../../core/crc32.ts';
+import type { Checksum } from '../../core/bytes/crc32.ts';
 import { compareDots } from '../../core/record/dot.ts';
 import { holdsGroup } from '../../core/groups/group-record.ts';
 import { keyBytes, keyText } from '../../core/record/key-bytes.ts';

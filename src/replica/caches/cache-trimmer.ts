@@ -29,7 +29,7 @@ import type { Observer } from '../../ports/observer.ts';
 import type { CacheMeasure, StoreCaches } from '../../storage/caches/store-caches.ts';
 import { BackgroundTask } from '../background-task.ts';
 import type { NodeApi } from '../node-api.ts';
-import { aheadRate } from '../peers/node-clock.ts';
+import { aheadRate } from '../peers/clock/node-clock.ts';
 import type { CachesApi, CachesStatus } from './caches-api.ts';
 
 export interface CacheTrimmerOptions {

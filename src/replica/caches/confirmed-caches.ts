@@ -5,7 +5,7 @@
 
 import type { CacheLimit, CacheSettings } from '../../core/caches/cache-limits.ts';
 import { badRequest } from '../../core/errors.ts';
-import { roundedSize } from '../../core/size-text.ts';
+import { roundedSize } from '../../core/text/format-size.ts';
 import type { Clock } from '../../ports/clock.ts';
 import type { StoreCaches } from '../../storage/caches/store-caches.ts';
 import type { NodeApi } from '../node-api.ts';

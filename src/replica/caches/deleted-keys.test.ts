@@ -11,7 +11,7 @@ import {
   textOf,
   type StageOptions,
 } from '../../../test/support/replica/stage-harness-contract.ts';
-import { crc32 } from '../../core/crc32.ts';
+import { crc32 } from '../../core/bytes/crc32.ts';
 import { keyBytes } from '../../core/record/key-bytes.ts';
 import { encodeIntent } from '../../core/record/write-intent.ts';
 import { murmurHash } from '../../core/ring/token.ts';

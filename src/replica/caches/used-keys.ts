@@ -16,7 +16,7 @@ import { copyOf, keyOf, keyText, type KeyBytes } from '../../core/record/key-byt
 import type { Observer } from '../../ports/observer.ts';
 import type { UsedKeysListener } from '../pubsub/key-notifications.ts';
 import type { NodeApi } from '../node-api.ts';
-import { changeTo } from '../requests/change-request.ts';
+import { changeTo } from '../requests/api/update-request.ts';
 import type { CacheTrimmer } from './cache-trimmer.ts';
 
 export interface UsedKeysOptions {

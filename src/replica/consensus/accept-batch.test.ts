@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 
 import type { NodeId } from '../../core/config.ts';
-import { jointOwners } from '../../core/quorum.ts';
+import { jointOwners } from '../../core/ring/quorum.ts';
 import { latestLevel, levelFor } from '../../core/ring/cluster-level.ts';
 import type { NodeContext } from '../node-context.ts';
 import { canUseFastPath } from './accept-batch.ts';

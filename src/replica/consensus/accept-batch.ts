@@ -14,14 +14,14 @@
 
 import type { NodeId } from '../../core/config.ts';
 import { assert } from '../../core/errors.ts';
-import { countsOf, OwnerTallies, type Holders } from '../../core/quorum.ts';
+import { countsOf, OwnerTallies, type Holders } from '../../core/ring/quorum.ts';
 import { runOf, type EntryRun, type RunPage } from '../../core/record/entry-run.ts';
 import type { StoredRecord } from '../../core/record/record.ts';
 import { levelFor } from '../../core/ring/cluster-level.ts';
 import type { RefusedRecord } from '../../protocol/messages.ts';
 import type { Span } from '../../ports/tracing.ts';
 import { contextFor, type NodeContext } from '../node-context.ts';
-import type { CallResult } from '../peers/remote-calls.ts';
+import type { CallResult } from '../peers/rpc/remote-calls.ts';
 import { graceAfterRefusal, type QuorumSizes, type AcceptResult } from './quorum-sizes.ts';
 
 /** The largest prepare quorum that the fast path can form: this node and one other replica (F1). */

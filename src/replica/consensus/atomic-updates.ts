@@ -12,7 +12,7 @@ import type { NodeId } from '../../core/config.ts';
 import { noDot, type Dot } from '../../core/record/dot.ts';
 import { decideFailoverFate } from '../../core/consensus/failover-version.ts';
 import { StoreError } from '../../core/errors.ts';
-import { compareTimes } from '../../core/hybrid-logical-clock.ts';
+import { compareTimes } from '../../core/clock/hybrid-logical-clock.ts';
 import { writtenOf } from '../../core/record/history.ts';
 import { copyOf, keyBytes, keyOf, type TokenKey } from '../../core/record/key-bytes.ts';
 import type { StoredRecord } from '../../core/record/record.ts';
@@ -21,7 +21,7 @@ import type { Token } from '../../core/ring/token.ts';
 import { decodeSiblings, siblingsType } from '../../core/siblings/sibling-bytes.ts';
 import { sleep } from '../../ports/clock.ts';
 import type { TreePages } from '../pages/tree-pages.ts';
-import { notMeasured } from '../requests/admission-gate.ts';
+import { notMeasured } from '../requests/admission/admission-gate.ts';
 import {
   changeOfWrite,
   changeTo,
@@ -31,18 +31,18 @@ import {
   type ChangeTogetherRequest,
   type Decision,
   type DecisionOnKeys,
-} from '../requests/change-request.ts';
-import { readFor, readOnce, type ReadRequest, type WriteRequest } from '../requests/client-request.ts';
+} from '../requests/api/update-request.ts';
+import { readFor, readOnce, type ReadRequest, type WriteRequest } from '../requests/api/client-request.ts';
 import type { Agreement, NodeContext } from '../node-context.ts';
-import type { Coordinator } from '../requests/coordinator.ts';
+import type { Coordinator } from '../requests/coordinator/coordinator.ts';
 import {
   keepsSiblings,
   problemWithDeciding,
   problemWithKey,
   type Refusal,
-} from '../requests/version-check.ts';
-import type { Holders } from '../../core/quorum.ts';
-import type { ReadOutcome, WriteOutcome } from '../requests/request-outcomes.ts';
+} from '../requests/api/write-validation.ts';
+import type { Holders } from '../../core/ring/quorum.ts';
+import type { ReadOutcome, WriteOutcome } from '../requests/api/request-outcomes.ts';
 import { TransactionLedgers } from '../transactions/transaction-ledgers.ts';
 import { KeyQueues } from './key-queues.ts';
 import { heldValueOf } from './key-state.ts';

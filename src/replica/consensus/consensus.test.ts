@@ -2,14 +2,14 @@ import assert from 'node:assert/strict';
 import test from 'node:test';
 
 import type { Dot } from '../../core/record/dot.ts';
-import { crc32 } from '../../core/crc32.ts';
+import { crc32 } from '../../core/bytes/crc32.ts';
 import { runOf } from '../../../test/support/core/entry-run-contract.ts';
 import { encodeRecord } from '../../core/record/record.ts';
 import { murmurHash } from '../../core/ring/token.ts';
 import { murmur3 } from '../../core/ring/partitioner.ts';
 import type { NodeApi } from '../node-api.ts';
 import { preferenceOf } from '../node-context.ts';
-import type { ChangeOutcome, Decision, HeldValue } from '../requests/change-request.ts';
+import type { ChangeOutcome, Decision, HeldValue } from '../requests/api/update-request.ts';
 import { newMember } from '../../../test/support/replica/members-stage.ts';
 import {
   keyOf,

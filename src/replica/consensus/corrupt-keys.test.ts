@@ -11,7 +11,7 @@ import {
   type Stage,
 } from '../../../test/support/replica/stage-harness-contract.ts';
 import type { NodeApi } from '../node-api.ts';
-import type { Change, HeldValue } from '../requests/change-request.ts';
+import type { Change, HeldValue } from '../requests/api/update-request.ts';
 
 const key = keyOf(1);
 const bytes = (text: string): Uint8Array => new TextEncoder().encode(text);

@@ -8,20 +8,20 @@
 
 import { append } from '../../core/append.ts';
 import { assert, errorCodeOf } from '../../core/errors.ts';
-import type { MaybePromise } from '../../core/maybe-promise.ts';
+import type { MaybePromise } from '../../core/async/maybe-promise.ts';
 import { MissingPages } from '../../core/pages/page-tree.ts';
 import { compareDots, type Dot } from '../../core/record/dot.ts';
 import type { RunPage } from '../../core/record/entry-run.ts';
 import { fateOf, historyAfter, isPlainValue, type Fate } from '../../core/record/history.ts';
 import { readsAsDeleted, type StoredRecord } from '../../core/record/record.ts';
-import type { TimeBounds } from '../../core/time-bounds.ts';
+import type { TimeBounds } from '../../core/clock/time-bounds.ts';
 import { nextTurn } from '../../ports/clock.ts';
 import { expiryHorizonMs } from '../floor/expiry-horizon.ts';
 import type { NodeContext } from '../node-context.ts';
 import { PagesBehind, withPages, type LoadedPages, type TreePages } from '../pages/tree-pages.ts';
 import { replicaLimits } from '../replica-limits.ts';
-import type { HeldValue, KeyChange, KeysToChange } from '../requests/change-request.ts';
-import { problemWithChange, refusalOf, tooLate, type Refusal } from '../requests/version-check.ts';
+import type { HeldValue, KeyChange, KeysToChange } from '../requests/api/update-request.ts';
+import { problemWithChange, refusalOf, tooLate, type Refusal } from '../requests/api/write-validation.ts';
 import { KeyState, unreadable } from './key-state.ts';
 import { lengthOf, type Promised } from './paxos-phases.ts';
 import { isRewrite, type NamedKey, type Outcome, type PendingUpdate } from './pending-update.ts';

@@ -18,7 +18,7 @@ import { murmurHash } from '../../core/ring/token.ts';
 import { sleep } from '../../ports/clock.ts';
 import { storeWith } from '../../sim/store-with.ts';
 import type { NodeApi } from '../node-api.ts';
-import type { ChangeOutcome } from '../requests/change-request.ts';
+import type { ChangeOutcome } from '../requests/api/update-request.ts';
 
 const key = keyOf(1);
 

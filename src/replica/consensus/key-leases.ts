@@ -1,15 +1,15 @@
 /**
  * Advisory leases on contended records, which prevent duelling Paxos proposers. A record's lease is granted by its first live replica, the
- * "keeper" (peers/lease-keeper.ts). Leases are only an optimisation: a Paxos round is safe without a lease.
+ * "keeper" (consensus/lease-keeper.ts). Leases are only an optimisation: a Paxos round is safe without a lease.
  */
 
 import type { NodeId } from '../../core/config.ts';
-import type { Holders } from '../../core/quorum.ts';
+import type { Holders } from '../../core/ring/quorum.ts';
 import type { Token } from '../../core/ring/token.ts';
 import { sleep } from '../../ports/clock.ts';
 import type { NodeContext } from '../node-context.ts';
-import type { CallResult } from '../peers/remote-calls.ts';
-import type { LeaseGiven } from '../peers/lease-keeper.ts';
+import type { CallResult } from '../peers/rpc/remote-calls.ts';
+import type { LeaseGiven } from './lease-keeper.ts';
 import { replicaLimits } from '../replica-limits.ts';
 import type { NamedKey } from './pending-update.ts';
 

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
-import { crc32 } from '../../core/crc32.ts';
+import { crc32 } from '../../core/bytes/crc32.ts';
 import { writtenOf } from '../../core/record/history.ts';
 import { keyBytes } from '../../core/record/key-bytes.ts';
 import { latestLevel, levelFor } from '../../core/ring/cluster-level.ts';

@@ -6,9 +6,9 @@
 import { StoreError } from '../../core/errors.ts';
 import { NewPages, versionName, type NewPage } from '../../core/pages/page-name.ts';
 import type { PageTree } from '../../core/pages/page-tree.ts';
-import { treeName } from '../../core/pages/tree-name.ts';
-import { encodeTreeValue } from '../../core/pages/tree-value.ts';
-import { compareTimes, type HlcTime } from '../../core/hybrid-logical-clock.ts';
+import { treeName } from '../../core/btree/tree-name.ts';
+import { encodeTreeValue } from '../../core/btree/tree-value.ts';
+import { compareTimes, type HlcTime } from '../../core/clock/hybrid-logical-clock.ts';
 import { copyHistoryAfter } from '../../core/record/copied-history.ts';
 import type { Dot } from '../../core/record/dot.ts';
 import type { RunPage } from '../../core/record/entry-run.ts';
@@ -27,12 +27,12 @@ import {
 import { hideFields } from '../../core/record/hidden-fields.ts';
 import { levelFor } from '../../core/ring/cluster-level.ts';
 import { keyOf, type TokenKey } from '../../core/record/key-bytes.ts';
-import type { Checksum } from '../../core/crc32.ts';
+import type { Checksum } from '../../core/bytes/crc32.ts';
 import { encodeRecord, readsAsDeleted, type StoredRecord } from '../../core/record/record.ts';
 import type { VersionFields } from '../../core/record/record-fields.ts';
 import type { Token } from '../../core/ring/token.ts';
 import type { Partitioner } from '../../core/ring/partitioner.ts';
-import { heldOf, type Change, type HeldValue } from '../requests/change-request.ts';
+import { heldOf, type Change, type HeldValue } from '../requests/api/update-request.ts';
 import type { TreePages } from '../pages/tree-pages.ts';
 import type { Promised } from './paxos-phases.ts';
 

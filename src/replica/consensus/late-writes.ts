@@ -4,10 +4,10 @@
  */
 
 import { adoptLateWrite } from '../../core/consensus/late-write.ts';
-import type { Checksum } from '../../core/crc32.ts';
+import type { Checksum } from '../../core/bytes/crc32.ts';
 import { assert } from '../../core/errors.ts';
 import { holdsGroup } from '../../core/groups/group-record.ts';
-import { compareTimes } from '../../core/hybrid-logical-clock.ts';
+import { compareTimes } from '../../core/clock/hybrid-logical-clock.ts';
 import type { Dot } from '../../core/record/dot.ts';
 import { writtenOf } from '../../core/record/history.ts';
 import { encodeRecord, type StoredRecord } from '../../core/record/record.ts';

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
 
-import { jointOwners } from '../../core/quorum.ts';
+import { jointOwners } from '../../core/ring/quorum.ts';
 import { defaultTiming, type NodeId } from '../../core/config.ts';
-import { crc32 } from '../../core/crc32.ts';
+import { crc32 } from '../../core/bytes/crc32.ts';
 import { encodeIntent } from '../../core/record/write-intent.ts';
 import { encodeRecord, type StoredRecord } from '../../core/record/record.ts';
 import { SiblingKeys } from '../../core/siblings/sibling-keys.ts';
@@ -11,7 +11,7 @@ import { murmur3 } from '../../core/ring/partitioner.ts';
 import { murmurHash } from '../../core/ring/token.ts';
 import { ManualClock } from '../../../test/support/sim/manual-clock.ts';
 import { WritesUnderWay } from '../floor/floor-promise.ts';
-import type { RemoteCalls } from '../peers/remote-calls.ts';
+import type { RemoteCalls } from '../peers/rpc/remote-calls.ts';
 import type { NodeContext } from '../node-context.ts';
 import { PaxosPhases } from './paxos-phases.ts';
 import { quorumSizes } from './quorum-sizes.ts';

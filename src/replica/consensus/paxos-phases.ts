@@ -7,10 +7,10 @@
  * version that was written without Paxos. Rule ids refer to docs/internals/consensus.md.
  */
 
-import { countWithin } from '../../core/bytes.ts';
+import { countWithin } from '../../core/bytes/bytes.ts';
 import type { NodeId } from '../../core/config.ts';
 import { holdsGroup } from '../../core/groups/group-record.ts';
-import { countsOf, OwnerTallies, type Holders } from '../../core/quorum.ts';
+import { countsOf, OwnerTallies, type Holders } from '../../core/ring/quorum.ts';
 import { compareDots } from '../../core/record/dot.ts';
 import { runOf, type EntryRun, type RunPage } from '../../core/record/entry-run.ts';
 import { decodeIntent, type Resolution } from '../../core/record/write-intent.ts';
@@ -18,10 +18,10 @@ import type { StoredRecord } from '../../core/record/record.ts';
 import { mergeHeld, plainRecordOf } from '../../core/siblings/sibling-record.ts';
 import type { Span } from '../../ports/tracing.ts';
 import type { PromiseReply, HeldRecords } from '../../protocol/messages.ts';
-import type { CallResult } from '../peers/remote-calls.ts';
+import type { CallResult } from '../peers/rpc/remote-calls.ts';
 import { contextFor, type NodeContext } from '../node-context.ts';
-import { RequestGroups } from '../requests/request-groups.ts';
-import { isIntact } from '../requests/reconcile-read.ts';
+import { RequestGroups } from '../requests/coordinator/request-routes.ts';
+import { isIntact } from '../requests/coordinator/reconcile-read.ts';
 import { AcceptBatch, type AcceptBatchOptions, type ProposedVersion } from './accept-batch.ts';
 import { quorumSizes, graceAfterRefusal, type QuorumSizes } from './quorum-sizes.ts';
 

@@ -11,7 +11,7 @@ import {
   type Stage,
 } from '../../../test/support/replica/stage-harness-contract.ts';
 import type { NodeApi } from '../node-api.ts';
-import type { Decision, HeldValue } from '../requests/change-request.ts';
+import type { Decision, HeldValue } from '../requests/api/update-request.ts';
 
 const counters = 8;
 const textOf = (value: Uint8Array | undefined): string =>

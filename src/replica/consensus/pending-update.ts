@@ -5,8 +5,8 @@
  */
 
 import { append } from '../../core/append.ts';
-import { takeBytes } from '../../core/byte-pool.ts';
-import { equalBytes } from '../../core/bytes.ts';
+import { takeBytes } from '../../core/bytes/byte-pool.ts';
+import { equalBytes } from '../../core/bytes/bytes.ts';
 import type { NodeId } from '../../core/config.ts';
 import { limits } from '../../core/limits.ts';
 import type { Dot } from '../../core/record/dot.ts';
@@ -16,9 +16,9 @@ import type { Partitioner } from '../../core/ring/partitioner.ts';
 import type { CancelTimer, Clock } from '../../ports/clock.ts';
 import type { LoadedPages } from '../pages/tree-pages.ts';
 import { replicaLimits } from '../replica-limits.ts';
-import type { ChangeOutcome, ChangeTogetherRequest } from '../requests/change-request.ts';
-import type { Silence } from '../requests/request-outcomes.ts';
-import type { Refusal } from '../requests/version-check.ts';
+import type { ChangeOutcome, ChangeTogetherRequest } from '../requests/api/update-request.ts';
+import type { Silence } from '../requests/api/request-outcomes.ts';
+import type { Refusal } from '../requests/api/write-validation.ts';
 
 export type Outcome = ChangeOutcome<unknown>;
 

@@ -5,7 +5,7 @@ import { test } from 'node:test';
 
 import { id, until } from '../../../test/support/replica/members-stage.ts';
 import { keyOf, playOnStage } from '../../../test/support/replica/stage-harness-contract.ts';
-import { crc32 } from '../../core/crc32.ts';
+import { crc32 } from '../../core/bytes/crc32.ts';
 import { StoreError } from '../../core/errors.ts';
 import { encodeRecord } from '../../core/record/record.ts';
 import { murmur3 } from '../../core/ring/partitioner.ts';

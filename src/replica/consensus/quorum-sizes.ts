@@ -3,7 +3,7 @@
 import type { NodeConfig, NodeId } from '../../core/config.ts';
 import type { NodeContext } from '../node-context.ts';
 import { replicaLimits } from '../replica-limits.ts';
-import type { RequestOptions } from '../requests/request-outcomes.ts';
+import type { RequestOptions } from '../requests/api/request-outcomes.ts';
 
 export interface QuorumSizes {
   /**

@@ -3,10 +3,10 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
 
-import { jointOwners } from '../../core/quorum.ts';
+import { jointOwners } from '../../core/ring/quorum.ts';
 import { SiblingKeys } from '../../core/siblings/sibling-keys.ts';
 import { defaultTiming, type NodeId } from '../../core/config.ts';
-import { crc32 } from '../../core/crc32.ts';
+import { crc32 } from '../../core/bytes/crc32.ts';
 import { historyAfter } from '../../core/record/history.ts';
 import { noPages, PageTree } from '../../core/pages/page-tree.ts';
 import { encodeRecord, type StoredRecord } from '../../core/record/record.ts';
@@ -16,14 +16,14 @@ import { silentObserver } from '../../ports/observer.ts';
 import { SimRandom } from '../../sim/kernel/sim-random.ts';
 import { ManualClock } from '../../../test/support/sim/manual-clock.ts';
 import { WritesUnderWay } from '../floor/floor-promise.ts';
-import { NodeClock } from '../peers/node-clock.ts';
+import { NodeClock } from '../peers/clock/node-clock.ts';
 import {
   ofOneKey,
   type ChangeOutcome,
   type ChangeRequest,
   type Decision,
   type HeldValue,
-} from '../requests/change-request.ts';
+} from '../requests/api/update-request.ts';
 import type { NodeContext } from '../node-context.ts';
 import type { TreePages } from '../pages/tree-pages.ts';
 import type { TransactionLedgers } from '../transactions/transaction-ledgers.ts';
@@ -33,7 +33,7 @@ import type { Promised, PaxosPhases, Accept } from './paxos-phases.ts';
 import { PendingUpdate, type WantedUpdate } from './pending-update.ts';
 import type { RoundOptions } from './round.ts';
 import { BatchRounds } from './batch-rounds.ts';
-import { LeaseKeeper } from '../peers/lease-keeper.ts';
+import { LeaseKeeper } from './lease-keeper.ts';
 
 const key = new TextEncoder().encode('hits');
 const owners = ['n1', 'n2', 'n3'] as NodeId[];

@@ -26,8 +26,8 @@
 
 import { append } from '../../core/append.ts';
 import { assert, errorCodeOf, errorMessageOf, StoreError } from '../../core/errors.ts';
-import type { MaybePromise } from '../../core/maybe-promise.ts';
-import { fewestOwners, type Holders } from '../../core/quorum.ts';
+import type { MaybePromise } from '../../core/async/maybe-promise.ts';
+import { fewestOwners, type Holders } from '../../core/ring/quorum.ts';
 import { compareDots, type Dot } from '../../core/record/dot.ts';
 import type { RunPage } from '../../core/record/entry-run.ts';
 import { encodeIntent } from '../../core/record/write-intent.ts';
@@ -38,8 +38,8 @@ import type { Span } from '../../ports/tracing.ts';
 import type { HeldRecords } from '../../protocol/messages.ts';
 import type { NodeContext } from '../node-context.ts';
 import { replicaLimits } from '../replica-limits.ts';
-import type { ReadOutcome } from '../requests/request-outcomes.ts';
-import { clockIsAhead, keepsSiblings, refusalOf, type Refusal } from '../requests/version-check.ts';
+import type { ReadOutcome } from '../requests/api/request-outcomes.ts';
+import { clockIsAhead, keepsSiblings, refusalOf, type Refusal } from '../requests/api/write-validation.ts';
 import type { TransactionLedgers } from '../transactions/transaction-ledgers.ts';
 import { canUseFastPath } from './accept-batch.ts';
 import {

@@ -2,7 +2,7 @@
 
 import type { Timing } from '../../core/config.ts';
 import { levelFor } from '../../core/ring/cluster-level.ts';
-import type { TimeBounds } from '../../core/time-bounds.ts';
+import type { TimeBounds } from '../../core/clock/time-bounds.ts';
 
 export interface HorizonInputs {
   readonly nodeClock: { timeBounds(): TimeBounds };

@@ -5,7 +5,7 @@ import { defaultTiming, type NodeId } from '../../core/config.ts';
 import { errorCodeOf } from '../../core/errors.ts';
 import { formerDot } from '../../core/record/former-dot.ts';
 import { ManualClock } from '../../../test/support/sim/manual-clock.ts';
-import { NodeClock } from '../peers/node-clock.ts';
+import { NodeClock } from '../peers/clock/node-clock.ts';
 import { ClosedTimestamp, WritesUnderWay } from './floor-promise.ts';
 
 const wallMs = 1_000_000;

@@ -14,8 +14,8 @@ import { StoreError } from '../../core/errors.ts';
 import { formerMsMax } from '../../core/record/former-dot.ts';
 import type { Clock } from '../../ports/clock.ts';
 import type { StoreStatus } from '../../storage/store.ts';
-import type { NodeClock } from '../peers/node-clock.ts';
-import type { NodeIdentity } from '../peers/node-identity.ts';
+import type { NodeClock } from '../peers/clock/node-clock.ts';
+import type { NodeIdentity } from '../peers/identity/node-identity.ts';
 
 /**
  * The timestamps of the in-flight writes that this node coordinates. The stability floor must stay below a write's timestamp for as long as

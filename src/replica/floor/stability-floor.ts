@@ -18,7 +18,12 @@
 
 import type { NodeId } from '../../core/config.ts';
 import { errorCodeOf, errorMessageOf } from '../../core/errors.ts';
-import { disagreement, floorTarget, foreignHolder, type MemberAnswer } from '../../core/floor-decision.ts';
+import {
+  disagreement,
+  floorTarget,
+  foreignHolder,
+  type MemberAnswer,
+} from '../../core/floor/floor-decision.ts';
 import { replicaLimits } from '../replica-limits.ts';
 import { limits } from '../../core/limits.ts';
 import type { FloorReport, FloorRequest } from '../../protocol/floor-messages.ts';
@@ -31,7 +36,7 @@ import type { Counters } from '../operator/counters.ts';
 import { adoptFloors } from './floor-adoption.ts';
 import type { FloorStatus } from '../node-api.ts';
 import { ownedPartitions } from '../../core/ring/owned-partitions.ts';
-import { askUntilAborted, type CallResult } from '../peers/remote-calls.ts';
+import { askUntilAborted, type CallResult } from '../peers/rpc/remote-calls.ts';
 import type { TreeResponder } from '../repair/tree-responder.ts';
 import type { HeardRegion, RegionPeers } from '../regions/region-peers.ts';
 import type { ClosedTimestamp } from './floor-promise.ts';

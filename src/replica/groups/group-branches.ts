@@ -4,13 +4,13 @@
  * `tagsMax` hash-tag groups are. A group is sorted by key, so each branch takes one lookup, regardless of its size.
  */
 
-import { segmentEnd, type BranchCount, type BranchList } from '../../core/key-branch.ts';
+import { segmentEnd, type BranchCount, type BranchList } from '../../core/keys/key-branch.ts';
 import { copyOf, keyBytes } from '../../core/record/key-bytes.ts';
-import { equalBytes } from '../../core/bytes.ts';
+import { equalBytes } from '../../core/bytes/bytes.ts';
 import { allTokens } from '../../core/ring/token.ts';
 import { withPages } from '../pages/tree-pages.ts';
 import { replicaLimits } from '../replica-limits.ts';
-import { sumOfBranches } from '../requests/coordinate-branches.ts';
+import { sumOfBranches } from '../requests/coordinator/coordinate-branches.ts';
 import type { GroupRead, GroupScanOptions } from './group-scan.ts';
 import type { GroupTree } from './group-tree.ts';
 

@@ -4,15 +4,15 @@
  * updated again would never expire.
  */
 
-import { equalBytes } from '../../core/bytes.ts';
+import { equalBytes } from '../../core/bytes/bytes.ts';
 import type { GroupKeys } from '../../core/groups/group-keys.ts';
 import { groupType } from '../../core/groups/group-record.ts';
 import { pageLimits } from '../../core/pages/page-tree.ts';
 import { keyBytes } from '../../core/record/key-bytes.ts';
 import type { Partitioner } from '../../core/ring/partitioner.ts';
 import { replicaLimits } from '../replica-limits.ts';
-import { ofOneKey, type Change } from '../requests/change-request.ts';
-import type { KeyEntry, ScanPlace } from '../requests/request-outcomes.ts';
+import { ofOneKey, type Change } from '../requests/api/update-request.ts';
+import type { KeyEntry, ScanPlace } from '../requests/api/request-outcomes.ts';
 import { GroupTree } from './group-tree.ts';
 import type { RecordRequests } from './outside-keys.ts';
 

@@ -3,7 +3,7 @@
  */
 
 import { StoreError } from '../../core/errors.ts';
-import { compareTimes } from '../../core/hybrid-logical-clock.ts';
+import { compareTimes } from '../../core/clock/hybrid-logical-clock.ts';
 import { pageLimits } from '../../core/pages/page-tree.ts';
 import { writtenOf } from '../../core/record/history.ts';
 import type { StoredRecord, Version } from '../../core/record/record.ts';

@@ -9,7 +9,7 @@ import { GroupKeys } from '../../core/groups/group-keys.ts';
 import { latestLevel } from '../../core/ring/cluster-level.ts';
 import { foundingRecord, withSettings } from '../../core/ring/cluster-record.ts';
 import { silentObserver } from '../../ports/observer.ts';
-import type { ScanOutcome } from '../requests/request-outcomes.ts';
+import type { ScanOutcome } from '../requests/api/request-outcomes.ts';
 import { GroupIntake } from './group-intake.ts';
 
 type Failure = 'scan' | 'migration' | 'unreadable' | 'settings';

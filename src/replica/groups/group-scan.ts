@@ -6,9 +6,9 @@
  * scan is listed exactly once, even if other keys are added or deleted.
  */
 
-import { compareBytes, equalBytes } from '../../core/bytes.ts';
+import { compareBytes, equalBytes } from '../../core/bytes/bytes.ts';
 import type { GroupKeys } from '../../core/groups/group-keys.ts';
-import type { KeyFilter } from '../../core/key-branch.ts';
+import type { KeyFilter } from '../../core/keys/key-branch.ts';
 import { limits } from '../../core/limits.ts';
 import { beginsWith, keyBytes } from '../../core/record/key-bytes.ts';
 import { compareTokens, type Token } from '../../core/ring/token.ts';
@@ -21,7 +21,7 @@ import type {
   ScanOutcome,
   ScanPlace,
   ScanRequest,
-} from '../requests/request-outcomes.ts';
+} from '../requests/api/request-outcomes.ts';
 import { restIsAway, withPages, type TreePages } from '../pages/tree-pages.ts';
 import { replicaLimits } from '../replica-limits.ts';
 import type { GroupTree, ListedKey } from './group-tree.ts';

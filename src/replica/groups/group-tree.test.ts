@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { mock, test } from 'node:test';
 
 import { pageLimits } from '../../core/pages/page-tree.ts';
-import type { HeldValue } from '../requests/change-request.ts';
+import type { HeldValue } from '../requests/api/update-request.ts';
 import { GroupTree } from './group-tree.ts';
 
 test('each update removes more expired keys than it adds', () => {

@@ -14,7 +14,7 @@
  * `written` is the key's last write time; without it, the dot is the write time. `valueWritten` is the value's write time, if only the
  * expiry has changed since then. See rules W1 and W5 in docs/internals/consensus.md.
  *
- * A large collection is stored as trees nested in its entry (core/pages/page.ts), with the fields above as their header. So renaming,
+ * A large collection is stored as trees nested in its entry (core/btree/page.ts), with the fields above as their header. So renaming,
  * copying or deleting a key touches only a few pages, however large its value is.
  *
  * Expired keys are hidden, and later updates remove them. Once all keys have expired, the record expires too. A deleted key has no entry.
@@ -27,20 +27,20 @@
  * and the record does not expire. `group-cleanup.ts` removes these entries after the migration.
  */
 
-import { readUint16, readUint48, writeUint16, writeUint48 } from '../../core/bytes.ts';
+import { readUint16, readUint48, writeUint16, writeUint48 } from '../../core/bytes/bytes.ts';
 import { groupType } from '../../core/groups/group-record.ts';
 import type { PageLimits } from '../../core/pages/page-cut.ts';
 import { noPages, PageTree, type KeyEdit } from '../../core/pages/page-tree.ts';
-import type { Entry } from '../../core/pages/page.ts';
+import type { Entry } from '../../core/btree/page.ts';
 import { compareDots, type Dot } from '../../core/record/dot.ts';
-import { compareTimes, type HlcTime } from '../../core/hybrid-logical-clock.ts';
+import { compareTimes, type HlcTime } from '../../core/clock/hybrid-logical-clock.ts';
 import { formerDot, writtenTime } from '../../core/record/former-dot.ts';
 import type { WriteTimes } from '../../core/record/history.ts';
 import { keyBytes, keyText } from '../../core/record/key-bytes.ts';
 import type { Version } from '../../core/record/record.ts';
 import { actorTexts, contentTypes, readText, writeText } from '../../core/record/record-text.ts';
 import { replicaLimits } from '../replica-limits.ts';
-import { heldOf, type Change, type HeldValue, type KeyChange } from '../requests/change-request.ts';
+import { heldOf, type Change, type HeldValue, type KeyChange } from '../requests/api/update-request.ts';
 
 const headBytes = 11;
 const maybeOutside = 1;

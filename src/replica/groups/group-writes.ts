@@ -7,13 +7,13 @@
  * must first migrate its key could finish late, and overwrite a later write.
  */
 
-import { countWithin } from '../../core/bytes.ts';
+import { countWithin } from '../../core/bytes/bytes.ts';
 import { limits } from '../../core/limits.ts';
 import { compareDots, noDot, type Dot } from '../../core/record/dot.ts';
 import { compareWritten } from '../../core/record/former-dot.ts';
 import { pageLimits } from '../../core/pages/page-tree.ts';
 import { copyOf as copyOfKey, keyBytes, keyOf, keyText } from '../../core/record/key-bytes.ts';
-import type { WriteOutcome } from '../requests/request-outcomes.ts';
+import type { WriteOutcome } from '../requests/api/request-outcomes.ts';
 import {
   changeOfWrite,
   type ChangeOutcome,
@@ -21,9 +21,9 @@ import {
   type DecisionOnKeys,
   type HeldKeys,
   type KeyChange,
-} from '../requests/change-request.ts';
-import { writeToldTo, type WriteRequest } from '../requests/client-request.ts';
-import { problemWithVersion, refusalOf } from '../requests/version-check.ts';
+} from '../requests/api/update-request.ts';
+import { writeToldTo, type WriteRequest } from '../requests/api/client-request.ts';
+import { problemWithVersion, refusalOf } from '../requests/api/write-validation.ts';
 
 /** Measures how long writes are queued, and counts the writes that time out in the queue. */
 export interface QueueClock {

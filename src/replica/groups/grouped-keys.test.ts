@@ -15,10 +15,10 @@ import { readsAsDeleted } from '../../core/record/record.ts';
 import { murmurHash } from '../../core/ring/token.ts';
 import { murmur3 } from '../../core/ring/partitioner.ts';
 import type { NodeApi } from '../node-api.ts';
-import type { WriteOutcome } from '../requests/request-outcomes.ts';
+import type { WriteOutcome } from '../requests/api/request-outcomes.ts';
 import { withPages } from '../pages/tree-pages.ts';
-import type { ChangeOutcome, HeldKeys, KeyChange } from '../requests/change-request.ts';
-import { writeFor } from '../requests/client-request.ts';
+import type { ChangeOutcome, HeldKeys, KeyChange } from '../requests/api/update-request.ts';
+import { writeFor } from '../requests/api/client-request.ts';
 
 const encoder = new TextEncoder();
 const decoder = new TextDecoder();

@@ -8,9 +8,14 @@ import { MissingPages } from '../../core/pages/page-tree.ts';
 import { copyOf, keyBytes, keyOf, keyText, type KeyBytes } from '../../core/record/key-bytes.ts';
 import type { NodeApi } from '../node-api.ts';
 import { PagesBehind, restIsAway, withPages } from '../pages/tree-pages.ts';
-import type { ClientRequest, ClientRequests, ReadRequest, WriteRequest } from '../requests/client-request.ts';
-import type { ReadMemory, ReadOutcome, RequestOptions } from '../requests/request-outcomes.ts';
-import { refusalOf } from '../requests/version-check.ts';
+import type {
+  ClientRequest,
+  ClientRequests,
+  ReadRequest,
+  WriteRequest,
+} from '../requests/api/client-request.ts';
+import type { ReadMemory, ReadOutcome, RequestOptions } from '../requests/api/request-outcomes.ts';
+import { refusalOf } from '../requests/api/write-validation.ts';
 import type { GroupWrites } from './group-writes.ts';
 import type { KeysRead, readTogether } from './snapshot-read.ts';
 

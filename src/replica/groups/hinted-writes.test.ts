@@ -13,7 +13,7 @@ import {
   type Stage,
   type StageOptions,
 } from '../../../test/support/replica/stage-harness-contract.ts';
-import { crc32 } from '../../core/crc32.ts';
+import { crc32 } from '../../core/bytes/crc32.ts';
 import { compareDots } from '../../core/record/dot.ts';
 import { writtenTime } from '../../core/record/former-dot.ts';
 import { encodeRecord, readsAsDeleted } from '../../core/record/record.ts';
@@ -21,7 +21,7 @@ import { latestLevel, levelFor } from '../../core/ring/cluster-level.ts';
 import { murmurHash } from '../../core/ring/token.ts';
 import { murmur3 } from '../../core/ring/partitioner.ts';
 import type { SimNode } from '../../sim/sim-node.ts';
-import { changeTo, type Change } from '../requests/change-request.ts';
+import { changeTo, type Change } from '../requests/api/update-request.ts';
 
 type Story = (key: SplitReplicas, stage: Stage) => Promise<void>;
 

@@ -3,21 +3,21 @@
  * record. Both single-key and multi-key requests use this mapping.
  */
 
-import { equalBytes } from '../../core/bytes.ts';
+import { equalBytes } from '../../core/bytes/bytes.ts';
 import type { NodeConfig } from '../../core/config.ts';
 import { StoreError } from '../../core/errors.ts';
 import type { GroupKeys } from '../../core/groups/group-keys.ts';
 import type { Dot } from '../../core/record/dot.ts';
 import { keyBytes, keyText } from '../../core/record/key-bytes.ts';
-import { hasPassed, type TimeBounds } from '../../core/time-bounds.ts';
+import { hasPassed, type TimeBounds } from '../../core/clock/time-bounds.ts';
 import {
   isAnyChange,
   type DecisionOnKeys,
   type HeldValue,
   type KeyChange,
   type KeysToChange,
-} from '../requests/change-request.ts';
-import { problemWithChange, type Refusal } from '../requests/version-check.ts';
+} from '../requests/api/update-request.ts';
+import { problemWithChange, type Refusal } from '../requests/api/write-validation.ts';
 import type { GroupTree } from './group-tree.ts';
 import { OutsideDoubts, type OutsideKeys } from './outside-keys.ts';
 

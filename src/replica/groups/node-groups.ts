@@ -5,7 +5,7 @@
 
 import type { NodeConfig, NodeId } from '../../core/config.ts';
 import type { GroupKeys } from '../../core/groups/group-keys.ts';
-import type { BranchList } from '../../core/key-branch.ts';
+import type { BranchList } from '../../core/keys/key-branch.ts';
 import { underWayMs } from '../../core/record/former-dot.ts';
 import { levelFor } from '../../core/ring/cluster-level.ts';
 import type { PlacementTable } from '../../core/ring/placement.ts';
@@ -15,9 +15,9 @@ import type { Store } from '../../storage/store.ts';
 import { BackgroundTask } from '../background-task.ts';
 import type { NodeApi, ReadTogether } from '../node-api.ts';
 import type { NodeContext } from '../node-context.ts';
-import { coordinateBranches } from '../requests/coordinate-branches.ts';
+import { coordinateBranches } from '../requests/coordinator/coordinate-branches.ts';
 import { replicaLimits } from '../replica-limits.ts';
-import type { ChangeOutcome, ChangeTogetherRequest } from '../requests/change-request.ts';
+import type { ChangeOutcome, ChangeTogetherRequest } from '../requests/api/update-request.ts';
 import type { StoredRecord } from '../../core/record/record.ts';
 import { allTokens } from '../../core/ring/token.ts';
 import { GroupCleanup } from './group-cleanup.ts';

@@ -4,10 +4,15 @@ import { test } from 'node:test';
 import { recordOf } from '../../../test/support/storage/store-contract-records.ts';
 import { pageLimits } from '../../core/pages/page-tree.ts';
 import { compareDots } from '../../core/record/dot.ts';
-import { exactTime } from '../../core/time-bounds.ts';
+import { exactTime } from '../../core/clock/time-bounds.ts';
 import { heldValueOf } from '../consensus/key-state.ts';
-import type { ReadOutcome } from '../requests/request-outcomes.ts';
-import type { ChangeOutcome, ChangeRequest, HeldValue, KeysToChange } from '../requests/change-request.ts';
+import type { ReadOutcome } from '../requests/api/request-outcomes.ts';
+import type {
+  ChangeOutcome,
+  ChangeRequest,
+  HeldValue,
+  KeysToChange,
+} from '../requests/api/update-request.ts';
 import { GroupTree } from './group-tree.ts';
 import type { RecordRequests } from './outside-keys.ts';
 import { OutsideKeys } from './outside-keys.ts';

@@ -18,19 +18,19 @@
  * with the current time is written to its outside record, even if no value is stored there. A late write then loses to that tombstone.
  */
 
-import { countWithin, equalBytes } from '../../core/bytes.ts';
+import { countWithin, equalBytes } from '../../core/bytes/bytes.ts';
 import { assert } from '../../core/errors.ts';
 import type { PageTree } from '../../core/pages/page-tree.ts';
-import type { Entry } from '../../core/pages/page.ts';
+import type { Entry } from '../../core/btree/page.ts';
 import type { PageLimits } from '../../core/pages/page-cut.ts';
-import type { HlcTime } from '../../core/hybrid-logical-clock.ts';
+import type { HlcTime } from '../../core/clock/hybrid-logical-clock.ts';
 import { compareDots, type Dot } from '../../core/record/dot.ts';
 import { writtenTime } from '../../core/record/former-dot.ts';
 import { writeTimesOf } from '../../core/record/history.ts';
 import { copyOf, keyBytes, keyOf, keyText } from '../../core/record/key-bytes.ts';
 import type { StoredRecord } from '../../core/record/record.ts';
 import { heldValueOf } from '../consensus/key-state.ts';
-import type { ReadOutcome } from '../requests/request-outcomes.ts';
+import type { ReadOutcome } from '../requests/api/request-outcomes.ts';
 import type { NodeApi } from '../node-api.ts';
 import { replicaLimits } from '../replica-limits.ts';
 import { restIsAway, withPages, type TreePages } from '../pages/tree-pages.ts';
@@ -42,9 +42,9 @@ import {
   type HeldValue,
   type KeyChange,
   type KeysToChange,
-} from '../requests/change-request.ts';
-import type { ClientRequests, KeyRequest } from '../requests/client-request.ts';
-import type { Refusal } from '../requests/version-check.ts';
+} from '../requests/api/update-request.ts';
+import type { ClientRequests, KeyRequest } from '../requests/api/client-request.ts';
+import type { Refusal } from '../requests/api/write-validation.ts';
 import type { ChangedAt, GroupTree, KeyPlace } from './group-tree.ts';
 
 /** Requests on whole records, below the layer that implements key groups. */

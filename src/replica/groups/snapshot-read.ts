@@ -5,12 +5,12 @@
 
 import { isValueOf } from '../../core/record/history.ts';
 import { copyOf, keyBytes, keyText } from '../../core/record/key-bytes.ts';
-import { exactTime } from '../../core/time-bounds.ts';
+import { exactTime } from '../../core/clock/time-bounds.ts';
 import type { ReadTogether } from '../node-api.ts';
 import { PagesBehind, type TreePages } from '../pages/tree-pages.ts';
 import { replicaLimits } from '../replica-limits.ts';
-import type { HeldKeys, HeldValue } from '../requests/change-request.ts';
-import type { ReadOutcome } from '../requests/request-outcomes.ts';
+import type { HeldKeys, HeldValue } from '../requests/api/update-request.ts';
+import type { ReadOutcome } from '../requests/api/request-outcomes.ts';
 import { KeysInRecords, type RecordsOfRequest } from './keys-in-records.ts';
 import { valueRead, type RecordRequests } from './outside-keys.ts';
 

@@ -45,7 +45,7 @@ import type { RecordReply, RecordRequest, RecordStep } from '../../protocol/reco
 import { keeping, type ClusterFile, type ClusterState } from '../../storage/node-files/cluster-file.ts';
 import { keptVouched } from '../vouching.ts';
 import { replicaLimits } from '../replica-limits.ts';
-import type { RemoteCalls } from '../peers/remote-calls.ts';
+import type { RemoteCalls } from '../peers/rpc/remote-calls.ts';
 import { LevelRise, type LevelRiseOptions } from './level-rise.ts';
 
 export interface MembershipOptions {

@@ -8,7 +8,7 @@
  */
 
 import type { NodeId, QuorumSettings } from '../../core/config.ts';
-import { fewestOwners } from '../../core/quorum.ts';
+import { fewestOwners } from '../../core/ring/quorum.ts';
 import { holdersIn, type PlacementTable } from '../../core/ring/placement.ts';
 import type { Naming } from '../../protocol/messages.ts';
 

@@ -12,9 +12,9 @@ import type { ClusterRecord } from '../../core/ring/cluster-record.ts';
 import type { PlacementTable } from '../../core/ring/placement.ts';
 import type { CancelTimer, Clock } from '../../ports/clock.ts';
 import type { Naming, NodeCondition } from '../../protocol/messages.ts';
-import type { Heartbeat } from '../peers/heartbeat.ts';
-import type { NodeClock } from '../peers/node-clock.ts';
-import type { PeerHealth } from '../peers/peer-health.ts';
+import type { Heartbeat } from '../peers/liveness/heartbeat.ts';
+import type { NodeClock } from '../peers/clock/node-clock.ts';
+import type { PeerHealth } from '../peers/liveness/peer-health.ts';
 import type { RegionPeers } from '../regions/region-peers.ts';
 import { replicaLimits } from '../replica-limits.ts';
 import {

@@ -5,9 +5,9 @@
  * and does not compare clocks. The result shows which nodes are down or missed the deadline.
  */
 
-import { decodeTreeValue, pagesOf, storedBytes } from '../../core/pages/tree-value.ts';
+import { decodeTreeValue, pagesOf, storedBytes } from '../../core/btree/tree-value.ts';
 import type { NodeId } from '../../core/config.ts';
-import { limitText } from '../../core/duration-text.ts';
+import { limitText } from '../../core/text/format-duration.ts';
 import { errorCodeOf, errorMessageOf } from '../../core/errors.ts';
 import { compareVersions } from '../../core/record/merge.ts';
 import { decodeIntent } from '../../core/record/write-intent.ts';

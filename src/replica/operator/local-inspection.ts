@@ -4,12 +4,12 @@
  */
 
 import { isMember, type NodeConfig, type NodeId } from '../../core/config.ts';
-import type { Checksum } from '../../core/crc32.ts';
+import type { Checksum } from '../../core/bytes/crc32.ts';
 import { StoreError } from '../../core/errors.ts';
 import { encodeRecord, type StoredRecord } from '../../core/record/record.ts';
 import type { ScanCursor, Store } from '../../storage/store.ts';
 import type { InspectionRecord, LocalInspection } from '../node-api.ts';
-import type { KeyEntry } from '../requests/request-outcomes.ts';
+import type { KeyEntry } from '../requests/api/request-outcomes.ts';
 import type { Replica } from '../replica.ts';
 
 export class NodeInspection implements LocalInspection {

@@ -1,6 +1,6 @@
 /** Builds the status that a node reports to operators: ring, peers, storage, hints, and the number of records left to hand over. */
 
-import { durationText } from '../../core/duration-text.ts';
+import { durationText } from '../../core/text/format-duration.ts';
 import type { NodeConfig, NodeId } from '../../core/config.ts';
 import { isGoing, type ClusterRecord } from '../../core/ring/cluster-record.ts';
 import { presentOwners, type PlacementTable } from '../../core/ring/placement.ts';
@@ -8,8 +8,8 @@ import { partitionOf, textOfToken, type Token } from '../../core/ring/token.ts';
 import type { NodeCondition } from '../../protocol/messages.ts';
 import type { Store, StoreStatus } from '../../storage/store.ts';
 import type { Health, HintStatus, KeyPlacement, PeerStatus, RingStatus } from '../node-api.ts';
-import type { PeerHealth } from '../peers/peer-health.ts';
-import type { PeerSuspicion } from '../peers/peer-suspicion.ts';
+import type { PeerHealth } from '../peers/liveness/peer-health.ts';
+import type { PeerSuspicion } from '../peers/liveness/peer-suspicion.ts';
 import type { Counters } from './counters.ts';
 
 interface Terms {

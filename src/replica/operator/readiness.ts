@@ -7,7 +7,7 @@
  */
 
 import type { NodeConfig, NodeId } from '../../core/config.ts';
-import { fewestOwners } from '../../core/quorum.ts';
+import { fewestOwners } from '../../core/ring/quorum.ts';
 import { holdersIn, type PlacementTable } from '../../core/ring/placement.ts';
 
 export interface Readiness {

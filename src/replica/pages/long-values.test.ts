@@ -6,7 +6,7 @@ import { test } from 'node:test';
 import { playOnStage, second, type Stage } from '../../../test/support/replica/stage-harness-contract.ts';
 import { apply, id, join, until } from '../../../test/support/replica/members-stage.ts';
 import { noPages, PageTree } from '../../core/pages/page-tree.ts';
-import type { Entry } from '../../core/pages/page.ts';
+import type { Entry } from '../../core/btree/page.ts';
 import { treesOf } from '../../sim/checkers/trees-are-whole.ts';
 import { ordinaryDisk } from '../../sim/disk/disk-latency.ts';
 import { sleep, type Clock } from '../../ports/clock.ts';
@@ -14,7 +14,7 @@ import { storeWith } from '../../sim/store-with.ts';
 import type { PageStore } from '../../storage/pages/page-store.ts';
 import type { Store } from '../../storage/store.ts';
 import type { NodeApi } from '../node-api.ts';
-import type { ChangeOutcome, Decision, HeldValue } from '../requests/change-request.ts';
+import type { ChangeOutcome, Decision, HeldValue } from '../requests/api/update-request.ts';
 import { withPages } from './tree-pages.ts';
 
 const key = new TextEncoder().encode('log');

@@ -3,9 +3,9 @@ import { test } from 'node:test';
 import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 
-import { encodePage, type Branch } from '../../core/pages/page.ts';
+import { encodePage, type Branch } from '../../core/btree/page.ts';
 import { NewPages, versionName, type PageName } from '../../core/pages/page-name.ts';
-import { treeName } from '../../core/pages/tree-name.ts';
+import { treeName } from '../../core/btree/tree-name.ts';
 import { encodeRecord } from '../../core/record/record.ts';
 import { murmur3 } from '../../core/ring/partitioner.ts';
 import { zlibChecksum } from '../../platform/zlib-checksum.ts';

@@ -6,10 +6,10 @@
  * that one transaction writes share that id.
  */
 
-import { PageMap } from '../../core/pages/page-map.ts';
+import { PageMap } from '../../core/btree/page-map.ts';
 import type { PageName } from '../../core/pages/page-name.ts';
-import { decodePage, isInnerPage, type Page } from '../../core/pages/page.ts';
-import type { TreeName } from '../../core/pages/tree-name.ts';
+import { decodePage, isInnerPage, type Page } from '../../core/btree/page.ts';
+import type { TreeName } from '../../core/btree/tree-name.ts';
 import type { StoredRecord } from '../../core/record/record.ts';
 
 /** Maximum cached inner pages (about 6 MiB). Enough for a tree with a million entries, plus a few smaller trees. */

@@ -4,18 +4,18 @@
  */
 
 import type { NodeId } from '../../core/config.ts';
-import { equalBytes } from '../../core/bytes.ts';
+import { equalBytes } from '../../core/bytes/bytes.ts';
 import type { PageLimits } from '../../core/pages/page-cut.ts';
 import { pageLimits } from '../../core/pages/page-tree.ts';
-import { PageMap } from '../../core/pages/page-map.ts';
+import { PageMap } from '../../core/btree/page-map.ts';
 import type { PageName } from '../../core/pages/page-name.ts';
-import { tokenOfTree, type TreeName } from '../../core/pages/tree-name.ts';
+import { tokenOfTree, type TreeName } from '../../core/btree/tree-name.ts';
 import { verifyRecord, type StoredRecord } from '../../core/record/record.ts';
 import { partitionOf } from '../../core/ring/token.ts';
 import { pagesPerRequest, type GetPagesRequest, type PagesReply } from '../../protocol/page-messages.ts';
 import type { PageStore } from '../../storage/pages/page-store.ts';
 import type { NodeContext } from '../node-context.ts';
-import { LargeFetches } from '../peers/large-fetches.ts';
+import { LargeFetches } from '../requests/admission/large-fetch-limiter.ts';
 import type { RegionPeers } from '../regions/region-peers.ts';
 import { PageCache } from './page-cache.ts';
 import { pagesOfTree, type PageSources, type TreePages } from './tree-pages.ts';

@@ -13,8 +13,8 @@
 import { compareDots, type Dot } from '../../core/record/dot.ts';
 import { isExpiredBy } from '../../core/record/expired-stub.ts';
 import type { StoredRecord } from '../../core/record/record.ts';
-import { tokenOfTree, treeName, type TreeName } from '../../core/pages/tree-name.ts';
-import { decodeTreeValue, pagesOf } from '../../core/pages/tree-value.ts';
+import { tokenOfTree, treeName, type TreeName } from '../../core/btree/tree-name.ts';
+import { decodeTreeValue, pagesOf } from '../../core/btree/tree-value.ts';
 import { partitionOf } from '../../core/ring/token.ts';
 import type { HeldTree } from '../../storage/pages/page-store.ts';
 import type { Store } from '../../storage/store.ts';

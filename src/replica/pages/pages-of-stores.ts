@@ -2,7 +2,7 @@
 
 import { pageLimits } from '../../core/pages/page-tree.ts';
 import type { PageName } from '../../core/pages/page-name.ts';
-import type { TreeName } from '../../core/pages/tree-name.ts';
+import type { TreeName } from '../../core/btree/tree-name.ts';
 import type { StoredRecord } from '../../core/record/record.ts';
 import type { PageStore } from '../../storage/pages/page-store.ts';
 import { PageCache } from './page-cache.ts';

@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 
-import { crc32 } from '../../core/crc32.ts';
-import { compareBytes } from '../../core/bytes.ts';
+import { crc32 } from '../../core/bytes/crc32.ts';
+import { compareBytes } from '../../core/bytes/bytes.ts';
 import { NewPages, versionName } from '../../core/pages/page-name.ts';
-import { encodePage } from '../../core/pages/page.ts';
+import { encodePage } from '../../core/btree/page.ts';
 import { noPages, pageLimits, PageTree } from '../../core/pages/page-tree.ts';
-import { decodeTreeValue, encodeTreeValue } from '../../core/pages/tree-value.ts';
-import { treeName } from '../../core/pages/tree-name.ts';
+import { decodeTreeValue, encodeTreeValue } from '../../core/btree/tree-value.ts';
+import { treeName } from '../../core/btree/tree-name.ts';
 import { encodeRecord } from '../../core/record/record.ts';
 import { murmur3 } from '../../core/ring/partitioner.ts';
 import { PageCache } from './page-cache.ts';

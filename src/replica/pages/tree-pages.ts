@@ -6,13 +6,13 @@
  * a script that reads many pages in sequence is rerun only a few times, instead of once for each page.
  */
 
-import { PageMap } from '../../core/pages/page-map.ts';
+import { PageMap } from '../../core/btree/page-map.ts';
 import type { PageName } from '../../core/pages/page-name.ts';
 import { PageTree, type PageSource } from '../../core/pages/page-tree.ts';
-import { decodePage, partsIn, type Page } from '../../core/pages/page.ts';
-import { treeName, type TreeName } from '../../core/pages/tree-name.ts';
-import { decodeTreeValue, type TreeValue } from '../../core/pages/tree-value.ts';
-import type { MaybePromise } from '../../core/maybe-promise.ts';
+import { decodePage, partsIn, type Page } from '../../core/btree/page.ts';
+import { treeName, type TreeName } from '../../core/btree/tree-name.ts';
+import { decodeTreeValue, type TreeValue } from '../../core/btree/tree-value.ts';
+import type { MaybePromise } from '../../core/async/maybe-promise.ts';
 import type { RunPage } from '../../core/record/entry-run.ts';
 import type { StoredRecord } from '../../core/record/record.ts';
 import type { PageLimits } from '../../core/pages/page-cut.ts';

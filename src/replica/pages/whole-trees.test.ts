@@ -2,12 +2,12 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 
 import { openTestStore } from '../../../test/support/storage/log-store-harness-contract.ts';
-import { crc32 } from '../../core/crc32.ts';
+import { crc32 } from '../../core/bytes/crc32.ts';
 import { NewPages, versionName, type PageName } from '../../core/pages/page-name.ts';
 import { noPages, PageTree } from '../../core/pages/page-tree.ts';
-import { decodePage, namesIn, type Entry, type Page } from '../../core/pages/page.ts';
-import { treeName, type TreeName } from '../../core/pages/tree-name.ts';
-import { decodeTreeValue, encodeTreeValue } from '../../core/pages/tree-value.ts';
+import { decodePage, namesIn, type Entry, type Page } from '../../core/btree/page.ts';
+import { treeName, type TreeName } from '../../core/btree/tree-name.ts';
+import { decodeTreeValue, encodeTreeValue } from '../../core/btree/tree-value.ts';
 import type { Dot } from '../../core/record/dot.ts';
 import { historyAfter } from '../../core/record/history.ts';
 import type { RunPage } from '../../core/record/entry-run.ts';

@@ -11,12 +11,12 @@
  * started, the pending owner accepts only whole trees.
  */
 
-import { PageMap } from '../../core/pages/page-map.ts';
+import { PageMap } from '../../core/btree/page-map.ts';
 import type { PageName } from '../../core/pages/page-name.ts';
-import { decodePage, namesInBytes, partsIn, type Page, type PagePart } from '../../core/pages/page.ts';
-import { treeName, type TreeName } from '../../core/pages/tree-name.ts';
-import { decodeTreeValue, splitTreeValue } from '../../core/pages/tree-value.ts';
-import type { Checksum } from '../../core/crc32.ts';
+import { decodePage, namesInBytes, partsIn, type Page, type PagePart } from '../../core/btree/page.ts';
+import { treeName, type TreeName } from '../../core/btree/tree-name.ts';
+import { decodeTreeValue, splitTreeValue } from '../../core/btree/tree-value.ts';
+import type { Checksum } from '../../core/bytes/crc32.ts';
 import type { Dot } from '../../core/record/dot.ts';
 import { runOf, type RunPage } from '../../core/record/entry-run.ts';
 import { fateOf } from '../../core/record/history.ts';

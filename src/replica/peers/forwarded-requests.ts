@@ -5,15 +5,15 @@
 
 import type { NodeId } from '../../core/config.ts';
 import { assert, errorMessageOf, type ErrorCode } from '../../core/errors.ts';
-import { serialValues, unwrapSerial } from '../../core/serial-number.ts';
+import { serialValues, unwrapSerial } from '../../core/clock/serial-number.ts';
 import type { Observer } from '../../ports/observer.ts';
 import type { PeerIdentity } from '../../ports/transport.ts';
 import type { ForwardEnd, ForwardRequest } from '../../protocol/forward-messages.ts';
 import type { Reply } from '../../protocol/messages.ts';
 import { regionLimits } from '../regions/region-limits.ts';
-import type { WaitingClient } from '../requests/admission-gate.ts';
-import type { Refusal } from '../requests/version-check.ts';
-import type { CallResult, OnResult } from './remote-calls.ts';
+import type { WaitingClient } from '../requests/admission/admission-gate.ts';
+import type { Refusal } from '../requests/api/write-validation.ts';
+import type { CallResult, OnResult } from './rpc/remote-calls.ts';
 
 /** The client of a request that a peer has forwarded to this node. */
 export interface DistantClient extends WaitingClient {

@@ -11,9 +11,9 @@ import type { Membership } from '../members/membership.ts';
 import type { NodeNaming } from '../naming/node-naming.ts';
 import type { NodeOptions } from '../node-options.ts';
 import { peersOf, type LastingParts, type Tenure, type Terms } from '../tenure.ts';
-import { Heartbeat, type Pong } from './heartbeat.ts';
-import { PeerHealth } from './peer-health.ts';
-import { PeerSuspicion } from './peer-suspicion.ts';
+import { Heartbeat, type Pong } from './liveness/heartbeat.ts';
+import { PeerHealth } from './liveness/peer-health.ts';
+import { PeerSuspicion } from './liveness/peer-suspicion.ts';
 
 interface LivenessParts {
   readonly clock: Clock;

@@ -19,14 +19,14 @@ import type {
   HeldKeys,
   HeldValue,
   KeyChange,
-} from '../requests/change-request.ts';
+} from '../requests/api/update-request.ts';
 import {
   readToldTo,
   writeToldTo,
   type ClientRequests,
   type ReadRequest,
   type WriteRequest,
-} from '../requests/client-request.ts';
+} from '../requests/api/client-request.ts';
 import type { StoredRecord } from '../../core/record/record.ts';
 import type { ChannelMessage } from '../../protocol/channel-messages.ts';
 import type { GoneKeysListener } from '../../storage/caches/store-caches.ts';

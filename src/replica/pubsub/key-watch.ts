@@ -7,8 +7,8 @@
  */
 
 import type { NodeId } from '../../core/config.ts';
-import type { HlcTime } from '../../core/hybrid-logical-clock.ts';
-import type { MaybePromise } from '../../core/maybe-promise.ts';
+import type { HlcTime } from '../../core/clock/hybrid-logical-clock.ts';
+import type { MaybePromise } from '../../core/async/maybe-promise.ts';
 import { Fingerprints, pushToken } from '../../core/record/fingerprint.ts';
 import type { VersionDigest } from '../../core/record/record.ts';
 import { textOfToken, type Token } from '../../core/ring/token.ts';
@@ -20,7 +20,7 @@ import type { MessageHeader } from '../../protocol/message-frame.ts';
 import type { FingerprintsReply, Reply } from '../../protocol/messages.ts';
 import type { WatchRequest } from '../../protocol/watch-message.ts';
 import { replicaLimits } from '../replica-limits.ts';
-import { RemoteCalls, type CallResult } from '../peers/remote-calls.ts';
+import { RemoteCalls, type CallResult } from '../peers/rpc/remote-calls.ts';
 
 export interface KeyWatchOptions {
   readonly id: NodeId;

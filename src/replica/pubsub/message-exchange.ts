@@ -9,10 +9,10 @@
  * Pub/sub involves no keys, so its RPCs are not tied to a placement epoch, and it keeps working during membership changes.
  */
 
-import { equalBytes } from '../../core/bytes.ts';
+import { equalBytes } from '../../core/bytes/bytes.ts';
 import type { NodeId } from '../../core/config.ts';
 import { StoreError } from '../../core/errors.ts';
-import type { HlcTime } from '../../core/hybrid-logical-clock.ts';
+import type { HlcTime } from '../../core/clock/hybrid-logical-clock.ts';
 import { limits } from '../../core/limits.ts';
 import { sleep, type CancelTimer, type Clock } from '../../ports/clock.ts';
 import type { Observer } from '../../ports/observer.ts';
@@ -28,7 +28,7 @@ import {
 import type { MessageHeader } from '../../protocol/message-frame.ts';
 import type { Reply } from '../../protocol/messages.ts';
 import { replicaLimits } from '../replica-limits.ts';
-import { RemoteCalls } from '../peers/remote-calls.ts';
+import { RemoteCalls } from '../peers/rpc/remote-calls.ts';
 import { bitOf, hasBit } from './channel-filter.ts';
 import { FilterUpdates } from './filter-updates.ts';
 import { KeyNews } from './key-notifications.ts';

@@ -8,7 +8,7 @@
  * Both numbers wrap at 2^32 on the wire, and are restored to their full values here.
  */
 
-import { unwrapSerial } from '../../core/serial-number.ts';
+import { unwrapSerial } from '../../core/clock/serial-number.ts';
 
 /** The position of a message in its sender's order; see `PublishRequest`. */
 export interface MessagePlace {

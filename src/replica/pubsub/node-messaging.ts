@@ -5,9 +5,9 @@ import type { Token } from '../../core/ring/token.ts';
 import type { Clock } from '../../ports/clock.ts';
 import type { Observer } from '../../ports/observer.ts';
 import type { NodeOptions } from '../node-options.ts';
-import type { NodeClock } from '../peers/node-clock.ts';
-import type { PeerHealth } from '../peers/peer-health.ts';
-import type { PeerSuspicion } from '../peers/peer-suspicion.ts';
+import type { NodeClock } from '../peers/clock/node-clock.ts';
+import type { PeerHealth } from '../peers/liveness/peer-health.ts';
+import type { PeerSuspicion } from '../peers/liveness/peer-suspicion.ts';
 import { KeyWatch } from './key-watch.ts';
 import { MessageExchange, type MessagePeer } from './message-exchange.ts';
 

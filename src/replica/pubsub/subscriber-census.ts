@@ -1,10 +1,10 @@
 /** Counts pub/sub subscribers across the cluster, by querying each node and adding up the replies. */
 
 import type { NodeId } from '../../core/config.ts';
-import { matchesGlob } from '../../core/glob.ts';
+import { matchesGlob } from '../../core/keys/glob.ts';
 import type { SubscriptionsReply, SubscriptionsRequest } from '../../protocol/channel-messages.ts';
 import { replicaLimits } from '../replica-limits.ts';
-import type { RemoteCalls } from '../peers/remote-calls.ts';
+import type { RemoteCalls } from '../peers/rpc/remote-calls.ts';
 import type { Subscriptions } from './subscriptions.ts';
 
 /** A query for subscriber counts. Channel names and patterns are Latin-1 strings, with one character per byte. */

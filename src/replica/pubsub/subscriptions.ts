@@ -2,7 +2,7 @@
  * The pub/sub listeners on this node: clients' subscriptions to channels, patterns and sharded channels, and the node's internal listeners.
  */
 
-import { matchesGlob } from '../../core/glob.ts';
+import { matchesGlob } from '../../core/keys/glob.ts';
 import { keyBytes, keyText } from '../../core/record/key-bytes.ts';
 import type { ChannelMessage, SubscriptionKind } from '../../protocol/channel-messages.ts';
 import { allChannels, ChannelCounts } from './channel-filter.ts';

@@ -14,7 +14,7 @@ import { anyRegion, givenAway } from '../../core/ring/prefix-homes.ts';
 import type { PrefixHome } from '../../core/ring/regions.ts';
 import type { NodeCondition } from '../../protocol/messages.ts';
 import { ManualClock } from '../../../test/support/sim/manual-clock.ts';
-import { NodeClock } from '../peers/node-clock.ts';
+import { NodeClock } from '../peers/clock/node-clock.ts';
 import { followHomes, HomeMoves } from './home-moves.ts';
 
 const ids = ['e1', 'e2', 'e3'] as NodeId[];

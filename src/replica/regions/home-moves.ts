@@ -28,7 +28,7 @@ import type { Homes } from '../../core/ring/homes.ts';
 import type { NodeCondition } from '../../protocol/messages.ts';
 import { quorumSizes } from '../consensus/quorum-sizes.ts';
 import type { RecordEdit } from '../members/membership.ts';
-import type { NodeClock } from '../peers/node-clock.ts';
+import type { NodeClock } from '../peers/clock/node-clock.ts';
 import type { RegionPeers } from './region-peers.ts';
 
 export interface HomeMovesOptions {

@@ -28,7 +28,7 @@ import {
   type LifeOfPeer,
   type Refused,
 } from '../peers/forwarded-requests.ts';
-import type { OnResult } from '../peers/remote-calls.ts';
+import type { OnResult } from '../peers/rpc/remote-calls.ts';
 import { regionLimits } from './region-limits.ts';
 
 export interface HomeRequest extends ForwardedRequest {

@@ -8,7 +8,7 @@ import { bytes } from '../../../test/support/replica/stage-harness-contract.ts';
 import { areInSync, first, playInRegions, second } from '../../../test/support/sim/two-regions.ts';
 import type { SimCluster } from '../../sim/sim-cluster.ts';
 import type { NodeApi } from '../node-api.ts';
-import type { ChangeOutcome } from '../requests/change-request.ts';
+import type { ChangeOutcome } from '../requests/api/update-request.ts';
 
 const order = bytes('order:7');
 

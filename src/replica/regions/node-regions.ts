@@ -6,8 +6,8 @@ import type { Observer } from '../../ports/observer.ts';
 import type { NodeCondition, Reply } from '../../protocol/messages.ts';
 import type { Membership } from '../members/membership.ts';
 import type { NodeOptions } from '../node-options.ts';
-import type { Heartbeat } from '../peers/heartbeat.ts';
-import type { NodeClock } from '../peers/node-clock.ts';
+import type { Heartbeat } from '../peers/liveness/heartbeat.ts';
+import type { NodeClock } from '../peers/clock/node-clock.ts';
 import type { Tenure } from '../tenure.ts';
 import { RegionPeers } from './region-peers.ts';
 

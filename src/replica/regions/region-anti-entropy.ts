@@ -24,7 +24,7 @@ import { AntiEntropySession, settleMs } from '../repair/anti-entropy-session.ts'
 import { OwnerExchange } from '../repair/owner-exchange.ts';
 import type { NodeContext } from '../node-context.ts';
 import type { WholeTrees } from '../pages/whole-trees.ts';
-import type { PeerHealth } from '../peers/peer-health.ts';
+import type { PeerHealth } from '../peers/liveness/peer-health.ts';
 import type { Vouching } from '../vouching.ts';
 import type { RegionArrivals } from './region-arrivals.ts';
 import { FormerOwners } from './former-owners.ts';

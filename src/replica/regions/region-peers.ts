@@ -6,13 +6,13 @@
  * replicas carry a fingerprint ("mark") of that record in their epoch field (core/ring/regions.ts). The receiver refuses a request unless
  * the fingerprint matches its own record. Heartbeats and requests for the cluster record have no epoch.
  *
- * Nodes of other regions are probed round-robin, separately from members (peers/probe-schedule.ts). If a remote node misses a probe, the
+ * Nodes of other regions are probed round-robin, separately from members (peers/liveness/probe-schedule.ts). If a remote node misses a probe, the
  * other members of the local region are asked to probe it too.
  */
 
 import type { NodeConfig, NodeId } from '../../core/config.ts';
 import { errorCodeOf, errorMessageOf, type ErrorCode } from '../../core/errors.ts';
-import type { HlcTime } from '../../core/hybrid-logical-clock.ts';
+import type { HlcTime } from '../../core/clock/hybrid-logical-clock.ts';
 import {
   givenUp,
   withRegions,
@@ -40,9 +40,9 @@ import { longTailOf } from '../../protocol/request-codec.ts';
 import type { OnPeerLog } from '../repair/anti-entropy-requests.ts';
 import type { TreeRequest } from '../repair/tree-responder.ts';
 import type { RecordEdit } from '../members/membership.ts';
-import { Heartbeat, type Pong } from '../peers/heartbeat.ts';
-import { PeerHealth } from '../peers/peer-health.ts';
-import { RemoteCalls, type OnResult } from '../peers/remote-calls.ts';
+import { Heartbeat, type Pong } from '../peers/liveness/heartbeat.ts';
+import { PeerHealth } from '../peers/liveness/peer-health.ts';
+import { RemoteCalls, type OnResult } from '../peers/rpc/remote-calls.ts';
 import { replicaLimits } from '../replica-limits.ts';
 import type { LifeOfPeer } from '../peers/forwarded-requests.ts';
 import { HomeRequests } from './home-requests.ts';

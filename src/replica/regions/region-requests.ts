@@ -7,7 +7,7 @@
  */
 
 import type { NodeConfig, NodeId } from '../../core/config.ts';
-import { durationText } from '../../core/duration-text.ts';
+import { durationText } from '../../core/text/format-duration.ts';
 import { badRequest, StoreError } from '../../core/errors.ts';
 import {
   knownRegions,
@@ -34,7 +34,7 @@ import {
 import type { NodeCondition } from '../../protocol/messages.ts';
 import type { Membership } from '../members/membership.ts';
 import type { MembersApi } from '../node-api.ts';
-import type { ScanOutcome, ScanPlace } from '../requests/request-outcomes.ts';
+import type { ScanOutcome, ScanPlace } from '../requests/api/request-outcomes.ts';
 import type { HomeApi } from './home-requests.ts';
 import { idOfRegion, nodesOf, type RegionPeers } from './region-peers.ts';
 import { lagOf } from './region-lag.ts';

@@ -2,13 +2,13 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 
 import { defaultTiming, type NodeConfig, type NodeId } from '../../core/config.ts';
-import { crc32 } from '../../core/crc32.ts';
+import { crc32 } from '../../core/bytes/crc32.ts';
 import { murmur3 } from '../../core/ring/partitioner.ts';
 import { silentObserver } from '../../ports/observer.ts';
 import { ManualClock } from '../../../test/support/sim/manual-clock.ts';
 import { recordOf } from '../../../test/support/storage/store-contract-records.ts';
 import type { NodeContext } from '../node-context.ts';
-import type { CallResult } from '../peers/remote-calls.ts';
+import type { CallResult } from '../peers/rpc/remote-calls.ts';
 import { regionLimits } from './region-limits.ts';
 import type { HeardRegion } from './region-peers.ts';
 import { RegionSending } from './region-sending.ts';

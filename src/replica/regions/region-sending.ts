@@ -5,7 +5,7 @@
  * unreachable, records are dropped, and anti-entropy delivers them later (region-anti-entropy.ts).
  */
 
-import { countWithin } from '../../core/bytes.ts';
+import { countWithin } from '../../core/bytes/bytes.ts';
 import type { NodeId } from '../../core/config.ts';
 import { limits } from '../../core/limits.ts';
 import { runOf, type EntryRun, type RunPage } from '../../core/record/entry-run.ts';
@@ -13,8 +13,8 @@ import type { StoredRecord } from '../../core/record/record.ts';
 import { partitionOf } from '../../core/ring/token.ts';
 import type { NodeContext } from '../node-context.ts';
 import { replicaLimits } from '../replica-limits.ts';
-import { readOnce, type ClientRequests } from '../requests/client-request.ts';
-import type { Refusal } from '../requests/version-check.ts';
+import { readOnce, type ClientRequests } from '../requests/api/client-request.ts';
+import type { Refusal } from '../requests/api/write-validation.ts';
 import { regionLimits } from './region-limits.ts';
 import type { HeardRegion, RegionPeers } from './region-peers.ts';
 

@@ -13,7 +13,7 @@
 
 import { errorCodeOf, StoreError, type ErrorCode } from '../../core/errors.ts';
 import { holdsGroup } from '../../core/groups/group-record.ts';
-import { wallMsMax } from '../../core/hybrid-logical-clock.ts';
+import { wallMsMax } from '../../core/clock/hybrid-logical-clock.ts';
 import { replicaLimits } from '../replica-limits.ts';
 import { limits } from '../../core/limits.ts';
 import { runOf } from '../../core/record/entry-run.ts';

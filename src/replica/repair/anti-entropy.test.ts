@@ -5,13 +5,13 @@
 
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
-import { crc32 } from '../../core/crc32.ts';
+import { crc32 } from '../../core/bytes/crc32.ts';
 import { encodeRecord } from '../../core/record/record.ts';
 import { murmur3 } from '../../core/ring/partitioner.ts';
 import { healthyLink } from '../../sim/network/link-conditions.ts';
 import type { SimNode } from '../../sim/sim-node.ts';
 import type { DoubtCause } from '../../storage/store.ts';
-import type { ReadOutcome } from '../requests/request-outcomes.ts';
+import type { ReadOutcome } from '../requests/api/request-outcomes.ts';
 import {
   apiOf,
   areInSync,

@@ -8,7 +8,7 @@ import { describe, test } from 'node:test';
 import fc from 'fast-check';
 import { SiblingKeys } from '../../core/siblings/sibling-keys.ts';
 import { defaultTiming, type NodeId } from '../../core/config.ts';
-import { crc32 } from '../../core/crc32.ts';
+import { crc32 } from '../../core/bytes/crc32.ts';
 import type { StoredRecord } from '../../core/record/record.ts';
 import { murmurHash } from '../../core/ring/token.ts';
 import { emptySum, RunningSum, type VersionSum } from '../../core/tree/version-sum.ts';

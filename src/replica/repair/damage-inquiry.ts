@@ -12,10 +12,10 @@
  * time. By then, any coordinator or reader that relied on this node's copy has either written that copy to the other replicas or given up.
  */
 
-import { equalBytes } from '../../core/bytes.ts';
+import { equalBytes } from '../../core/bytes/bytes.ts';
 import type { NodeId } from '../../core/config.ts';
 import { treeRange, treeRoot } from '../../core/tree/hash-tree.ts';
-import { compareTimes, type HlcTime } from '../../core/hybrid-logical-clock.ts';
+import { compareTimes, type HlcTime } from '../../core/clock/hybrid-logical-clock.ts';
 import { replicaLimits } from '../replica-limits.ts';
 import type { StoredRecord } from '../../core/record/record.ts';
 import { mergeHeld } from '../../core/siblings/sibling-record.ts';

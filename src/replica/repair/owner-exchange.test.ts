@@ -1,14 +1,14 @@
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 import type { NodeId } from '../../core/config.ts';
-import { crc32 } from '../../core/crc32.ts';
+import { crc32 } from '../../core/bytes/crc32.ts';
 import { encodeRecord, type StoredRecord } from '../../core/record/record.ts';
 import { tokenAfter, type Token, type TokenRange } from '../../core/ring/token.ts';
 import { murmur3 } from '../../core/ring/partitioner.ts';
 import type { SummedVersion } from '../../core/tree/version-sum.ts';
 import type { HealingRequest, RecordsReply, VersionsReply } from '../../protocol/anti-entropy-messages.ts';
 import { OwnerExchange } from './owner-exchange.ts';
-import type { CallResult } from '../peers/remote-calls.ts';
+import type { CallResult } from '../peers/rpc/remote-calls.ts';
 
 const n2 = 'n2' as NodeId;
 

@@ -25,7 +25,7 @@ import {
 } from '../../protocol/anti-entropy-messages.ts';
 import type { TraceKeyRequest } from '../../protocol/key-trace-messages.ts';
 import { frameBytes } from '../../protocol/message-form.ts';
-import { askUntilAborted, type RemoteCalls } from '../peers/remote-calls.ts';
+import { askUntilAborted, type RemoteCalls } from '../peers/rpc/remote-calls.ts';
 
 export interface Records {
   readonly records: readonly StoredRecord[];

@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { defaultTiming, type NodeId } from '../../core/config.ts';
-import { crc32 } from '../../core/crc32.ts';
+import { crc32 } from '../../core/bytes/crc32.ts';
 import { replicaLimits } from '../replica-limits.ts';
 import { encodeRecord } from '../../core/record/record.ts';
 import { murmur3 } from '../../core/ring/partitioner.ts';
 import type { NodeContext } from '../node-context.ts';
 import { ReadRepair } from './read-repair.ts';
-import type { OnResult, RemoteCalls } from '../peers/remote-calls.ts';
+import type { OnResult, RemoteCalls } from '../peers/rpc/remote-calls.ts';
 import type { Replica } from '../replica.ts';
 import {
   keyOf,

@@ -6,7 +6,7 @@ import { set, SplitReplicas } from '../../../test/support/replica/split-replicas
 import { bytes, kill, playOnStage } from '../../../test/support/replica/stage-harness-contract.ts';
 import { judgeRepair } from '../../core/consensus/acceptor.ts';
 import type { Dot } from '../../core/record/dot.ts';
-import { crc32 } from '../../core/crc32.ts';
+import { crc32 } from '../../core/bytes/crc32.ts';
 import { historyAfter } from '../../core/record/history.ts';
 import { encodeRecord, type StoredRecord } from '../../core/record/record.ts';
 import { murmur3 } from '../../core/ring/partitioner.ts';

@@ -13,7 +13,7 @@ import {
   type Stage,
   type StageOptions,
 } from '../../../test/support/replica/stage-harness-contract.ts';
-import { crc32 } from '../../core/crc32.ts';
+import { crc32 } from '../../core/bytes/crc32.ts';
 import { encodeRecord, type StoredRecord } from '../../core/record/record.ts';
 import { murmurHash } from '../../core/ring/token.ts';
 import { levelFor } from '../../core/ring/cluster-level.ts';

@@ -10,7 +10,7 @@
 
 import type { NodeId } from '../../core/config.ts';
 import type { ErrorCode } from '../../core/errors.ts';
-import { fewestOwners, type Holders } from '../../core/quorum.ts';
+import { fewestOwners, type Holders } from '../../core/ring/quorum.ts';
 import type { StoredRecord } from '../../core/record/record.ts';
 import { levelFor } from '../../core/ring/cluster-level.ts';
 import { holdersIn } from '../../core/ring/placement.ts';

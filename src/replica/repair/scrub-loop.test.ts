@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { createDeferred, type Deferred } from '../../core/open-promise.ts';
+import { createDeferred, type Deferred } from '../../core/async/deferred.ts';
 import { replicaLimits } from '../replica-limits.ts';
 import type { Observer } from '../../ports/observer.ts';
 import { ManualClock } from '../../../test/support/sim/manual-clock.ts';

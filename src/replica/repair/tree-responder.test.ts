@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { NodeId } from '../../core/config.ts';
-import { crc32 } from '../../core/crc32.ts';
+import { crc32 } from '../../core/bytes/crc32.ts';
 import { limits } from '../../core/limits.ts';
 import { treeRange, treeRoot } from '../../core/tree/hash-tree.ts';
 import { computePlacement } from '../../core/ring/placement.ts';

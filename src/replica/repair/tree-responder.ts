@@ -8,8 +8,8 @@
 import type { NodeId } from '../../core/config.ts';
 import { badRequest, StoreError } from '../../core/errors.ts';
 import { treeRange, treeRoot } from '../../core/tree/hash-tree.ts';
-import { compareTimes, type HlcTime } from '../../core/hybrid-logical-clock.ts';
-import type { KeyFilter } from '../../core/key-branch.ts';
+import { compareTimes, type HlcTime } from '../../core/clock/hybrid-logical-clock.ts';
+import type { KeyFilter } from '../../core/keys/key-branch.ts';
 import { replicaLimits } from '../replica-limits.ts';
 import { limits } from '../../core/limits.ts';
 import type { PlacementTable } from '../../core/ring/placement.ts';

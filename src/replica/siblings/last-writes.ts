@@ -9,8 +9,8 @@
  * here.
  */
 
-import { readUint16, readUint48, writeUint16, writeUint48 } from '../../core/bytes.ts';
-import type { HlcTime } from '../../core/hybrid-logical-clock.ts';
+import { readUint16, readUint48, writeUint16, writeUint48 } from '../../core/bytes/bytes.ts';
+import type { HlcTime } from '../../core/clock/hybrid-logical-clock.ts';
 import { murmurHash } from '../../core/ring/token.ts';
 import { replicaLimits } from '../replica-limits.ts';
 

@@ -5,10 +5,10 @@
  * siblings that it stores (storage/write/sibling-merger.ts), so any node can coordinate the write without reading first.
  */
 
-import type { Checksum } from '../../core/crc32.ts';
+import type { Checksum } from '../../core/bytes/crc32.ts';
 import { parseDot } from '../../core/record/dot.ts';
 import { keyBytes } from '../../core/record/key-bytes.ts';
-import { compareTimes, type HlcTime } from '../../core/hybrid-logical-clock.ts';
+import { compareTimes, type HlcTime } from '../../core/clock/hybrid-logical-clock.ts';
 import { contextOf, seenOf } from '../../core/siblings/causal-context.ts';
 import {
   joinSeen,
@@ -21,11 +21,11 @@ import {
 import { encodeSiblings, siblingsType, writeAfter } from '../../core/siblings/sibling-bytes.ts';
 import type { SiblingKeys } from '../../core/siblings/sibling-keys.ts';
 import { siblingsOf } from '../../core/siblings/sibling-record.ts';
-import { sizeText } from '../../core/size-text.ts';
+import { sizeText } from '../../core/text/format-size.ts';
 import { storageLimits } from '../../storage/storage-limits.ts';
 import type { NodeApi } from '../node-api.ts';
-import type { WriteOutcome } from '../requests/request-outcomes.ts';
-import { writeFor } from '../requests/client-request.ts';
+import type { WriteOutcome } from '../requests/api/request-outcomes.ts';
+import { writeFor } from '../requests/api/client-request.ts';
 import { LastWrites } from './last-writes.ts';
 import type { SiblingsApi, SiblingsOutcome, SiblingWriteOutcome } from './siblings-api.ts';
 

@@ -2,7 +2,12 @@
 
 import type { SiblingKeys } from '../../core/siblings/sibling-keys.ts';
 import type { Sibling } from '../../core/siblings/sibling-state.ts';
-import type { PutRequest, ReadOutcome, RequestOptions, WriteOutcome } from '../requests/request-outcomes.ts';
+import type {
+  PutRequest,
+  ReadOutcome,
+  RequestOptions,
+  WriteOutcome,
+} from '../requests/api/request-outcomes.ts';
 
 export type SiblingsOutcome =
   | {

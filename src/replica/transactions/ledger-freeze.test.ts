@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 
 import { bytes, playOnStage, second, textOf } from '../../../test/support/replica/stage-harness-contract.ts';
-import type { ChangeTogetherRequest } from '../requests/change-request.ts';
+import type { ChangeTogetherRequest } from '../requests/api/update-request.ts';
 import { copiesWithOthers } from './ledger-freeze.ts';
 
 for (const quorum of [

@@ -20,9 +20,9 @@ import { decodeLedger, type LedgerEntry } from '../../core/transactions/ledger.t
 import { agreedRead } from '../consensus/quorum-sizes.ts';
 import { ReadRepair } from '../repair/read-repair.ts';
 import type { NodeContext } from '../node-context.ts';
-import { reconcileRead } from '../requests/reconcile-read.ts';
-import { RequestRoutes } from '../requests/request-groups.ts';
-import type { ReadOutcome } from '../requests/request-outcomes.ts';
+import { reconcileRead } from '../requests/coordinator/reconcile-read.ts';
+import { RequestRoutes } from '../requests/coordinator/request-routes.ts';
+import type { ReadOutcome } from '../requests/api/request-outcomes.ts';
 
 type Answered = Extract<ReadOutcome, { readonly kind: 'found' | 'missing' }>;
 

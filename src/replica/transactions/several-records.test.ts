@@ -18,7 +18,7 @@ import { storeWith } from '../../sim/store-with.ts';
 import type { Store } from '../../storage/store.ts';
 import type { NodeApi } from '../node-api.ts';
 import { withPages } from '../pages/tree-pages.ts';
-import type { ChangeOutcome, HeldKeys, HeldValue, KeyChange } from '../requests/change-request.ts';
+import type { ChangeOutcome, HeldKeys, HeldValue, KeyChange } from '../requests/api/update-request.ts';
 
 const names = ['apples', 'pears', 'plums'] as const;
 const keys = names.map(bytes);

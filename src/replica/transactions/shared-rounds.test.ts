@@ -9,7 +9,7 @@ import { isLedger } from '../../core/transactions/ledger.ts';
 import { sleep } from '../../ports/clock.ts';
 import { storeWith } from '../../sim/store-with.ts';
 import type { NodeApi } from '../node-api.ts';
-import type { ChangeOutcome, ChangeTogetherRequest, HeldKeys } from '../requests/change-request.ts';
+import type { ChangeOutcome, ChangeTogetherRequest, HeldKeys } from '../requests/api/update-request.ts';
 
 /** Adds a letter to some keys, and answers with their new values. */
 function add(

@@ -3,14 +3,14 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 
-import { jointOwners } from '../../core/quorum.ts';
+import { jointOwners } from '../../core/ring/quorum.ts';
 import { defaultTiming } from '../../core/config.ts';
 import type { Dot } from '../../core/record/dot.ts';
 import { decodeLedger, encodeLedger, ledgerKey, type LedgerEntry } from '../../core/transactions/ledger.ts';
 import { ManualClock } from '../../../test/support/sim/manual-clock.ts';
 import type { NodeContext } from '../node-context.ts';
 import { replicaLimits } from '../replica-limits.ts';
-import type { ChangeOutcome } from '../requests/change-request.ts';
+import type { ChangeOutcome } from '../requests/api/update-request.ts';
 import { TransactionLedgers } from './transaction-ledgers.ts';
 
 const ledger = ledgerKey('n1', 0);

@@ -30,8 +30,8 @@ import { sleep } from '../../ports/clock.ts';
 import { KeyState } from '../consensus/key-state.ts';
 import type { NodeContext } from '../node-context.ts';
 import { replicaLimits } from '../replica-limits.ts';
-import type { ChangeOutcome, Decision, HeldValue } from '../requests/change-request.ts';
-import { fewestOwners, type Holders } from '../../core/quorum.ts';
+import type { ChangeOutcome, Decision, HeldValue } from '../requests/api/update-request.ts';
+import { fewestOwners, type Holders } from '../../core/ring/quorum.ts';
 import { quorumSizes } from '../consensus/quorum-sizes.ts';
 import { readLedger } from './ledger-reads.ts';
 

@@ -9,7 +9,7 @@ import {
   second,
   type Stage,
 } from '../../../test/support/replica/stage-harness-contract.ts';
-import { crc32 } from '../../core/crc32.ts';
+import { crc32 } from '../../core/bytes/crc32.ts';
 import type { Dot } from '../../core/record/dot.ts';
 import { keyBytes } from '../../core/record/key-bytes.ts';
 import { encodeIntent } from '../../core/record/write-intent.ts';

@@ -8,7 +8,7 @@
  */
 
 import type { NodeConfig, NodeId } from '../../core/config.ts';
-import type { HlcTime } from '../../core/hybrid-logical-clock.ts';
+import type { HlcTime } from '../../core/clock/hybrid-logical-clock.ts';
 import { levelFor } from '../../core/ring/cluster-level.ts';
 import { sleep, type Clock } from '../../ports/clock.ts';
 import type { Observer } from '../../ports/observer.ts';
@@ -24,12 +24,12 @@ import {
   type ForwardService,
   type LifeOfPeer,
 } from '../peers/forwarded-requests.ts';
-import type { PeerHealth } from '../peers/peer-health.ts';
-import type { PeerSuspicion } from '../peers/peer-suspicion.ts';
-import { RemoteCalls } from '../peers/remote-calls.ts';
+import type { PeerHealth } from '../peers/liveness/peer-health.ts';
+import type { PeerSuspicion } from '../peers/liveness/peer-suspicion.ts';
+import { RemoteCalls } from '../peers/rpc/remote-calls.ts';
 import { regionLimits } from '../regions/region-limits.ts';
-import type { WaitingClient } from '../requests/admission-gate.ts';
-import type { Standstill } from '../requests/stall-detector.ts';
+import type { WaitingClient } from '../requests/admission/admission-gate.ts';
+import type { Standstill } from '../requests/admission/stall-detector.ts';
 
 /** A declined request has changed nothing. */
 export type WorkerAnswer =

@@ -15,7 +15,7 @@
  *           rows of kinds 2 and 3 have a key of one byte, the kind
  */
 
-import { compareBytes } from '../../core/bytes.ts';
+import { compareBytes } from '../../core/bytes/bytes.ts';
 import { isNodeId } from '../../core/config.ts';
 import { StoreError } from '../../core/errors.ts';
 import { storageLimits } from '../../storage/storage-limits.ts';

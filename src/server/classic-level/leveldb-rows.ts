@@ -6,7 +6,7 @@
  * current key.
  */
 
-import { compareBytes } from '../../core/bytes.ts';
+import { compareBytes } from '../../core/bytes/bytes.ts';
 import { StoreError } from '../../core/errors.ts';
 import type { Disk } from '../../ports/disk.ts';
 import { LittleCursor, logRecords, type OnDamage } from './leveldb-log.ts';

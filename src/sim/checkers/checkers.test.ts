@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 import type { NodeId } from '../../core/config.ts';
-import { crc32 } from '../../core/crc32.ts';
+import { crc32 } from '../../core/bytes/crc32.ts';
 import { encodeRecord, type StoredRecord } from '../../core/record/record.ts';
 import { murmur3 } from '../../core/ring/partitioner.ts';
-import type { ReadOutcome, WriteOutcome } from '../../replica/requests/request-outcomes.ts';
+import type { ReadOutcome, WriteOutcome } from '../../replica/requests/api/request-outcomes.ts';
 import {
   dot,
   found,

@@ -4,7 +4,7 @@
  */
 
 import { formatDot } from '../../core/record/dot.ts';
-import { compareTimes } from '../../core/hybrid-logical-clock.ts';
+import { compareTimes } from '../../core/clock/hybrid-logical-clock.ts';
 import { mintedDot, type Operation } from '../clients/history.ts';
 import { grouped, type Violation } from './broken-promise.ts';
 import { VersionFloor } from './version-floor.ts';

@@ -5,7 +5,7 @@
  * hashing. Comparing only bytes could miss hashes that differ for equal data, which would keep anti-entropy busy forever.
  */
 
-import { equalBytes } from '../../core/bytes.ts';
+import { equalBytes } from '../../core/bytes/bytes.ts';
 import type { StoredRecord } from '../../core/record/record.ts';
 import { describeVersion } from '../narrator.ts';
 import { equalSums, type VersionSum } from '../../core/tree/version-sum.ts';

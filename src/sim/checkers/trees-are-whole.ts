@@ -4,9 +4,9 @@
  */
 
 import type { PageName } from '../../core/pages/page-name.ts';
-import { decodePage, namesIn } from '../../core/pages/page.ts';
-import { treeName, type TreeName } from '../../core/pages/tree-name.ts';
-import { decodeTreeValue, namesBelow } from '../../core/pages/tree-value.ts';
+import { decodePage, namesIn } from '../../core/btree/page.ts';
+import { treeName, type TreeName } from '../../core/btree/tree-name.ts';
+import { decodeTreeValue, namesBelow } from '../../core/btree/tree-value.ts';
 import type { StoredRecord } from '../../core/record/record.ts';
 import type { Token } from '../../core/ring/token.ts';
 import type { PageStore } from '../../storage/pages/page-store.ts';

@@ -1,10 +1,10 @@
 /** Shared code of the simulated clients that perform atomic updates: list appends and account transfers. */
 
-import type { Entry } from '../../core/pages/page.ts';
+import type { Entry } from '../../core/btree/page.ts';
 import type { PageTree } from '../../core/pages/page-tree.ts';
 import type { Dot } from '../../core/record/dot.ts';
 import type { NodeApi } from '../../replica/node-api.ts';
-import type { ChangeOutcome } from '../../replica/requests/change-request.ts';
+import type { ChangeOutcome } from '../../replica/requests/api/update-request.ts';
 import type { ListOperation } from '../checkers/changes-form-one-line.ts';
 import type { SimRandom } from '../kernel/sim-random.ts';
 import type { World } from '../kernel/simulation.ts';

@@ -12,7 +12,7 @@ import { compareDots, formatDot, type Dot } from '../../core/record/dot.ts';
 import { keyBytes } from '../../core/record/key-bytes.ts';
 import type { ClusterRecord } from '../../core/ring/cluster-record.ts';
 import type { NodeApi } from '../../replica/node-api.ts';
-import type { WriteOutcome } from '../../replica/requests/request-outcomes.ts';
+import type { WriteOutcome } from '../../replica/requests/api/request-outcomes.ts';
 import type { Violation } from '../checkers/broken-promise.ts';
 import type { SimRandom } from '../kernel/sim-random.ts';
 import { siblingPrefix, type SiblingRun } from './sibling-writers.ts';

@@ -17,7 +17,7 @@ import type {
   ChangeRequest,
   ChangeTogetherRequest,
   HeldKeys,
-} from '../../replica/requests/change-request.ts';
+} from '../../replica/requests/api/update-request.ts';
 import type { Violation } from '../checkers/broken-promise.ts';
 import { changesFormOneLine, type ListOperation } from '../checkers/changes-form-one-line.ts';
 import type { SimRandom } from '../kernel/sim-random.ts';

@@ -6,8 +6,12 @@
  */
 
 import type { NodeApi } from '../../replica/node-api.ts';
-import type { ReadOutcome, RequestOptions, WriteOutcome } from '../../replica/requests/request-outcomes.ts';
-import type { WaitingClient } from '../../replica/requests/admission-gate.ts';
+import type {
+  ReadOutcome,
+  RequestOptions,
+  WriteOutcome,
+} from '../../replica/requests/api/request-outcomes.ts';
+import type { WaitingClient } from '../../replica/requests/admission/admission-gate.ts';
 import { formatDot } from '../../core/record/dot.ts';
 import type { History, NoAnswer, ReadOperation, WriteOperation } from './history.ts';
 import type { SimGathering } from './sim-gathering.ts';

@@ -5,14 +5,14 @@
  */
 
 import type { NodeApi } from '../../replica/node-api.ts';
-import type { PutRequest, ReadOutcome, WriteOutcome } from '../../replica/requests/request-outcomes.ts';
+import type { PutRequest, ReadOutcome, WriteOutcome } from '../../replica/requests/api/request-outcomes.ts';
 import {
   readFor,
   writeFor,
   type KeyRequest,
   type ReadRequest,
   type WriteRequest,
-} from '../../replica/requests/client-request.ts';
+} from '../../replica/requests/api/client-request.ts';
 import type { ProcessScope } from '../kernel/process-scope.ts';
 import type { Scheduler } from '../kernel/scheduler.ts';
 

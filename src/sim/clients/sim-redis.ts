@@ -1,20 +1,20 @@
 /** The Redis frontends of simulated nodes. Commands and Lua scripts run as they would for a real connection, but without sockets. */
 
 import { Access } from '../../frontends/access/access.ts';
-import { keysOf } from '../../frontends/redis/command.ts';
-import { commandOf } from '../../frontends/redis/command-table.ts';
+import { keysOf } from '../../frontends/redis/command/command.ts';
+import { commandOf } from '../../frontends/redis/command/command-table.ts';
 import { ClientPause } from '../../frontends/redis/connection/client-pause.ts';
 import { serveDistantCalls } from '../../frontends/redis/home/served-calls.ts';
 import { jsonOfReply } from '../../frontends/redis/protocol/reply-json.ts';
 import { figuresFromZero, serverOf } from '../../frontends/redis/redis-server.ts';
-import type { Reply } from '../../frontends/redis/reply.ts';
-import { runCall } from '../../frontends/redis/run-call.ts';
+import type { Reply } from '../../frontends/redis/protocol/reply.ts';
+import { runCall } from '../../frontends/redis/engine/run-call.ts';
 import { Session, type ServerView } from '../../frontends/redis/session.ts';
-import { SingleValues } from '../../frontends/redis/siblings-for-redis.ts';
-import { replyOfThrown } from '../../frontends/redis/store-replies.ts';
+import { SingleValues } from '../../frontends/redis/engine/sibling-resolver.ts';
+import { replyOfThrown } from '../../frontends/redis/engine/store-replies.ts';
 import { trackedCallOf } from '../../frontends/redis/tracking/tracking-commands.ts';
 import { serveWorkerUpdates } from '../../frontends/redis/workers/served-updates.ts';
-import { RequestGathering } from '../../frontends/request-gathering.ts';
+import { RequestGathering } from '../../frontends/operations/request-batcher.ts';
 import type { NodeApi } from '../../replica/node-api.ts';
 import type { ProcessScope } from '../kernel/process-scope.ts';
 import type { World } from '../kernel/simulation.ts';

@@ -2,7 +2,7 @@
 
 import { StoreError } from '../../core/errors.ts';
 import type { NodeApi } from '../../replica/node-api.ts';
-import type { KeysToChange } from '../../replica/requests/change-request.ts';
+import type { KeysToChange } from '../../replica/requests/api/update-request.ts';
 import type { SimRandom } from '../kernel/sim-random.ts';
 import type { World } from '../kernel/simulation.ts';
 import { storeWith } from '../store-with.ts';

@@ -9,7 +9,7 @@ import { isExpectedCluster } from '../../core/ring/cluster-id.ts';
 import { firstLevel, latestLevel } from '../../core/ring/cluster-level.ts';
 import { foundingVersion, knownRegions, type ClusterRecord } from '../../core/ring/cluster-record.ts';
 import { strangerTerms, type StrangerTerms } from '../../core/ring/regions.ts';
-import { isSameLife } from '../../core/node-life.ts';
+import { isSameLife } from '../../core/ring/incarnation.ts';
 import type {
   Admission,
   ClusterOffer,
@@ -21,7 +21,7 @@ import type {
   Transport,
   TransportHandler,
 } from '../../ports/transport.ts';
-import { LifeAdmission } from '../../replica/peers/life-admission.ts';
+import { LifeAdmission } from '../../replica/peers/identity/incarnation-check.ts';
 import type { ProcessScope } from '../kernel/process-scope.ts';
 import { canReadEarlier } from './earlier-release.ts';
 import type { ConnectedLife, ConnectionEnd, SimConnection } from './sim-connection.ts';

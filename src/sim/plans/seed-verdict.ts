@@ -1,6 +1,6 @@
 /** Runs one seed: derives its plan (cluster, workload and faults), runs its scenario, and returns the verdict. */
 
-import { crc32 } from '../../core/crc32.ts';
+import { crc32 } from '../../core/bytes/crc32.ts';
 import { assert, errorMessageOf, isError } from '../../core/errors.ts';
 import { SiblingKeys } from '../../core/siblings/sibling-keys.ts';
 import { openLogStore } from '../../storage/log-store.ts';

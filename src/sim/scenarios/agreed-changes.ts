@@ -13,7 +13,7 @@ import { noPages, PageTree } from '../../core/pages/page-tree.ts';
 import { formatDot, type Dot } from '../../core/record/dot.ts';
 import type { NodeApi } from '../../replica/node-api.ts';
 import { withPages } from '../../replica/pages/tree-pages.ts';
-import type { ChangeOutcome, Decision, HeldValue } from '../../replica/requests/change-request.ts';
+import type { ChangeOutcome, Decision, HeldValue } from '../../replica/requests/api/update-request.ts';
 import { type ListOperation, changesFormOneLine } from '../checkers/changes-form-one-line.ts';
 import { AgreeingClient, entryOf, homesOf, listIn, type AgreeingRun } from '../clients/atomic-client.ts';
 import { nameGroup } from '../clients/name-group.ts';

@@ -9,7 +9,7 @@
 import { changesFormOneLine, type ListOperation } from '../checkers/changes-form-one-line.ts';
 import { SimClient } from '../clients/sim-client.ts';
 import type { NodeApi } from '../../replica/node-api.ts';
-import type { ChangeOutcome } from '../../replica/requests/change-request.ts';
+import type { ChangeOutcome } from '../../replica/requests/api/update-request.ts';
 import type { SimRandom } from '../kernel/sim-random.ts';
 import { isSloppy, withMajorityReads, type SwarmPlan } from '../plans/swarm-plan.ts';
 import type { SimCluster } from '../sim-cluster.ts';

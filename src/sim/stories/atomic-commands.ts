@@ -4,9 +4,9 @@
  */
 
 import { StoreError } from '../../core/errors.ts';
-import { ttlStartMs, type TimeBounds } from '../../core/time-bounds.ts';
+import { ttlStartMs, type TimeBounds } from '../../core/clock/time-bounds.ts';
 import type { NodeApi } from '../../replica/node-api.ts';
-import type { Change, HeldValue } from '../../replica/requests/change-request.ts';
+import type { Change, HeldValue } from '../../replica/requests/api/update-request.ts';
 
 /** Computes the update and the reply from the key's current value. */
 export type AtomicCommand = (

@@ -8,7 +8,7 @@
 
 import { errorMessageOf, StoreError } from '../../core/errors.ts';
 import type { NodeApi } from '../../replica/node-api.ts';
-import type { ReadOutcome, WriteOutcome } from '../../replica/requests/request-outcomes.ts';
+import type { ReadOutcome, WriteOutcome } from '../../replica/requests/api/request-outcomes.ts';
 import type { SimNode } from '../sim-node.ts';
 import { adding, agree, locking, replacing, type AtomicCommand } from './atomic-commands.ts';
 import { firstRegion, type StoryCluster } from './story-cluster.ts';

@@ -19,9 +19,9 @@
 
 import { AgeBytes, type AgePiece } from '../../core/caches/age-bytes.ts';
 import { compareSettings, type CacheCut, type CacheSettings } from '../../core/caches/cache-limits.ts';
-import { equalBytes } from '../../core/bytes.ts';
+import { equalBytes } from '../../core/bytes/bytes.ts';
 import { errorMessageOf } from '../../core/errors.ts';
-import { tokenOfTree } from '../../core/pages/tree-name.ts';
+import { tokenOfTree } from '../../core/btree/tree-name.ts';
 import { keyBytes, type KeyBytes } from '../../core/record/key-bytes.ts';
 import { partitionOf, textOfToken, type Token } from '../../core/ring/token.ts';
 import type { Clock } from '../../ports/clock.ts';

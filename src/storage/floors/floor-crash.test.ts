@@ -9,7 +9,7 @@ import { describe, test } from 'node:test';
 import { errorCodeOf } from '../../core/errors.ts';
 import { compareVersions } from '../../core/record/merge.ts';
 import type { StoredRecord } from '../../core/record/record.ts';
-import { isCollectable } from '../../core/stability.ts';
+import { isCollectable } from '../../core/floor/tombstone-floor.ts';
 import { partitionOf } from '../../core/ring/token.ts';
 import { endsBeforeCut } from '../../../test/support/storage/power-cut.ts';
 import { SimDisk } from '../../sim/disk/sim-disk.ts';

@@ -18,12 +18,12 @@
  * purged in the background.
  */
 
-import type { Checksum } from '../../core/crc32.ts';
+import type { Checksum } from '../../core/bytes/crc32.ts';
 import type { Clock } from '../../ports/clock.ts';
 import type { Disk } from '../../ports/disk.ts';
 import type { LogIndex } from '../index/log-index.ts';
 import { publishFloors, StabilityFloors, type FloorRaise } from './stability-floors.ts';
-import { isCollectable, noFloorMs } from '../../core/stability.ts';
+import { isCollectable, noFloorMs } from '../../core/floor/tombstone-floor.ts';
 import type { PartitionIndex } from '../index/partition-index.ts';
 import { SlotWalk } from '../index/slot-walk.ts';
 

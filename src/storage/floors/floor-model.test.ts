@@ -14,7 +14,7 @@ import type { NodeId } from '../../core/config.ts';
 import { errorCodeOf } from '../../core/errors.ts';
 import { supersedes } from '../../core/record/merge.ts';
 import type { StoredRecord } from '../../core/record/record.ts';
-import { isBelowFloor, isCollectable } from '../../core/stability.ts';
+import { isBelowFloor, isCollectable } from '../../core/floor/tombstone-floor.ts';
 import { partitionOf } from '../../core/ring/token.ts';
 import { snapshotDirectory } from '../recovery/checkpoint-file.ts';
 import { LogStoreHarness } from '../../../test/support/storage/log-store-harness-contract.ts';

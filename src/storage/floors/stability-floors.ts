@@ -18,11 +18,11 @@
  *         last  u32  CRC-32 of all preceding bytes
  */
 
-import { readUint32, readUint48, writeUint16, writeUint32, writeUint48 } from '../../core/bytes.ts';
-import type { Checksum } from '../../core/crc32.ts';
+import { readUint32, readUint48, writeUint16, writeUint32, writeUint48 } from '../../core/bytes/bytes.ts';
+import type { Checksum } from '../../core/bytes/crc32.ts';
 import { assert, badRequest, errorMessageOf, outOfRange, StoreError } from '../../core/errors.ts';
 import type { StoredRecord } from '../../core/record/record.ts';
-import { isBelowFloor, isCollectable, noFloorMs } from '../../core/stability.ts';
+import { isBelowFloor, isCollectable, noFloorMs } from '../../core/floor/tombstone-floor.ts';
 import { partitionOf, type Token } from '../../core/ring/token.ts';
 import type { Disk } from '../../ports/disk.ts';
 import type { MergePath } from '../store.ts';

@@ -4,7 +4,7 @@ import fc from 'fast-check';
 
 import { slotEntryOf } from '../../../test/support/storage/slot-entry.ts';
 import { allTokens, murmurHash } from '../../core/ring/token.ts';
-import { isCollectable } from '../../core/stability.ts';
+import { isCollectable } from '../../core/floor/tombstone-floor.ts';
 import { RunningSum } from '../../core/tree/version-sum.ts';
 import { blockSlots, BlockTimes } from './block-times.ts';
 import { slotWords, type SlotEntry } from './index-slot.ts';

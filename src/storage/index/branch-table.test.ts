@@ -11,7 +11,7 @@ import {
 } from '../../../test/support/storage/log-store-harness-contract.ts';
 import { recordOf, type RecordSketch } from '../../../test/support/storage/store-contract-records.ts';
 import { branchesOf, countReads, keysUnder } from '../../../test/support/storage/store-listing.ts';
-import { crc32 } from '../../core/crc32.ts';
+import { crc32 } from '../../core/bytes/crc32.ts';
 import { runOf } from '../../core/record/entry-run.ts';
 import type { LogStore } from '../log-store.ts';
 import { limits } from '../../core/limits.ts';

@@ -1,5 +1,5 @@
 /**
- * A dictionary of branches, with a key count for each. A branch is a key's top-level prefix, such as `cart/` (core/key-branch.ts). The
+ * A dictionary of branches, with a key count for each. A branch is a key's top-level prefix, such as `cart/` (core/keys/key-branch.ts). The
  * dictionary lets prefix scans skip keys without reading them. Each record that the node stores as a replica has a 16-bit branch ordinal in
  * its index slot:
  *
@@ -15,7 +15,7 @@
  */
 
 import { outOfRange } from '../../core/errors.ts';
-import { equalRanges } from '../../core/bytes.ts';
+import { equalRanges } from '../../core/bytes/bytes.ts';
 import {
   branchLength,
   branchLengthOfPrefix,
@@ -23,7 +23,7 @@ import {
   mayBeginTag,
   type BranchList,
   type KeyFilter,
-} from '../../core/key-branch.ts';
+} from '../../core/keys/key-branch.ts';
 import { beginsWith, copyOf, keyBytes, keyOf, type KeyBytes } from '../../core/record/key-bytes.ts';
 import { limits } from '../../core/limits.ts';
 import { branchIn, expiryIn, isTombstoneSlot, type SlotTally } from './index-slot.ts';

@@ -276,7 +276,7 @@ export function resizeSlots(
   return resized;
 }
 
-/** The part of a key filter (core/key-branch.ts) that can be evaluated on a slot alone. */
+/** The part of a key filter (core/keys/key-branch.ts) that can be evaluated on a slot alone. */
 export interface SlotFilter {
   /** A lookup table indexed by branch ordinal: 1 if the branch is selected, else 0. */
   readonly branches: Uint8Array;
@@ -302,7 +302,7 @@ export function findSelected(
 }
 
 /**
- * The lowest tombstone GC watermark at which a slot's version may be purged (core/stability.ts). It is `Infinity` for an empty slot, a
+ * The lowest tombstone GC watermark at which a slot's version may be purged (core/floor/tombstone-floor.ts). It is `Infinity` for an empty slot, a
  * write intent, or a value without an expiry.
  */
 export function collectableFromMs(words: Uint32Array, at: number): number {

@@ -8,7 +8,7 @@
  */
 
 import { outOfRange } from '../../core/errors.ts';
-import { copyShort, equalRanges } from '../../core/bytes.ts';
+import { copyShort, equalRanges } from '../../core/bytes/bytes.ts';
 import type { KeyBytes } from '../../core/record/key-bytes.ts';
 import { storageLimits } from '../storage-limits.ts';
 import type { Token } from '../../core/ring/token.ts';

@@ -19,7 +19,7 @@
  * keys, lookups take linear time but stay correct.
  */
 
-import { giveBack } from '../../core/byte-pool.ts';
+import { giveBack } from '../../core/bytes/byte-pool.ts';
 import { assert, outOfRange, StoreError } from '../../core/errors.ts';
 import type { Token } from '../../core/ring/token.ts';
 import { equalSums, RunningSum, subtractSums, type VersionSum } from '../../core/tree/version-sum.ts';

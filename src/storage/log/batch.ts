@@ -5,8 +5,8 @@
  * until the batch has settled (has been written, or has failed).
  */
 
-import { copyRange, writeUint32, type ByteRange } from '../../core/bytes.ts';
-import { joinChecksums, type Checksum } from '../../core/crc32.ts';
+import { copyRange, writeUint32, type ByteRange } from '../../core/bytes/bytes.ts';
+import { joinChecksums, type Checksum } from '../../core/bytes/crc32.ts';
 import { storageLimits } from '../storage-limits.ts';
 import { limits } from '../../core/limits.ts';
 import type { EntryRun } from '../../core/record/entry-run.ts';

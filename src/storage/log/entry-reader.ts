@@ -5,9 +5,9 @@
  * the reader verifies the whole entry, because a flipped bit could make one key look like two.
  */
 
-import { takeBytes } from '../../core/byte-pool.ts';
-import { equalBytes, readUint16, readUint32, readUint48 } from '../../core/bytes.ts';
-import type { Checksum } from '../../core/crc32.ts';
+import { takeBytes } from '../../core/bytes/byte-pool.ts';
+import { equalBytes, readUint16, readUint32, readUint48 } from '../../core/bytes/bytes.ts';
+import type { Checksum } from '../../core/bytes/crc32.ts';
 import { errorMessageOf, StoreError } from '../../core/errors.ts';
 import { limits } from '../../core/limits.ts';
 import { storageLimits } from '../storage-limits.ts';

@@ -5,7 +5,7 @@ import { describe, test } from 'node:test';
 
 import type { NodeId } from '../../core/config.ts';
 import { runOf } from '../../../test/support/core/entry-run-contract.ts';
-import { createDeferred } from '../../core/open-promise.ts';
+import { createDeferred } from '../../core/async/deferred.ts';
 import { storageLimits } from '../storage-limits.ts';
 import { errorCodeOf } from '../../core/errors.ts';
 import { limits } from '../../core/limits.ts';

@@ -13,9 +13,9 @@
  * earlier version of its key.
  */
 
-import type { ByteRange } from '../../core/bytes.ts';
-import type { Checksum } from '../../core/crc32.ts';
-import { Durations } from '../../core/durations.ts';
+import type { ByteRange } from '../../core/bytes/bytes.ts';
+import type { Checksum } from '../../core/bytes/crc32.ts';
+import { Durations } from '../../core/latency/latency-histogram.ts';
 import type { EntryRun } from '../../core/record/entry-run.ts';
 import { StoreError } from '../../core/errors.ts';
 import { limits } from '../../core/limits.ts';

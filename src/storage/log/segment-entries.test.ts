@@ -2,14 +2,14 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { writeUint32 } from '../../core/bytes.ts';
-import { crc32 } from '../../core/crc32.ts';
+import { writeUint32 } from '../../core/bytes/bytes.ts';
+import { crc32 } from '../../core/bytes/crc32.ts';
 import { errorCodeOf } from '../../core/errors.ts';
 import { storageLimits } from '../storage-limits.ts';
 import type { Clock } from '../../ports/clock.ts';
 import type { DiskFile } from '../../ports/disk.ts';
 import { SimDisk } from '../../sim/disk/sim-disk.ts';
-import { CompactionFile } from '../upkeep/compaction-file.ts';
+import { CompactionFile } from '../maintenance/compaction-file.ts';
 import { segmentParts, segmentPartsAt } from './segment-entries.ts';
 import { asciiBytes, entryHeaderBytes, recordKind, writeEntryHead } from './segment-format.ts';
 import { Segment } from './segment.ts';

@@ -4,8 +4,8 @@
  * Corruption aborts the iteration with `LOG_CORRUPT`, because compaction must copy only valid entries.
  */
 
-import { readUint32 } from '../../core/bytes.ts';
-import type { Checksum } from '../../core/crc32.ts';
+import { readUint32 } from '../../core/bytes/bytes.ts';
+import type { Checksum } from '../../core/bytes/crc32.ts';
 import { errorCodeOf, StoreError } from '../../core/errors.ts';
 import { storageLimits } from '../storage-limits.ts';
 import { nextTurn, type Clock } from '../../ports/clock.ts';

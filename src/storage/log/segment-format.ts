@@ -41,8 +41,8 @@ import {
   writeUint16,
   writeUint32,
   writeUint48,
-} from '../../core/bytes.ts';
-import type { Checksum } from '../../core/crc32.ts';
+} from '../../core/bytes/bytes.ts';
+import type { Checksum } from '../../core/bytes/crc32.ts';
 import type { Dot } from '../../core/record/dot.ts';
 import { entryHeaderBytes } from '../../core/record/entry-run.ts';
 

@@ -12,8 +12,8 @@
  * later segment shows that they may have been acknowledged.
  */
 
-import { readUint32 } from '../../core/bytes.ts';
-import type { Checksum } from '../../core/crc32.ts';
+import { readUint32 } from '../../core/bytes/bytes.ts';
+import type { Checksum } from '../../core/bytes/crc32.ts';
 import type { FileWindow } from './file-window.ts';
 import {
   batchChecksum,

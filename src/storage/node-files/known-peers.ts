@@ -33,7 +33,7 @@ import { isNodeId, type NodeId } from '../../core/config.ts';
 import { errorMessageOf } from '../../core/errors.ts';
 import { limits } from '../../core/limits.ts';
 import { storageLimits } from '../storage-limits.ts';
-import { isSameLife, logEntriesMax, type LoggedLife } from '../../core/node-life.ts';
+import { isSameLife, logEntriesMax, type LoggedLife } from '../../core/ring/incarnation.ts';
 import type { Disk } from '../../ports/disk.ts';
 import type { Observer } from '../../ports/observer.ts';
 import type { PeerIdentity } from '../../ports/transport.ts';

@@ -4,7 +4,7 @@
  * `{"format":1,"crc":"<8 hex digits>","state":…}`
  */
 
-import { crc32 } from '../../core/crc32.ts';
+import { crc32 } from '../../core/bytes/crc32.ts';
 import type { Disk } from '../../ports/disk.ts';
 import { publishVitalFile } from './publish-file.ts';
 

@@ -1,10 +1,10 @@
 /** Implements `PageStore` on top of the log and its index: reads, adds and deletes the B+tree pages of large values. */
 
-import { readUint16, readUint48 } from '../../core/bytes.ts';
+import { readUint16, readUint48 } from '../../core/bytes/bytes.ts';
 import { StoreError } from '../../core/errors.ts';
-import type { MaybePromise } from '../../core/maybe-promise.ts';
+import type { MaybePromise } from '../../core/async/maybe-promise.ts';
 import type { PageName } from '../../core/pages/page-name.ts';
-import { tokenOfTree, type TreeName } from '../../core/pages/tree-name.ts';
+import { tokenOfTree, type TreeName } from '../../core/btree/tree-name.ts';
 import { compareDots, type Dot } from '../../core/record/dot.ts';
 import type { EntryRun } from '../../core/record/entry-run.ts';
 import { possibleRecords } from '../../core/record/write-intent.ts';

@@ -5,9 +5,9 @@
  * backups. Unlike records, they are excluded from Merkle hashes, and are deleted without tombstones.
  */
 
-import type { MaybePromise } from '../../core/maybe-promise.ts';
+import type { MaybePromise } from '../../core/async/maybe-promise.ts';
 import type { PageName } from '../../core/pages/page-name.ts';
-import type { TreeName } from '../../core/pages/tree-name.ts';
+import type { TreeName } from '../../core/btree/tree-name.ts';
 import type { Dot } from '../../core/record/dot.ts';
 import type { EntryRun } from '../../core/record/entry-run.ts';
 import type { StoredRecord } from '../../core/record/record.ts';

@@ -1,10 +1,10 @@
 /**
- * Lists the versions that match a key filter (core/key-branch.ts). It walks the index, and reads nothing from the disk.
+ * Lists the versions that match a key filter (core/keys/key-branch.ts). It walks the index, and reads nothing from the disk.
  *
  * Writes can move index slots, so after yielding to the event loop the walk resumes from a token (key hash) rather than a slot number.
  */
 
-import type { KeyFilter } from '../../core/key-branch.ts';
+import type { KeyFilter } from '../../core/keys/key-branch.ts';
 import { compareTokens, isInRange, type Token, type TokenRange } from '../../core/ring/token.ts';
 import { nextTurn, type Clock } from '../../ports/clock.ts';
 import { findSelected, type SlotFilter } from '../index/index-slot.ts';

@@ -7,13 +7,13 @@
  */
 
 import type { NodeId } from '../../core/config.ts';
-import type { Checksum } from '../../core/crc32.ts';
+import type { Checksum } from '../../core/bytes/crc32.ts';
 import { Fingerprints, tokenWords } from '../../core/record/fingerprint.ts';
 import { errorCodeOf, outOfRange } from '../../core/errors.ts';
 import type { SiblingKeys } from '../../core/siblings/sibling-keys.ts';
 import { mergeHeld } from '../../core/siblings/sibling-record.ts';
 import { storageLimits } from '../storage-limits.ts';
-import { rejection, type MaybePromise } from '../../core/maybe-promise.ts';
+import { rejection, type MaybePromise } from '../../core/async/maybe-promise.ts';
 import type { StoredRecord, VersionDigest } from '../../core/record/record.ts';
 import { allTokens, compareTokens, partitionOf, type Token, type TokenRange } from '../../core/ring/token.ts';
 import type { EntryPlace, EntryReader } from '../log/entry-reader.ts';

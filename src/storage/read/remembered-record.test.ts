@@ -4,7 +4,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
 import { slotEntryOf } from '../../../test/support/storage/slot-entry.ts';
-import { crc32 } from '../../core/crc32.ts';
+import { crc32 } from '../../core/bytes/crc32.ts';
 import { entryHeaderBytes, recordKind, writeEntryHead } from '../log/segment-format.ts';
 import { PartitionIndex } from '../index/partition-index.ts';
 import { rememberedRecord, type IndexedKey } from './remembered-record.ts';

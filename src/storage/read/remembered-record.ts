@@ -5,8 +5,8 @@
  * match the index slot, and the record must pass checksum verification. If any check fails, the caller reads the entry from disk.
  */
 
-import { readUint32 } from '../../core/bytes.ts';
-import type { Checksum } from '../../core/crc32.ts';
+import { readUint32 } from '../../core/bytes/bytes.ts';
+import type { Checksum } from '../../core/bytes/crc32.ts';
 import { StoreError } from '../../core/errors.ts';
 import { decodeRecord, verifyRecord, type StoredRecord } from '../../core/record/record.ts';
 import type { Token } from '../../core/ring/token.ts';

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
-import { encoded } from '../../core/fields.ts';
-import { crc32 } from '../../core/crc32.ts';
+import { encoded } from '../../core/bytes/field-codecs.ts';
+import { crc32 } from '../../core/bytes/crc32.ts';
 import { StoreError } from '../../core/errors.ts';
 import { storageLimits } from '../storage-limits.ts';
 import { SimDisk } from '../../sim/disk/sim-disk.ts';

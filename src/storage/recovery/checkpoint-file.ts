@@ -15,13 +15,13 @@
  * A "branch" is a top-level key prefix, which prefix scans use as a filter. An "actor" is the writer id in a version id.
  */
 
-import { giveBack } from '../../core/byte-pool.ts';
-import type { Checksum } from '../../core/crc32.ts';
+import { giveBack } from '../../core/bytes/byte-pool.ts';
+import type { Checksum } from '../../core/bytes/crc32.ts';
 import { StoreError } from '../../core/errors.ts';
 import { storageLimits } from '../storage-limits.ts';
 import type { Disk } from '../../ports/disk.ts';
-import { FieldReader } from '../../core/field-bytes.ts';
-import { encoded } from '../../core/fields.ts';
+import { FieldReader } from '../../core/bytes/field-io.ts';
+import { encoded } from '../../core/bytes/field-codecs.ts';
 import {
   actorField,
   branchField,

@@ -26,9 +26,9 @@
  * Slots are in the machine's byte order, because they are copied, not parsed.
  */
 
-import { equalBytes } from '../../core/bytes.ts';
+import { equalBytes } from '../../core/bytes/bytes.ts';
 import { StoreError } from '../../core/errors.ts';
-import { FieldWriter, type FieldReader } from '../../core/field-bytes.ts';
+import { FieldWriter, type FieldReader } from '../../core/bytes/field-io.ts';
 import {
   flag,
   group,
@@ -39,7 +39,7 @@ import {
   uint48,
   uint8,
   type Field,
-} from '../../core/fields.ts';
+} from '../../core/bytes/field-codecs.ts';
 import { slotWords } from '../index/index-slot.ts';
 
 /** The first record of a checkpoint: values that are fixed before any table is dumped. */

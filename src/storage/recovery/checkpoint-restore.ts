@@ -5,8 +5,8 @@
  * Any inconsistency causes the checkpoint to be rejected. This is safe, because the log has all data and a checkpoint only saves time.
  */
 
-import { giveBack } from '../../core/byte-pool.ts';
-import type { Checksum } from '../../core/crc32.ts';
+import { giveBack } from '../../core/bytes/byte-pool.ts';
+import type { Checksum } from '../../core/bytes/crc32.ts';
 import { StoreError } from '../../core/errors.ts';
 import type { Disk } from '../../ports/disk.ts';
 import { checkpointPath, loadCheckpoint, type Checkpoint } from './checkpoint-file.ts';

@@ -6,7 +6,7 @@
  * format`, and text files with `{"format":…`.
  */
 
-import { readUint16 } from '../../core/bytes.ts';
+import { readUint16 } from '../../core/bytes/bytes.ts';
 import { errorCodeOf, StoreError } from '../../core/errors.ts';
 import type { Disk } from '../../ports/disk.ts';
 import { cacheFile } from '../caches/store-caches.ts';

@@ -3,7 +3,7 @@
  * appended, so a jump in sequence numbers reveals entries that are missing between two segments.
  */
 
-import type { Checksum } from '../../core/crc32.ts';
+import type { Checksum } from '../../core/bytes/crc32.ts';
 import type { Disk, DiskFile } from '../../ports/disk.ts';
 import type { LogIndex } from '../index/log-index.ts';
 import { isAllZeros, type Quarantine } from './quarantine.ts';

@@ -12,7 +12,7 @@
  * a client has already read.
  */
 
-import type { Checksum } from '../../core/crc32.ts';
+import type { Checksum } from '../../core/bytes/crc32.ts';
 import { errorCodeOf, errorMessageOf } from '../../core/errors.ts';
 import { createPartitioner, type PartitionerSettings } from '../../core/ring/partitioner.ts';
 import type { Disk } from '../../ports/disk.ts';

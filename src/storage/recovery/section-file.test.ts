@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { writeUint16, writeUint32 } from '../../core/bytes.ts';
-import { crc32 } from '../../core/crc32.ts';
+import { writeUint16, writeUint32 } from '../../core/bytes/bytes.ts';
+import { crc32 } from '../../core/bytes/crc32.ts';
 import { storageLimits } from '../storage-limits.ts';
 import type { DiskFile } from '../../ports/disk.ts';
 import { SimDisk } from '../../sim/disk/sim-disk.ts';

@@ -15,9 +15,9 @@
  * before memory is allocated. Reading a corrupt file returns a reason instead of throwing, since callers can recover without the file.
  */
 
-import { giveBack } from '../../core/byte-pool.ts';
-import { readUint16, readUint32, writeUint16, writeUint32 } from '../../core/bytes.ts';
-import type { Checksum } from '../../core/crc32.ts';
+import { giveBack } from '../../core/bytes/byte-pool.ts';
+import { readUint16, readUint32, writeUint16, writeUint32 } from '../../core/bytes/bytes.ts';
+import type { Checksum } from '../../core/bytes/crc32.ts';
 import { assert, StoreError } from '../../core/errors.ts';
 import { FileWindow } from '../log/file-window.ts';
 import { storageLimits } from '../storage-limits.ts';

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 
-import { crc32 } from '../../core/crc32.ts';
+import { crc32 } from '../../core/bytes/crc32.ts';
 import { StoreError } from '../../core/errors.ts';
 import { versionName } from '../../core/pages/page-name.ts';
-import { treeName } from '../../core/pages/tree-name.ts';
+import { treeName } from '../../core/btree/tree-name.ts';
 import { runOf } from '../../core/record/entry-run.ts';
 import { Homes } from '../../core/ring/homes.ts';
 import { murmur3 } from '../../core/ring/partitioner.ts';

@@ -9,7 +9,7 @@
  * a disk read error the entry may still be intact, and a log replay would then bring it back.
  */
 
-import { isCollectable } from '../../core/stability.ts';
+import { isCollectable } from '../../core/floor/tombstone-floor.ts';
 import { compareTokens } from '../../core/ring/token.ts';
 import type { StoredRecord } from '../../core/record/record.ts';
 import type { SummedVersion } from '../../core/tree/version-sum.ts';

@@ -6,7 +6,7 @@
  */
 
 import { noPages, PageTree } from '../../core/pages/page-tree.ts';
-import { decodeTreeValue, pagesOf } from '../../core/pages/tree-value.ts';
+import { decodeTreeValue, pagesOf } from '../../core/btree/tree-value.ts';
 import type { StoredRecord } from '../../core/record/record.ts';
 import type { KeySpace, LogIndex } from '../index/log-index.ts';
 import { rowWords } from '../index/index-row.ts';

@@ -3,7 +3,7 @@ import { test } from 'node:test';
 
 import { LogStoreHarness } from '../../../test/support/storage/log-store-harness-contract.ts';
 import type { NodeId } from '../../core/config.ts';
-import { crc32 } from '../../core/crc32.ts';
+import { crc32 } from '../../core/bytes/crc32.ts';
 import { errorCodeOf } from '../../core/errors.ts';
 import { runOf } from '../../core/record/entry-run.ts';
 import type { History } from '../../core/record/history.ts';

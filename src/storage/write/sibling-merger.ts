@@ -11,7 +11,7 @@
  * could read the same stored record, and one result would be lost.
  */
 
-import type { Checksum } from '../../core/crc32.ts';
+import type { Checksum } from '../../core/bytes/crc32.ts';
 import { errorCodeOf, StoreError } from '../../core/errors.ts';
 import { compareDots } from '../../core/record/dot.ts';
 import { keyText } from '../../core/record/key-bytes.ts';

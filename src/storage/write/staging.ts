@@ -9,7 +9,7 @@
  */
 
 import { outOfRange } from '../../core/errors.ts';
-import { equalRanges } from '../../core/bytes.ts';
+import { equalRanges } from '../../core/bytes/bytes.ts';
 import type { EntryRun } from '../../core/record/entry-run.ts';
 import type { KeyBytes } from '../../core/record/key-bytes.ts';
 import type { StoredRecord } from '../../core/record/record.ts';
@@ -97,7 +97,7 @@ const bucketsMin = 64;
 
 /**
  * The newest staged entry of each key, in a chained hash table keyed by token. A `Map` is avoided because its discarded internal tables
- * still reference old entries, which keeps the garbage collector busy (see `replica/peers/call-table.ts`).
+ * still reference old entries, which keeps the garbage collector busy (see `replica/peers/rpc/call-table.ts`).
  */
 export class StagingMap {
   #buckets = emptyBuckets(bucketsMin);

@@ -6,7 +6,7 @@
  */
 
 import { keyBytes } from '../../core/record/key-bytes.ts';
-import { isBelowFloor } from '../../core/stability.ts';
+import { isBelowFloor } from '../../core/floor/tombstone-floor.ts';
 import { partitionOf } from '../../core/ring/token.ts';
 import type { SummedVersion } from '../../core/tree/version-sum.ts';
 import type { Appender } from './appender.ts';

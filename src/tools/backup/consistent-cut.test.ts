@@ -10,7 +10,7 @@ import {
   temporaryFolder,
   type StoredNode,
 } from '../../../test/support/frontends/stored-node.ts';
-import { createDeferred } from '../../core/open-promise.ts';
+import { createDeferred } from '../../core/async/deferred.ts';
 import { SystemClock } from '../../platform/system-clock.ts';
 import { LedgerFreeze } from '../../replica/transactions/ledger-freeze.ts';
 import { ask } from '../../program/api-client/typed-request.ts';

@@ -3,10 +3,10 @@
  * Redis' own append-only file. Streams need Redis 7, and expiring hash fields need Redis 7.4 or Valkey 9.
  */
 
-import { equalBytes } from '../../core/bytes.ts';
+import { equalBytes } from '../../core/bytes/bytes.ts';
 import { StoreError } from '../../core/errors.ts';
 import { siblingsType } from '../../core/siblings/sibling-bytes.ts';
-import { databases, nameIn } from '../../frontends/redis/database.ts';
+import { databases, nameIn } from '../../frontends/redis/databases/database.ts';
 import { codesOfLibraries, storedLibrariesKey } from '../../frontends/redis/functions/stored-libraries.ts';
 import { decodeCollection, type Collection } from '../../frontends/values/collection-codec.ts';
 import {

@@ -11,7 +11,7 @@
 
 import { setImmediate as nextTurn, setTimeout as sleep } from 'node:timers/promises';
 
-import { databaseCount } from '../../frontends/redis/database.ts';
+import { databaseCount } from '../../frontends/redis/databases/database.ts';
 import { formatAddress } from '../../program/address.ts';
 import { CommandFailure } from '../../program/command-failure.ts';
 import { formatBytes, remark } from '../../program/terminal.ts';

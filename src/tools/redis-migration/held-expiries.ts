@@ -7,7 +7,7 @@
  * hash fields are held, however distant, so that `GT` and `LT` never compare a moved time with an unmoved one.
  */
 
-import { optionOf } from '../../frontends/redis/command-words.ts';
+import { optionOf } from '../../frontends/redis/command/command-args.ts';
 import { forEachAtOnce } from '../retrying-client.ts';
 import { fieldWords, groupedByExpiry } from './field-words.ts';
 import type { RedisReply, Word } from './resp.ts';

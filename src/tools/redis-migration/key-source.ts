@@ -4,7 +4,7 @@
 
 import { StoreError } from '../../core/errors.ts';
 import { valueOfDump } from '../../frontends/redis/keys/dumped-value.ts';
-import { CommandError } from '../../frontends/redis/reply.ts';
+import { CommandError } from '../../frontends/redis/protocol/reply.ts';
 import { encodeCollection } from '../../frontends/values/collection-codec.ts';
 import { endingWithFields } from '../../frontends/values/field-expiry.ts';
 import { storageLimits } from '../../storage/storage-limits.ts';

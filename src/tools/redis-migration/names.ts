@@ -1,6 +1,6 @@
 /** Scans the key names of a Redis server or of a cluster, in batches. */
 
-import { databases, nameIn } from '../../frontends/redis/database.ts';
+import { databases, nameIn } from '../../frontends/redis/databases/database.ts';
 import { firstCursor, namesFrom, type NamesPage } from '../export-keys.ts';
 import type { DatabaseClients } from './database-clients.ts';
 import type { NodeClients } from './node-clients.ts';

@@ -3,7 +3,7 @@
  * command only if the command took effect, so its conditions can be dropped on replay.
  */
 
-import { optionOf, type Words } from '../../frontends/redis/command-words.ts';
+import { optionOf, type Words } from '../../frontends/redis/command/command-args.ts';
 
 /** The commands to send for one command of the file. */
 export function replayedWords(words: Words): readonly Words[] {

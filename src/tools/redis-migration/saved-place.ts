@@ -7,7 +7,7 @@
 import * as z from 'zod';
 
 import { compareDots, type Dot } from '../../core/record/dot.ts';
-import { keptPrefix } from '../../frontends/redis/database.ts';
+import { keptPrefix } from '../../frontends/redis/databases/database.ts';
 import { latestOfEntityTags } from '../../frontends/http/kv/entity-tag.ts';
 import { formatAddress, type Address } from '../../program/address.ts';
 import { keyPath } from '../../program/api-client/node-client.ts';

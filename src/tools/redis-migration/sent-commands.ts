@@ -6,10 +6,10 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 
 import { StoreError } from '../../core/errors.ts';
-import { commandOf } from '../../frontends/redis/command-table.ts';
-import { keysOf } from '../../frontends/redis/command.ts';
-import { optionOf } from '../../frontends/redis/command-words.ts';
-import { CommandError } from '../../frontends/redis/reply.ts';
+import { commandOf } from '../../frontends/redis/command/command-table.ts';
+import { keysOf } from '../../frontends/redis/command/command.ts';
+import { optionOf } from '../../frontends/redis/command/command-args.ts';
+import { CommandError } from '../../frontends/redis/protocol/reply.ts';
 import { CommandFailure } from '../../program/command-failure.ts';
 import type { Call, ImportEntry } from '../import-keys.ts';
 import { KeyRefused } from '../retrying-client.ts';

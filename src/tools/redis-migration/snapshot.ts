@@ -7,12 +7,12 @@
  * https://github.com/redis/redis/blob/7.0/src/rdb.h lists the opcodes that can appear instead of a value type.
  */
 
-import { sizeText } from '../../core/size-text.ts';
+import { sizeText } from '../../core/text/format-size.ts';
 import { isStreamType, nodeInDump, streamEndIn } from '../../frontends/redis/keys/dumped-stream.ts';
 import { formIn, lackIn } from '../../frontends/redis/keys/dumped-value.ts';
 import { lengthIn, stringIn } from '../../frontends/redis/keys/dumped-words.ts';
 import type { DumpReader } from '../../frontends/redis/keys/packed-lists.ts';
-import { CommandError } from '../../frontends/redis/reply.ts';
+import { CommandError } from '../../frontends/redis/protocol/reply.ts';
 import { collectionOf, encodeCollection, type StoredValue } from '../../frontends/values/collection-codec.ts';
 import type { Element } from '../../frontends/values/collections/collection.ts';
 import { keyNameOf } from '../../frontends/values/json-key.ts';

@@ -2,7 +2,7 @@
 
 import { StoreError } from '../../core/errors.ts';
 import { limits } from '../../core/limits.ts';
-import { databases, firstDatabase, nameIn, storedKeyOf } from '../../frontends/redis/database.ts';
+import { databases, firstDatabase, nameIn, storedKeyOf } from '../../frontends/redis/databases/database.ts';
 import { endingWithFields } from '../../frontends/values/field-expiry.ts';
 import { keyNameOf } from '../../frontends/values/json-key.ts';
 import type { KeyVersion } from '../version-writer.ts';

@@ -7,7 +7,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import * as z from 'zod';
 
 import type { ReadOperation } from '../../../src/sim/clients/history.ts';
-import { crc32 } from '../../../src/core/crc32.ts';
+import { crc32 } from '../../../src/core/bytes/crc32.ts';
 import { encodeRecord, type StoredRecord } from '../../../src/core/record/record.ts';
 import { murmur3 } from '../../../src/core/ring/partitioner.ts';
 import { pageOf } from '../../../src/program/api-client/typed-request.ts';

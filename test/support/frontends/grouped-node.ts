@@ -5,8 +5,8 @@ import { GroupedKeys } from '../../../src/replica/groups/grouped-keys.ts';
 import { keyBytes } from '../../../src/core/record/key-bytes.ts';
 import { murmur3 } from '../../../src/core/ring/partitioner.ts';
 import type { NodeApi } from '../../../src/replica/node-api.ts';
-import { ofOneKey } from '../../../src/replica/requests/change-request.ts';
-import { deleteFor, readFor, writeFor } from '../../../src/replica/requests/client-request.ts';
+import { ofOneKey } from '../../../src/replica/requests/api/update-request.ts';
+import { deleteFor, readFor, writeFor } from '../../../src/replica/requests/api/client-request.ts';
 import type { MemoryNode } from './memory-node.ts';
 
 export function withGroups(node: MemoryNode, names: readonly string[]): NodeApi {

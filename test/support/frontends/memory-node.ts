@@ -5,8 +5,8 @@
  */
 
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import { crc32 } from '../../../src/core/crc32.ts';
-import { Durations } from '../../../src/core/durations.ts';
+import { crc32 } from '../../../src/core/bytes/crc32.ts';
+import { Durations } from '../../../src/core/latency/latency-histogram.ts';
 import { compareTokens, murmurHash, type Token } from '../../../src/core/ring/token.ts';
 import { murmur3 } from '../../../src/core/ring/partitioner.ts';
 import type { CachesApi } from '../../../src/replica/caches/caches-api.ts';
@@ -22,7 +22,7 @@ import {
   type StoredRecord,
   type VersionDigest,
 } from '../../../src/core/record/record.ts';
-import type { AdmissionStatus } from '../../../src/replica/requests/admission-gate.ts';
+import type { AdmissionStatus } from '../../../src/replica/requests/admission/admission-gate.ts';
 import type {
   Health,
   FloorStatus,
@@ -44,7 +44,7 @@ import type {
   RequestOptions,
   ScanOutcome,
   WriteOutcome,
-} from '../../../src/replica/requests/request-outcomes.ts';
+} from '../../../src/replica/requests/api/request-outcomes.ts';
 import { joinRecords } from '../../../src/core/siblings/sibling-record.ts';
 import { SiblingKeys, type SiblingPrefix } from '../../../src/core/siblings/sibling-keys.ts';
 import { SiblingRequests } from '../../../src/replica/siblings/sibling-requests.ts';
@@ -61,15 +61,15 @@ import {
   type ChangeRequest,
   type ChangeTogetherRequest,
   type HeldValue,
-} from '../../../src/replica/requests/change-request.ts';
-import type { ClientRequests, KeyRequest } from '../../../src/replica/requests/client-request.ts';
+} from '../../../src/replica/requests/api/update-request.ts';
+import type { ClientRequests, KeyRequest } from '../../../src/replica/requests/api/client-request.ts';
 import { GroupKeys } from '../../../src/core/groups/group-keys.ts';
-import { exactTime, type TimeBounds } from '../../../src/core/time-bounds.ts';
-import { branchLength } from '../../../src/core/key-branch.ts';
-import { sumOfBranches } from '../../../src/replica/requests/coordinate-branches.ts';
+import { exactTime, type TimeBounds } from '../../../src/core/clock/time-bounds.ts';
+import { branchLength } from '../../../src/core/keys/key-branch.ts';
+import { sumOfBranches } from '../../../src/replica/requests/coordinator/coordinate-branches.ts';
 import { GroupedKeys } from '../../../src/replica/groups/grouped-keys.ts';
-import { RequestDurations } from '../../../src/replica/requests/request-durations.ts';
-import { refusalOf } from '../../../src/replica/requests/version-check.ts';
+import { RequestDurations } from '../../../src/replica/requests/coordinator/request-durations.ts';
+import { refusalOf } from '../../../src/replica/requests/api/write-validation.ts';
 import { MessageExchange } from '../../../src/replica/pubsub/message-exchange.ts';
 import type { Transport } from '../../../src/ports/transport.ts';
 import { ManualClock } from '../sim/manual-clock.ts';

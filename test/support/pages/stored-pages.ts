@@ -3,7 +3,7 @@
 import { NewPages, type PageName } from '../../../src/core/pages/page-name.ts';
 import type { PageLimits } from '../../../src/core/pages/page-cut.ts';
 import { PageTree, type PageSource } from '../../../src/core/pages/page-tree.ts';
-import { decodePage, isTreePage, namesIn, type Page } from '../../../src/core/pages/page.ts';
+import { decodePage, isTreePage, namesIn, type Page } from '../../../src/core/btree/page.ts';
 
 export class StoredPages implements PageSource {
   readonly #pages = new Map<string, Uint8Array>();

@@ -1,10 +1,10 @@
 /** Builds the log entries of a version that is stored as B+trees, including its pages, as a replica receives them from the writer. */
 
-import { crc32 } from '../../../src/core/crc32.ts';
+import { crc32 } from '../../../src/core/bytes/crc32.ts';
 import { NewPages, versionName } from '../../../src/core/pages/page-name.ts';
 import type { PageTree } from '../../../src/core/pages/page-tree.ts';
-import { treeName } from '../../../src/core/pages/tree-name.ts';
-import { encodeTreeValue } from '../../../src/core/pages/tree-value.ts';
+import { treeName } from '../../../src/core/btree/tree-name.ts';
+import { encodeTreeValue } from '../../../src/core/btree/tree-value.ts';
 import type { Dot } from '../../../src/core/record/dot.ts';
 import { runOf, type EntryRun } from '../../../src/core/record/entry-run.ts';
 import { encodeRecord } from '../../../src/core/record/record.ts';

@@ -5,7 +5,7 @@
 
 import assert from 'node:assert/strict';
 import type { NodeId } from '../../../src/core/config.ts';
-import { createDeferred } from '../../../src/core/open-promise.ts';
+import { createDeferred } from '../../../src/core/async/deferred.ts';
 import type { LogLevel, Observer } from '../../../src/ports/observer.ts';
 import {
   contractFrameBytesMax,

@@ -4,7 +4,7 @@ import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { connect, type Socket } from 'node:net';
 import { connect as connectTls, type ConnectionOptions } from 'node:tls';
-import { writeUint32 } from '../../../src/core/bytes.ts';
+import { writeUint32 } from '../../../src/core/bytes/bytes.ts';
 import { isNodeId, type NodeId } from '../../../src/core/config.ts';
 import {
   encodeHello,

@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
-import { createDeferred } from '../../../src/core/open-promise.ts';
+import { createDeferred } from '../../../src/core/async/deferred.ts';
 import { sleep, type Clock } from '../../../src/ports/clock.ts';
 
 /** Runs `body` with a clock. With a simulated clock, the scheduler runs until the returned promise settles. */

@@ -1,7 +1,7 @@
 /** The `Admission` used by the `Transport` contract tests. It records its calls, and a test can delay `remember`. */
 
 import type { NodeId } from '../../../src/core/config.ts';
-import { isSameLife, judgeLife, type LoggedLife } from '../../../src/core/node-life.ts';
+import { isSameLife, judgeLife, type LoggedLife } from '../../../src/core/ring/incarnation.ts';
 import type { Admission, ClusterAdmission, Introduction, LifeRefusal } from '../../../src/ports/transport.ts';
 
 export class RecordingAdmission implements Admission {

@@ -6,7 +6,7 @@
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 import type { NodeId } from '../../../src/core/config.ts';
-import { createDeferred } from '../../../src/core/open-promise.ts';
+import { createDeferred } from '../../../src/core/async/deferred.ts';
 import {
   contractLog,
   patterned,

@@ -8,9 +8,9 @@ import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 import { limits } from '../../../src/core/limits.ts';
 import { networkLimits } from '../../../src/platform/network-limits.ts';
-import { equalBytes } from '../../../src/core/bytes.ts';
+import { equalBytes } from '../../../src/core/bytes/bytes.ts';
 import type { NodeId } from '../../../src/core/config.ts';
-import type { LogMark, NodeLife } from '../../../src/core/node-life.ts';
+import type { LogMark, NodeLife } from '../../../src/core/ring/incarnation.ts';
 import type { RecordingAdmission } from './transport-contract-admission.ts';
 import type { PeerIdentity, Transport, TransportHandler } from '../../../src/ports/transport.ts';
 

@@ -7,19 +7,19 @@
 
 import assert from 'node:assert/strict';
 import { textOf } from '../../../src/frontends/redis/collections/elements.ts';
-import { keysOf, type Command } from '../../../src/frontends/redis/command.ts';
-import { takesWords } from '../../../src/frontends/redis/command-table.ts';
-import { optionOf, wrongArguments } from '../../../src/frontends/redis/command-words.ts';
-import { KeyCell } from '../../../src/frontends/redis/key-cell.ts';
+import { keysOf, type Command } from '../../../src/frontends/redis/command/command.ts';
+import { takesWords } from '../../../src/frontends/redis/command/command-table.ts';
+import { optionOf, wrongArguments } from '../../../src/frontends/redis/command/command-args.ts';
+import { KeyCell } from '../../../src/frontends/redis/engine/key-cell.ts';
 import { splitInlineArguments } from '../../../src/frontends/redis/protocol/inline-arguments.ts';
 import { ReplyEncoder } from '../../../src/frontends/redis/protocol/reply-encoder.ts';
-import type { ProtocolVersion, Reply } from '../../../src/frontends/redis/reply.ts';
+import type { ProtocolVersion, Reply } from '../../../src/frontends/redis/protocol/reply.ts';
 import { Outbox } from '../../../src/frontends/redis/pubsub/outbox.ts';
-import { seededRandom } from '../../../src/frontends/redis/seeded-random.ts';
-import { replyOfThrown } from '../../../src/frontends/redis/store-replies.ts';
-import { heldOf, type Change, type HeldValue } from '../../../src/replica/requests/change-request.ts';
+import { seededRandom } from '../../../src/frontends/redis/engine/seeded-random.ts';
+import { replyOfThrown } from '../../../src/frontends/redis/engine/store-replies.ts';
+import { heldOf, type Change, type HeldValue } from '../../../src/replica/requests/api/update-request.ts';
 import { StoredPages } from '../pages/stored-pages.ts';
-import { exactTime } from '../../../src/core/time-bounds.ts';
+import { exactTime } from '../../../src/core/clock/time-bounds.ts';
 
 /** An outbox that discards published messages. */
 export const noOutbox = new Outbox({

@@ -1,7 +1,7 @@
 /** Redis clients for a simulated cluster. Commands run in a server session, as they do for a real connection, but no sockets are used. */
 
 import { ReplyEncoder } from '../../../src/frontends/redis/protocol/reply-encoder.ts';
-import type { Reply } from '../../../src/frontends/redis/reply.ts';
+import type { Reply } from '../../../src/frontends/redis/protocol/reply.ts';
 import type { Session } from '../../../src/frontends/redis/session.ts';
 import { runWords, SimRedis } from '../../../src/sim/clients/sim-redis.ts';
 import type { World } from '../../../src/sim/kernel/simulation.ts';

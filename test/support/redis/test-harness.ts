@@ -9,7 +9,7 @@ import { once } from 'node:events';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { connect, createServer, type AddressInfo, type Socket } from 'node:net';
 import type { TestContext } from 'node:test';
-import { createDeferred } from '../../../src/core/open-promise.ts';
+import { createDeferred } from '../../../src/core/async/deferred.ts';
 import { replyEnd, valueOfReply, wordsOf } from './command-keys.ts';
 import { withGroups } from '../frontends/grouped-node.ts';
 import { MemoryNode } from '../frontends/memory-node.ts';

@@ -7,13 +7,13 @@ import {
   type QuorumSettings,
 } from '../../../src/core/config.ts';
 import { GroupKeys } from '../../../src/core/groups/group-keys.ts';
-import { crc32 } from '../../../src/core/crc32.ts';
+import { crc32 } from '../../../src/core/bytes/crc32.ts';
 import type { PlacementTable } from '../../../src/core/ring/placement.ts';
 import type { Observer } from '../../../src/ports/observer.ts';
 import { ManualClock } from '../sim/manual-clock.ts';
 import type { Store } from '../../../src/storage/store.ts';
 import { Counters } from '../../../src/replica/operator/counters.ts';
-import { NodeClock } from '../../../src/replica/peers/node-clock.ts';
+import { NodeClock } from '../../../src/replica/peers/clock/node-clock.ts';
 import { placementFor } from '../core/placement-for.ts';
 import { Replica } from '../../../src/replica/replica.ts';
 import { ArrivalMemory } from '../../../src/replica/arrival-memory.ts';

@@ -3,8 +3,8 @@
 import assert from 'node:assert/strict';
 import type { NodeId } from '../../../src/core/config.ts';
 import type { NodeApi } from '../../../src/replica/node-api.ts';
-import type { Change, HeldValue } from '../../../src/replica/requests/change-request.ts';
-import type { PutRequest } from '../../../src/replica/requests/request-outcomes.ts';
+import type { Change, HeldValue } from '../../../src/replica/requests/api/update-request.ts';
+import type { PutRequest } from '../../../src/replica/requests/api/request-outcomes.ts';
 import type { SimNode } from '../../../src/sim/sim-node.ts';
 import { apiOf, bytes, second, textOf, type Stage } from './stage-harness-contract.ts';
 

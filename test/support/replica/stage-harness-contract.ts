@@ -4,7 +4,7 @@
 
 import assert from 'node:assert/strict';
 import { defaultTiming, partitionsFor, type NodeId, type Timing } from '../../../src/core/config.ts';
-import { crc32 } from '../../../src/core/crc32.ts';
+import { crc32 } from '../../../src/core/bytes/crc32.ts';
 import { equalSums } from '../../../src/core/tree/version-sum.ts';
 import { inMacrotask } from '../../../src/sim/kernel/drain.ts';
 import { SimCluster, type SharedConfig } from '../../../src/sim/sim-cluster.ts';
@@ -16,7 +16,7 @@ import { openLogStore } from '../../../src/storage/log-store.ts';
 import type { StoreCaches } from '../../../src/storage/caches/store-caches.ts';
 import type { Store } from '../../../src/storage/store.ts';
 import type { NodeApi } from '../../../src/replica/node-api.ts';
-import type { ReadOutcome } from '../../../src/replica/requests/request-outcomes.ts';
+import type { ReadOutcome } from '../../../src/replica/requests/api/request-outcomes.ts';
 
 export const second = 1_000_000;
 

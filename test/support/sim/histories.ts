@@ -1,11 +1,11 @@
 /** Builders for client operations and their outcomes, for testing history checkers. All operations use the key `k`. */
 
 import type { NodeId } from '../../../src/core/config.ts';
-import { crc32 } from '../../../src/core/crc32.ts';
+import { crc32 } from '../../../src/core/bytes/crc32.ts';
 import type { Dot } from '../../../src/core/record/dot.ts';
 import { encodeRecord } from '../../../src/core/record/record.ts';
 import { murmur3 } from '../../../src/core/ring/partitioner.ts';
-import type { ReadOutcome, WriteOutcome } from '../../../src/replica/requests/request-outcomes.ts';
+import type { ReadOutcome, WriteOutcome } from '../../../src/replica/requests/api/request-outcomes.ts';
 import type { NoAnswer, ReadOperation, WriteOperation } from '../../../src/sim/clients/history.ts';
 import { uniqueValue } from '../../../src/sim/clients/unique-value.ts';
 

@@ -6,7 +6,7 @@
  */
 
 import type { ClientEnvironment } from '../../../src/client/failover.ts';
-import { crc32 } from '../../../src/core/crc32.ts';
+import { crc32 } from '../../../src/core/bytes/crc32.ts';
 import { formatDot } from '../../../src/core/record/dot.ts';
 import { contextOf, seenOf } from '../../../src/core/siblings/causal-context.ts';
 import { joinSeen, nothingSeen, seenOne } from '../../../src/core/siblings/seen.ts';

@@ -10,7 +10,7 @@ import fc from 'fast-check';
 
 import { runOf } from '../core/entry-run-contract.ts';
 import type { ErrorCode } from '../../../src/core/errors.ts';
-import { crc32 } from '../../../src/core/crc32.ts';
+import { crc32 } from '../../../src/core/bytes/crc32.ts';
 import { encodeIntent } from '../../../src/core/record/write-intent.ts';
 import { limits } from '../../../src/core/limits.ts';
 import { murmurHash, partitionOf } from '../../../src/core/ring/token.ts';

@@ -5,9 +5,9 @@
 
 import assert from 'node:assert/strict';
 
-import { crc32 } from '../../../src/core/crc32.ts';
+import { crc32 } from '../../../src/core/bytes/crc32.ts';
 import { versionName, type PageName } from '../../../src/core/pages/page-name.ts';
-import { treeName } from '../../../src/core/pages/tree-name.ts';
+import { treeName } from '../../../src/core/btree/tree-name.ts';
 import type { Dot } from '../../../src/core/record/dot.ts';
 import { runOf, type RunPage } from '../../../src/core/record/entry-run.ts';
 import { encodeRecord, type StoredRecord } from '../../../src/core/record/record.ts';

@@ -7,7 +7,7 @@
  */
 
 import assert from 'node:assert/strict';
-import { crc32 } from '../../../src/core/crc32.ts';
+import { crc32 } from '../../../src/core/bytes/crc32.ts';
 import type { Dot } from '../../../src/core/record/dot.ts';
 import { historyAfter } from '../../../src/core/record/history.ts';
 import { encodeRecord, type StoredRecord, type VersionDigest } from '../../../src/core/record/record.ts';

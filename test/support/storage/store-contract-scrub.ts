@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict';
 
-import { createDeferred } from '../../../src/core/open-promise.ts';
+import { createDeferred } from '../../../src/core/async/deferred.ts';
 import { recordOf, wholeSum } from './store-contract-records.ts';
 import type { WithStore } from './with-store.ts';
 import type { ScrubReport, Store } from '../../../src/storage/store.ts';

@@ -26,8 +26,8 @@ import {
 } from '../../../core/ring/cluster-record.ts';
 import { recordForCommands, recordText } from '../../../core/ring/cluster-record-text.ts';
 import type { MembersApi, MemberStatus, NodeApi, RemovedMember } from '../../../replica/node-api.ts';
-import { cachesSchema } from '../../caches-schema.ts';
-import { siblingListSchema, siblingsJson } from '../../siblings-schema.ts';
+import { cachesSchema } from '../../schemas/caches-schema.ts';
+import { siblingListSchema, siblingsJson } from '../../schemas/siblings-schema.ts';
 import { changeCaches } from './cache-settings.ts';
 import { nothing, wholeNumber } from '../checked-input.ts';
 import type { ClientReply } from '../connection/client-reply.ts';

@@ -1,7 +1,7 @@
 /** Validates the Redis commands in a JSON body, and converts their arguments to bytes. Yields to the event loop on long lists. */
 
 import { clientLimits } from '../../client-limits.ts';
-import { TimeSlices } from '../../time-slices.ts';
+import { TimeSlices } from '../../operations/time-slices.ts';
 
 /** The arguments of a command, or an error message if the command is invalid. */
 export type ParsedCommand = readonly Buffer[] | string;

@@ -6,8 +6,8 @@
 
 import * as z from 'zod';
 import { badRequest, StoreError } from '../../../core/errors.ts';
-import { tooLate } from '../../../replica/requests/version-check.ts';
-import type { CommandsByHttp } from '../../calls-by-http.ts';
+import { tooLate } from '../../../replica/requests/api/write-validation.ts';
+import type { CommandsByHttp } from '../../operations/redis-gateway.ts';
 import { decodeBase64 } from '../../values/json-key.ts';
 import { checkedInput } from '../checked-input.ts';
 import { parseCommands, type ArgumentForm } from './command-arguments.ts';

@@ -7,7 +7,7 @@
 
 import { isUtf8 } from 'node:buffer';
 import { StringDecoder } from 'node:string_decoder';
-import { TimeSlices } from '../../time-slices.ts';
+import { TimeSlices } from '../../operations/time-slices.ts';
 
 /** Pieces of JSON text. */
 export type JsonPieces = Iterable<string>;

@@ -16,7 +16,7 @@
 import * as z from 'zod';
 
 import { badRequest } from '../../../core/errors.ts';
-import type { CallsByHttp, CommandsByHttp } from '../../calls-by-http.ts';
+import type { CallsByHttp, CommandsByHttp } from '../../operations/redis-gateway.ts';
 import { clientLimits } from '../../client-limits.ts';
 import type { ClientReply } from '../connection/client-reply.ts';
 import { parseCommands, type ArgumentForm, type ParsedCommand } from './command-arguments.ts';

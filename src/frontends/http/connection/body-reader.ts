@@ -13,9 +13,9 @@
  */
 
 import type { IncomingMessage } from 'node:http';
-import { giveBack } from '../../../core/byte-pool.ts';
+import { giveBack } from '../../../core/bytes/byte-pool.ts';
 import { StoreError } from '../../../core/errors.ts';
-import { sizeText } from '../../../core/size-text.ts';
+import { sizeText } from '../../../core/text/format-size.ts';
 import type { BodyLimits, FrontendLoad } from '../kv/key-exchange.ts';
 
 /** A body that is being received. The connection calls `fail` to abort it. */

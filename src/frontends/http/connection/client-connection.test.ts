@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { clientLimits } from '../../client-limits.ts';
-import type { WriteOutcome } from '../../../replica/requests/request-outcomes.ts';
+import type { WriteOutcome } from '../../../replica/requests/api/request-outcomes.ts';
 import { found, holdReads, stored } from '../../../../test/support/frontends/held-operations.ts';
 import { budgetOf } from '../../../../test/support/frontends/reply-budgets.ts';
 import {

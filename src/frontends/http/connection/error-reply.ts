@@ -7,7 +7,7 @@
 
 import type { IncomingHttpHeaders, OutgoingHttpHeader } from 'node:http';
 import { errorCodeOf, errorMessageOf, type ErrorCode } from '../../../core/errors.ts';
-import type { Silence } from '../../../replica/requests/request-outcomes.ts';
+import type { Silence } from '../../../replica/requests/api/request-outcomes.ts';
 
 /** Additional fields of the JSON form of an error. */
 export interface ErrorDetails {

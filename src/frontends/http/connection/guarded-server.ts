@@ -8,13 +8,13 @@
 import type { IncomingMessage, Server } from 'node:http';
 import type { Socket } from 'node:net';
 import { clientLimits } from '../../client-limits.ts';
-import { closeLongestIdle } from '../../idle-connections.ts';
+import { closeLongestIdle } from '../../sockets/idle-connections.ts';
 import { ClientConnection, type ConnectionContext } from './client-connection.ts';
 import { ClientReply } from './client-reply.ts';
 import type { ErrorReply } from './error-reply.ts';
 import { createServer } from './node-http.ts';
 import { PlainLane, type PlainLaneOptions } from './fast-path.ts';
-import { sizeText } from '../../../core/size-text.ts';
+import { sizeText } from '../../../core/text/format-size.ts';
 
 export interface HttpTimeouts {
   readonly headersMs: number;

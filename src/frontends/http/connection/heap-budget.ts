@@ -7,7 +7,7 @@
  */
 
 import { StoreError } from '../../../core/errors.ts';
-import { sizeText } from '../../../core/size-text.ts';
+import { sizeText } from '../../../core/text/format-size.ts';
 import { heapLimitBytes } from '../../memory/process-memory.ts';
 
 const mebibyte = 2 ** 20;

@@ -5,7 +5,7 @@ import { StoreError } from '../../../core/errors.ts';
 import { formatDot } from '../../../core/record/dot.ts';
 import { keyBytes } from '../../../core/record/key-bytes.ts';
 import type { NodeApi } from '../../../replica/node-api.ts';
-import type { ReadMemory } from '../../../replica/requests/request-outcomes.ts';
+import type { ReadMemory } from '../../../replica/requests/api/request-outcomes.ts';
 import { clientLimits } from '../../client-limits.ts';
 import { readSummaries } from '../../memory/metered-read.ts';
 import { keyFields, keyFieldsOf, keyOfFields } from '../../values/json-key.ts';

@@ -15,7 +15,7 @@
 import * as z from 'zod';
 
 import { UpdateQueues } from '../../../client/update-queues.ts';
-import { equalRanges } from '../../../core/bytes.ts';
+import { equalRanges } from '../../../core/bytes/bytes.ts';
 import { badRequest, StoreError } from '../../../core/errors.ts';
 import { keyBytes, keyText } from '../../../core/record/key-bytes.ts';
 import type { KeyNewsListener } from '../../../replica/pubsub/key-notifications.ts';

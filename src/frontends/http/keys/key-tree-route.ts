@@ -11,21 +11,21 @@
 
 import { setImmediate as nextTick } from 'node:timers/promises';
 
-import { equalBytes } from '../../../core/bytes.ts';
+import { equalBytes } from '../../../core/bytes/bytes.ts';
 import { badRequest, StoreError } from '../../../core/errors.ts';
-import { literalStartOf, matchesGlob } from '../../../core/glob.ts';
-import { segmentEnd, type BranchList } from '../../../core/key-branch.ts';
+import { literalStartOf, matchesGlob } from '../../../core/keys/glob.ts';
+import { segmentEnd, type BranchList } from '../../../core/keys/key-branch.ts';
 import { keyBytes } from '../../../core/record/key-bytes.ts';
 import { readsAsDeleted } from '../../../core/record/record.ts';
 import type { NodeApi } from '../../../replica/node-api.ts';
-import { sumOfBranches } from '../../../replica/requests/coordinate-branches.ts';
+import { sumOfBranches } from '../../../replica/requests/coordinator/coordinate-branches.ts';
 import type {
   KeyEntry,
   ScanOutcome,
   ScanPlace,
   ScanRequest,
-} from '../../../replica/requests/request-outcomes.ts';
-import { scanReadable } from '../../readable-keys.ts';
+} from '../../../replica/requests/api/request-outcomes.ts';
+import { scanReadable } from '../../access/scan-readable.ts';
 import { keyFieldsOf, keyNameOf } from '../../values/json-key.ts';
 import { knownTypes, type ShownType, type TreePage } from '../console/console-schemas.ts';
 import { readSummaries } from '../../memory/metered-read.ts';

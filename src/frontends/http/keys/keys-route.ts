@@ -6,17 +6,17 @@
  * needs no server state, so it is valid on every node and never expires.
  *
  * A key that exists throughout the scan is listed exactly once. When filtering by prefix, many pages may be empty. If the user may read
- * only some keys, each page ends at a key that the user may read; see `readable-keys.ts`.
+ * only some keys, each page ends at a key that the user may read; see `scan-readable.ts`.
  */
 
-import { equalBytes } from '../../../core/bytes.ts';
+import { equalBytes } from '../../../core/bytes/bytes.ts';
 import { badRequest, StoreError } from '../../../core/errors.ts';
 import { clientLimits } from '../../client-limits.ts';
-import { scanReadable } from '../../readable-keys.ts';
+import { scanReadable } from '../../access/scan-readable.ts';
 import { readsAsDeleted } from '../../../core/record/record.ts';
 import { textOfToken } from '../../../core/ring/token.ts';
 import type { NodeApi } from '../../../replica/node-api.ts';
-import type { KeyEntry, ScanPlace } from '../../../replica/requests/request-outcomes.ts';
+import type { KeyEntry, ScanPlace } from '../../../replica/requests/api/request-outcomes.ts';
 import { keyFieldsOf } from '../../values/json-key.ts';
 import { percentDecode } from '../kv/key-path.ts';
 import { json, route, type Route } from '../route.ts';

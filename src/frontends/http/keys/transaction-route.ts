@@ -9,19 +9,19 @@
 import * as z from 'zod';
 
 import { badRequest, StoreError } from '../../../core/errors.ts';
-import { wallMsMax } from '../../../core/hybrid-logical-clock.ts';
+import { wallMsMax } from '../../../core/clock/hybrid-logical-clock.ts';
 import { keyBytes, keyText } from '../../../core/record/key-bytes.ts';
-import { ttlStartMs, type TimeBounds } from '../../../core/time-bounds.ts';
+import { ttlStartMs, type TimeBounds } from '../../../core/clock/time-bounds.ts';
 import type { NodeApi } from '../../../replica/node-api.ts';
-import type { Change, HeldValue, KeyChange } from '../../../replica/requests/change-request.ts';
+import type { Change, HeldValue, KeyChange } from '../../../replica/requests/api/update-request.ts';
 import type { User } from '../../access/users.ts';
-import type { Store } from '../../execute-operation.ts';
+import type { Store } from '../../operations/execute-operation.ts';
 import { clientLimits } from '../../client-limits.ts';
 import { agree, attemptsIn, type Asker } from '../kv/atomic-writes.ts';
 import { checkedInput, wholeNumber } from '../checked-input.ts';
 import { dotsOfEntityTags, entityTagOf } from '../kv/entity-tag.ts';
 import { errorReplyOf } from '../connection/error-reply.ts';
-import { homeAwayOf } from '../../forwarded-content.ts';
+import { homeAwayOf } from '../../forwarding/forwarded-message.ts';
 import { sendHome } from '../kv/home-exchange.ts';
 import type { KeyExchange } from '../kv/key-exchange.ts';
 import { decodeBase64, keyOfFields } from '../../values/json-key.ts';

@@ -9,10 +9,10 @@
 import type { IncomingHttpHeaders, OutgoingHttpHeader } from 'node:http';
 import { badRequest, StoreError } from '../../../core/errors.ts';
 import { formatDot, type Dot } from '../../../core/record/dot.ts';
-import { ttlStartMs, type TimeBounds } from '../../../core/time-bounds.ts';
-import type { PutRequest } from '../../../replica/requests/request-outcomes.ts';
-import type { ChangeOutcome, Decision, HeldValue } from '../../../replica/requests/change-request.ts';
-import { carryOut, type Store, type Work } from '../../execute-operation.ts';
+import { ttlStartMs, type TimeBounds } from '../../../core/clock/time-bounds.ts';
+import type { PutRequest } from '../../../replica/requests/api/request-outcomes.ts';
+import type { ChangeOutcome, Decision, HeldValue } from '../../../replica/requests/api/update-request.ts';
+import { carryOut, type Store, type Work } from '../../operations/execute-operation.ts';
 import { dotsOfEntityTags, entityTagOf } from './entity-tag.ts';
 import { silenceDetails } from '../connection/error-reply.ts';
 import type { KeyExchange } from './key-exchange.ts';

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 
-import type { Refusal } from '../../../replica/requests/version-check.ts';
+import type { Refusal } from '../../../replica/requests/api/write-validation.ts';
 import type { ErrorReply } from '../connection/error-reply.ts';
 import type { KeyExchange } from './key-exchange.ts';
 import { reachingExchange } from './cross-region-exchange.ts';

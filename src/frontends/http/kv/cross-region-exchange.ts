@@ -2,7 +2,7 @@
 
 import type { OutgoingHttpHeader } from 'node:http';
 import type { NodeApi } from '../../../replica/node-api.ts';
-import { refusalOf } from '../../../replica/requests/version-check.ts';
+import { refusalOf } from '../../../replica/requests/api/write-validation.ts';
 import { refuseUndone } from '../connection/error-reply.ts';
 import type { KeyExchange } from './key-exchange.ts';
 import { keyIn, type RequestTarget } from './key-path.ts';

@@ -11,11 +11,11 @@ import type {
   ForwardAnswer,
   ForwardService,
 } from '../../../replica/peers/forwarded-requests.ts';
-import type { Store } from '../../execute-operation.ts';
-import { homeAwayOf, packed, unpacked } from '../../forwarded-content.ts';
+import type { Store } from '../../operations/execute-operation.ts';
+import { homeAwayOf, packed, unpacked } from '../../forwarding/forwarded-message.ts';
 import type { ReplyBudget } from '../../memory/reply-budget.ts';
 import { alwaysInTurn, ReplyAccount, Reservation } from '../../memory/reservation.ts';
-import { untilShownHere, type ChangedKey } from '../../shown-here.ts';
+import { untilShownHere, type ChangedKey } from '../../forwarding/read-your-writes.ts';
 import { latestOfEntityTags } from './entity-tag.ts';
 import { refuseUndone, renderError, type ErrorReply } from '../connection/error-reply.ts';
 import type { BodyRoom, IncomingBody, KeyExchange } from './key-exchange.ts';

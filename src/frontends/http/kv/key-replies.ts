@@ -3,7 +3,7 @@
 import type { OutgoingHttpHeader } from 'node:http';
 import type { Dot } from '../../../core/record/dot.ts';
 import type { Version } from '../../../core/record/record.ts';
-import type { ReadOutcome, WriteOutcome } from '../../../replica/requests/request-outcomes.ts';
+import type { ReadOutcome, WriteOutcome } from '../../../replica/requests/api/request-outcomes.ts';
 import { shownFormOf, shownValueOf, type ReadValue } from '../../values/json-value.ts';
 import { entityTagOf, namesVersion } from './entity-tag.ts';
 import { errorReplyOf, refuseUndone, silenceDetails } from '../connection/error-reply.ts';

@@ -5,13 +5,13 @@ import { test } from 'node:test';
 import { StoreError } from '../../../core/errors.ts';
 import { clientLimits } from '../../client-limits.ts';
 import { limits } from '../../../core/limits.ts';
-import type { ReadOutcome } from '../../../replica/requests/request-outcomes.ts';
-import { crc32 } from '../../../core/crc32.ts';
+import type { ReadOutcome } from '../../../replica/requests/api/request-outcomes.ts';
+import { crc32 } from '../../../core/bytes/crc32.ts';
 import { historyAfter } from '../../../core/record/history.ts';
 import { keyOf } from '../../../core/record/key-bytes.ts';
 import { encodeRecord } from '../../../core/record/record.ts';
 import { murmur3 } from '../../../core/ring/partitioner.ts';
-import type { ReadRequest } from '../../../replica/requests/client-request.ts';
+import type { ReadRequest } from '../../../replica/requests/api/client-request.ts';
 import { encodeValue } from '../../values/key-value.ts';
 import { requestText, startHarness, type Reply } from '../../../../test/support/frontends/test-harness.ts';
 

@@ -27,7 +27,11 @@ import { checkFieldExpiry } from '../../values/field-expiry.ts';
 import { withWholeValue, type ShownRead } from '../../values/whole-value.ts';
 import type { Span, Tracing } from '../../../ports/tracing.ts';
 import type { NodeApi } from '../../../replica/node-api.ts';
-import type { PutRequest, ReadOutcome, WriteOutcome } from '../../../replica/requests/request-outcomes.ts';
+import type {
+  PutRequest,
+  ReadOutcome,
+  WriteOutcome,
+} from '../../../replica/requests/api/request-outcomes.ts';
 import { agreementOf, checkAgreedOptions, sendConflict, writeAgreed } from './atomic-writes.ts';
 import { dotsOfEntityTags, namesVersion } from './entity-tag.ts';
 import { SameExchange } from './delegating-exchange.ts';
@@ -48,8 +52,8 @@ import { answerWrite, refuseWrite, sendNoValue, sendValue, sendWritten } from '.
 import { firstItemOf, PartExchange } from './range-exchange.ts';
 import { keptWhileWaiting, readNews, waitMsOf, type Look } from './long-poll.ts';
 import { reachingExchange } from './cross-region-exchange.ts';
-import type { Store } from '../../execute-operation.ts';
-import type { GatheredRead, GatheredWrite } from '../../request-gathering.ts';
+import type { Store } from '../../operations/execute-operation.ts';
+import type { GatheredRead, GatheredWrite } from '../../operations/request-batcher.ts';
 import { parseRequestOptions, type KeyRequestOptions } from './request-options.ts';
 import { SiblingExchange } from './sibling-exchange.ts';
 import { isAboutStored, writerOfFormer } from './stored-siblings.ts';

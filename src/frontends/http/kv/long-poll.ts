@@ -6,7 +6,7 @@
 import type { IncomingHttpHeaders } from 'node:http';
 import type { VersionDigest } from '../../../core/record/record.ts';
 import type { NodeApi } from '../../../replica/node-api.ts';
-import type { KeyRequest } from '../../../replica/requests/client-request.ts';
+import type { KeyRequest } from '../../../replica/requests/api/client-request.ts';
 import { clientLimits } from '../../client-limits.ts';
 import { heapBudgetsFor } from '../connection/heap-budget.ts';
 import type { FrontendLoad, KeyExchange } from './key-exchange.ts';

@@ -14,12 +14,12 @@ import type { IncomingHttpHeaders } from 'node:http';
 import { compareWritten, writtenTime } from '../../../core/record/former-dot.ts';
 import { badRequest } from '../../../core/errors.ts';
 import { formatDot, type Dot } from '../../../core/record/dot.ts';
-import type { PutRequest, ReadOutcome } from '../../../replica/requests/request-outcomes.ts';
+import type { PutRequest, ReadOutcome } from '../../../replica/requests/api/request-outcomes.ts';
 import { withPages } from '../../../replica/pages/tree-pages.ts';
-import type { Change, Decision, HeldValue } from '../../../replica/requests/change-request.ts';
-import type { Store } from '../../execute-operation.ts';
+import type { Change, Decision, HeldValue } from '../../../replica/requests/api/update-request.ts';
+import type { Store } from '../../operations/execute-operation.ts';
 import type { ReadMeter } from '../../memory/metered-read.ts';
-import { nextSlice } from '../../time-slices.ts';
+import { nextSlice } from '../../operations/time-slices.ts';
 import { decodeCollection, type Collection } from '../../values/collection-codec.ts';
 import {
   expiryWithPart,

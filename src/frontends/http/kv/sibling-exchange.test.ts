@@ -10,7 +10,7 @@ import {
   type RequestParts,
 } from '../../../../test/support/frontends/test-harness.ts';
 import { connect } from '../../../client/client.ts';
-import { crc32 } from '../../../core/crc32.ts';
+import { crc32 } from '../../../core/bytes/crc32.ts';
 import { encodeRecord } from '../../../core/record/record.ts';
 import { nothingSeen } from '../../../core/siblings/seen.ts';
 import { encodeSiblings, siblingsType } from '../../../core/siblings/sibling-bytes.ts';

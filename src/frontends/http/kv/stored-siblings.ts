@@ -4,7 +4,7 @@
  * that has been replaced.
  */
 
-import { equalBytes } from '../../../core/bytes.ts';
+import { equalBytes } from '../../../core/bytes/bytes.ts';
 import { badRequest } from '../../../core/errors.ts';
 import { keyBytes } from '../../../core/record/key-bytes.ts';
 import type { StoredRecord } from '../../../core/record/record.ts';
@@ -13,7 +13,7 @@ import { decodeSiblings, encodeSiblings, siblingsType } from '../../../core/sibl
 import { siblingsOf } from '../../../core/siblings/sibling-record.ts';
 import { joinStates } from '../../../core/siblings/sibling-state.ts';
 import type { NodeApi } from '../../../replica/node-api.ts';
-import type { PutRequest } from '../../../replica/requests/request-outcomes.ts';
+import type { PutRequest } from '../../../replica/requests/api/request-outcomes.ts';
 import type { FormerWriter } from './unless-newer.ts';
 import type { KeyExchange } from './key-exchange.ts';
 

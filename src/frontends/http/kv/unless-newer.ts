@@ -10,7 +10,7 @@
  */
 
 import type { IncomingHttpHeaders } from 'node:http';
-import { equalBytes } from '../../../core/bytes.ts';
+import { equalBytes } from '../../../core/bytes/bytes.ts';
 import { compareDots, type Dot } from '../../../core/record/dot.ts';
 import { compareWritten } from '../../../core/record/former-dot.ts';
 import { badRequest } from '../../../core/errors.ts';
@@ -21,7 +21,7 @@ import {
   type PutRequest,
   type ReadOutcome,
   type WriteOutcome,
-} from '../../../replica/requests/request-outcomes.ts';
+} from '../../../replica/requests/api/request-outcomes.ts';
 import { latestOfEntityTags } from './entity-tag.ts';
 import type { Replicas } from './key-headers.ts';
 

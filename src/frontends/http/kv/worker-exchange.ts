@@ -4,7 +4,7 @@ import type { NodeId } from '../../../core/config.ts';
 import { keyBytes } from '../../../core/record/key-bytes.ts';
 import type { NodeApi } from '../../../replica/node-api.ts';
 import { clientLimits } from '../../client-limits.ts';
-import type { Store } from '../../execute-operation.ts';
+import type { Store } from '../../operations/execute-operation.ts';
 import { encodeRequest, httpService, relayAnswer, type RelayedExchange } from './home-exchange.ts';
 import type { KeyExchange } from './key-exchange.ts';
 import { keyIn, type RequestTarget } from './key-path.ts';

@@ -7,9 +7,9 @@
 
 import type * as z from 'zod';
 import type { NodeId } from '../../../core/config.ts';
-import { formatDuration } from '../../../core/duration-text.ts';
+import { formatDuration } from '../../../core/text/format-duration.ts';
 import type { NodeApi, PeerStatus } from '../../../replica/node-api.ts';
-import { siblingsJson } from '../../siblings-schema.ts';
+import { siblingsJson } from '../../schemas/siblings-schema.ts';
 import { antiEntropyJson } from './anti-entropy-json.ts';
 import { figuresSchema, type ClusterFigures } from '../console/console-schemas.ts';
 import { operationsOf, type RecentFigures, type RecentLoad } from './recent-load.ts';

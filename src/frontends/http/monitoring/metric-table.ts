@@ -4,7 +4,7 @@
  * `docs/operations/monitoring.md#metrics` explains them, too. The names are stable: dashboards and alerts depend on them.
  */
 
-import type { Durations } from '../../../core/durations.ts';
+import type { Durations } from '../../../core/latency/latency-histogram.ts';
 import type { CacheStatus } from '../../../replica/caches/caches-api.ts';
 import type { RegionLag } from '../../../protocol/messages.ts';
 import type { NodeApi } from '../../../replica/node-api.ts';

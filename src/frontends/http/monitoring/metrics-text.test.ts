@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { MemoryNode } from '../../../../test/support/frontends/memory-node.ts';
 import type { NodeId } from '../../../core/config.ts';
-import { Durations } from '../../../core/durations.ts';
+import { Durations } from '../../../core/latency/latency-histogram.ts';
 import { metrics, type MetricsSources, type ProcessFigures } from './metric-table.ts';
 import { metricsText } from './metrics-text.ts';
 

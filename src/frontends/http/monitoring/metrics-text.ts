@@ -1,6 +1,6 @@
 /** `/metrics`: the metrics of `metric-table.ts` in Prometheus' text format 0.0.4. */
 
-import { durationBoundsMs, Durations } from '../../../core/durations.ts';
+import { durationBoundsMs, Durations } from '../../../core/latency/latency-histogram.ts';
 import { metrics, type MetricsSources, type Sample } from './metric-table.ts';
 
 export const metricsContentType = 'text/plain; version=0.0.4; charset=utf-8';

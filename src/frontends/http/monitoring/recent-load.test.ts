@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { RequestDurations } from '../../../replica/requests/request-durations.ts';
+import { RequestDurations } from '../../../replica/requests/coordinator/request-durations.ts';
 import { RecentLoad, sampleMs, samplesMax } from './recent-load.ts';
 
 test('recent load is sampled as requests per second and the average measured latency', (context) => {

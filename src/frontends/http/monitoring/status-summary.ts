@@ -5,7 +5,7 @@
 
 import * as z from 'zod';
 
-import { formatDuration } from '../../../core/duration-text.ts';
+import { formatDuration } from '../../../core/text/format-duration.ts';
 
 export const antiEntropySchema = z.object({
   enabled: z.boolean(),

@@ -1,6 +1,6 @@
 /** Explains the result of `/debug/why` in sentences, for the `why` command and the console. */
 
-import { formatDuration } from '../../../core/duration-text.ts';
+import { formatDuration } from '../../../core/text/format-duration.ts';
 
 interface CopyFields {
   /** Whether this copy is the newest version. */

@@ -3,7 +3,7 @@
  * transaction or script are counted as part of `EXEC` or `EVAL`.
  */
 
-import type { Reply } from '../reply.ts';
+import type { Reply } from '../protocol/reply.ts';
 
 /**
  * The maximum number of distinct error codes to track, since scripts can return arbitrary codes. Beyond this limit, an error with a new

@@ -6,9 +6,9 @@
  * shows what fraction of the keys is in each database, is deleted, or has an expiry.
  */
 
-import { equalBytes } from '../../../core/bytes.ts';
-import type { KeyEntry } from '../../../replica/requests/request-outcomes.ts';
-import type { Store } from '../../execute-operation.ts';
+import { equalBytes } from '../../../core/bytes/bytes.ts';
+import type { KeyEntry } from '../../../replica/requests/api/request-outcomes.ts';
+import type { Store } from '../../operations/execute-operation.ts';
 import { livingIn, type LivingKeys } from '../keys/living-keys.ts';
 
 /** The number of records in a sample. Each record costs one small read. */

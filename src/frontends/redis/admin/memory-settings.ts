@@ -8,7 +8,7 @@
 
 import type { CacheStatus, CachesStatus } from '../../../replica/caches/caches-api.ts';
 import type { NodeApi } from '../../../replica/node-api.ts';
-import { CommandError } from '../reply.ts';
+import { CommandError } from '../protocol/reply.ts';
 
 export type MemorySetting = 'maxmemory' | 'maxmemory-policy';
 

@@ -1,8 +1,8 @@
 /** `MONITOR`: sends the monitoring connections a copy of every command that this node receives from Redis clients. */
 
-import { simpleReply, type Reply } from '../reply.ts';
+import { simpleReply, type Reply } from '../protocol/reply.ts';
 import type { Users, User } from '../../access/users.ts';
-import type { Database } from '../database.ts';
+import type { Database } from '../databases/database.ts';
 import { shownWordsOf, type ShownCall } from './shown-words.ts';
 
 const shown = { wordsMax: 1_000, bytesMax: 1_000 } as const;

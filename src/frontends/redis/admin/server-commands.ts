@@ -7,18 +7,18 @@
  */
 
 import { clientLimits } from '../../client-limits.ts';
-import type { Command } from '../command.ts';
-import { optionOf, quotedOf, wrongArguments, type Words } from '../command-words.ts';
-import { databaseCount } from '../database.ts';
-import { defineCommand } from '../define-command.ts';
-import { matchesGlob } from '../../../core/glob.ts';
+import type { Command } from '../command/command.ts';
+import { optionOf, quotedOf, wrongArguments, type Words } from '../command/command-args.ts';
+import { databaseCount } from '../databases/database.ts';
+import { defineCommand } from '../command/define-command.ts';
+import { matchesGlob } from '../../../core/keys/glob.ts';
 import { encodingSettings } from '../keys/value-encoding.ts';
-import { doubleOf, integerOf } from '../numbers.ts';
+import { doubleOf, integerOf } from '../command/numbers.ts';
 import { KeyEvents } from '../pubsub/key-events.ts';
 import { infoText, lastSaveOf } from './info.ts';
 import { slowLog } from './slow-log.ts';
 import { isMemorySetting, memoryStatusOf, setMemory, type MemorySetting } from './memory-settings.ts';
-import { replyOfWrite } from '../store-replies.ts';
+import { replyOfWrite } from '../engine/store-replies.ts';
 import {
   arrayReply,
   CommandError,
@@ -27,10 +27,10 @@ import {
   okReply,
   textReply,
   type Reply,
-} from '../reply.ts';
+} from '../protocol/reply.ts';
 import type { ServerFigures, Session } from '../session.ts';
 import { integerIn } from '../../values/whole-number.ts';
-import { bySubcommand, defineSubcommands } from '../subcommands.ts';
+import { bySubcommand, defineSubcommands } from '../command/subcommands.ts';
 
 const configSyntax = 'GET parameter [parameter ...] | SET parameter value [parameter value ...] | RESETSTAT';
 /** The statistics that `CONFIG RESETSTAT` resets. The other fields are gauges. */

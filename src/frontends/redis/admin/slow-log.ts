@@ -5,9 +5,9 @@
 
 import { wordsFor } from '../../recent/recent-requests.ts';
 import { integerIn } from '../../values/whole-number.ts';
-import { arrayReply, CommandError, integerReply, okReply, textReply, type Reply } from '../reply.ts';
+import { arrayReply, CommandError, integerReply, okReply, textReply, type Reply } from '../protocol/reply.ts';
 import type { Session } from '../session.ts';
-import type { Subcommands } from '../subcommands.ts';
+import type { Subcommands } from '../command/subcommands.ts';
 
 export const slowLog: Subcommands<Session, Reply> = {
   get: (session, words) => {

@@ -14,15 +14,15 @@ import { formatDot } from '../../../core/record/dot.ts';
 import type { VersionDigest } from '../../../core/record/record.ts';
 import type { Span } from '../../../ports/tracing.ts';
 import { clientLimits } from '../../client-limits.ts';
-import { storedKeyOf } from '../database.ts';
-import type { KeyCell, Repeated } from '../key-cell.ts';
+import { storedKeyOf } from '../databases/database.ts';
+import type { KeyCell, Repeated } from '../engine/key-cell.ts';
 import { batchCpuMsMax } from '../redis-limits.ts';
-import { CommandError, errorReply, replyBytesOf, type ErrorReply, type Reply } from '../reply.ts';
+import { CommandError, errorReply, replyBytesOf, type ErrorReply, type Reply } from '../protocol/reply.ts';
 import type { ServerView, Session, SessionWaiter } from '../session.ts';
-import { runOperation, type WantedOperation } from '../operation.ts';
-import { isTemporary, replyOfThrown } from '../store-replies.ts';
+import { runOperation, type WantedOperation } from '../engine/operation.ts';
+import { isTemporary, replyOfThrown } from '../engine/store-replies.ts';
 import { nothingTaken, WaitIsOver, type Taken, type Want } from './take-request.ts';
-import { newestOf } from '../../../replica/requests/request-outcomes.ts';
+import { newestOf } from '../../../replica/requests/api/request-outcomes.ts';
 
 /**
  * An empty (zero-byte) reply for a client that half-closed its connection while blocked. If the client is still reading, it sees the

@@ -3,11 +3,11 @@
 import { clientLimits } from '../../client-limits.ts';
 import { deferredReply, type OperationMeter } from '../memory/operation-meter.ts';
 import { chargedReply } from '../memory/reply-builder.ts';
-import { CommandError, okReply, replyBytesOf, StoppedOperation, type Reply } from '../reply.ts';
+import { CommandError, okReply, replyBytesOf, StoppedOperation, type Reply } from '../protocol/reply.ts';
 import type { Session } from '../session.ts';
-import { forEachKey } from '../several-keys.ts';
-import { notTogether, type OperationPath } from '../operation-cells.ts';
-import { runOperation } from '../operation.ts';
+import { forEachKey } from '../engine/key-batches.ts';
+import { notTogether, type OperationPath } from '../engine/operation-cells.ts';
+import { runOperation } from '../engine/operation.ts';
 import { nothingTaken, replyOfTaken, type Want } from './take-request.ts';
 
 /** Resolves to the reply once one of the keys has data for the client, or the timeout expires. Throws `CommandError`. */

@@ -3,8 +3,8 @@
  * clients (`blocked-clients.ts`), non-blocking calls, transactions and scripts.
  */
 
-import type { KeyCell } from '../key-cell.ts';
-import { CommandError, type Reply } from '../reply.ts';
+import type { KeyCell } from '../engine/key-cell.ts';
+import { CommandError, type Reply } from '../protocol/reply.ts';
 
 /** The data that was taken from a key for a client. */
 export interface Taken {

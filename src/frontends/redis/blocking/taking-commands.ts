@@ -4,16 +4,16 @@
  * The keys are tried in order, and only one of them changes. Commands that move an item change two keys atomically.
  */
 
-import type { Command } from '../command.ts';
-import { optionOf, syntaxError, type Words } from '../command-words.ts';
+import type { Command } from '../command/command.ts';
+import { optionOf, syntaxError, type Words } from '../command/command-args.ts';
 import { elementReply } from '../collections/elements.ts';
 import { addItems, takeItems, type End } from '../collections/list.ts';
 import { countOf } from '../collections/positions.ts';
 import { scoredReply, scoresOf, takeMembers } from '../collections/sorted-set.ts';
-import { defineCommand, type Traits } from '../define-command.ts';
-import type { KeyCell } from '../key-cell.ts';
-import { doubleOf } from '../numbers.ts';
-import { arrayReply, CommandError, nullReply, type Reply } from '../reply.ts';
+import { defineCommand, type Traits } from '../command/define-command.ts';
+import type { KeyCell } from '../engine/key-cell.ts';
+import { doubleOf } from '../command/numbers.ts';
+import { arrayReply, CommandError, nullReply, type Reply } from '../protocol/reply.ts';
 import { orEndWait, type Taken } from './take-request.ts';
 
 type Take = (cell: KeyCell) => Taken | undefined;

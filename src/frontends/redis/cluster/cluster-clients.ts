@@ -17,7 +17,7 @@
  */
 
 import type { NodeApi } from '../../../replica/node-api.ts';
-import type { Database } from '../database.ts';
+import type { Database } from '../databases/database.ts';
 import { slotRanges, type ClusterMember } from './cluster-slots.ts';
 import { slotCount, slotOf } from '../../../core/ring/partitioner.ts';
 

@@ -6,11 +6,11 @@
 import { readsAsDeleted } from '../../../core/record/record.ts';
 import { slotCount, slotOf } from '../../../core/ring/partitioner.ts';
 import { clientLimits } from '../../client-limits.ts';
-import type { Command } from '../command.ts';
-import { quotedOf, type Words } from '../command-words.ts';
-import { defineCommand } from '../define-command.ts';
+import type { Command } from '../command/command.ts';
+import { quotedOf, type Words } from '../command/command-args.ts';
+import { defineCommand } from '../command/define-command.ts';
 import { pagesOf } from '../keys/key-pages.ts';
-import { integerOf } from '../numbers.ts';
+import { integerOf } from '../command/numbers.ts';
 import {
   arrayReply,
   CommandError,
@@ -19,7 +19,7 @@ import {
   okReply,
   textReply,
   type Reply,
-} from '../reply.ts';
+} from '../protocol/reply.ts';
 import type { Session } from '../session.ts';
 import {
   choosePrimaries,
@@ -29,7 +29,7 @@ import {
   type SlotRange,
 } from './cluster-slots.ts';
 import { clusterIdOf, idOf, reachable } from './member-address.ts';
-import { bySubcommand } from '../subcommands.ts';
+import { bySubcommand } from '../command/subcommands.ts';
 
 const none = Buffer.alloc(0);
 const syntax =

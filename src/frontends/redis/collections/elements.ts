@@ -1,10 +1,10 @@
 /** Converts command arguments to collection elements (fields, members and list items), and elements to size-limited replies. */
 
-import { storedBytes } from '../../../core/pages/tree-value.ts';
+import { storedBytes } from '../../../core/btree/tree-value.ts';
 import { clientLimits } from '../../client-limits.ts';
 import type { AnyCollection } from '../../values/collections/collection.ts';
 import type { BinaryText } from '../../values/text-codec.ts';
-import type { KeyCell } from '../key-cell.ts';
+import type { KeyCell } from '../engine/key-cell.ts';
 import {
   arrayReply,
   itemBytesMin,
@@ -14,7 +14,7 @@ import {
   type LazyReply,
   type Reply,
   type ReplyShape,
-} from '../reply.ts';
+} from '../protocol/reply.ts';
 
 const { clientOutputBytesMax: bytesMax } = clientLimits;
 /** The heap that an element takes in a JavaScript `Map` or `Set`, or in an array of objects, not counting its content. */

@@ -2,8 +2,8 @@
 
 import type { BinaryText } from '../../values/text-codec.ts';
 import { integerIn } from '../../values/whole-number.ts';
-import { isExpiryOption, optionOf, quotedOf, type Words } from '../command-words.ts';
-import { CommandError } from '../reply.ts';
+import { isExpiryOption, optionOf, quotedOf, type Words } from '../command/command-args.ts';
+import { CommandError } from '../protocol/reply.ts';
 import { textOf } from './elements.ts';
 
 export interface FieldSyntax {

@@ -4,7 +4,7 @@ import fc from 'fast-check';
 import { CommandKeys, valueOfReply, wordsOf } from '../../../../test/support/redis/command-keys.ts';
 import { ask, startRedisHarness } from '../../../../test/support/redis/test-harness.ts';
 import { decodeCollection } from '../../values/collection-codec.ts';
-import { commands } from '../command-table.ts';
+import { commands } from '../command/command-table.ts';
 import { dumpOf, valueOfDump } from '../keys/dumped-value.ts';
 
 const names = Array.from({ length: 60 }, (_, number) => `f${number}`);

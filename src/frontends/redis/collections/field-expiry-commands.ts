@@ -1,17 +1,23 @@
 /**
  * Hash field expiry: the `HEXPIRE` family of Redis 7.4, `HGETEX` and `HSETEX`. Like a key's expiry, a field's expiry is set and checked
- * against the clocks of a majority of nodes (core/time-bounds.ts).
+ * against the clocks of a majority of nodes (core/clock/time-bounds.ts).
  */
 
-import { hasPassed, remainingTtlMs, type TimeBounds } from '../../../core/time-bounds.ts';
+import { hasPassed, remainingTtlMs, type TimeBounds } from '../../../core/clock/time-bounds.ts';
 import type { Hash } from '../../values/collections/hash.ts';
 import type { BinaryText } from '../../values/text-codec.ts';
-import type { Command } from '../command.ts';
-import { instantOf, isExpiryOption, optionOf, type ExpiryOption, type Words } from '../command-words.ts';
-import { defineCommand } from '../define-command.ts';
-import type { KeyCell } from '../key-cell.ts';
-import { integerOf } from '../numbers.ts';
-import { arrayReply, CommandError, integerReply, type Reply } from '../reply.ts';
+import type { Command } from '../command/command.ts';
+import {
+  instantOf,
+  isExpiryOption,
+  optionOf,
+  type ExpiryOption,
+  type Words,
+} from '../command/command-args.ts';
+import { defineCommand } from '../command/define-command.ts';
+import type { KeyCell } from '../engine/key-cell.ts';
+import { integerOf } from '../command/numbers.ts';
+import { arrayReply, CommandError, integerReply, type Reply } from '../protocol/reply.ts';
 import { arrayOf, elementReply } from './elements.ts';
 import { fieldArgumentsOf, type FieldArguments } from './field-arguments.ts';
 import { fieldsFor } from './hash-commands.ts';

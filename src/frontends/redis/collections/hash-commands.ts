@@ -2,12 +2,12 @@
 
 import type { BinaryText } from '../../values/text-codec.ts';
 import { Hash } from '../../values/collections/hash.ts';
-import type { Command } from '../command.ts';
-import { optionOf, wrongArguments, type Words } from '../command-words.ts';
-import { defineCommand } from '../define-command.ts';
-import type { KeyCell } from '../key-cell.ts';
-import { addFloats, addIntegers, doubleOf, wholeNumberOf } from '../numbers.ts';
-import { arrayReply, CommandError, integerReply, nullReply, okReply, type Reply } from '../reply.ts';
+import type { Command } from '../command/command.ts';
+import { optionOf, wrongArguments, type Words } from '../command/command-args.ts';
+import { defineCommand } from '../command/define-command.ts';
+import type { KeyCell } from '../engine/key-cell.ts';
+import { addFloats, addIntegers, doubleOf, wholeNumberOf } from '../command/numbers.ts';
+import { arrayReply, CommandError, integerReply, nullReply, okReply, type Reply } from '../protocol/reply.ts';
 import { elementReply, expectedBytesOf, expectedOfChoice, lazyReply, textOf } from './elements.ts';
 import { choose, chooseOne, randomRequestOf } from './random-elements.ts';
 import { cursorOf, emptyScan, scanReply } from './scan-elements.ts';

@@ -1,12 +1,12 @@
 /** Commands on lists. */
 
 import type { BinaryText } from '../../values/text-codec.ts';
-import type { Command } from '../command.ts';
-import { optionOf, syntaxError, wrongArguments, type Words } from '../command-words.ts';
-import { defineCommand } from '../define-command.ts';
-import type { KeyCell } from '../key-cell.ts';
-import { integerOf } from '../numbers.ts';
-import { CommandError, integerReply, nullReply, okReply, type Reply } from '../reply.ts';
+import type { Command } from '../command/command.ts';
+import { optionOf, syntaxError, wrongArguments, type Words } from '../command/command-args.ts';
+import { defineCommand } from '../command/define-command.ts';
+import type { KeyCell } from '../engine/key-cell.ts';
+import { integerOf } from '../command/numbers.ts';
+import { CommandError, integerReply, nullReply, okReply, type Reply } from '../protocol/reply.ts';
 import { elementReply, expectedBytesOf, lazyReply, textOf } from './elements.ts';
 import { addItems, itemsOf, replaceItems, takeItems, type End } from './list.ts';
 import { boundsOf, countOf, rangeOf, signedCountOf } from './positions.ts';

@@ -4,7 +4,7 @@ import type { BinaryText } from '../../values/text-codec.ts';
 import { List } from '../../values/collections/list.ts';
 import { reserveTaken, takenOf } from './elements.ts';
 import type { TreeRange } from '../../values/collections/edited-tree.ts';
-import type { KeyCell } from '../key-cell.ts';
+import type { KeyCell } from '../engine/key-cell.ts';
 
 export type End = 'head' | 'tail';
 

@@ -7,7 +7,7 @@ import fc from 'fast-check';
 
 import { CommandKeys, valueOfReply, wordsOf } from '../../../../test/support/redis/command-keys.ts';
 import { treesFromBytes } from '../../../replica/pages/tree-pages.ts';
-import type { Command } from '../command.ts';
+import type { Command } from '../command/command.ts';
 import { hashCommands } from './hash-commands.ts';
 import { listCommands } from './list-commands.ts';
 import { setCommands } from './set-commands.ts';

@@ -1,8 +1,8 @@
 /** Parses counts and indexes in command arguments. */
 
 import type { TreeRange } from '../../values/collections/edited-tree.ts';
-import { CommandError } from '../reply.ts';
-import { integerOf, wholeNumberOf } from '../numbers.ts';
+import { CommandError } from '../protocol/reply.ts';
+import { integerOf, wholeNumberOf } from '../command/numbers.ts';
 import { integerIn } from '../../values/whole-number.ts';
 
 const longMax = 2n ** 63n - 1n;

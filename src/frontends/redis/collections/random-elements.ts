@@ -1,9 +1,9 @@
 /** Picks random elements of a collection, for `SPOP`, `SRANDMEMBER`, `HRANDFIELD` and `ZRANDMEMBER`. */
 
 import type { Positioned } from '../../values/collections/collection.ts';
-import { syntaxError, optionOf, type Words } from '../command-words.ts';
-import type { KeyCell } from '../key-cell.ts';
-import { CommandError } from '../reply.ts';
+import { syntaxError, optionOf, type Words } from '../command/command-args.ts';
+import type { KeyCell } from '../engine/key-cell.ts';
+import { CommandError } from '../protocol/reply.ts';
 import { checkReplyCount } from './elements.ts';
 import { signedCountOf } from './positions.ts';
 

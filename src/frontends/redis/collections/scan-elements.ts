@@ -8,10 +8,10 @@ import type { Hash } from '../../values/collections/hash.ts';
 import type { MemberSet } from '../../values/collections/member-set.ts';
 import type { SortedSet } from '../../values/collections/sorted-set.ts';
 import { encodingOf } from '../keys/value-encoding.ts';
-import { doubleText, integerOf } from '../numbers.ts';
-import { optionOf, syntaxError, type Words } from '../command-words.ts';
-import { matchesGlob } from '../../../core/glob.ts';
-import { arrayReply, CommandError, textReply, type Reply } from '../reply.ts';
+import { doubleText, integerOf } from '../command/numbers.ts';
+import { optionOf, syntaxError, type Words } from '../command/command-args.ts';
+import { matchesGlob } from '../../../core/keys/glob.ts';
+import { arrayReply, CommandError, textReply, type Reply } from '../protocol/reply.ts';
 import { elementReply } from './elements.ts';
 
 /** The default `COUNT`, as in Redis. */

@@ -2,11 +2,11 @@
 
 import type { BinaryText } from '../../values/text-codec.ts';
 import { MemberSet } from '../../values/collections/member-set.ts';
-import type { Command } from '../command.ts';
-import { syntaxError, type Words } from '../command-words.ts';
-import { defineCommand } from '../define-command.ts';
-import type { KeyCell } from '../key-cell.ts';
-import { integerReply, nullReply, type Reply } from '../reply.ts';
+import type { Command } from '../command/command.ts';
+import { syntaxError, type Words } from '../command/command-args.ts';
+import { defineCommand } from '../command/define-command.ts';
+import type { KeyCell } from '../engine/key-cell.ts';
+import { integerReply, nullReply, type Reply } from '../protocol/reply.ts';
 import {
   elementReply,
   expectedBytesOf,

@@ -1,12 +1,12 @@
 /** Commands on sorted sets, except those that read a range (`sorted-set-range-commands.ts`). */
 
 import type { ScoredMember } from '../../values/collections/sorted-set.ts';
-import type { Command } from '../command.ts';
-import { optionOf, syntaxError, wrongArguments, type Words } from '../command-words.ts';
-import { defineCommand } from '../define-command.ts';
-import type { KeyCell } from '../key-cell.ts';
-import { doubleOf } from '../numbers.ts';
-import { arrayReply, CommandError, integerReply, nullReply, type Reply } from '../reply.ts';
+import type { Command } from '../command/command.ts';
+import { optionOf, syntaxError, wrongArguments, type Words } from '../command/command-args.ts';
+import { defineCommand } from '../command/define-command.ts';
+import type { KeyCell } from '../engine/key-cell.ts';
+import { doubleOf } from '../command/numbers.ts';
+import { arrayReply, CommandError, integerReply, nullReply, type Reply } from '../protocol/reply.ts';
 import { elementReply, expectedOfChoice, lazyReply, pairsOf, textOf } from './elements.ts';
 import { countOf } from './positions.ts';
 import { choose, chooseOne, randomRequestOf } from './random-elements.ts';

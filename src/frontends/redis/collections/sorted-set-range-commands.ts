@@ -3,12 +3,12 @@
 import type { Positioned } from '../../values/collections/collection.ts';
 import type { TreeRange } from '../../values/collections/edited-tree.ts';
 import type { ScoredMember } from '../../values/collections/sorted-set.ts';
-import type { Command } from '../command.ts';
-import { optionOf, syntaxError, type Words } from '../command-words.ts';
-import { defineCommand } from '../define-command.ts';
-import type { KeyCell } from '../key-cell.ts';
-import { integerOf } from '../numbers.ts';
-import { CommandError, integerReply, type Reply } from '../reply.ts';
+import type { Command } from '../command/command.ts';
+import { optionOf, syntaxError, type Words } from '../command/command-args.ts';
+import { defineCommand } from '../command/define-command.ts';
+import type { KeyCell } from '../engine/key-cell.ts';
+import { integerOf } from '../command/numbers.ts';
+import { CommandError, integerReply, type Reply } from '../protocol/reply.ts';
 import { expectedBytesOf } from './elements.ts';
 import { checkRemoval, membersReply, removeMembers, scoresOf } from './sorted-set.ts';
 import { selectionOf, type RangeKind } from './sorted-set-ranges.ts';

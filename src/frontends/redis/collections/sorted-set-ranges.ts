@@ -2,8 +2,8 @@
 
 import type { TreeRange } from '../../values/collections/edited-tree.ts';
 import type { BinaryText } from '../../values/text-codec.ts';
-import { doubleIn } from '../numbers.ts';
-import { CommandError } from '../reply.ts';
+import { doubleIn } from '../command/numbers.ts';
+import { CommandError } from '../protocol/reply.ts';
 import type { RangeEnd, SortedSet } from '../../values/collections/sorted-set.ts';
 import { boundsOf, rangeOf } from './positions.ts';
 

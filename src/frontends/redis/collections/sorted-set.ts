@@ -2,8 +2,8 @@
 
 import { SortedSet, type ScoredMember } from '../../values/collections/sorted-set.ts';
 import type { BinaryText } from '../../values/text-codec.ts';
-import type { KeyCell } from '../key-cell.ts';
-import { CommandError, nullReply, type Reply } from '../reply.ts';
+import type { KeyCell } from '../engine/key-cell.ts';
+import { CommandError, nullReply, type Reply } from '../protocol/reply.ts';
 import { elementReply, lazyReply } from './elements.ts';
 
 /** Maximum members that one command may remove from a large sorted set. Removing this many blocks the node for about half a second. */

@@ -6,14 +6,14 @@
 import { randomBytes } from 'node:crypto';
 import { isAllowed } from '../../access/access.ts';
 import { defaultUser, User, type UserEntry } from '../../access/users.ts';
-import type { Command } from '../command.ts';
-import { categories, categoriesOf } from '../command-description.ts';
-import { optionOf, quotedOf, type Words } from '../command-words.ts';
-import { defineCommand } from '../define-command.ts';
-import { integerOf } from '../numbers.ts';
-import { arrayReply, CommandError, mapReply, nullReply, textReply, type Reply } from '../reply.ts';
+import type { Command } from '../command/command.ts';
+import { categories, categoriesOf } from '../command/command-description.ts';
+import { optionOf, quotedOf, type Words } from '../command/command-args.ts';
+import { defineCommand } from '../command/define-command.ts';
+import { integerOf } from '../command/numbers.ts';
+import { arrayReply, CommandError, mapReply, nullReply, textReply, type Reply } from '../protocol/reply.ts';
 import type { Session } from '../session.ts';
-import { bySubcommand } from '../subcommands.ts';
+import { bySubcommand } from '../command/subcommands.ts';
 
 const syntax = 'WHOAMI | LIST | USERS | GETUSER username | CAT [category] | GENPASS [bits]';
 const passwordBits = { usual: 256, max: 4_096 } as const;

@@ -5,10 +5,10 @@
 
 import { clientLimits } from '../../client-limits.ts';
 import type { Reservation } from '../../memory/reservation.ts';
-import type { TimeSlices } from '../../time-slices.ts';
-import { nullReply, replyBytesOf, type Reply } from '../reply.ts';
+import type { TimeSlices } from '../../operations/time-slices.ts';
+import { nullReply, replyBytesOf, type Reply } from '../protocol/reply.ts';
 import type { Session } from '../session.ts';
-import { keysAtOnce } from '../several-keys.ts';
+import { keysAtOnce } from '../engine/key-batches.ts';
 import { PendingQueue } from './pending-queue.ts';
 import { pendingOf, PendingReply, type Requester } from './pending-reply.ts';
 

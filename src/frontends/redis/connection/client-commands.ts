@@ -1,10 +1,10 @@
 /** `CLIENT` and its subcommands: inspect and manage connections, and set their names and options. */
 
 import { defaultUser } from '../../access/users.ts';
-import type { Command } from '../command.ts';
-import { optionOf, quotedOf, syntaxError, wrongArguments, type Words } from '../command-words.ts';
-import { defineCommand } from '../define-command.ts';
-import { integerOf, wholeNumberOf } from '../numbers.ts';
+import type { Command } from '../command/command.ts';
+import { optionOf, quotedOf, syntaxError, wrongArguments, type Words } from '../command/command-args.ts';
+import { defineCommand } from '../command/define-command.ts';
+import { integerOf, wholeNumberOf } from '../command/numbers.ts';
 import {
   CommandError,
   errorReply,
@@ -13,13 +13,13 @@ import {
   okReply,
   textReply,
   type Reply,
-} from '../reply.ts';
+} from '../protocol/reply.ts';
 import type { ServerView, Session } from '../session.ts';
 import type { AnswerAboutClients } from './clients-of-nodes.ts';
 import { redirectOf, setCaching, track, trackingInfo } from '../tracking/tracking-commands.ts';
 import { nothingTaken } from '../blocking/take-request.ts';
 import { integerIn } from '../../values/whole-number.ts';
-import { bySubcommand } from '../subcommands.ts';
+import { bySubcommand } from '../command/subcommands.ts';
 
 const unblocked = errorReply('UNBLOCKED client unblocked via CLIENT UNBLOCK');
 

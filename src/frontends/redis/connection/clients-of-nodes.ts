@@ -3,7 +3,7 @@
  * connections.
  */
 
-import { createDeferred } from '../../../core/open-promise.ts';
+import { createDeferred } from '../../../core/async/deferred.ts';
 import type { NodeApi } from '../../../replica/node-api.ts';
 
 /** Lines of `CLIENT LIST`, or the number of clients affected. */

@@ -1,9 +1,9 @@
 /** Connection commands, which take no key: `PING`, `HELLO`, `SELECT`, `QUIT` and others. */
 
-import type { Command, Scene } from '../command.ts';
-import { wrongArguments, type Words } from '../command-words.ts';
-import { defineCommand } from '../define-command.ts';
-import { integerOf } from '../numbers.ts';
+import type { Command, Scene } from '../command/command.ts';
+import { wrongArguments, type Words } from '../command/command-args.ts';
+import { defineCommand } from '../command/define-command.ts';
+import { integerOf } from '../command/numbers.ts';
 import {
   arrayReply,
   CommandError,
@@ -13,7 +13,7 @@ import {
   simpleReply,
   textReply,
   type Reply,
-} from '../reply.ts';
+} from '../protocol/reply.ts';
 import { isInClusterMode, redisVersion } from '../admin/info.ts';
 import { setClientName } from './client-commands.ts';
 import { helloWithoutLogin, logIn, parseHello } from './login-commands.ts';

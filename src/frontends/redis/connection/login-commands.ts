@@ -3,11 +3,11 @@
 import type { Access } from '../../access/access.ts';
 import { textOfSecret } from '../../access/password-check.ts';
 import { defaultUser, type User } from '../../access/users.ts';
-import type { Command } from '../command.ts';
-import { optionOf, quotedOf, syntaxError, type Words } from '../command-words.ts';
-import { defineCommand } from '../define-command.ts';
-import { integerOf } from '../numbers.ts';
-import { CommandError, okReply, type ProtocolVersion, type Reply } from '../reply.ts';
+import type { Command } from '../command/command.ts';
+import { optionOf, quotedOf, syntaxError, type Words } from '../command/command-args.ts';
+import { defineCommand } from '../command/define-command.ts';
+import { integerOf } from '../command/numbers.ts';
+import { CommandError, okReply, type ProtocolVersion, type Reply } from '../protocol/reply.ts';
 
 /** The connection that logs in, on the client port or on the Sentinel port. */
 interface LoginClient {

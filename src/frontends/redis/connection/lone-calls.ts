@@ -4,18 +4,18 @@
  */
 
 import { StoreError } from '../../../core/errors.ts';
-import type { CallsByHttp } from '../../calls-by-http.ts';
-import { TimeSlices } from '../../time-slices.ts';
-import { refusalOfCall } from '../command-admission.ts';
-import { commandOf } from '../command-table.ts';
-import { keysOf, type Call, type Command } from '../command.ts';
-import { optionOf } from '../command-words.ts';
+import type { CallsByHttp } from '../../operations/redis-gateway.ts';
+import { TimeSlices } from '../../operations/time-slices.ts';
+import { refusalOfCall } from '../command/authorize-call.ts';
+import { commandOf } from '../command/command-table.ts';
+import { keysOf, type Call, type Command } from '../command/command.ts';
+import { optionOf } from '../command/command-args.ts';
 import { offHeap } from '../memory/reply-builder.ts';
 import { ReplyEncoder } from '../protocol/reply-encoder.ts';
-import { CommandError, errorReply, type Reply } from '../reply.ts';
-import { runAmongOthers } from '../run-call.ts';
+import { CommandError, errorReply, type Reply } from '../protocol/reply.ts';
+import { runAmongOthers } from '../engine/run-call.ts';
 import { Session, type ServerView } from '../session.ts';
-import { replyOfThrown } from '../store-replies.ts';
+import { replyOfThrown } from '../engine/store-replies.ts';
 import { Transaction } from '../transactions/transaction.ts';
 import { CallsAside } from './calls-aside.ts';
 import { noteCall } from './noted-calls.ts';

@@ -1,8 +1,8 @@
 /** Records commands for diagnostics: failed and slow commands, and which client changed which key. */
 
 import type { Token } from '../../../core/ring/token.ts';
-import { keysOf, type Call } from '../command.ts';
-import type { ErrorReply, Reply } from '../reply.ts';
+import { keysOf, type Call } from '../command/command.ts';
+import type { ErrorReply, Reply } from '../protocol/reply.ts';
 import {
   isFaultOfStore,
   withoutTokens,

@@ -4,7 +4,7 @@ import fc from 'fast-check';
 import { compareTokens, type Token } from '../../../core/ring/token.ts';
 import { PendingQueue } from './pending-queue.ts';
 import { PendingReply, type Access, type Requester } from './pending-reply.ts';
-import { okReply } from '../reply.ts';
+import { okReply } from '../protocol/reply.ts';
 
 interface Request {
   readonly access: Access;

@@ -5,7 +5,7 @@ import { until } from '../../../../test/support/frontends/test-harness.ts';
 import { found, holdReads, holdWrites } from '../../../../test/support/frontends/held-operations.ts';
 import { multibulk, startRedisHarness } from '../../../../test/support/redis/test-harness.ts';
 import { budgetOf } from '../../../../test/support/frontends/reply-budgets.ts';
-import { createDeferred } from '../../../core/open-promise.ts';
+import { createDeferred } from '../../../core/async/deferred.ts';
 
 /** Waits until sent bytes have passed through the kernel. */
 async function settle(): Promise<void> {

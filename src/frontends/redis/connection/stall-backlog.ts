@@ -1,7 +1,7 @@
 /**
  * Distinguishes requests that sat in kernel buffers while this process was stalled (frozen) from requests that were sent after the stall.
  * The difference matters if the client has disconnected. In that case, a request that sat in a buffer is dropped
- * (replica/requests/stall-detector.ts). A request sent after the stall still runs, as in Redis, because its client has merely closed
+ * (replica/requests/admission/stall-detector.ts). A request sent after the stall still runs, as in Redis, because its client has merely closed
  * without waiting for the reply.
  *
  * Established connections are read in the first event-loop tick after the stall. Connections in the listen backlog are accepted one per

@@ -3,7 +3,7 @@ import { test, type TestContext } from 'node:test';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { wordsOf } from '../../../../test/support/redis/command-keys.ts';
 import { multibulk, startRedisHarness } from '../../../../test/support/redis/test-harness.ts';
-import { createDeferred } from '../../../core/open-promise.ts';
+import { createDeferred } from '../../../core/async/deferred.ts';
 import { clientLimits } from '../../client-limits.ts';
 
 const pipelineOf = (requests: readonly string[]): Buffer =>

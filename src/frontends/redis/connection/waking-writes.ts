@@ -6,10 +6,10 @@
  */
 
 import { clientLimits } from '../../client-limits.ts';
-import type { Reply } from '../reply.ts';
-import { runAmongOthers } from '../run-call.ts';
+import type { Reply } from '../protocol/reply.ts';
+import { runAmongOthers } from '../engine/run-call.ts';
 import type { Session } from '../session.ts';
-import { replyOfThrown } from '../store-replies.ts';
+import { replyOfThrown } from '../engine/store-replies.ts';
 import { Transaction } from '../transactions/transaction.ts';
 import type { PendingQueue } from './pending-queue.ts';
 import { callOf, type PendingReply, type Requester } from './pending-reply.ts';

@@ -1,12 +1,12 @@
 /** `FUNCTION`, which manages cluster-wide libraries of Lua functions, and `FCALL` and `FCALL_RO`, which call those functions. */
 
-import { matchesGlob } from '../../../core/glob.ts';
+import { matchesGlob } from '../../../core/keys/glob.ts';
 import type { NodeApi } from '../../../replica/node-api.ts';
 import { integerIn } from '../../values/whole-number.ts';
 import { textOf } from '../collections/elements.ts';
-import type { Command } from '../command.ts';
-import { optionOf, quotedOf, type Words } from '../command-words.ts';
-import { defineCommand } from '../define-command.ts';
+import type { Command } from '../command/command.ts';
+import { optionOf, quotedOf, type Words } from '../command/command-args.ts';
+import { defineCommand } from '../command/define-command.ts';
 import {
   arrayReply,
   integerReply,
@@ -16,8 +16,8 @@ import {
   simpleReply,
   textReply,
   type Reply,
-} from '../reply.ts';
-import { operationClock } from '../long-operation.ts';
+} from '../protocol/reply.ts';
+import { operationClock } from '../engine/time-sliced-operation.ts';
 import { callOfScript, countedWords, runningScripts } from '../scripts/script-calls.ts';
 import type { ScriptCall } from '../scripts/script-machine.ts';
 import type { RunningScript, ScriptRunner } from '../scripts/script-runner.ts';
@@ -27,7 +27,7 @@ import { loadLibrary } from './load-library.ts';
 import { functionIn, libraryNameOf, withLibraries, type Libraries, type LibraryFunction } from './library.ts';
 import { StoredLibraries } from './stored-libraries.ts';
 import { refusal } from '../scripts/script-header.ts';
-import { bySubcommand } from '../subcommands.ts';
+import { bySubcommand } from '../command/subcommands.ts';
 
 const functionSyntax =
   'LOAD [REPLACE] function-code | DELETE library-name | FLUSH [ASYNC | SYNC] | LIST [LIBRARYNAME pattern] [WITHCODE] | STATS | ' +

@@ -1,10 +1,10 @@
 /** Loads a function library by wrapping its code in a script. The script either lists the registered functions or calls one of them. */
 
-import type { Parts } from '../../../core/parts.ts';
-import { exactTime } from '../../../core/time-bounds.ts';
-import { KeyCell, type OperationOfCells } from '../key-cell.ts';
+import type { Parts } from '../../../core/async/time-slicing.ts';
+import { exactTime } from '../../../core/clock/time-bounds.ts';
+import { KeyCell, type OperationOfCells } from '../engine/key-cell.ts';
 import { Outbox } from '../pubsub/outbox.ts';
-import { StoppedOperation, type Reply } from '../reply.ts';
+import { StoppedOperation, type Reply } from '../protocol/reply.ts';
 import type { Script } from '../scripts/script-cache.ts';
 import type { ScriptRunner } from '../scripts/script-runner.ts';
 import { libraryNameOf, type Library, type LibraryFunction } from './library.ts';

@@ -7,15 +7,15 @@
  */
 
 import { textOf } from '../collections/elements.ts';
-import { keptPrefix } from '../database.ts';
+import { keptPrefix } from '../databases/database.ts';
 import type { Collection } from '../../values/collection-codec.ts';
 import { Hash } from '../../values/collections/hash.ts';
-import type { KeyCell } from '../key-cell.ts';
-import { CommandError, nullReply, okReply, type Reply } from '../reply.ts';
+import type { KeyCell } from '../engine/key-cell.ts';
+import { CommandError, nullReply, okReply, type Reply } from '../protocol/reply.ts';
 import type { ServerView } from '../session.ts';
-import { runOperation } from '../operation.ts';
+import { runOperation } from '../engine/operation.ts';
 import type { Libraries, Library } from './library.ts';
-import { inFirstDatabase } from '../databases.ts';
+import { inFirstDatabase } from '../databases/database-contexts.ts';
 
 /**
  * The key of the hash that maps each library's name to its code. The field with the empty name holds a version stamp, which changes with

@@ -4,12 +4,19 @@ import { SortedSet } from '../../values/collections/sorted-set.ts';
 import { textOf, elementReply } from '../collections/elements.ts';
 import { sortedSetCommands } from '../collections/sorted-set-commands.ts';
 import { scoresOf } from '../collections/sorted-set.ts';
-import type { Command, CommandKeys } from '../command.ts';
-import { optionOf, syntaxError, type Words } from '../command-words.ts';
-import { defineCommand, type Traits } from '../define-command.ts';
-import type { KeyCell } from '../key-cell.ts';
-import { doubleOf, integerOf } from '../numbers.ts';
-import { arrayReply, CommandError, integerReply, nullReply, textReply, type Reply } from '../reply.ts';
+import type { Command, CommandKeys } from '../command/command.ts';
+import { optionOf, syntaxError, type Words } from '../command/command-args.ts';
+import { defineCommand, type Traits } from '../command/define-command.ts';
+import type { KeyCell } from '../engine/key-cell.ts';
+import { doubleOf, integerOf } from '../command/numbers.ts';
+import {
+  arrayReply,
+  CommandError,
+  integerReply,
+  nullReply,
+  textReply,
+  type Reply,
+} from '../protocol/reply.ts';
 import { replaceValue } from '../multi-key/moving-commands.ts';
 import {
   distanceBetween,

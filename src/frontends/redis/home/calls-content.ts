@@ -6,7 +6,7 @@
  */
 
 import type { User } from '../../access/users.ts';
-import type { ProtocolVersion } from '../reply.ts';
+import type { ProtocolVersion } from '../protocol/reply.ts';
 
 export const callsService = 'redis';
 

@@ -5,8 +5,8 @@ import { test, type TestContext } from 'node:test';
 
 import { accessWith } from '../../../../test/support/access/known-users.ts';
 import { DistantHome } from '../../../../test/support/frontends/distant-home.ts';
-import { packed, unpacked } from '../../forwarded-content.ts';
-import { createDeferred } from '../../../core/open-promise.ts';
+import { packed, unpacked } from '../../forwarding/forwarded-message.ts';
+import { createDeferred } from '../../../core/async/deferred.ts';
 import { MemoryNode } from '../../../../test/support/frontends/memory-node.ts';
 import { until } from '../../../../test/support/frontends/test-harness.ts';
 import { wordsOf } from '../../../../test/support/redis/command-keys.ts';

@@ -9,13 +9,13 @@
 import { StoreError } from '../../../core/errors.ts';
 import { formatDot, parseDot } from '../../../core/record/dot.ts';
 import type { ForwardAnswer } from '../../../replica/peers/forwarded-requests.ts';
-import { packed, unpacked, type ForwardedContent } from '../../forwarded-content.ts';
-import { untilShownHere, type ChangedKey } from '../../shown-here.ts';
-import { refusalOfCall } from '../command-admission.ts';
-import { keysOf, type Call } from '../command.ts';
-import { errorReply, integerReply, type Reply } from '../reply.ts';
+import { packed, unpacked, type ForwardedContent } from '../../forwarding/forwarded-message.ts';
+import { untilShownHere, type ChangedKey } from '../../forwarding/read-your-writes.ts';
+import { refusalOfCall } from '../command/authorize-call.ts';
+import { keysOf, type Call } from '../command/command.ts';
+import { errorReply, integerReply, type Reply } from '../protocol/reply.ts';
 import type { Session, WatchedKey } from '../session.ts';
-import { errorTextOf, replyOfThrownWrite } from '../store-replies.ts';
+import { errorTextOf, replyOfThrownWrite } from '../engine/store-replies.ts';
 import { leftWaiting } from '../blocking/blocked-clients.ts';
 import { callsService, type AnswersHead, type CallsHead } from './calls-content.ts';
 

@@ -1,12 +1,12 @@
 /** `DUMP` and `RESTORE`, which serialise and deserialise values in a format that is compatible with Redis. */
 
 import { storedBytesOf } from '../../values/key-value.ts';
-import type { Command } from '../command.ts';
-import { instantOf, optionOf, quotedOf, syntaxError, type Words } from '../command-words.ts';
-import { defineCommand } from '../define-command.ts';
-import type { KeyCell } from '../key-cell.ts';
-import { integerOf } from '../numbers.ts';
-import { CommandError, nullReply, okReply, type Reply } from '../reply.ts';
+import type { Command } from '../command/command.ts';
+import { instantOf, optionOf, quotedOf, syntaxError, type Words } from '../command/command-args.ts';
+import { defineCommand } from '../command/define-command.ts';
+import type { KeyCell } from '../engine/key-cell.ts';
+import { integerOf } from '../command/numbers.ts';
+import { CommandError, nullReply, okReply, type Reply } from '../protocol/reply.ts';
 import { dumpOf, isAwaitedType, valueOfDump } from './dumped-value.ts';
 import { tooLong } from './dumped-words.ts';
 

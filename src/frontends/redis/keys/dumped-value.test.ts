@@ -9,7 +9,7 @@ import { CommandKeys } from '../../../../test/support/redis/command-keys.ts';
 import { streams } from '../../../../test/support/values/random-streams.ts';
 import { jsonOf } from '../../values/json-value.ts';
 import { encodeValue, type KeyValue } from '../../values/key-value.ts';
-import { CommandError } from '../reply.ts';
+import { CommandError } from '../protocol/reply.ts';
 import { crc64Of } from './crc64.ts';
 import { dumpCommands } from './dump-commands.ts';
 import { dumpOf, valueOfDump } from './dumped-value.ts';

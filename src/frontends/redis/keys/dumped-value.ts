@@ -8,13 +8,13 @@
  * 9.1, except for module types and the array type.
  */
 
-import { wallMsMax } from '../../../core/hybrid-logical-clock.ts';
+import { wallMsMax } from '../../../core/clock/hybrid-logical-clock.ts';
 import { collectionOf } from '../../values/collection-codec.ts';
 import type { Element } from '../../values/collections/collection.ts';
 import { isEmptyValue, type KeyValue } from '../../values/key-value.ts';
 import type { BinaryText } from '../../values/text-codec.ts';
-import { doubleIn } from '../numbers.ts';
-import { CommandError } from '../reply.ts';
+import { doubleIn } from '../command/numbers.ts';
+import { CommandError } from '../protocol/reply.ts';
 import { crc64Of } from './crc64.ts';
 import { isStreamType, streamInDump, streamParts } from './dumped-stream.ts';
 import { lengthBytes, lengthIn, stringIn, wideLengthIn, type DumpLimits } from './dumped-words.ts';

@@ -1,8 +1,8 @@
 /** Lengths and strings in the dump format of Redis. A length has 6, 14, 32 or 64 bits, depending on its first byte. */
 
-import { CommandError } from '../reply.ts';
+import { CommandError } from '../protocol/reply.ts';
 import { decompress, type DumpReader } from './packed-lists.ts';
-import { sizeText } from '../../../core/size-text.ts';
+import { sizeText } from '../../../core/text/format-size.ts';
 
 export interface DumpLimits {
   /** The maximum size of a decompressed string. */

@@ -1,11 +1,11 @@
 /** Commands for key expiry: `EXPIRE`, `PERSIST`, `TTL` and their variants. An expiry is stored as an absolute wall-clock time. */
 
-import { remainingTtlMs, type TimeBounds } from '../../../core/time-bounds.ts';
-import type { Command } from '../command.ts';
-import { instantOf, optionOf, quotedOf, type ExpiryOption, type Words } from '../command-words.ts';
-import { defineCommand, type Traits, type Version } from '../define-command.ts';
-import type { KeyCell } from '../key-cell.ts';
-import { CommandError, integerReply, type Reply } from '../reply.ts';
+import { remainingTtlMs, type TimeBounds } from '../../../core/clock/time-bounds.ts';
+import type { Command } from '../command/command.ts';
+import { instantOf, optionOf, quotedOf, type ExpiryOption, type Words } from '../command/command-args.ts';
+import { defineCommand, type Traits, type Version } from '../command/define-command.ts';
+import type { KeyCell } from '../engine/key-cell.ts';
+import { CommandError, integerReply, type Reply } from '../protocol/reply.ts';
 
 /** The replies of Redis for a missing key, and for a key without an expiry. */
 const noKey = integerReply(-2);

@@ -8,19 +8,19 @@
 
 import { clientLimits } from '../../client-limits.ts';
 import { readsAsDeleted } from '../../../core/record/record.ts';
-import type { KeyEntry } from '../../../replica/requests/request-outcomes.ts';
-import type { Command } from '../command.ts';
-import { optionOf, syntaxError } from '../command-words.ts';
-import { defineCommand } from '../define-command.ts';
-import { CommandError, okReply, type Reply } from '../reply.ts';
-import { keptPrefix } from '../database.ts';
-import { inFirstDatabase } from '../databases.ts';
-import type { KeyCell } from '../key-cell.ts';
+import type { KeyEntry } from '../../../replica/requests/api/request-outcomes.ts';
+import type { Command } from '../command/command.ts';
+import { optionOf, syntaxError } from '../command/command-args.ts';
+import { defineCommand } from '../command/define-command.ts';
+import { CommandError, okReply, type Reply } from '../protocol/reply.ts';
+import { keptPrefix } from '../databases/database.ts';
+import { inFirstDatabase } from '../databases/database-contexts.ts';
+import type { KeyCell } from '../engine/key-cell.ts';
 import { pagesOf } from './key-pages.ts';
 import type { Session } from '../session.ts';
-import { forEachKey } from '../several-keys.ts';
-import { runOperation } from '../operation.ts';
-import { replyOfThrown } from '../store-replies.ts';
+import { forEachKey } from '../engine/key-batches.ts';
+import { runOperation } from '../engine/operation.ts';
+import { replyOfThrown } from '../engine/store-replies.ts';
 
 export const flushCommands: readonly Command[] = [
   flushCommand('flushall', 'Deletes the keys of all databases. Requires `"redisFlush": true` in nodes.json.'),

@@ -6,15 +6,22 @@
  * already managed by Paxos.
  */
 
-import type { Command, KeyHandler } from '../command.ts';
-import { optionOf, syntaxError, type Words } from '../command-words.ts';
-import { defineCommand, type Version } from '../define-command.ts';
-import type { KeyCell } from '../key-cell.ts';
+import type { Command, KeyHandler } from '../command/command.ts';
+import { optionOf, syntaxError, type Words } from '../command/command-args.ts';
+import { defineCommand, type Version } from '../command/define-command.ts';
+import type { KeyCell } from '../engine/key-cell.ts';
 import { storedBytesOf, type KeyValue } from '../../values/key-value.ts';
-import { integerOf } from '../numbers.ts';
-import { errorReply, integerReply, nullReply, simpleReply, textReply, type Reply } from '../reply.ts';
+import { integerOf } from '../command/numbers.ts';
+import {
+  errorReply,
+  integerReply,
+  nullReply,
+  simpleReply,
+  textReply,
+  type Reply,
+} from '../protocol/reply.ts';
 import { encodingOf } from './value-encoding.ts';
-import { defineSubcommandsOnKey } from '../subcommands.ts';
+import { defineSubcommandsOnKey } from '../command/subcommands.ts';
 
 /** The estimated overhead per key, excluding its name and value. It covers the record's metadata and the index entry. */
 const overheadBytes = 100;

@@ -1,6 +1,6 @@
 /** Lists the keys of the cluster page by page, as a client sees them. Like a read, each page needs a quorum of R replicas. */
 
-import { literalStartOf, matchesGlob } from '../../../core/glob.ts';
+import { literalStartOf, matchesGlob } from '../../../core/keys/glob.ts';
 import { readsAsDeleted } from '../../../core/record/record.ts';
 import type { Token } from '../../../core/ring/token.ts';
 import { slotOf } from '../../../core/ring/partitioner.ts';
@@ -9,14 +9,14 @@ import type {
   ScanOutcome,
   ScanPlace,
   ScanRequest,
-} from '../../../replica/requests/request-outcomes.ts';
+} from '../../../replica/requests/api/request-outcomes.ts';
 import { clientLimits } from '../../client-limits.ts';
-import { nextSlice } from '../../time-slices.ts';
-import { nameIn, storedKeyOf } from '../database.ts';
-import type { KeyListing, KeyQuery } from '../key-cell.ts';
-import { CommandError } from '../reply.ts';
+import { nextSlice } from '../../operations/time-slices.ts';
+import { nameIn, storedKeyOf } from '../databases/database.ts';
+import type { KeyListing, KeyQuery } from '../engine/key-cell.ts';
+import { CommandError } from '../protocol/reply.ts';
 import type { Session } from '../session.ts';
-import { errorTextOf } from '../store-replies.ts';
+import { errorTextOf } from '../engine/store-replies.ts';
 
 export type KeyPage = Pick<Extract<ScanOutcome, { readonly kind: 'page' }>, 'entries' | 'next'>;
 

@@ -1,8 +1,8 @@
 /** Counts of keys, for `DBSIZE` and `INFO`. */
 
 import { readsAsDeleted } from '../../../core/record/record.ts';
-import type { KeyEntry } from '../../../replica/requests/request-outcomes.ts';
-import { databaseOf } from '../database.ts';
+import type { KeyEntry } from '../../../replica/requests/api/request-outcomes.ts';
+import { databaseOf } from '../databases/database.ts';
 
 /** The number of live keys, how many of them have an expiry, and their average TTL. */
 export class LivingKeys {

@@ -13,25 +13,32 @@
 
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { clientLimits } from '../../client-limits.ts';
-import { scanReadable } from '../../readable-keys.ts';
+import { scanReadable } from '../../access/scan-readable.ts';
 import { readsAsDeleted } from '../../../core/record/record.ts';
 import { compareTokens } from '../../../core/ring/token.ts';
 import { placeOfEntry } from '../../../replica/groups/group-scan.ts';
-import type { KeyEntry, ScanPlace, ScanRequest } from '../../../replica/requests/request-outcomes.ts';
-import type { Command } from '../command.ts';
-import { optionOf, syntaxError, type Words } from '../command-words.ts';
-import { nameIn } from '../database.ts';
-import { defineCommand } from '../define-command.ts';
-import type { GroupInOperation, KeyCell, KeyListing, KeyQuery } from '../key-cell.ts';
-import { integerOf } from '../numbers.ts';
-import { matchesGlob } from '../../../core/glob.ts';
-import { arrayReply, CommandError, integerReply, nullReply, textReply, type Reply } from '../reply.ts';
+import type { KeyEntry, ScanPlace, ScanRequest } from '../../../replica/requests/api/request-outcomes.ts';
+import type { Command } from '../command/command.ts';
+import { optionOf, syntaxError, type Words } from '../command/command-args.ts';
+import { nameIn } from '../databases/database.ts';
+import { defineCommand } from '../command/define-command.ts';
+import type { GroupInOperation, KeyCell, KeyListing, KeyQuery } from '../engine/key-cell.ts';
+import { integerOf } from '../command/numbers.ts';
+import { matchesGlob } from '../../../core/keys/glob.ts';
+import {
+  arrayReply,
+  CommandError,
+  integerReply,
+  nullReply,
+  textReply,
+  type Reply,
+} from '../protocol/reply.ts';
 import { liveKeys, pageOf, pagesOf, prefixOf, shownOf, type KeyPage } from './key-pages.ts';
 import { livingIn, LivingKeys } from './living-keys.ts';
 import { cursorOf, isAfter, tokenOfCursor } from './scan-cursor.ts';
 import type { Session } from '../session.ts';
-import { forEachKey } from '../several-keys.ts';
-import { runOperation } from '../operation.ts';
+import { forEachKey } from '../engine/key-batches.ts';
+import { runOperation } from '../engine/operation.ts';
 
 const defaultCount = 10;
 /** The minimum page size of a `SCAN` in a script. The script is rerun for each page that it fetches, so small pages are costly. */

@@ -14,8 +14,8 @@
  */
 
 import type { Token } from '../../../core/ring/token.ts';
-import type { ScanPlace } from '../../../replica/requests/request-outcomes.ts';
-import { CommandError } from '../reply.ts';
+import type { ScanPlace } from '../../../replica/requests/api/request-outcomes.ts';
+import { CommandError } from '../protocol/reply.ts';
 
 const places = 2 ** 40;
 const firstPlace = 2 ** 53 - places;

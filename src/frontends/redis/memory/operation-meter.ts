@@ -7,12 +7,18 @@
  */
 
 import { errorCodeOf, errorMessageOf } from '../../../core/errors.ts';
-import type { MaybeParts } from '../../../core/parts.ts';
+import type { MaybeParts } from '../../../core/async/time-slicing.ts';
 import type { Token } from '../../../core/ring/token.ts';
-import type { ReadMemory } from '../../../replica/requests/request-outcomes.ts';
+import type { ReadMemory } from '../../../replica/requests/api/request-outcomes.ts';
 import { clientLimits } from '../../client-limits.ts';
 import type { Reservation } from '../../memory/reservation.ts';
-import { CommandError, errorReply, StoppedOperation, type ProtocolVersion, type Reply } from '../reply.ts';
+import {
+  CommandError,
+  errorReply,
+  StoppedOperation,
+  type ProtocolVersion,
+  type Reply,
+} from '../protocol/reply.ts';
 
 const { replyUncountedBytesMax, clientOutputBytesMax } = clientLimits;
 

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
-import { isInParts } from '../../../core/parts.ts';
+import { isInParts } from '../../../core/async/time-slicing.ts';
 import { elementReply, lazyReply } from '../collections/elements.ts';
 import { ReplyEncoder } from '../protocol/reply-encoder.ts';
-import type { ProtocolVersion, Reply } from '../reply.ts';
+import type { ProtocolVersion, Reply } from '../protocol/reply.ts';
 import { OperationMeter } from './operation-meter.ts';
 import { meteredReply } from './reply-builder.ts';
 

@@ -3,7 +3,7 @@
  * only while it is small. Beyond that it is encoded page by page into buffers outside the heap, and each page is charged to the operation.
  */
 
-import type { MaybeParts, Parts } from '../../../core/parts.ts';
+import type { MaybeParts, Parts } from '../../../core/async/time-slicing.ts';
 import { clientLimits } from '../../client-limits.ts';
 import { ReplyEncoder } from '../protocol/reply-encoder.ts';
 import {
@@ -14,7 +14,7 @@ import {
   type ProtocolVersion,
   type Reply,
   type ReplyShape,
-} from '../reply.ts';
+} from '../protocol/reply.ts';
 import type { OperationMeter } from './operation-meter.ts';
 
 const { replyUncountedBytesMax, redisOutputSlabBytes, clientOutputBytesMax } = clientLimits;

@@ -8,12 +8,12 @@
 import { MemberSet } from '../../values/collections/member-set.ts';
 import { decodeValue, longValueOf, storedOf, type KeyValue } from '../../values/key-value.ts';
 import { textOf } from '../collections/elements.ts';
-import type { Command } from '../command.ts';
-import { optionOf, syntaxError, wrongArguments, type Words } from '../command-words.ts';
-import { defineCommand } from '../define-command.ts';
-import type { KeyCell } from '../key-cell.ts';
-import { integerOf } from '../numbers.ts';
-import { CommandError, integerReply, okReply, type Reply } from '../reply.ts';
+import type { Command } from '../command/command.ts';
+import { optionOf, syntaxError, wrongArguments, type Words } from '../command/command-args.ts';
+import { defineCommand } from '../command/define-command.ts';
+import type { KeyCell } from '../engine/key-cell.ts';
+import { integerOf } from '../command/numbers.ts';
+import { CommandError, integerReply, okReply, type Reply } from '../protocol/reply.ts';
 import { setString } from '../strings/string-cell.ts';
 
 const none = Buffer.alloc(0);

@@ -4,11 +4,11 @@ import type { BinaryText } from '../../values/text-codec.ts';
 import { MemberSet } from '../../values/collections/member-set.ts';
 import { elementReply, lazyReply, reserveElements } from '../collections/elements.ts';
 import { countOf } from '../collections/positions.ts';
-import type { Command } from '../command.ts';
-import { optionOf, syntaxError, type Words } from '../command-words.ts';
-import { defineCommand } from '../define-command.ts';
-import type { KeyCell } from '../key-cell.ts';
-import { CommandError, integerReply } from '../reply.ts';
+import type { Command } from '../command/command.ts';
+import { optionOf, syntaxError, type Words } from '../command/command-args.ts';
+import { defineCommand } from '../command/define-command.ts';
+import type { KeyCell } from '../engine/key-cell.ts';
+import { CommandError, integerReply } from '../protocol/reply.ts';
 import { replaceValue } from './moving-commands.ts';
 import { membersOf } from '../collections/set-commands.ts';
 

@@ -9,12 +9,12 @@
 import { List } from '../../values/collections/list.ts';
 import type { BinaryText } from '../../values/text-codec.ts';
 import { elementReply, lazyReply, reserveElements } from '../collections/elements.ts';
-import type { Command, CommandKeys } from '../command.ts';
-import { optionOf, syntaxError, type Words } from '../command-words.ts';
-import { defineCommand } from '../define-command.ts';
-import type { KeyCell } from '../key-cell.ts';
-import { doubleIn, integerOf } from '../numbers.ts';
-import { CommandError, integerReply, wrongType, type Reply } from '../reply.ts';
+import type { Command, CommandKeys } from '../command/command.ts';
+import { optionOf, syntaxError, type Words } from '../command/command-args.ts';
+import { defineCommand } from '../command/define-command.ts';
+import type { KeyCell } from '../engine/key-cell.ts';
+import { doubleIn, integerOf } from '../command/numbers.ts';
+import { CommandError, integerReply, wrongType, type Reply } from '../protocol/reply.ts';
 import { replaceValue } from './moving-commands.ts';
 
 interface Request {

@@ -5,12 +5,12 @@ import { reserveElements, reserveTaken } from '../collections/elements.ts';
 import { SortedSet } from '../../values/collections/sorted-set.ts';
 import { membersReply, scoresOf } from '../collections/sorted-set.ts';
 import { selectedIn } from '../collections/sorted-set-range-commands.ts';
-import type { Command, CommandKeys } from '../command.ts';
-import { optionOf, syntaxError, type Words } from '../command-words.ts';
-import { defineCommand } from '../define-command.ts';
-import type { KeyCell } from '../key-cell.ts';
-import { doubleOf, integerOf } from '../numbers.ts';
-import { CommandError, integerReply, wrongType, type Reply } from '../reply.ts';
+import type { Command, CommandKeys } from '../command/command.ts';
+import { optionOf, syntaxError, type Words } from '../command/command-args.ts';
+import { defineCommand } from '../command/define-command.ts';
+import type { KeyCell } from '../engine/key-cell.ts';
+import { doubleOf, integerOf } from '../command/numbers.ts';
+import { CommandError, integerReply, wrongType, type Reply } from '../protocol/reply.ts';
 import { replaceValue } from './moving-commands.ts';
 import { withLimit, type CountedKeys } from './set-algebra-commands.ts';
 

@@ -1,11 +1,11 @@
 /** Commands that compare or combine the strings of several keys: `BITOP` and `LCS`. */
 
-import type { Command } from '../command.ts';
-import { optionOf, syntaxError, type Words } from '../command-words.ts';
-import { defineCommand } from '../define-command.ts';
-import type { KeyCell } from '../key-cell.ts';
-import { integerOf } from '../numbers.ts';
-import { arrayReply, CommandError, integerReply, mapReply, type Reply } from '../reply.ts';
+import type { Command } from '../command/command.ts';
+import { optionOf, syntaxError, type Words } from '../command/command-args.ts';
+import { defineCommand } from '../command/define-command.ts';
+import type { KeyCell } from '../engine/key-cell.ts';
+import { integerOf } from '../command/numbers.ts';
+import { arrayReply, CommandError, integerReply, mapReply, type Reply } from '../protocol/reply.ts';
 import { bytesIn, setString } from '../strings/string-cell.ts';
 
 const none = Buffer.alloc(0);

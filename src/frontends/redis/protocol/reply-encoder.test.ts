@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
-import { crc32 } from '../../../core/crc32.ts';
+import { crc32 } from '../../../core/bytes/crc32.ts';
 import { clientLimits } from '../../client-limits.ts';
 import { encodeRecord } from '../../../core/record/record.ts';
 import { murmur3 } from '../../../core/ring/partitioner.ts';
@@ -16,7 +16,7 @@ import {
   replyBytesOf,
   textReply,
   type Reply,
-} from '../reply.ts';
+} from './reply.ts';
 import { replyEnd } from '../../../../test/support/redis/command-keys.ts';
 
 function encoded(reply: Reply, protocol: 2 | 3): string {

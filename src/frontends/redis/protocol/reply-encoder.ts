@@ -11,8 +11,8 @@
 import { clientLimits } from '../../client-limits.ts';
 import { valueBytesOf } from '../../../core/record/record-value.ts';
 import type { StoredRecord } from '../../../core/record/record.ts';
-import { doubleText } from '../numbers.ts';
-import { wholeReplyOf, type ProtocolVersion, type Reply, type ReplyShape } from '../reply.ts';
+import { doubleText } from '../command/numbers.ts';
+import { wholeReplyOf, type ProtocolVersion, type Reply, type ReplyShape } from './reply.ts';
 
 /** These limits are copied into constants, because a lookup in the large `clientLimits` object takes longer than writing a short reply. */
 const { redisCopiedReplyBytesMax: copiedBytesMax, redisOutputSlabBytes: slabBytes } = clientLimits;

@@ -4,7 +4,7 @@
  */
 
 import { encodeBase64, utf8TextOf } from '../../values/json-key.ts';
-import type { Reply } from '../reply.ts';
+import type { Reply } from './reply.ts';
 import { ReplyEncoder } from './reply-encoder.ts';
 
 const lineFeed = 0x0a;

@@ -13,7 +13,7 @@ import { clientLimits } from '../../client-limits.ts';
 import { splitInlineArguments } from './inline-arguments.ts';
 import { PlainCommandReader } from './plain-command.ts';
 import { argumentOverheadBytes, type RequestLimits } from '../redis-limits.ts';
-import { sizeText } from '../../../core/size-text.ts';
+import { sizeText } from '../../../core/text/format-size.ts';
 
 /** Thrown when the input is not a valid request. The rest of the stream cannot be parsed. */
 export class ProtocolError extends Error {}

@@ -9,7 +9,7 @@
  * divided if the client subscribes on only one node, or has never requested the cluster topology.
  */
 
-import { literalStartOf } from '../../../core/glob.ts';
+import { literalStartOf } from '../../../core/keys/glob.ts';
 import { slotOf } from '../../../core/ring/partitioner.ts';
 import type { ChannelMessage } from '../../../protocol/channel-messages.ts';
 import type { NodeApi } from '../../../replica/node-api.ts';

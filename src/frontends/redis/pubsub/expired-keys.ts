@@ -14,7 +14,7 @@
 import { keyBytes, keyText } from '../../../core/record/key-bytes.ts';
 import type { KeyNewsListener } from '../../../replica/pubsub/key-notifications.ts';
 import type { NodeApi } from '../../../replica/node-api.ts';
-import type { ScanOutcome, ScanPlace } from '../../../replica/requests/request-outcomes.ts';
+import type { ScanOutcome, ScanPlace } from '../../../replica/requests/api/request-outcomes.ts';
 import { clientLimits } from '../../client-limits.ts';
 import { KeyDeadlines } from './key-deadlines.ts';
 

@@ -8,8 +8,8 @@
 
 import { limits } from '../../../core/limits.ts';
 import type { NodeApi } from '../../../replica/node-api.ts';
-import { newestOf, type WriteOutcome } from '../../../replica/requests/request-outcomes.ts';
-import { keptPrefix } from '../database.ts';
+import { newestOf, type WriteOutcome } from '../../../replica/requests/api/request-outcomes.ts';
+import { keptPrefix } from '../databases/database.ts';
 
 /** The flags of the event classes, in the order in which Redis' `CONFIG GET` lists them. */
 const classes = 'g $ l s h z x e t d'.split(' ');

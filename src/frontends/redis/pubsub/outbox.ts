@@ -5,7 +5,7 @@
 
 import type { ChannelMessage } from '../../../protocol/channel-messages.ts';
 import type { MessagesApi } from '../../../replica/pubsub/message-exchange.ts';
-import { CommandError } from '../reply.ts';
+import { CommandError } from '../protocol/reply.ts';
 import { callText, type Monitors, type WatchedServer } from '../admin/monitors.ts';
 import type { ShownCall } from '../admin/shown-words.ts';
 

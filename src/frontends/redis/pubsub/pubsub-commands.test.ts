@@ -9,7 +9,7 @@ import {
 } from '../../../../test/support/redis/test-harness.ts';
 import { accessWith } from '../../../../test/support/access/known-users.ts';
 import { valueOfReply } from '../../../../test/support/redis/command-keys.ts';
-import { exactTime } from '../../../core/time-bounds.ts';
+import { exactTime } from '../../../core/clock/time-bounds.ts';
 
 const someDot = { wallMs: 1, counter: 0, actor: 'n1.a' };
 

@@ -7,12 +7,19 @@
 
 import type { SubscriptionKind } from '../../../protocol/channel-messages.ts';
 import { clientLimits } from '../../client-limits.ts';
-import type { Command, CommandHandler } from '../command.ts';
-import { defineCommand, type Version } from '../define-command.ts';
-import { arrayReply, CommandError, integerReply, nullReply, textReply, type Reply } from '../reply.ts';
+import type { Command, CommandHandler } from '../command/command.ts';
+import { defineCommand, type Version } from '../command/define-command.ts';
+import {
+  arrayReply,
+  CommandError,
+  integerReply,
+  nullReply,
+  textReply,
+  type Reply,
+} from '../protocol/reply.ts';
 import type { Session } from '../session.ts';
-import { replyOfThrown } from '../store-replies.ts';
-import { defineSubcommands } from '../subcommands.ts';
+import { replyOfThrown } from '../engine/store-replies.ts';
+import { defineSubcommands } from '../command/subcommands.ts';
 
 const none = Buffer.alloc(0);
 const pubsubSyntax =

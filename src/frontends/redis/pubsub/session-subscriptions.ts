@@ -4,7 +4,7 @@ import { keyBytes, keyText } from '../../../core/record/key-bytes.ts';
 import type { ChannelMessage, SubscriptionKind } from '../../../protocol/channel-messages.ts';
 import type { MessagesApi } from '../../../replica/pubsub/message-exchange.ts';
 import type { Subscriber } from '../../../replica/pubsub/subscriptions.ts';
-import { textReply, type Reply } from '../reply.ts';
+import { textReply, type Reply } from '../protocol/reply.ts';
 import type { Connection } from '../cluster/cluster-clients.ts';
 import { isSentinelChannel } from '../sentinel/sentinel-channels.ts';
 import type { EventShares } from './event-shares.ts';

@@ -4,7 +4,7 @@
  * inside a Paxos round.
  */
 
-import { CommandError, StoppedOperation, type Reply } from '../reply.ts';
+import { CommandError, StoppedOperation, type Reply } from '../protocol/reply.ts';
 
 /** The writes that precede a request on its connection. */
 export interface EarlierWrites {

@@ -6,7 +6,7 @@
  */
 
 import { isError } from '../../../core/errors.ts';
-import { doubleIn } from '../numbers.ts';
+import { doubleIn } from '../command/numbers.ts';
 import type { HostFunction } from './lua-machine.ts';
 import { textArgument } from './lua-arguments.ts';
 import { LuaError, type LuaStack } from './lua-stack.ts';

@@ -12,8 +12,8 @@
 import { readFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import { clientLimits } from '../../client-limits.ts';
-import { CommandError } from '../reply.ts';
-import { operationClock } from '../long-operation.ts';
+import { CommandError } from '../protocol/reply.ts';
+import { operationClock } from '../engine/time-sliced-operation.ts';
 import { LuaError, LuaMemory, LuaStack, outOfMemory, type LuaApi } from './lua-stack.ts';
 import { meteredModule } from './metered-module.ts';
 

@@ -5,8 +5,14 @@
 
 import type { OperationMeter } from '../memory/operation-meter.ts';
 import { ReplyBuilder } from '../memory/reply-builder.ts';
-import { doubleText } from '../numbers.ts';
-import { arrayReply, wholeReplyOf, type LazyReply, type ProtocolVersion, type Reply } from '../reply.ts';
+import { doubleText } from '../command/numbers.ts';
+import {
+  arrayReply,
+  wholeReplyOf,
+  type LazyReply,
+  type ProtocolVersion,
+  type Reply,
+} from '../protocol/reply.ts';
 import type { LuaStack } from './lua-stack.ts';
 import type { WholeNumber } from '../../values/whole-number.ts';
 

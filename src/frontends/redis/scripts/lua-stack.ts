@@ -6,7 +6,7 @@
  */
 
 import { clientLimits } from '../../client-limits.ts';
-import { CommandError } from '../reply.ts';
+import { CommandError } from '../protocol/reply.ts';
 
 /** The functions of Lua's C API that this project uses. `state` is the address of a Lua thread (`lua_State`). */
 export interface LuaApi {

@@ -1,8 +1,8 @@
 /** Parses and runs client calls of Lua scripts (`EVAL`) and functions (`FCALL`). */
 
-import type { Words } from '../command-words.ts';
-import type { Bodies } from '../command.ts';
-import { CommandError } from '../reply.ts';
+import type { Words } from '../command/command-args.ts';
+import type { Bodies } from '../command/command.ts';
+import { CommandError } from '../protocol/reply.ts';
 import type { Script } from './script-cache.ts';
 import type { ScriptCall } from './script-machine.ts';
 import type { ScriptRunner } from './script-runner.ts';

@@ -3,10 +3,10 @@
  * update.
  */
 
-import type { Command } from '../command.ts';
-import { optionOf, syntaxError, type Words } from '../command-words.ts';
-import { defineCommand, type Version } from '../define-command.ts';
-import { integerOf } from '../numbers.ts';
+import type { Command } from '../command/command.ts';
+import { optionOf, syntaxError, type Words } from '../command/command-args.ts';
+import { defineCommand, type Version } from '../command/define-command.ts';
+import { integerOf } from '../command/numbers.ts';
 import {
   arrayReply,
   CommandError,
@@ -15,7 +15,7 @@ import {
   StoppedOperation,
   textReply,
   type Reply,
-} from '../reply.ts';
+} from '../protocol/reply.ts';
 import type { Session } from '../session.ts';
 import { headerOf } from './script-header.ts';
 import { ScriptCache } from './script-cache.ts';
@@ -23,7 +23,7 @@ import { findScripts, forgetScripts, storeScript } from './stored-scripts.ts';
 import { callOfScript, countedWords, runningScripts } from './script-calls.ts';
 import type { ScriptCall } from './script-machine.ts';
 import type { ScriptRunner } from './script-runner.ts';
-import { bySubcommand, type SubcommandsBody } from '../subcommands.ts';
+import { bySubcommand, type SubcommandsBody } from '../command/subcommands.ts';
 
 const none = Buffer.alloc(0);
 /** The byte `#`, which starts a shebang line. Few scripts have such a line, so this byte is checked before any parsing. */

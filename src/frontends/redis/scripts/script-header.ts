@@ -1,7 +1,7 @@
 /** Parses the optional shebang line of a script, such as `#!lua flags=no-writes`. */
 
 import { splitInlineArguments } from '../protocol/inline-arguments.ts';
-import { CommandError } from '../reply.ts';
+import { CommandError } from '../protocol/reply.ts';
 
 export interface ScriptHeader {
   /** Whether the script's flags include `no-writes`; undefined if it has no header. */

@@ -4,13 +4,13 @@
  */
 
 import { createHash } from 'node:crypto';
-import type { Parts } from '../../../core/parts.ts';
-import { keysOf, type Command } from '../command.ts';
-import type { KeyCell } from '../key-cell.ts';
+import type { Parts } from '../../../core/async/time-slicing.ts';
+import { keysOf, type Command } from '../command/command.ts';
+import type { KeyCell } from '../engine/key-cell.ts';
 import type { OperationMeter } from '../memory/operation-meter.ts';
-import { doubleText } from '../numbers.ts';
-import { CommandError, errorReply, type ProtocolVersion, type Reply } from '../reply.ts';
-import { isRefusalOfCommand } from '../store-replies.ts';
+import { doubleText } from '../command/numbers.ts';
+import { CommandError, errorReply, type ProtocolVersion, type Reply } from '../protocol/reply.ts';
+import { isRefusalOfCommand } from '../engine/store-replies.ts';
 import { bitOperations } from './bit-operations.ts';
 import { jsonDefaults, JsonLibrary } from './lua-json.ts';
 import { LuaMachine, type HostFunction, type KeptMemory } from './lua-machine.ts';

@@ -5,11 +5,11 @@
  * error of the store, changes nothing. While a long-running script is paused, other scripts run in other VMs.
  */
 
-import type { Parts } from '../../../core/parts.ts';
+import type { Parts } from '../../../core/async/time-slicing.ts';
 import { clientLimits } from '../../client-limits.ts';
-import type { KeyCell } from '../key-cell.ts';
-import { CommandError, StoppedOperation, type Reply } from '../reply.ts';
-import { operationClock } from '../long-operation.ts';
+import type { KeyCell } from '../engine/key-cell.ts';
+import { CommandError, StoppedOperation, type Reply } from '../protocol/reply.ts';
+import { operationClock } from '../engine/time-sliced-operation.ts';
 import type { KeptMemory } from './lua-machine.ts';
 import type { Script } from './script-cache.ts';
 import {

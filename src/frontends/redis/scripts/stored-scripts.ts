@@ -9,16 +9,16 @@
 
 import { clientLimits } from '../../client-limits.ts';
 import { Hash } from '../../values/collections/hash.ts';
-import type { Repeated } from '../key-cell.ts';
+import type { Repeated } from '../engine/key-cell.ts';
 import { elementReply, textOf } from '../collections/elements.ts';
 import { chooseOne } from '../collections/random-elements.ts';
-import { keptPrefix } from '../database.ts';
-import { arrayReply, okReply, type Reply } from '../reply.ts';
+import { keptPrefix } from '../databases/database.ts';
+import { arrayReply, okReply, type Reply } from '../protocol/reply.ts';
 import type { ServerView } from '../session.ts';
-import { runOperation } from '../operation.ts';
-import { replyOfThrown } from '../store-replies.ts';
+import { runOperation } from '../engine/operation.ts';
+import { replyOfThrown } from '../engine/store-replies.ts';
 import type { Script } from './script-cache.ts';
-import { inFirstDatabase } from '../databases.ts';
+import { inFirstDatabase } from '../databases/database-contexts.ts';
 
 /** The key of the hash that maps each script's SHA-1 to its source. */
 const storedScriptsKey = Buffer.concat([keptPrefix, Buffer.from('scripts')]);

@@ -4,7 +4,7 @@
  */
 
 import { redisVersion } from '../admin/info.ts';
-import { optionOf, quotedOf, syntaxError, wrongArguments, type Words } from '../command-words.ts';
+import { optionOf, quotedOf, syntaxError, wrongArguments, type Words } from '../command/command-args.ts';
 import { helloWithoutLogin, logIn, parseHello } from '../connection/login-commands.ts';
 
 import {
@@ -17,8 +17,8 @@ import {
   simpleReply,
   textReply,
   type Reply,
-} from '../reply.ts';
-import { bySubcommand } from '../subcommands.ts';
+} from '../protocol/reply.ts';
+import { bySubcommand } from '../command/subcommands.ts';
 import { info, role, sentinelCommand } from './port-queries.ts';
 import type { SentinelSession } from './sentinel-session.ts';
 

@@ -7,9 +7,9 @@ import { isNodeId } from '../../../core/config.ts';
 import { redisVersion } from '../admin/info.ts';
 import type { ClusterMember } from '../cluster/cluster-slots.ts';
 import { clusterIdOf, idOf, reachable } from '../cluster/member-address.ts';
-import { optionOf, type Words } from '../command-words.ts';
-import { arrayReply, CommandError, okReply, simpleReply, textReply, type Reply } from '../reply.ts';
-import { bySubcommand } from '../subcommands.ts';
+import { optionOf, type Words } from '../command/command-args.ts';
+import { arrayReply, CommandError, okReply, simpleReply, textReply, type Reply } from '../protocol/reply.ts';
+import { bySubcommand } from '../command/subcommands.ts';
 import {
   addressFields,
   addressReply,

@@ -6,11 +6,11 @@
 
 import type { ClusterMember } from '../cluster/cluster-slots.ts';
 import { idOf } from '../cluster/member-address.ts';
-import type { Command } from '../command.ts';
-import type { Words } from '../command-words.ts';
-import { arrayReply, textReply, type Reply } from '../reply.ts';
+import type { Command } from '../command/command.ts';
+import type { Words } from '../command/command-args.ts';
+import { arrayReply, textReply, type Reply } from '../protocol/reply.ts';
 import type { Session } from '../session.ts';
-import { defineSubcommands } from '../subcommands.ts';
+import { defineSubcommands } from '../command/subcommands.ts';
 import { addressFields, addressReply, entry, masterDown, sentinelFlags } from './sentinel-entries.ts';
 
 export const sentinelCommands: readonly Command[] = [

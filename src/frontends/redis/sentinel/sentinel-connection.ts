@@ -7,12 +7,12 @@
 
 import type { Socket } from 'node:net';
 import type { Observer } from '../../../ports/observer.ts';
-import type { ClientSocket } from '../../idle-connections.ts';
-import { optionOf, type Words } from '../command-words.ts';
+import type { ClientSocket } from '../../sockets/idle-connections.ts';
+import { optionOf, type Words } from '../command/command-args.ts';
 import type { ReplyEncoder } from '../protocol/reply-encoder.ts';
 import { ProtocolError, RequestParser } from '../protocol/request-parser.ts';
 import type { RedisLimits } from '../redis-limits.ts';
-import { CommandError, errorReply, type Reply } from '../reply.ts';
+import { CommandError, errorReply, type Reply } from '../protocol/reply.ts';
 import { runPortCommand } from './port-commands.ts';
 import type { SentinelSession } from './sentinel-session.ts';
 

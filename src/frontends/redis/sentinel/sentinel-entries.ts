@@ -6,7 +6,7 @@
 import type { StatusApi } from '../../../replica/node-api.ts';
 import type { ClusterMember } from '../cluster/cluster-slots.ts';
 import { idOf, reachable, type ClientRoute } from '../cluster/member-address.ts';
-import { arrayReply, CommandError, mapReply, textReply, type Reply } from '../reply.ts';
+import { arrayReply, CommandError, mapReply, textReply, type Reply } from '../protocol/reply.ts';
 
 export type Fields = Readonly<Record<string, string | number>>;
 

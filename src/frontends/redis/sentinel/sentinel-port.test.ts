@@ -11,7 +11,7 @@ import { ask, multibulk, next, RawRedisClient } from '../../../../test/support/r
 import type { NodeId } from '../../../core/config.ts';
 import type { FailoverOutcome, NamingListener } from '../../../replica/naming/node-naming.ts';
 import { Access } from '../../access/access.ts';
-import { commands } from '../command-table.ts';
+import { commands } from '../command/command-table.ts';
 import { SentinelPort, type SentinelPortOptions } from './sentinel-port.ts';
 
 interface Stage {

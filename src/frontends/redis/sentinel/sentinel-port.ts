@@ -8,7 +8,7 @@
 
 import type { Socket } from 'node:net';
 import type { Observer } from '../../../ports/observer.ts';
-import { closeLongestIdle } from '../../idle-connections.ts';
+import { closeLongestIdle } from '../../sockets/idle-connections.ts';
 import type { ClusterMember } from '../cluster/cluster-slots.ts';
 import { ReplyEncoder } from '../protocol/reply-encoder.ts';
 import { redisLimitsFor } from '../redis-limits.ts';

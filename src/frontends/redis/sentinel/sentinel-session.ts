@@ -5,7 +5,7 @@ import type { NodeApi } from '../../../replica/node-api.ts';
 import type { Access } from '../../access/access.ts';
 import type { User } from '../../access/users.ts';
 import type { ClusterMember } from '../cluster/cluster-slots.ts';
-import { CommandError, type ProtocolVersion, type Reply } from '../reply.ts';
+import { CommandError, type ProtocolVersion, type Reply } from '../protocol/reply.ts';
 import type { Sentinel, SentinelClient } from './sentinel.ts';
 
 export interface SentinelServer {

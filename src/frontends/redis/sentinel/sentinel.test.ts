@@ -14,8 +14,8 @@ import {
 } from '../../../../test/support/redis/test-harness.ts';
 import type { NodeId } from '../../../core/config.ts';
 import type { NamingListener } from '../../../replica/naming/node-naming.ts';
-import { permissionOf } from '../command.ts';
-import { commands } from '../command-table.ts';
+import { permissionOf } from '../command/command.ts';
+import { commands } from '../command/command-table.ts';
 import type { RedisFrontendConfig } from '../redis-server.ts';
 import { sentinelChannels } from './sentinel-channels.ts';
 

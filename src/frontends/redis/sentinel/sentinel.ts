@@ -7,12 +7,12 @@
  * does with a former master.
  */
 
-import { matchesGlob } from '../../../core/glob.ts';
+import { matchesGlob } from '../../../core/keys/glob.ts';
 import type { SubscriptionKind } from '../../../protocol/channel-messages.ts';
 import type { NamingApi } from '../../../replica/naming/node-naming.ts';
 import type { ClusterMember } from '../cluster/cluster-slots.ts';
 import { reachable, type ClientRoute } from '../cluster/member-address.ts';
-import { textReply, type Reply } from '../reply.ts';
+import { textReply, type Reply } from '../protocol/reply.ts';
 import { isSentinelChannel } from './sentinel-channels.ts';
 
 export interface SentinelClient extends ClientRoute {

@@ -5,12 +5,19 @@ import { greatestId, idAfter, idIn, leastId, type StreamId } from '../../values/
 import type { Stream } from '../../values/streams/stream.ts';
 import { clientLimits } from '../../client-limits.ts';
 import { arrayOf, elementReply, textOf } from '../collections/elements.ts';
-import type { Command } from '../command.ts';
-import { optionOf, quotedOf, syntaxError, type Words } from '../command-words.ts';
-import { defineCommand } from '../define-command.ts';
-import type { KeyCell } from '../key-cell.ts';
-import { integerOf } from '../numbers.ts';
-import { arrayReply, CommandError, integerReply, nullReply, textReply, type Reply } from '../reply.ts';
+import type { Command } from '../command/command.ts';
+import { optionOf, quotedOf, syntaxError, type Words } from '../command/command-args.ts';
+import { defineCommand } from '../command/define-command.ts';
+import type { KeyCell } from '../engine/key-cell.ts';
+import { integerOf } from '../command/numbers.ts';
+import {
+  arrayReply,
+  CommandError,
+  integerReply,
+  nullReply,
+  textReply,
+  type Reply,
+} from '../protocol/reply.ts';
 import {
   entriesOf,
   consumerNames,

@@ -10,7 +10,7 @@ import type {
 import { ReadCounter } from '../../values/streams/read-counter.ts';
 import { greatestId, idAfter, leastId, type StreamId } from '../../values/streams/stream-id.ts';
 import type { Stream, StreamEntry } from '../../values/streams/stream.ts';
-import type { KeyCell } from '../key-cell.ts';
+import type { KeyCell } from '../engine/key-cell.ts';
 import type { ReadRoom } from './reading-words.ts';
 
 /** A consumer group, with its stream and the working copy (`KeyCell`) of the stream's key. */

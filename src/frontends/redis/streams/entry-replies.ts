@@ -3,7 +3,7 @@
 import { textOfId, type StreamId } from '../../values/streams/stream-id.ts';
 import type { StreamEntry } from '../../values/streams/stream.ts';
 import { elementReply } from '../collections/elements.ts';
-import { arrayReply, textReply, type Reply } from '../reply.ts';
+import { arrayReply, textReply, type Reply } from '../protocol/reply.ts';
 
 export function idReply(id: StreamId): Reply {
   return textReply(textOfId(id));

@@ -6,10 +6,10 @@ import { ReadCounter } from '../../values/streams/read-counter.ts';
 import { leastId, type StreamId } from '../../values/streams/stream-id.ts';
 import { Stream } from '../../values/streams/stream.ts';
 import { arrayOf, elementReply, textOf } from '../collections/elements.ts';
-import type { Command } from '../command.ts';
-import { optionOf, quotedOf, type Words } from '../command-words.ts';
-import type { KeyCell } from '../key-cell.ts';
-import { integerOf } from '../numbers.ts';
+import type { Command } from '../command/command.ts';
+import { optionOf, quotedOf, type Words } from '../command/command-args.ts';
+import type { KeyCell } from '../engine/key-cell.ts';
+import { integerOf } from '../command/numbers.ts';
 import {
   arrayReply,
   CommandError,
@@ -18,8 +18,8 @@ import {
   nullReply,
   okReply,
   type Reply,
-} from '../reply.ts';
-import { defineSubcommandsOnKey, wrongSubcommand } from '../subcommands.ts';
+} from '../protocol/reply.ts';
+import { defineSubcommandsOnKey, wrongSubcommand } from '../command/subcommands.ts';
 import { consumerNames } from './deliveries.ts';
 import { entryReply, idReply } from './entry-replies.ts';
 import { idOfWord, idOrEndOf } from './id-words.ts';

@@ -1,7 +1,7 @@
 /** Parses stream ids in command arguments, with the error messages of Redis. */
 
 import { greatestId, idAfter, idIn, leastId, type StreamId } from '../../values/streams/stream-id.ts';
-import { CommandError } from '../reply.ts';
+import { CommandError } from '../protocol/reply.ts';
 
 /** Parses the id of a single entry. */
 export function idOfWord(word: Buffer | undefined): StreamId {

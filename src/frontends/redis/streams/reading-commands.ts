@@ -2,11 +2,11 @@
 
 import { greatestId, idAfter, leastId, type StreamId } from '../../values/streams/stream-id.ts';
 import { textOf } from '../collections/elements.ts';
-import type { Words } from '../command-words.ts';
-import type { Command } from '../command.ts';
-import { defineCommand } from '../define-command.ts';
-import type { KeyCell } from '../key-cell.ts';
-import { arrayReply, CommandError, okReply, type Reply } from '../reply.ts';
+import type { Words } from '../command/command-args.ts';
+import type { Command } from '../command/command.ts';
+import { defineCommand } from '../command/define-command.ts';
+import type { KeyCell } from '../engine/key-cell.ts';
+import { arrayReply, CommandError, okReply, type Reply } from '../protocol/reply.ts';
 import { orEndWait, type Taken, type Want } from '../blocking/take-request.ts';
 import { groupIn, noSuchGroup } from './claim-commands.ts';
 import {

@@ -1,10 +1,10 @@
 /** Parses the arguments of `XREAD` and `XREADGROUP`. */
 
 import { clientLimits } from '../../client-limits.ts';
-import type { CommandKeys } from '../command.ts';
-import { optionOf, syntaxError, type Words } from '../command-words.ts';
-import { integerOf } from '../numbers.ts';
-import { CommandError } from '../reply.ts';
+import type { CommandKeys } from '../command/command.ts';
+import { optionOf, syntaxError, type Words } from '../command/command-args.ts';
+import { integerOf } from '../command/numbers.ts';
+import { CommandError } from '../protocol/reply.ts';
 import { integerIn } from '../../values/whole-number.ts';
 
 const { streamEntriesAtOnce, streamEntriesMax, streamReadBytesMax } = clientLimits;

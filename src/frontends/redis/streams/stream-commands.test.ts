@@ -8,7 +8,7 @@ import {
   comparable,
   randomStreamCalls,
 } from '../../../../test/support/redis/stream-calls.ts';
-import { seededRandom } from '../seeded-random.ts';
+import { seededRandom } from '../engine/seeded-random.ts';
 
 test('a large stream gives the same replies as a small one', () => {
   const random = seededRandom(1);

@@ -12,12 +12,12 @@ import {
 import { Stream } from '../../values/streams/stream.ts';
 import { integerIn } from '../../values/whole-number.ts';
 import { arrayOf, expectedBytesOf, lazyReply, textOf } from '../collections/elements.ts';
-import type { Command } from '../command.ts';
-import { optionOf, syntaxError, wrongArguments, type Words } from '../command-words.ts';
-import { defineCommand } from '../define-command.ts';
-import type { KeyCell } from '../key-cell.ts';
-import { integerOf } from '../numbers.ts';
-import { arrayReply, CommandError, integerReply, nullReply, okReply, type Reply } from '../reply.ts';
+import type { Command } from '../command/command.ts';
+import { optionOf, syntaxError, wrongArguments, type Words } from '../command/command-args.ts';
+import { defineCommand } from '../command/define-command.ts';
+import type { KeyCell } from '../engine/key-cell.ts';
+import { integerOf } from '../command/numbers.ts';
+import { arrayReply, CommandError, integerReply, nullReply, okReply, type Reply } from '../protocol/reply.ts';
 import { entryReply, idReply } from './entry-replies.ts';
 import { idOfWord, idsBetween } from './id-words.ts';
 import { isReferencePolicy, removeReferences, unreferenced, type ReferencePolicy } from './references.ts';

@@ -8,9 +8,9 @@
 import type { TreeRange } from '../../values/collections/edited-tree.ts';
 import { leastId, type StreamId } from '../../values/streams/stream-id.ts';
 import type { Stream } from '../../values/streams/stream.ts';
-import { optionOf, syntaxError } from '../command-words.ts';
-import { integerOf } from '../numbers.ts';
-import { CommandError } from '../reply.ts';
+import { optionOf, syntaxError } from '../command/command-args.ts';
+import { integerOf } from '../command/numbers.ts';
+import { CommandError } from '../protocol/reply.ts';
 import { idOfWord } from './id-words.ts';
 import { isReferencePolicy, removeReferences, unreferenced, type ReferencePolicy } from './references.ts';
 

@@ -4,7 +4,7 @@ import assert from 'node:assert/strict';
 import { tooFewAnswered } from '../../../../test/support/frontends/memory-node.ts';
 import { test, type TestContext } from 'node:test';
 import { accessWith } from '../../../../test/support/access/known-users.ts';
-import { createDeferred } from '../../../core/open-promise.ts';
+import { createDeferred } from '../../../core/async/deferred.ts';
 import { wordsOf } from '../../../../test/support/redis/command-keys.ts';
 import {
   ask,

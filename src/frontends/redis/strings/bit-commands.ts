@@ -1,11 +1,11 @@
 /** Commands on the bits of a string. Bit 0 is the most significant bit of the first byte. */
 
-import type { Command } from '../command.ts';
-import { optionOf, syntaxError, type Words } from '../command-words.ts';
-import { defineCommand } from '../define-command.ts';
-import type { KeyCell } from '../key-cell.ts';
-import { integerOf } from '../numbers.ts';
-import { CommandError, integerReply, type Reply } from '../reply.ts';
+import type { Command } from '../command/command.ts';
+import { optionOf, syntaxError, type Words } from '../command/command-args.ts';
+import { defineCommand } from '../command/define-command.ts';
+import type { KeyCell } from '../engine/key-cell.ts';
+import { integerOf } from '../command/numbers.ts';
+import { CommandError, integerReply, type Reply } from '../protocol/reply.ts';
 import { rangeOf } from './editing-commands.ts';
 import { bytesIn, checkLength } from './string-cell.ts';
 import { integerIn } from '../../values/whole-number.ts';

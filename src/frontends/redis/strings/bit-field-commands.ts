@@ -1,11 +1,11 @@
 /** `BITFIELD`: integers of any width within a string. Bit 0 is the most significant bit of the first byte. */
 
-import type { Command } from '../command.ts';
-import { optionOf, syntaxError, type Words } from '../command-words.ts';
-import { defineCommand } from '../define-command.ts';
-import type { KeyCell } from '../key-cell.ts';
-import { wholeNumberOf } from '../numbers.ts';
-import { arrayReply, CommandError, integerReply, nullReply, type Reply } from '../reply.ts';
+import type { Command } from '../command/command.ts';
+import { optionOf, syntaxError, type Words } from '../command/command-args.ts';
+import { defineCommand } from '../command/define-command.ts';
+import type { KeyCell } from '../engine/key-cell.ts';
+import { wholeNumberOf } from '../command/numbers.ts';
+import { arrayReply, CommandError, integerReply, nullReply, type Reply } from '../protocol/reply.ts';
 import { bitAt, bitOffsetOf, invalidBitOffset, withBit } from './bit-commands.ts';
 import { bytesIn, checkLength } from './string-cell.ts';
 

@@ -1,10 +1,10 @@
 /** The HyperLogLog commands `PFADD`, `PFCOUNT` and `PFMERGE`: approximate counts of distinct elements, in a string of at most 12 KiB. */
 
-import type { Words } from '../command-words.ts';
-import type { Command } from '../command.ts';
-import { defineCommand } from '../define-command.ts';
-import type { KeyCell } from '../key-cell.ts';
-import { integerReply, okReply } from '../reply.ts';
+import type { Words } from '../command/command-args.ts';
+import type { Command } from '../command/command.ts';
+import { defineCommand } from '../command/define-command.ts';
+import type { KeyCell } from '../engine/key-cell.ts';
+import { integerReply, okReply } from '../protocol/reply.ts';
 import { addElement, bytesOfRegisters, estimateOf, registersIn, type Registers } from './hyper-log-log.ts';
 
 export const countingCommands: readonly Command[] = [

@@ -3,12 +3,12 @@
  * expiry and its content type.
  */
 
-import type { Words } from '../command-words.ts';
-import type { Command } from '../command.ts';
-import { defineCommand, type Version } from '../define-command.ts';
-import type { KeyCell } from '../key-cell.ts';
-import { addFloats, addIntegers, integerOf, minusOf, wholeNumberOf } from '../numbers.ts';
-import { CommandError, integerReply, textReply, type Reply } from '../reply.ts';
+import type { Words } from '../command/command-args.ts';
+import type { Command } from '../command/command.ts';
+import { defineCommand, type Version } from '../command/define-command.ts';
+import type { KeyCell } from '../engine/key-cell.ts';
+import { addFloats, addIntegers, integerOf, minusOf, wholeNumberOf } from '../command/numbers.ts';
+import { CommandError, integerReply, textReply, type Reply } from '../protocol/reply.ts';
 import { bytesIn, checkLength } from './string-cell.ts';
 import type { WholeNumber } from '../../values/whole-number.ts';
 

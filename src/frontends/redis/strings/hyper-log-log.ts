@@ -6,7 +6,7 @@
  * seen in the remaining bits. See https://github.com/redis/redis/blob/7.0/src/hyperloglog.c
  */
 
-import { CommandError } from '../reply.ts';
+import { CommandError } from '../protocol/reply.ts';
 
 const registerCount = 2 ** 14;
 /** The maximum value of a register: the longest possible run of zeros, plus one. */

@@ -5,9 +5,9 @@
  * update that uses consensus.
  */
 
-import { hasPassed } from '../../../core/time-bounds.ts';
+import { hasPassed } from '../../../core/clock/time-bounds.ts';
 import { integerIn } from '../../values/whole-number.ts';
-import { keysOf, type Command } from '../command.ts';
+import { keysOf, type Command } from '../command/command.ts';
 import {
   expiryOf,
   isExpiryOption,
@@ -15,10 +15,10 @@ import {
   syntaxError,
   type ExpiryOption,
   type Words,
-} from '../command-words.ts';
-import { defineCommand } from '../define-command.ts';
-import type { KeyCell } from '../key-cell.ts';
-import { CommandError, integerReply, nullReply, okReply, type Reply } from '../reply.ts';
+} from '../command/command-args.ts';
+import { defineCommand } from '../command/define-command.ts';
+import type { KeyCell } from '../engine/key-cell.ts';
+import { CommandError, integerReply, nullReply, okReply, type Reply } from '../protocol/reply.ts';
 import { setString, stringReply } from './string-cell.ts';
 
 interface SetOptions {

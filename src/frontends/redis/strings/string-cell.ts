@@ -1,7 +1,7 @@
 /** Reads and writes the string value in a cell (`KeyCell`), the in-memory working copy of a key. */
 
-import type { KeyCell } from '../key-cell.ts';
-import { CommandError, nullReply, type Reply } from '../reply.ts';
+import type { KeyCell } from '../engine/key-cell.ts';
+import { CommandError, nullReply, type Reply } from '../protocol/reply.ts';
 
 const none = new Uint8Array(0);
 

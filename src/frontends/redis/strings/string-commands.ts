@@ -1,7 +1,7 @@
 /** Commands on whole strings, other than `SET`: `GET`, `SETNX`, `GETDEL`, `MGET` and others. */
 
 import { lazyReply } from '../collections/elements.ts';
-import { type Command } from '../command.ts';
+import { type Command } from '../command/command.ts';
 import {
   expiryOf,
   isExpiryOption,
@@ -9,10 +9,10 @@ import {
   syntaxError,
   wrongArguments,
   type Words,
-} from '../command-words.ts';
-import { defineCommand, type Version } from '../define-command.ts';
-import type { KeyCell } from '../key-cell.ts';
-import { integerReply, nullReply, okReply, type Reply } from '../reply.ts';
+} from '../command/command-args.ts';
+import { defineCommand, type Version } from '../command/define-command.ts';
+import type { KeyCell } from '../engine/key-cell.ts';
+import { integerReply, nullReply, okReply, type Reply } from '../protocol/reply.ts';
 import { holds, setCommand, setManyCommand } from './set-command.ts';
 import { setString, stringReply } from './string-cell.ts';
 

@@ -11,7 +11,7 @@ import type { KeyNewsListener } from '../../../replica/pubsub/key-notifications.
 import type { NodeApi } from '../../../replica/node-api.ts';
 import type { Users } from '../../access/users.ts';
 import { nextFieldExpiryMs } from '../../values/field-expiry.ts';
-import { databases, nameIn } from '../database.ts';
+import { databases, nameIn } from '../databases/database.ts';
 import type { ExpiredKeys } from '../pubsub/expired-keys.ts';
 import { KeyDeadlines } from '../pubsub/key-deadlines.ts';
 import {
@@ -21,7 +21,7 @@ import {
   textReply,
   type ProtocolVersion,
   type Reply,
-} from '../reply.ts';
+} from '../protocol/reply.ts';
 
 /** The connection of a client. */
 export interface TrackedClient {

@@ -1,6 +1,6 @@
 /** Wires up the components that notify clients about keys: keyspace notifications, expiry detection and client tracking. */
 
-import { databases, nameIn } from '../database.ts';
+import { databases, nameIn } from '../databases/database.ts';
 import { evictedKeys } from '../pubsub/evicted-keys.ts';
 import { ExpiredKeys } from '../pubsub/expired-keys.ts';
 import { KeyEvents } from '../pubsub/key-events.ts';

@@ -1,8 +1,8 @@
 /** `CLIENT TRACKING`, `CACHING`, `TRACKINGINFO` and `GETREDIR`. Error messages match those of Redis. */
 
-import { keysOf, type Call } from '../command.ts';
-import { optionOf, syntaxError, type Words } from '../command-words.ts';
-import { integerOf } from '../numbers.ts';
+import { keysOf, type Call } from '../command/command.ts';
+import { optionOf, syntaxError, type Words } from '../command/command-args.ts';
+import { integerOf } from '../command/numbers.ts';
 import {
   arrayReply,
   CommandError,
@@ -11,7 +11,7 @@ import {
   okReply,
   textReply,
   type Reply,
-} from '../reply.ts';
+} from '../protocol/reply.ts';
 import type { Session } from '../session.ts';
 import type { TrackedCall, TrackingSettings } from './client-tracking.ts';
 

@@ -6,7 +6,7 @@ import { setImmediate as nextTurn } from 'node:timers/promises';
 import { accessWith } from '../../../../test/support/access/known-users.ts';
 import { valueOfReply, wordsOf } from '../../../../test/support/redis/command-keys.ts';
 import { ask, multibulk, startRedisHarness } from '../../../../test/support/redis/test-harness.ts';
-import { createDeferred } from '../../../core/open-promise.ts';
+import { createDeferred } from '../../../core/async/deferred.ts';
 
 /** Sends the requests of each connection while the store is blocked. Returns the last replies, and the number of updates. */
 async function atOnce(

@@ -1,12 +1,12 @@
 /** `MULTI`, `EXEC`, `DISCARD`, `WATCH` and `UNWATCH`. */
 
-import type { Command } from '../command.ts';
-import { defineCommand } from '../define-command.ts';
-import { CommandError, okReply, type Reply } from '../reply.ts';
+import type { Command } from '../command/command.ts';
+import { defineCommand } from '../command/define-command.ts';
+import { CommandError, okReply, type Reply } from '../protocol/reply.ts';
 import type { OpenTransaction, Session } from '../session.ts';
-import { distinct, forEachKey } from '../several-keys.ts';
-import { notTogether } from '../operation-cells.ts';
-import { runOperation } from '../operation.ts';
+import { distinct, forEachKey } from '../engine/key-batches.ts';
+import { notTogether } from '../engine/operation-cells.ts';
+import { runOperation } from '../engine/operation.ts';
 import { Transaction } from './transaction.ts';
 
 export const transactionCommands: readonly Command[] = [

@@ -8,14 +8,14 @@
 
 import { StoreError } from '../../../core/errors.ts';
 import { clientLimits } from '../../client-limits.ts';
-import { packed, unpacked } from '../../forwarded-content.ts';
+import { packed, unpacked } from '../../forwarding/forwarded-message.ts';
 import { alwaysInTurn, ReplyAccount, Reservation } from '../../memory/reservation.ts';
 import { callsIn, encodedReplies, ForwardedSessions } from '../home/served-calls.ts';
 import { ReplyEncoder } from '../protocol/reply-encoder.ts';
-import type { Reply } from '../reply.ts';
+import type { Reply } from '../protocol/reply.ts';
 import type { EarlierWrites } from '../scripts/early-scripts.ts';
 import type { ServerView, Session } from '../session.ts';
-import { replyOfThrown } from '../store-replies.ts';
+import { replyOfThrown } from '../engine/store-replies.ts';
 import { updatesService, type ResultsHead, type UpdateResult, type UpdatesHead } from './updates-content.ts';
 
 const needsMemory = new StoreError(

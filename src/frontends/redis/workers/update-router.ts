@@ -7,19 +7,19 @@
  */
 
 import { setMaxListeners } from 'node:events';
-import { equalBytes } from '../../../core/bytes.ts';
+import { equalBytes } from '../../../core/bytes/bytes.ts';
 import type { NodeId } from '../../../core/config.ts';
 import { StoreError } from '../../../core/errors.ts';
 import { keyBytes, keyText } from '../../../core/record/key-bytes.ts';
 import type { WorkersApi } from '../../../replica/workers/worker-requests.ts';
 import { clientLimits } from '../../client-limits.ts';
-import { packed, unpacked } from '../../forwarded-content.ts';
-import type { Call } from '../command.ts';
+import { packed, unpacked } from '../../forwarding/forwarded-message.ts';
+import type { Call } from '../command/command.ts';
 import { encodeOperations, replyOfBytes } from '../home/sent-calls.ts';
-import { arrayReply, errorReply, type Reply } from '../reply.ts';
+import { arrayReply, errorReply, type Reply } from '../protocol/reply.ts';
 import type { EarlierWrites } from '../scripts/early-scripts.ts';
 import type { Session, WatchedKey } from '../session.ts';
-import { replyOfThrownWrite } from '../store-replies.ts';
+import { replyOfThrownWrite } from '../engine/store-replies.ts';
 import { updatesService, type ResultsHead, type UpdatesHead } from './updates-content.ts';
 
 /** A call or a transaction that needs consensus. */

@@ -4,8 +4,8 @@
  */
 
 import { noPages, PageTree, type KeyEdit } from '../../../core/pages/page-tree.ts';
-import { valueLength, type Entry } from '../../../core/pages/page.ts';
-import { hashBytes, keyOfName } from '../../../core/pages/tree-keys.ts';
+import { valueLength, type Entry } from '../../../core/btree/page.ts';
+import { hashBytes, keyOfName } from '../../../core/btree/tree-keys.ts';
 import { bytesOf, textFrom, textOf, type BinaryText } from '../text-codec.ts';
 
 /** A range of positions, from `start` (inclusive) to `end` (exclusive). */

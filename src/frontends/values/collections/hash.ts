@@ -17,7 +17,7 @@
  */
 
 import { assert } from '../../../core/errors.ts';
-import { wallMsMax } from '../../../core/hybrid-logical-clock.ts';
+import { wallMsMax } from '../../../core/clock/hybrid-logical-clock.ts';
 import type { PageTree } from '../../../core/pages/page-tree.ts';
 import { bytesOf, numberText, textOf, TextReader, withLength, type BinaryText } from '../text-codec.ts';
 import type { Element, OnePiece, Positioned, ScanPart } from './collection.ts';

@@ -1,7 +1,7 @@
 /** A Redis list: a sequence of items, accessed by index. */
 
 import { noPages, PageTree } from '../../../core/pages/page-tree.ts';
-import type { Entry } from '../../../core/pages/page.ts';
+import type { Entry } from '../../../core/btree/page.ts';
 import { bytesOf, textOf, withLength, type BinaryText, type TextReader } from '../text-codec.ts';
 import type { AnyCollection, Element, OnePiece, Positioned } from './collection.ts';
 import { entriesIn, type TreeRange } from './edited-tree.ts';

@@ -4,9 +4,9 @@
  */
 
 import { PageTree, noPages } from '../../../core/pages/page-tree.ts';
-import type { Entry } from '../../../core/pages/page.ts';
-import { hashOfKey, keyOfHash, keyOfName } from '../../../core/pages/tree-keys.ts';
-import { compareBytes } from '../../../core/bytes.ts';
+import type { Entry } from '../../../core/btree/page.ts';
+import { hashOfKey, keyOfHash, keyOfName } from '../../../core/btree/tree-keys.ts';
+import { compareBytes } from '../../../core/bytes/bytes.ts';
 import { bytesOf, type BinaryText } from '../text-codec.ts';
 import type { AnyCollection, Element, OnePiece, Positioned, ScanPart } from './collection.ts';
 import { EditedTree, entriesIn, hashedNames } from './edited-tree.ts';

@@ -4,8 +4,8 @@
  */
 
 import type { PageTree } from '../../../core/pages/page-tree.ts';
-import type { Entry } from '../../../core/pages/page.ts';
-import { keyOfScore, scoreBytes, scoreOfKey } from '../../../core/pages/tree-keys.ts';
+import type { Entry } from '../../../core/btree/page.ts';
+import { keyOfScore, scoreBytes, scoreOfKey } from '../../../core/btree/tree-keys.ts';
 import { bytesOf, textFrom, textOf, withLength, type BinaryText, type TextReader } from '../text-codec.ts';
 import type { OnePiece, Positioned } from './collection.ts';
 import { EditedTree, entriesIn, type TreeRange } from './edited-tree.ts';

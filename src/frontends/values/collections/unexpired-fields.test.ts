@@ -5,7 +5,7 @@ import fc from 'fast-check';
 import { StoredPages } from '../../../../test/support/pages/stored-pages.ts';
 import type { PageName } from '../../../core/pages/page-name.ts';
 import { pageLimits } from '../../../core/pages/page-tree.ts';
-import type { Page } from '../../../core/pages/page.ts';
+import type { Page } from '../../../core/btree/page.ts';
 import { Hash } from './hash.ts';
 import type { Field } from './unexpired-fields.ts';
 

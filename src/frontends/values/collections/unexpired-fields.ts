@@ -6,11 +6,11 @@
  * skips every range that has none. The fields with an expiry follow, in the order of their expiry times.
  */
 
-import { equalBytes } from '../../../core/bytes.ts';
+import { equalBytes } from '../../../core/bytes/bytes.ts';
 import { assert, StoreError } from '../../../core/errors.ts';
 import type { PageTree } from '../../../core/pages/page-tree.ts';
-import type { Entry } from '../../../core/pages/page.ts';
-import { hashBytes, keyOfName } from '../../../core/pages/tree-keys.ts';
+import type { Entry } from '../../../core/btree/page.ts';
+import { hashBytes, keyOfName } from '../../../core/btree/tree-keys.ts';
 import { bytesOf, textFrom, textOf, type BinaryText } from '../text-codec.ts';
 import type { Positioned } from './collection.ts';
 import type { ScoredMember } from './sorted-set.ts';

@@ -4,7 +4,7 @@ import { test } from 'node:test';
 import { StoredPages } from '../../../../test/support/pages/stored-pages.ts';
 import type { PageName } from '../../../core/pages/page-name.ts';
 import { pageLimits, PageTree, type PageSource } from '../../../core/pages/page-tree.ts';
-import type { Page } from '../../../core/pages/page.ts';
+import type { Page } from '../../../core/btree/page.ts';
 import { idOf, idIn, leastId, newId, textOfId } from './stream-id.ts';
 import { Stream } from './stream.ts';
 

@@ -13,7 +13,7 @@
  */
 
 import { noPages, PageTree } from '../../../core/pages/page-tree.ts';
-import type { Entry } from '../../../core/pages/page.ts';
+import type { Entry } from '../../../core/btree/page.ts';
 import type { AnyCollection, OnePiece } from '../collections/collection.ts';
 import { EditedTree, type TreeRange } from '../collections/edited-tree.ts';
 import { bytesOf, numberText, TextReader, withLength, type BinaryText } from '../text-codec.ts';

@@ -1,0 +1,571 @@
+/**
+ * B+tree pages and their encoding. Pages are immutable: an edit creates new pages (page-tree.ts).
+ *
+ *   page    0  u8  kind: 0 leaf, 1 inner, 2 large value, 3 nested trees of an entry
+ *           1      entries, branches, the value, or the trees
+ *   entry      key length, key, value length × 4 + flags (1: the value has its own page; 2: the entry expires),
+ *              u48 expiry if flagged, then either the inline value, or the name of the value's page and its page count
+ *   branch     name of the child, entries in its subtree × 4 + flags (1: some expire; 2: all expire), pages in its subtree,
+ *              u48 earliest and u48 latest expiry if flagged, key length, key
+ *   trees      header length, opaque header, then for each tree: root page length, root page
+ *
+ * A branch is an inner page's pointer to a child. A page's name is its id (page-name.ts). Lengths and counts are varints: 7 bits per byte,
+ * least significant first, with the top bit set if another byte follows. The key of a branch is the shortest byte string that is greater
+ * than all keys in earlier branches, and not greater than any key in its own subtree (Bayer & Unterauer, "Prefix B-trees", 1977).
+ */
+
+import { takeBytes } from '../bytes/byte-pool.ts';
+import { compareBytes, copyShort, readUint48, writeUint48 } from '../bytes/bytes.ts';
+import { StoreError } from '../errors.ts';
+import type { HlcTime } from '../clock/hybrid-logical-clock.ts';
+import { isNamedFrom, nameBytes, type PageName } from '../pages/page-name.ts';
+
+export interface LongValue {
+  readonly name: PageName;
+  /** Length of the value in bytes; 0 if the value consists of nested trees. */
+  readonly length: number;
+  /** Number of pages that the value occupies. */
+  readonly pages: number;
+}
+
+/** Trees nested in an entry, such as a large list that is one of many keys in a key group. */
+export interface TreesPage {
+  readonly kind: 'trees';
+  /** An opaque header that the caller stores with the trees. */
+  readonly head: Uint8Array;
+  readonly roots: readonly TreePage[];
+}
+
+export interface Entry {
+  /** The sort key; empty in a tree that is ordered by position. */
+  readonly key: Uint8Array;
+  /**
+   * The value. When the entry is stored, any nested trees move to a separate page, and this field becomes a `LongValue` that refers to it.
+   */
+  readonly value: Uint8Array | LongValue | TreesPage;
+  /** Expiry time in wall-clock milliseconds; 0 if the entry never expires. */
+  readonly expiresAtMs: number;
+}
+
+export interface Branch {
+  readonly key: Uint8Array;
+  /** The child: the page itself if it is not stored yet, otherwise its name. */
+  readonly below: TreePage | PageName;
+  readonly entries: number;
+  readonly pages: number;
+  /** The earliest expiry time in the subtree; 0 if no entry expires. */
+  readonly expiresAtMs: number;
+  /** The latest expiry time in the subtree; 0 if some entry never expires. */
+  readonly endsAtMs: number;
+}
+
+export interface Leaf {
+  readonly kind: 'leaf';
+  readonly entries: readonly Entry[];
+}
+
+interface Inner {
+  readonly kind: 'inner';
+  readonly branches: readonly Branch[];
+}
+
+interface ValuePage {
+  readonly kind: 'value';
+  readonly value: Uint8Array;
+}
+
+export type TreePage = Leaf | Inner;
+export type Page = TreePage | ValuePage | TreesPage;
+
+const kinds = ['leaf', 'inner', 'value', 'trees'] as const;
+const expiryBytes = 6;
+const noBytes = new Uint8Array(0);
+
+/** Whether an encoded page is an inner page. */
+export function isInnerPage(page: Uint8Array): boolean {
+  return page[0] === kinds.indexOf('inner');
+}
+
+/** Whether a page is a leaf or an inner page. */
+export function isTreePage(page: Page): page is TreePage {
+  return page.kind === 'leaf' || page.kind === 'inner';
+}
+
+export function isNamed(below: TreePage | PageName): below is PageName {
+  return below instanceof Uint8Array;
+}
+
+/** A branch's child page if it is not stored yet; otherwise undefined. */
+export function newPageBelow(branch: Branch): TreePage | undefined {
+  if (branch instanceof StoredBranch) return undefined;
+  const { below } = branch;
+  return isNamed(below) ? undefined : below;
+}
+
+/** A referenced page, and the number of pages in its subtree. */
+export interface PagePart {
+  readonly name: PageName;
+  readonly pages: number;
+  /** The length of the value, if the page holds one. */
+  readonly length?: number;
+}
+
+/** The pages that `page` refers to. A replica that stores `page` must also store all of them. */
+export function partsIn(page: Page): PagePart[] {
+  switch (page.kind) {
+    case 'leaf':
+      if (page instanceof StoredLeaf && !page.hasParts) return [];
+      return page.entries.flatMap(({ value }) => (isLong(value) ? [value] : []));
+    case 'inner':
+      return page.branches.flatMap(({ below, pages }) => (isNamed(below) ? [{ name: below, pages }] : []));
+    case 'trees':
+      return page.roots.flatMap(partsIn);
+    case 'value':
+      return [];
+  }
+}
+
+export function namesIn(page: Page): PageName[] {
+  return partsIn(page).map(({ name }) => name);
+}
+
+/**
+ * Returns the names of the pages that an encoded page refers to, without fully decoding the page. If `from` is given, includes only pages
+ * written at or after that time.
+ */
+export function namesInBytes(page: Uint8Array, from?: HlcTime): PageName[] {
+  const kind = kinds[page[0] ?? kinds.length];
+  const names: PageName[] = [];
+  if (kind === 'value') return names;
+  const reader = new PageReader(page, 1);
+  if (kind === 'trees') reader.passText();
+  while (!reader.isAtEnd) {
+    if (kind === 'trees') {
+      names.push(...namesInBytes(reader.text(), from));
+      continue;
+    }
+    const at = kind === 'leaf' ? reader.passEntry() : reader.passBranch();
+    if (at === undefined || (from !== undefined && !isNamedFrom(page, at, from))) continue;
+    names.push(page.subarray(at, at + nameBytes));
+  }
+  return names;
+}
+
+/** Whether a value has a stored page of its own. */
+export function isLong(value: Entry['value']): value is LongValue {
+  return 'name' in value;
+}
+
+/** Whether a value needs its own page. `inlineMax` is the maximum size of an inline value. */
+export function needsPage(entry: Entry, inlineMax: number): boolean {
+  if (entry instanceof StoredEntry) return entry.pages === undefined && entry.length > inlineMax;
+  const { value } = entry;
+  return value instanceof Uint8Array ? value.length > inlineMax : !isLong(value);
+}
+
+/** The length of an entry's value in bytes; 0 if the value consists of nested trees. */
+export function valueLength(entry: Entry): number {
+  if (entry instanceof StoredEntry) return entry.length;
+  return 'length' in entry.value ? entry.value.length : 0;
+}
+
+/** Number of stored pages that an entry's value occupies; 0 if the value is inline. */
+export function partPages(entry: Entry): number {
+  if (entry instanceof StoredEntry) return entry.pages ?? 0;
+  return isLong(entry.value) ? entry.value.pages : 0;
+}
+
+/** The encoded size of an entry. `inlineMax` is the maximum size of an inline value. */
+export function entryBytes(entry: Entry, inlineMax: number): number {
+  if (entry instanceof StoredEntry && (entry.pages !== undefined || entry.length <= inlineMax))
+    return entry.bytes;
+  const { key, value, expiresAtMs } = entry;
+  const expiry = expiresAtMs === 0 ? 0 : expiryBytes;
+  const length = 'kind' in value ? 0 : value.length;
+  const isInline = value instanceof Uint8Array && length <= inlineMax;
+  const place = isInline ? length : nameBytes + numberBytes(isLong(value) ? value.pages : 1);
+  return textBytes(key.length) + numberBytes(length * 4) + expiry + place;
+}
+
+/** Compares the key of an entry or a branch with `key`. */
+export function compareKey(item: Entry | Branch, key: Uint8Array): number {
+  const isHere = item instanceof StoredEntry || item instanceof StoredBranch;
+  return isHere ? item.compareKey(key) : compareBytes(item.key, key);
+}
+
+export function branchBytes(branch: Branch): number {
+  if (branch instanceof StoredBranch) return branch.bytes;
+  const { key, entries, pages, expiresAtMs, endsAtMs } = branch;
+  const expiry = (expiresAtMs === 0 ? 0 : expiryBytes) + (endsAtMs === 0 ? 0 : expiryBytes);
+  return nameBytes + numberBytes(entries * 4) + numberBytes(pages) + expiry + textBytes(key.length);
+}
+
+/** Encodes a page. Every page that it refers to must already have a name. */
+export function encodePage(page: Page): Uint8Array {
+  if (page.kind === 'value') {
+    const bytes = new Uint8Array(1 + page.value.length);
+    bytes[0] = kinds.indexOf('value');
+    bytes.set(page.value, 1);
+    return bytes;
+  }
+  if (page.kind === 'trees') {
+    const parts = [page.head, ...page.roots.map(encodePage)];
+    const writer = new PageWriter(parts.reduce((sum, part) => sum + textBytes(part.length), 1));
+    writer.number(kinds.indexOf('trees'));
+    for (const part of parts) writer.text(part);
+    return writer.end();
+  }
+  let length = 1;
+  if (page.kind === 'leaf') for (const entry of page.entries) length += entryBytes(entry, Infinity);
+  else for (const branch of page.branches) length += branchBytes(branch);
+  const writer = new PageWriter(length);
+  writer.number(kinds.indexOf(page.kind));
+  if (page.kind === 'leaf') for (const entry of page.entries) writer.entry(entry);
+  else for (const branch of page.branches) writer.branch(branch);
+  return writer.end();
+}
+
+/** Decodes a page. Throws `RECORD_INVALID` if it is malformed. */
+export function decodePage(bytes: Uint8Array): Page {
+  const kind = kinds[bytes[0] ?? kinds.length];
+  if (kind === 'value') return { kind, value: bytes.subarray(1) };
+  if (kind === 'leaf') return new StoredLeaf(bytes);
+  const reader = new PageReader(bytes, 1);
+  if (kind === 'trees') {
+    const head = reader.text();
+    const roots: TreePage[] = [];
+    while (!reader.isAtEnd) {
+      const root = decodePage(reader.text());
+      if (!isTreePage(root)) throw invalid(`the root of a nested tree is a "${root.kind}" page`);
+      roots.push(root);
+    }
+    return { kind, head, roots };
+  }
+  if (kind === undefined) throw invalid(`unknown page type ${bytes[0] ?? 'none'}`);
+  const branches: Branch[] = [];
+  while (!reader.isAtEnd) branches.push(reader.branch());
+  if (branches.length === 0) throw invalid('an inner page has no children');
+  return { kind, branches };
+}
+
+/** A stored leaf, decoded lazily. Until `entries` is accessed, it uses little more memory than its encoded bytes. */
+export class StoredLeaf implements Leaf {
+  readonly kind = 'leaf';
+  /** Whether the leaf refers to other pages. */
+  readonly hasParts: boolean = false;
+  /** The number of entries. */
+  readonly count: number = 0;
+  readonly #bytes: Uint8Array;
+  #entries: readonly Entry[] | undefined;
+
+  /** Throws `RECORD_INVALID` if the page is malformed. */
+  constructor(bytes: Uint8Array) {
+    this.#bytes = bytes;
+    const reader = new PageReader(bytes, 1);
+    for (; !reader.isAtEnd; this.count++) if (reader.passEntry() !== undefined) this.hasParts = true;
+  }
+
+  get entries(): readonly Entry[] {
+    return (this.#entries ??= this.decode());
+  }
+
+  /** Returns the entries without caching them. A scan reads each leaf once, and decoded leaves take several times their size in heap. */
+  decode(): readonly Entry[] {
+    if (this.#entries !== undefined) return this.#entries;
+    const reader = new PageReader(this.#bytes, 1);
+    const entries: Entry[] = [];
+    while (!reader.isAtEnd) entries.push(reader.entry());
+    return entries;
+  }
+
+  /** Looks up a key. The leaf must be sorted by key. */
+  find(key: Uint8Array): Entry | undefined {
+    const reader = new PageReader(this.#bytes, 1);
+    while (!reader.isAtEnd) {
+      const order = reader.compareText(key);
+      if (order === 0) return reader.entry();
+      if (order > 0) return undefined;
+      reader.passEntry();
+    }
+    return undefined;
+  }
+}
+
+/**
+ * An entry that is read in place from its encoded page. Creating subarrays for the key and value is the main cost of decoding, and most
+ * entries are only copied to another page, so the subarrays are created on demand.
+ */
+class StoredEntry implements Entry {
+  readonly expiresAtMs: number;
+  /** Length of the value in bytes; 0 if the value consists of nested trees. */
+  readonly length: number;
+  /** Number of pages that the value occupies; undefined if the value is inline. */
+  readonly pages: number | undefined;
+  readonly page: Uint8Array;
+  readonly start: number;
+  readonly #valueStart: number;
+  readonly end: number;
+
+  constructor(page: Uint8Array, reader: PageReader) {
+    this.page = page;
+    this.start = reader.at;
+    reader.passText();
+    const head = reader.number();
+    const isInline = (head & 1) === 0;
+    this.length = Math.floor(head / 4);
+    this.expiresAtMs = (head & 2) === 0 ? 0 : reader.expiry();
+    this.#valueStart = reader.at;
+    reader.pass(isInline ? this.length : nameBytes);
+    this.pages = isInline ? undefined : reader.number();
+    this.end = reader.at;
+  }
+
+  get bytes(): number {
+    return this.end - this.start;
+  }
+
+  get key(): Uint8Array {
+    return new PageReader(this.page, this.start).text();
+  }
+
+  get value(): Uint8Array | LongValue {
+    const { length, pages } = this;
+    if (pages === undefined) return this.page.subarray(this.#valueStart, this.end);
+    return { name: this.page.subarray(this.#valueStart, this.#valueStart + nameBytes), length, pages };
+  }
+
+  compareKey(key: Uint8Array): number {
+    return new PageReader(this.page, this.start).compareText(key);
+  }
+}
+
+/** A branch that is read in place from its encoded page, like `StoredEntry`. */
+class StoredBranch implements Branch {
+  readonly entries: number;
+  readonly pages: number;
+  readonly expiresAtMs: number;
+  readonly endsAtMs: number;
+  readonly page: Uint8Array;
+  readonly start: number;
+  readonly #keyStart: number;
+  readonly end: number;
+
+  constructor(page: Uint8Array, reader: PageReader) {
+    this.page = page;
+    this.start = reader.at;
+    reader.pass(nameBytes);
+    const head = reader.number();
+    this.entries = Math.floor(head / 4);
+    this.pages = reader.number();
+    this.expiresAtMs = (head & 1) === 0 ? 0 : reader.expiry();
+    this.endsAtMs = (head & 2) === 0 ? 0 : reader.expiry();
+    this.#keyStart = reader.at;
+    reader.passText();
+    this.end = reader.at;
+  }
+
+  get bytes(): number {
+    return this.end - this.start;
+  }
+
+  get below(): PageName {
+    return this.page.subarray(this.start, this.start + nameBytes);
+  }
+
+  get key(): Uint8Array {
+    return new PageReader(this.page, this.#keyStart).text();
+  }
+
+  compareKey(key: Uint8Array): number {
+    return new PageReader(this.page, this.#keyStart).compareText(key);
+  }
+}
+
+function invalid(what: string): StoreError {
+  return new StoreError('RECORD_INVALID', `invalid B+tree: ${what}`);
+}
+
+function numberBytes(number: number): number {
+  let bytes = 1;
+  for (let rest = number; rest >= 0x80; rest /= 0x80) bytes++;
+  return bytes;
+}
+
+function textBytes(length: number): number {
+  return numberBytes(length) + length;
+}
+
+class PageWriter {
+  readonly #bytes: Uint8Array;
+  #at = 0;
+  /**
+   * A byte range of a stored page that is still to be copied. Adjacent entries or branches extend the range, so that one call copies them
+   * all.
+   */
+  #source: Uint8Array = noBytes;
+  #start = 0;
+  #end = 0;
+
+  constructor(length: number) {
+    this.#bytes = takeBytes(length);
+  }
+
+  /** Copies the pending range, and returns the encoded page. */
+  end(): Uint8Array {
+    this.#copy(noBytes, 0, 0);
+    return this.#bytes;
+  }
+
+  number(number: number): void {
+    let rest = number;
+    for (; rest >= 0x80; rest = Math.floor(rest / 0x80)) this.#bytes[this.#at++] = (rest % 0x80) + 0x80;
+    this.#bytes[this.#at++] = rest;
+  }
+
+  entry(entry: Entry): void {
+    if (entry instanceof StoredEntry) return this.#copy(entry.page, entry.start, entry.end);
+    this.#copy(noBytes, 0, 0);
+    const { key, value, expiresAtMs } = entry;
+    if ('kind' in value) throw invalid('cannot encode an entry before its nested trees are stored');
+    this.text(key);
+    this.number(value.length * 4 + (isLong(value) ? 1 : 0) + (expiresAtMs === 0 ? 0 : 2));
+    this.#expiry(expiresAtMs);
+    if (!isLong(value)) return this.#put(value);
+    this.#put(value.name);
+    this.number(value.pages);
+  }
+
+  branch(branch: Branch): void {
+    if (branch instanceof StoredBranch) return this.#copy(branch.page, branch.start, branch.end);
+    this.#copy(noBytes, 0, 0);
+    const { key, below, entries, pages, expiresAtMs, endsAtMs } = branch;
+    if (!isNamed(below)) throw invalid('cannot encode an inner page before its children are stored');
+    this.#put(below);
+    this.number(entries * 4 + (expiresAtMs === 0 ? 0 : 1) + (endsAtMs === 0 ? 0 : 2));
+    this.number(pages);
+    this.#expiry(expiresAtMs);
+    this.#expiry(endsAtMs);
+    this.text(key);
+  }
+
+  /** Extends the pending range, or copies it and starts a new range. */
+  #copy(source: Uint8Array, start: number, end: number): void {
+    if (source !== this.#source || start !== this.#end) {
+      const length = this.#end - this.#start;
+      copyShort(this.#source, this.#start, length, this.#bytes, this.#at);
+      this.#at += length;
+      this.#source = source;
+      this.#start = start;
+    }
+    this.#end = end;
+  }
+
+  #expiry(expiresAtMs: number): void {
+    if (expiresAtMs === 0) return;
+    writeUint48(this.#bytes, this.#at, expiresAtMs);
+    this.#at += expiryBytes;
+  }
+
+  text(bytes: Uint8Array): void {
+    this.number(bytes.length);
+    this.#put(bytes);
+  }
+
+  #put(bytes: Uint8Array): void {
+    this.#bytes.set(bytes, this.#at);
+    this.#at += bytes.length;
+  }
+}
+
+class PageReader {
+  at: number;
+  readonly #bytes: Uint8Array;
+
+  constructor(bytes: Uint8Array, at: number) {
+    this.at = at;
+    this.#bytes = bytes;
+  }
+
+  get isAtEnd(): boolean {
+    return this.at === this.#bytes.length;
+  }
+
+  entry(): Entry {
+    return new StoredEntry(this.#bytes, this);
+  }
+
+  branch(): Branch {
+    return new StoredBranch(this.#bytes, this);
+  }
+
+  /** Skips an entry. If the entry refers to another page, returns the offset of that page's name. */
+  passEntry(): number | undefined {
+    this.passText();
+    const head = this.number();
+    if ((head & 2) !== 0) this.pass(expiryBytes);
+    const { at } = this;
+    const isLong = (head & 1) !== 0;
+    this.pass(isLong ? nameBytes : Math.floor(head / 4));
+    if (!isLong) return undefined;
+    this.number();
+    return at;
+  }
+
+  /** Skips a branch. Returns the offset of the child page's name. */
+  passBranch(): number {
+    const { at } = this;
+    this.pass(nameBytes);
+    const head = this.number();
+    this.number();
+    if ((head & 1) !== 0) this.pass(expiryBytes);
+    if ((head & 2) !== 0) this.pass(expiryBytes);
+    this.passText();
+    return at;
+  }
+
+  /** Compares the length-prefixed byte string at the current position with `other`, without advancing. */
+  compareText(other: Uint8Array): number {
+    const place = this.at;
+    const length = this.number();
+    const start = this.at;
+    this.at = place;
+    const shared = Math.min(length, other.length);
+    for (let index = 0; index < shared; index++) {
+      const difference = (this.#bytes[start + index] ?? 0) - (other[index] ?? 0);
+      if (difference !== 0) return difference;
+    }
+    return length - other.length;
+  }
+
+  text(): Uint8Array {
+    const length = this.number();
+    const start = this.at;
+    this.pass(length);
+    return this.#bytes.subarray(start, this.at);
+  }
+
+  passText(): void {
+    this.pass(this.number());
+  }
+
+  expiry(): number {
+    const start = this.at;
+    this.pass(expiryBytes);
+    return readUint48(this.#bytes, start);
+  }
+
+  number(): number {
+    let number = 0;
+    for (let unit = 1; ; unit *= 0x80) {
+      const byte = this.#bytes[this.at++];
+      if (byte === undefined || unit > 2 ** 42) throw invalid('a page is truncated');
+      number += (byte & 0x7f) * unit;
+      if (byte < 0x80) return number;
+    }
+  }
+
+  pass(length: number): void {
+    this.at += length;
+    if (this.at > this.#bytes.length) throw invalid('a page is truncated');
+  }
+}

@@ -1,0 +1,35 @@
+/**
+ * The name of the B+tree that stores a large collection. It consists of the key's token (hash) and the id of the version that created the
+ * tree, so a later tree under the same key gets a different name.
+ *
+ *   .tree <16 hexadecimal digits of the token> <24 hexadecimal digits of the version id>
+ *
+ * A store keeps the pages in a key space with this name. Other key spaces are named after nodes. A node id cannot begin with a full stop,
+ * so the names cannot collide.
+ */
+
+import { textOfToken, type Token } from '../ring/token.ts';
+import { versionNameBytes } from '../pages/page-name.ts';
+
+export type TreeName = string & { readonly __brand: 'TreeName' };
+
+const form = new RegExp(`^\\.tree[0-9a-f]{16}[0-9a-f]{${2 * versionNameBytes}}$`);
+const tokenStart = '.tree'.length;
+const textOfByte = Array.from({ length: 256 }, (_, byte) => byte.toString(16).padStart(2, '0'));
+
+/** Builds a tree name. `began` is the id of the version that created the tree, as encoded by `versionName`. */
+export function treeName(token: Token, began: Uint8Array): TreeName {
+  let version = '';
+  for (const byte of began) version += textOfByte[byte] ?? '';
+  return `.tree${textOfToken(token)}${version}` as TreeName;
+}
+
+export function isTreeName(name: string): name is TreeName {
+  return form.test(name);
+}
+
+/** The token of the tree's key. */
+export function tokenOfTree(name: TreeName): Token {
+  const half = (start: number): number => Number.parseInt(name.slice(start, start + 8), 16);
+  return { high: half(tokenStart), low: half(tokenStart + 8) };
+}

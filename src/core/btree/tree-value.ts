@@ -1,0 +1,107 @@
+/**
+ * A large collection is stored as a B+tree. Only the root pages are in the value of the collection's record. All other pages are stored
+ * separately, under their page names (storage/store.ts). The value has this format:
+ *
+ *   0  u8   format, 1
+ *   1  u8   number of roots
+ *   2  u16  zero
+ *   4       version that created the tree (12 bytes, page-name.ts)
+ *  16       roots: u32 length, page
+ *
+ * A sorted set has two roots: one ordered by member and one by score. The id of the version that created the tree distinguishes its pages
+ * from those of any earlier tree under the same key.
+ */
+
+import { readUint32, writeUint32 } from '../bytes/bytes.ts';
+import { StoreError } from '../errors.ts';
+import { versionNameBytes } from '../pages/page-name.ts';
+import { pagesBelow } from '../pages/page-cut.ts';
+import { decodePage, isTreePage, namesIn, type TreePage } from './page.ts';
+import type { PageName } from '../pages/page-name.ts';
+
+const format = 1;
+const headBytes = 4 + versionNameBytes;
+const lengthBytes = 4;
+const usualPageBytes = 900;
+
+export interface TreeValue {
+  /** The version that created the tree, encoded as in page names. */
+  readonly began: Uint8Array;
+  readonly roots: readonly TreePage[];
+}
+
+/** Encodes the roots that `PageTree.write` returned. */
+export function encodeTreeValue(began: Uint8Array, roots: readonly Uint8Array[]): Uint8Array {
+  const bytes = new Uint8Array(roots.reduce((sum, root) => sum + lengthBytes + root.length, headBytes));
+  bytes[0] = format;
+  bytes[1] = roots.length;
+  bytes.set(began, 4);
+  let at = headBytes;
+  for (const root of roots) {
+    writeUint32(bytes, at, root.length);
+    bytes.set(root, at + lengthBytes);
+    at += lengthBytes + root.length;
+  }
+  return bytes;
+}
+
+/** Decodes a tree value. Throws `FORMAT_UNSUPPORTED` for an unknown format, and `RECORD_INVALID` if the value is malformed. */
+export function decodeTreeValue(bytes: Uint8Array): TreeValue {
+  const { began, roots } = splitTreeValue(bytes);
+  const pages = roots.map((root) => {
+    const page = decodePage(root);
+    if (!isTreePage(page)) throw invalid();
+    return page;
+  });
+  return { began, roots: pages };
+}
+
+/** Reads a tree value without decoding its roots. */
+export function splitTreeValue(bytes: Uint8Array): {
+  readonly began: Uint8Array;
+  readonly roots: readonly Uint8Array[];
+} {
+  if (bytes[0] !== format) {
+    throw new StoreError(
+      'FORMAT_UNSUPPORTED',
+      `unsupported B+tree format ${bytes[0] ?? 'none'}; this release reads format ${format}`,
+    );
+  }
+  const roots: Uint8Array[] = [];
+  let at = headBytes;
+  for (let left = bytes[1] ?? 0; left > 0; left--) {
+    const start = at + lengthBytes;
+    const end = start + readUint32(bytes, at);
+    if (end > bytes.length) throw invalid();
+    roots.push(bytes.subarray(start, end));
+    at = end;
+  }
+  if (at !== bytes.length) throw invalid();
+  return { began: bytes.subarray(4, headBytes), roots };
+}
+
+/** Number of pages below the roots. */
+export function pagesOf({ roots }: TreeValue): number {
+  // A stored tree already has its large values on separate pages, so no inline limit is needed.
+  return roots.reduce(
+    (sum, root) => sum + pagesBelow(root, { pageBytesMax: 0, inlineBytesMax: Infinity }),
+    0,
+  );
+}
+
+/** Estimates the stored size of a tree in bytes from its page count. */
+export function storedBytes(pages: number): number {
+  return pages * usualPageBytes;
+}
+
+/** The names of the pages that the roots refer to directly. */
+export function namesBelow({ roots }: TreeValue): PageName[] {
+  return roots.flatMap(namesIn);
+}
+
+function invalid(): StoreError {
+  return new StoreError(
+    'RECORD_INVALID',
+    'invalid B+tree: the root pages are malformed or do not match the length of the value',
+  );
+}

@@ -1,0 +1,110 @@
+/**
+ * An adaptive concurrency limit for client requests, driven by their latency.
+ *
+ * Requests in flight = throughput × latency (Little's law). Once throughput is at its maximum, more requests only delay one another. So
+ * after each measurement window, the limit shrinks if latency exceeded a target, and grows if the limit was reached and latency met the
+ * target. This follows the gradient algorithm of Netflix's concurrency-limits, and AIMD (Chiu and Jain, 1989).
+ *
+ * The target is a small multiple of the baseline, which is the latency with few requests in flight. A slow disk or network is therefore not
+ * mistaken for lasting overload: the limit falls to its minimum, the new latency becomes the baseline, and the limit recovers. If no
+ * request completes in a window, the cause is assumed to be unresponsive peers rather than load, so the limit may grow.
+ *
+ * This file only computes the limit; `replica/requests/admission/admission-gate.ts` takes the measurements. For simplicity, reads and writes have the
+ * same weight.
+ */
+
+import { limits } from '../limits.ts';
+
+export interface AdmissionWindow {
+  /** Average latency of the completed requests; undefined if none completed. */
+  readonly averageMs: number | undefined;
+  /** The peak number of requests in flight. */
+  readonly inFlightMax: number;
+}
+
+export interface AdmissionBounds {
+  readonly start: number;
+  readonly min: number;
+  readonly max: number;
+  /** Minimum target latency. */
+  readonly targetMsMin: number;
+}
+
+export const admissionBounds: AdmissionBounds = {
+  start: limits.admissionLimitStart,
+  min: limits.admissionLimitMin,
+  max: limits.admissionLimitMax,
+  targetMsMin: limits.admissionTargetMsMin,
+};
+
+/** The target latency as a multiple of the baseline. */
+const targetFactor = 3;
+/** Maximum target latency, unless `leastTargetFactor` times the baseline is higher. */
+const targetMsCeiling = 250;
+const leastTargetFactor = 1.25;
+/** The limit shrinks by at most 30% per window, because a single pause can inflate the window's average latency. */
+const shrinkMin = 0.7;
+/** Growth factors of the limit: `far` applies while latency is below half of the target, and `near` otherwise. */
+const growth = { far: 1.25, near: 1.1 };
+/** The weight of a sample that raises the baseline. It is small because a single pause can inflate a window's average latency. */
+const usualWeightUp = 0.1;
+
+export class AdmissionLimit {
+  readonly #bounds: AdmissionBounds;
+  #value: number;
+  #usualMs: number | undefined;
+
+  constructor(bounds: AdmissionBounds = admissionBounds) {
+    this.#bounds = bounds;
+    this.#value = bounds.start;
+  }
+
+  /** The number of requests allowed in flight. */
+  get value(): number {
+    return Math.floor(this.#value);
+  }
+
+  /** The baseline: latency with few requests in flight. Undefined until it is measured. */
+  get usualMs(): number | undefined {
+    return this.#usualMs;
+  }
+
+  /** The target for the average latency. */
+  get targetMs(): number {
+    const usualMs = this.#usualMs ?? 0;
+    const ceilingMs = Math.max(targetMsCeiling, leastTargetFactor * usualMs);
+    return Math.min(ceilingMs, Math.max(this.#bounds.targetMsMin, targetFactor * usualMs));
+  }
+
+  /** Adapts the limit to the measurements of one window. */
+  endWindow({ averageMs, inFlightMax }: AdmissionWindow): void {
+    const { min } = this.#bounds;
+    const wasReached = inFlightMax >= this.value;
+    if (averageMs === undefined) {
+      if (wasReached) this.#set(this.#value * growth.far);
+      return;
+    }
+    const areFew = inFlightMax <= min;
+    this.#learnUsual(averageMs, areFew);
+    const { targetMs } = this;
+    if (averageMs > targetMs) {
+      // With few requests in flight, high latency is not caused by load, so the limit is left unchanged.
+      if (!areFew) {
+        this.#set(Math.min(this.#value, inFlightMax) * Math.max(shrinkMin, targetMs / averageMs));
+      }
+    } else if (wasReached) {
+      this.#set(this.#value * (averageMs < targetMs / 2 ? growth.far : growth.near) + 1);
+    }
+  }
+
+  #learnUsual(averageMs: number, areFew: boolean): void {
+    const usualMs = this.#usualMs ?? (areFew ? averageMs : undefined);
+    if (usualMs === undefined) return;
+    if (averageMs < usualMs) this.#usualMs = averageMs;
+    else if (areFew) this.#usualMs = usualMs + usualWeightUp * (averageMs - usualMs);
+  }
+
+  #set(value: number): void {
+    this.#value = Math.min(this.#bounds.max, Math.max(this.#bounds.min, value));
+  }
+}

@@ -1,0 +1,80 @@
+import assert from 'node:assert/strict';
+import { describe, test } from 'node:test';
+import {
+  describeKnownLife,
+  describeLife,
+  isGeneration,
+  judgeLife,
+  type LoggedLife,
+  type LogMark,
+} from './incarnation.ts';
+
+const known = { incarnation: 7, life: 0x1f3a09bc, log: { generation: 'abc', since: 3, entries: 100 } };
+
+function claim(incarnation: number, life: number, log: Partial<LogMark> = {}): LoggedLife {
+  return { incarnation, life, log: { ...known.log, ...log } };
+}
+
+function assertRefused(claimed: LoggedLife): void {
+  assert.equal(judgeLife(claimed, known, false), 'rolled-back');
+  assert.equal(judgeLife(claimed, known, true), 'id-in-use', 'the known life is at work');
+}
+
+function assertWelcome(claimed: LoggedLife): void {
+  assert.equal(judgeLife(claimed, known, false), 'welcome');
+  const whilePresent = claimed.life === known.life ? 'welcome' : 'id-in-use';
+  assert.equal(judgeLife(claimed, known, true), whilePresent, 'two lives are never there at once');
+}
+
+describe('an incarnation that connects', () => {
+  test('is admitted if nothing is known about the node', () => {
+    assert.equal(judgeLife(claim(1, 1, { entries: 0 }), undefined, false), 'welcome');
+  });
+
+  test('is admitted if it is the known incarnation, or a later incarnation after that has exited', () => {
+    assertWelcome(known);
+    assertWelcome(claim(8, 1));
+    assertWelcome(claim(8, 1, { entries: 101 }));
+  });
+
+  test('is admitted when it reconnects to a peer that saw its log grow meanwhile', () => {
+    assertWelcome(claim(known.incarnation, known.life, { entries: 40 }));
+  });
+
+  test('reveals a rolled-back disk by an incarnation number that is old or already used', () => {
+    assertRefused(claim(6, 5));
+    assertRefused(claim(6, known.life));
+    assertRefused(claim(7, 5));
+    assertRefused(claim(7, 5, { since: 7, generation: 'x' }));
+  });
+
+  test('reveals a rolled-back disk by a log shorter than peers saw, however high its incarnation', () => {
+    assertRefused(claim(8, 5, { entries: 99 }));
+    assertRefused(claim(800, 5, { entries: 0 }));
+  });
+
+  test('reveals a rolled-back disk by a different generation that is not newer', () => {
+    assertRefused(claim(8, 5, { generation: 'other' }));
+    assertRefused(claim(8, 5, { since: 2, entries: 1_000 }));
+    assertRefused(claim(8, 5, { since: 0, generation: 'other', entries: 1_000 }));
+  });
+
+  test('has its log count reset if its generation began after the known generation', () => {
+    assertWelcome(claim(8, 5, { since: 8, generation: 'other', entries: 0 }));
+  });
+
+  test('is described by both numbers, and the description says if the log caused the refusal', () => {
+    assert.equal(describeLife(known), 'incarnation 7 (id 1f3a09bc)');
+    assert.equal(describeLife({ incarnation: 1, life: 10 }), 'incarnation 1 (id 0000000a)');
+    assert.equal(describeKnownLife(known, claim(6, 1)), 'incarnation 7 (id 1f3a09bc)');
+    assert.match(
+      describeKnownLife(known, claim(8, 1)),
+      /7 \(id 1f3a09bc\), whose log has entries that this disk lacks/,
+    );
+  });
+});
+
+test('a generation is a short word of letters and digits', () => {
+  for (const text of ['a', '0', 'k3f9xa', 'z'.repeat(32)]) assert.ok(isGeneration(text));
+  for (const text of ['', 'A', 'a b', 'a\n', 'ü', 'z'.repeat(33)]) assert.ok(!isGeneration(text));
+});

@@ -1,0 +1,35 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+
+import { withGroups } from '../../../test/support/frontends/grouped-node.ts';
+import { MemoryNode } from '../../../test/support/frontends/memory-node.ts';
+import { untilShownHere } from './read-your-writes.ts';
+
+const key = Buffer.from('{a}lock');
+const never = (): (() => void) => () => undefined;
+
+test('a key deleted from its key group counts as replicated when it is missing, and a new key when its version arrives', async () => {
+  const node = withGroups(new MemoryNode(), ['{}']);
+  await untilShownHere({ node, after: never }, [{ key, dot: undefined, isGone: true }]);
+  const written = await node.put({ key, value: Buffer.from('1') });
+  assert.ok(written.kind === 'stored');
+  const { dot } = written;
+  await untilShownHere({ node, after: never }, [
+    // One existing key is enough to check its whole group.
+    { key, dot: undefined, isGone: true },
+    { key, dot, isGone: false },
+  ]);
+});
+
+test('a reply waits for replication only until the timeout', async () => {
+  const node = new MemoryNode();
+  const waits: number[] = [];
+  const soon = (delayMs: number, callback: () => void): (() => void) => {
+    waits.push(delayMs);
+    setImmediate(callback);
+    return () => undefined;
+  };
+  const dot = { wallMs: 2 ** 40, counter: 0, actor: 'e1.a' };
+  await untilShownHere({ node, after: soon }, [{ key, dot, isGone: false }]);
+  assert.deepEqual([waits, node.watchers.size], [[1_000], 0]);
+});

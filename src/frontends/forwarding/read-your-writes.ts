@@ -1,0 +1,64 @@
+/**
+ * Provides read-your-writes for writes that are forwarded to their key's home region. The reply to the client is delayed until the write
+ * has replicated back to this region, so that the client never reads an older value afterwards. The wait is usually negligible, since the
+ * home region sends the record no later than its own response. If the record does not arrive within `shownHereMsMax`, the client gets its
+ * reply anyway.
+ */
+
+import { compareDots, type Dot } from '../../core/record/dot.ts';
+import { keyBytes, keyText } from '../../core/record/key-bytes.ts';
+import { newestOf, type ReadOutcome } from '../../replica/requests/api/request-outcomes.ts';
+import type { Store } from '../operations/execute-operation.ts';
+import { clientLimits } from '../client-limits.ts';
+
+/** A key's state after a write. */
+export interface ChangedKey {
+  /** The key in its stored form. */
+  readonly key: Uint8Array;
+  /**
+   * The id of the written version. It is undefined if the key was deleted from a key group (keys stored in one record), since such a delete
+   * leaves no tombstone.
+   */
+  readonly dot: Dot | undefined;
+  readonly isGone: boolean;
+}
+
+/** Resolves once local reads return these versions or later ones, or after the timeout. */
+export async function untilShownHere(
+  { node, after }: Pick<Store, 'node' | 'after'>,
+  changes: readonly ChangedKey[],
+): Promise<void> {
+  /** Waiting for one key per record is enough, since all keys of a key group arrive in one record. */
+  const awaited = new Map<string, ChangedKey>();
+  for (const change of changes) {
+    const record = keyText(keyBytes(node.groupOf(change.key) ?? change.key));
+    if (awaited.get(record)?.isGone !== false) awaited.set(record, change);
+  }
+  if (awaited.size === 0) return;
+  let isOver = false;
+  const ends: (() => void)[] = [];
+  await new Promise<void>((resolve) => {
+    const missing = new Set(awaited.values());
+    ends.push(after(clientLimits.shownHereMsMax, resolve));
+    for (const change of awaited.values()) {
+      let isWatched = false;
+      const look = async (): Promise<void> => {
+        const read = await node.get({ key: change.key });
+        if (read.kind === 'unavailable' || isShown(read, change)) missing.delete(change);
+        if (missing.size === 0) resolve();
+        if (isOver || isWatched || !missing.has(change)) return;
+        isWatched = true;
+        ends.push(node.watch(change.key, newestOf(read), () => void look().catch(() => resolve())));
+      };
+      look().catch(() => resolve());
+    }
+  });
+  isOver = true;
+  for (const end of ends) end();
+}
+
+function isShown(read: ReadOutcome, { dot, isGone }: ChangedKey): boolean {
+  if (isGone && read.kind === 'missing') return true;
+  const shown = newestOf(read)?.dot;
+  return shown !== undefined && dot !== undefined && compareDots(shown, dot) >= 0;
+}

@@ -1,0 +1,36 @@
+/** The interface through which the HTTP frontend passes Redis commands to the Redis frontend, which runs them. */
+
+import type { User } from '../access/users.ts';
+import type { Reservation } from '../memory/reservation.ts';
+
+export interface CallsByHttp {
+  readonly calls: readonly (readonly Buffer[])[];
+  /** Whether the commands run as one transaction, as between `MULTI` and `EXEC`. */
+  readonly areTogether: boolean;
+  /** If true, commands that modify anything are refused. Set it when the request may come from a cross-origin page. */
+  readonly isReadOnly?: boolean;
+  readonly user: User | undefined;
+  readonly address: string;
+  /** The client's display name. It defaults to the name of the web console. */
+  readonly client?: string;
+  /** The reservation to which the replies are charged. Without it, their memory is not limited. */
+  readonly reservation?: Reservation;
+}
+
+/** The help for one command. */
+export interface DescribedCommand {
+  /** The command name, in lower case. */
+  readonly name: string;
+  /** The usage line, such as `GET key`. */
+  readonly syntax: string;
+  readonly summary: string;
+}
+
+export interface CommandsByHttp {
+  readonly commands: readonly DescribedCommand[];
+  /**
+   * Resolves to the RESP2-encoded replies: one per command, or one for the whole transaction. They are returned in a `Buffer` to keep them
+   * off the JavaScript heap.
+   */
+  run(request: CallsByHttp): Promise<Buffer>;
+}

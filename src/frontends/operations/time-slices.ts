@@ -1,0 +1,50 @@
+/** Cooperative scheduling for long-running loops in a frontend, so that they do not starve heartbeats and other clients. */
+
+import { clientLimits } from '../client-limits.ts';
+
+/** The tasks of this process that are waiting to run their next time slice, in order. */
+const paused: (() => void)[] = [];
+
+/**
+ * Resolves when the caller may run its next time slice. Only one task resumes per event-loop tick, so a tick takes one slice however many
+ * tasks there are.
+ */
+export function nextSlice(): Promise<void> {
+  return new Promise((resolve) => {
+    if (paused.push(resolve) === 1) setImmediate(resumeOne);
+  });
+}
+
+function resumeOne(): void {
+  paused.shift()?.();
+  if (paused.length > 0) setImmediate(resumeOne);
+}
+
+/** When `isTickLong` was first called in the current event-loop tick. */
+let tickBeganMs: number | undefined;
+
+/** Whether this tick has run for two time slices since the first call in it. If so, work that may be slow should wait for `nextSlice`. */
+export function isTickLong(): boolean {
+  const nowMs = performance.now();
+  if (tickBeganMs !== undefined) return nowMs - tickBeganMs > 2 * clientLimits.partMsMax;
+  tickBeganMs = nowMs;
+  setImmediate(() => (tickBeganMs = undefined));
+  return false;
+}
+
+/**
+ * Divides a loop into time slices. Use it as `if (slices.isOver) await slices.next()`. A loop that finishes within one slice never yields.
+ */
+export class TimeSlices {
+  #endMs = performance.now() + clientLimits.partMsMax;
+
+  get isOver(): boolean {
+    return performance.now() >= this.#endMs;
+  }
+
+  /** Yields to the event loop, and starts the next slice. */
+  async next(): Promise<void> {
+    await nextSlice();
+    this.#endMs = performance.now() + clientLimits.partMsMax;
+  }
+}

@@ -1,0 +1,67 @@
+/** Parses command arguments as options and expiry times, using the same error messages as Redis. */
+
+import { wallMsMax } from '../../../core/clock/hybrid-logical-clock.ts';
+import { ttlStartMs, type TimeBounds } from '../../../core/clock/time-bounds.ts';
+import { integerOf, wholeNumberOf } from './numbers.ts';
+import { CommandError } from '../protocol/reply.ts';
+import { fits64Bits } from '../../values/whole-number.ts';
+
+/** A parsed request: the command name, followed by its arguments. */
+export type Words = readonly Buffer[];
+
+/** Formats client input for an error message as Redis does: one character per byte, up to the first zero byte. */
+export function quotedOf(word: Buffer | undefined, bytesMax: number): string {
+  return word?.toString('latin1', 0, bytesMax).replace(/\0[^]*/, '') ?? '';
+}
+
+export function wrongArguments(name: string): CommandError {
+  return new CommandError(`ERR wrong number of arguments for '${name}' command`);
+}
+
+/** Converts an option or command name to lower case. Input longer than any valid name is truncated. */
+export function optionOf(word: Buffer | undefined): string {
+  return word === undefined ? '' : word.toString('latin1', 0, 64).toLowerCase();
+}
+
+export function syntaxError(): CommandError {
+  return new CommandError('ERR syntax error');
+}
+
+/** The options that set an expiry: relative or absolute, in seconds or milliseconds. */
+export type ExpiryOption = 'ex' | 'px' | 'exat' | 'pxat';
+
+export function isExpiryOption(option: string): option is ExpiryOption {
+  return option === 'ex' || option === 'px' || option === 'exat' || option === 'pxat';
+}
+
+/**
+ * Converts an expiry option and its argument to a wall-clock time in milliseconds, which may be in the past. Like Redis, throws
+ * `CommandError` if that time overflows 64 bits. The result is capped at the store's maximum time, in the year 10889.
+ */
+export function instantOf(
+  option: ExpiryOption,
+  word: Buffer | undefined,
+  about: { readonly time: TimeBounds; readonly command: string },
+): number {
+  const amount = BigInt(wholeNumberOf(word));
+  const milliseconds = option === 'ex' || option === 'exat' ? amount * 1_000n : amount;
+  // A zero or negative TTL is not added to the current time, so the key expires immediately, regardless of clock skew.
+  const isTtl = (option === 'ex' || option === 'px') && amount > 0n;
+  const instantMs = isTtl ? BigInt(ttlStartMs(about.time)) + milliseconds : milliseconds;
+  if (![milliseconds, instantMs].every(fits64Bits)) throw invalidExpiry(about.command);
+  return Math.max(-wallMsMax, Math.min(Number(instantMs), wallMsMax));
+}
+
+/** Like `instantOf`, but throws `CommandError` unless the argument is positive. */
+export function expiryOf(
+  option: ExpiryOption,
+  word: Buffer | undefined,
+  about: { readonly time: TimeBounds; readonly command: string },
+): number {
+  if (integerOf(word) <= 0) throw invalidExpiry(about.command);
+  return instantOf(option, word, about);
+}
+
+function invalidExpiry(command: string): CommandError {
+  return new CommandError(`ERR invalid expire time in '${command}' command`);
+}

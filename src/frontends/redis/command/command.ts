@@ -1,0 +1,242 @@
+/**
+ * The description of a command: its name, its arity, the positions of its keys, and its handler.
+ *
+ * `COMMAND`, the arity check, the ordering of pipelined commands and docs/reference/redis-commands.md are all derived from this
+ * description.
+ *
+ * A call is one invocation of a command. Its `words` are the command name, at index 0, and the arguments. A cell (`KeyCell`) is the
+ * in-memory working copy of one key. A key group is a set of keys, such as those with one {hash tag}, that are replicated and updated as
+ * one unit. Plain reads and writes use quorums, without Paxos.
+ */
+
+import type { Parts } from '../../../core/async/time-slicing.ts';
+import type { Permission } from '../../access/permission.ts';
+import type { KeyCell } from '../engine/key-cell.ts';
+import type { Outbox } from '../pubsub/outbox.ts';
+import type { Reply } from '../protocol/reply.ts';
+import type { Session } from '../session.ts';
+import type { Want } from '../blocking/take-request.ts';
+
+/** Runs a command. `words[0]` is the command name as the client sent it. Throws `CommandError` to reject the call. */
+export type CommandHandler = (session: Session, words: readonly Buffer[]) => Reply | Promise<Reply>;
+
+/**
+ * Runs a command on the value of its first key. The result must depend only on `cell` and `words`. To reject the call, the handler must
+ * throw `CommandError` before it changes the cell.
+ */
+export type KeyHandler = (cell: KeyCell, words: readonly Buffer[]) => Reply;
+
+export type CommandFlag = 'readonly' | 'write' | 'fast' | 'admin' | 'loading' | 'stale';
+export type CommandGroup =
+  | 'string'
+  | 'hash'
+  | 'set'
+  | 'sorted-set'
+  | 'list'
+  | 'stream'
+  | 'generic'
+  | 'scripting'
+  | 'pubsub'
+  | 'cluster'
+  | 'connection'
+  | 'server'
+  | 'transactions';
+
+export interface ElementWords {
+  /** The number of arguments per element, such as 2 for a field and its value. */
+  readonly each: number;
+  /** Returns the index of the first element in `words`. By default, the elements start right after the key. */
+  readonly from?: (words: readonly Buffer[]) => number;
+  /** Validates the first argument of an element. Throws `CommandError` if the command would reject the element. */
+  readonly check?: (word: Buffer | undefined) => unknown;
+}
+
+export interface CommandKeys {
+  /** The index of the first key in `words`. */
+  readonly first: number;
+  /** The index of the last key. A negative index counts from the end. */
+  readonly last: number;
+  readonly step: number;
+  /** The index of the `numkeys` argument, for commands that have one. */
+  readonly countedAt?: number;
+  /** Extracts the keys if their positions depend on other arguments. If set, `keysOf` uses it instead of `first`, `last` and `step`. */
+  readonly among?: (words: readonly Buffer[]) => readonly Buffer[];
+}
+
+/**
+ * The context in which a keyless command runs. In a transaction or script, the context is one of the operation's cells. Otherwise the
+ * context is built from the client's session.
+ */
+export interface Scene {
+  /** The current wall-clock time in milliseconds. */
+  readonly nowMs: number;
+  /** The index of the selected database. */
+  readonly database: number;
+  /** Collects the pub/sub messages that the command publishes. */
+  readonly outbox: Outbox;
+  /** The calling client; absent in a transaction or script. */
+  readonly client?: Session;
+}
+
+/**
+ * The kinds of handler. A command has exactly one. `plan.ts` decides whether the handler runs as a read, a plain write or a Paxos update.
+ */
+export interface Bodies {
+  /** Works on the value of the command's key. A multi-key command reaches its other keys through the first cell (`KeyCell.beside`). */
+  readonly onKey: KeyHandler;
+  /**
+   * For commands that may block, such as `BLPOP`. Parses the call into a `Want`, which describes what to pop or read once a key has data.
+   * Throws `CommandError` for invalid arguments.
+   */
+  readonly wants: (words: readonly Buffer[], keys: readonly Buffer[]) => Want;
+  /** Runs a script. `cell` is any cell of the enclosing operation, and gives the script access to the other keys. */
+  readonly script: (cell: KeyCell, words: readonly Buffer[]) => Parts<Reply>;
+  /** Runs a command that needs no key and never blocks, and is therefore also allowed in scripts. */
+  readonly anywhere: (scene: Scene, words: readonly Buffer[]) => Reply;
+  /** Runs a command that acts on the connection, the node, or the whole keyspace. */
+  readonly run: CommandHandler;
+}
+
+/** One invocation of a command: its definition, and the name and arguments that the client sent. */
+export interface Call {
+  readonly command: Command;
+  readonly words: readonly Buffer[];
+}
+
+/** The properties that are parsed from a command's definition (`define-command.ts`). */
+export interface CommandSpec {
+  /** The command name in lower case. */
+  readonly name: string;
+  /** The number of arguments, including the command name. As in Redis, -N means at least N. */
+  readonly arity: number;
+  readonly flags: readonly CommandFlag[];
+  readonly group: CommandGroup;
+  readonly summary: string;
+  /** The arguments as documentation shows them, such as `key [key ...]`. */
+  readonly syntax: string;
+  /** The version of Redis whose behaviour this command implements. */
+  readonly since: string;
+  /**
+   * The flags, `@categories` and tips that `COMMAND` reports (`command-description.ts`). The list also includes `secret` if the arguments
+   * may contain a password, and `while_listening` if a RESP2 subscriber may send the command.
+   */
+  readonly remarks: readonly string[];
+  /** The permission that each subcommand requires. The entry for the empty string applies to all other calls. */
+  readonly permissions: ReadonlyMap<string, Permission>;
+  /** The key positions; undefined for a command without keys. */
+  readonly keys: CommandKeys | undefined;
+  /** Whether the command blocks until one of its keys has data. It never blocks in a transaction or script. */
+  readonly isBlocking: boolean;
+}
+
+export interface Command extends CommandSpec, Partial<Bodies> {
+  /** The index of the key in `words`, for commands that always have exactly one key. */
+  readonly keyAt?: number;
+  /** The keyspace event that `onKey` raises; empty for none. For a write, the default is the command's name. */
+  readonly event: string;
+  /** The layout of the trailing arguments, for commands that may receive thousands of collection elements in one call. */
+  readonly elements?: ElementWords;
+  /**
+   * Fetches any other data that the command needs before it runs, such as a script's source. Returns undefined if the data is already
+   * loaded.
+   */
+  readonly prepare?: (session: Session, words: readonly Buffer[]) => Promise<void> | undefined;
+  /**
+   * For a command that uses this process's script cache: returns the arguments of an equivalent call that carries the script's source.
+   * Returns undefined if the script is unknown or invalid.
+   */
+  readonly withSource?: (words: readonly Buffer[]) => readonly Buffer[] | undefined;
+  /** Throws `CommandError` for an unknown subcommand, or a wrong number of arguments for the subcommand (`subcommands.ts`). */
+  readonly checkSubcommand?: (words: readonly Buffer[]) => void;
+  /** The variant of this command that scripts call. */
+  readonly inScripts?: Command;
+  /** Whether this call is a blind write: it does not read its keys, so plain writes are enough. */
+  readonly isBlind?: (words: readonly Buffer[]) => boolean;
+  /**
+   * Set for commands that delete their keys. With `plainly`, the delete needs no consensus, so the returned count may be wrong under
+   * concurrent writes.
+   */
+  readonly deletes?: 'exactly' | 'plainly';
+  /**
+   * How to merge the per-key replies of a split call. A call is split if its keys are not in one key group. The replies are added up
+   * (`sum`), concatenated (`list`), or reduced to one `OK` (`all`).
+   */
+  readonly byKey?: 'sum' | 'list' | 'all';
+  /**
+   * Enables a fast path. If `words` has exactly this length, the call is a plain read or write of the key `words[1]`, and the connection
+   * passes it straight to the store.
+   */
+  readonly plainWords?: number;
+  /**
+   * Whether a pipelined call may start while earlier calls on the same key are in flight. Such calls are queued, and run in order as one
+   * batch.
+   */
+  readonly followsTogether?: boolean;
+  /**
+   * Like `followsTogether`, but for calls that may access any key of a key group, such as scripts. Returns whether this call may be batched
+   * with other calls on the same key group. The connection's other commands wait until its batched calls have finished.
+   */
+  readonly followsInGroup?: (words: readonly Buffer[]) => boolean;
+  /**
+   * Returns a variant of the command that must handle this call instead, for example because an option turns a read into a write. Returns
+   * undefined for an ordinary call.
+   */
+  readonly otherFor?: (words: readonly Buffer[]) => Command | undefined;
+  /**
+   * Whether this call must not overlap with other pipelined calls of its connection, even if it has only one key. True by default for most
+   * multi-key commands.
+   */
+  readonly isAlone?: (words: readonly Buffer[]) => boolean;
+  /** Whether this call writes the same result regardless of the current values of its keys, so that running it twice is harmless. */
+  readonly isRepeatable?: (words: readonly Buffer[]) => boolean;
+  /** Whether this call is read-only, although the command can write. */
+  readonly isReading?: (words: readonly Buffer[]) => boolean;
+  /** Whether the command changes only the expiry of its key. */
+  readonly keepsValue?: boolean;
+  /**
+   * Whether this call can wake a blocked client. Such a call waits for the earlier writes of its connection, because the woken client may
+   * read those writes. True by default for scripts, and for commands that add to a list, a sorted set or a stream.
+   */
+  readonly mayWake?: boolean | ((words: readonly Buffer[]) => boolean);
+  /**
+   * Set for commands that publish a message. The call waits for earlier requests of its connection, but later requests don't wait for the
+   * call's reply.
+   */
+  readonly isSentAhead?: boolean;
+  /** Whether this call changes cluster-wide state, although it has no key arguments. */
+  readonly changesShared?: (words: readonly Buffer[]) => boolean;
+  /** Marks the command, or the listed subcommands, as acting on the client's connection. Such commands are unavailable over HTTP. */
+  readonly needsConnection?: true | readonly string[];
+  /** Advice for an operator: why the command may be slow, and which alternative is faster. */
+  readonly effort?: string;
+  /** Whether the command changes the subscriptions of its connection. */
+  readonly isSubscribing?: boolean;
+  /** Whether the command runs immediately between `MULTI` and `EXEC`, instead of being queued. */
+  readonly runsInTransaction?: boolean;
+}
+
+/** Extracts the keys of a call, in argument order. */
+export function keysOf({ keys }: Pick<Command, 'keys'>, words: readonly Buffer[]): readonly Buffer[] {
+  if (keys === undefined) return [];
+  if (keys.among !== undefined) return keys.among(words);
+  let last = keys.last < 0 ? words.length + keys.last : keys.last;
+  if (keys.countedAt !== undefined) {
+    const count = Number(words[keys.countedAt]?.toString('latin1'));
+    last = keys.first + count * keys.step - 1;
+  }
+  const all = words.slice(keys.first, last + 1);
+  return keys.step === 1 ? all : all.filter((_, index) => index % keys.step === 0);
+}
+
+/** The permission that a call needs. `argument` selects the subcommand. Undefined if the command declares no permission and has no key. */
+export function permissionOf(
+  { permissions, keys, flags }: Command,
+  argument?: Buffer,
+): Permission | undefined {
+  const own =
+    permissions.size > 1
+      ? permissions.get(argument?.toString('latin1', 0, 64).toLowerCase() ?? '')
+      : undefined;
+  const ofKeys = flags.includes('write') ? 'write' : flags.includes('readonly') ? 'read' : undefined;
+  return own ?? permissions.get('') ?? (keys && ofKeys);
+}

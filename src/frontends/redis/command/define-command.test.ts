@@ -1,0 +1,79 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { permissionOf } from './command.ts';
+import { isRemark } from './command-description.ts';
+import { commands } from './command-table.ts';
+import { defineCommand } from './define-command.ts';
+import { okReply } from '../protocol/reply.ts';
+
+const oneKey = { first: 1, last: 1, step: 1 };
+const keysToEnd = { first: 1, last: -1, step: 1 };
+const countedFrom = (at: number): object => ({ first: at + 1, last: at + 1, step: 1, countedAt: at });
+
+const defined = (call: string): ReturnType<typeof defineCommand> =>
+  defineCommand(call, 'generic readonly fast 7.0.0', 'What it does.', { run: () => okReply });
+
+test('the definition of a command determines its properties, its arity and the positions of its keys', () => {
+  const { run: _, ...described } = defined('lpos key element [RANK rank]');
+  assert.deepEqual(described, {
+    name: 'lpos',
+    syntax: 'key element [RANK rank]',
+    arity: -3,
+    keys: oneKey,
+    event: '',
+    mayWake: false,
+    group: 'generic',
+    flags: ['readonly', 'fast'],
+    since: '7.0.0',
+    remarks: [],
+    permissions: new Map(),
+    isBlocking: false,
+    summary: 'What it does.',
+  });
+  const pairs = { first: 1, last: -1, step: 2 };
+  for (const [call, arity, keys] of [
+    ['time', 1, undefined],
+    ['ping [message]', -1, undefined],
+    ['linsert key <BEFORE | AFTER> pivot element', 5, oneKey],
+    ['set key value [NX | XX] [EX seconds | KEEPTTL]', -3, oneKey],
+    ['hrandfield key [count [WITHVALUES]]', -2, oneKey],
+    ['del key [key ...]', -2, keysToEnd],
+    ['rename key newkey', 3, { first: 1, last: 2, step: 1 }],
+    ['blpop key [key ...] timeout', -3, { first: 1, last: -2, step: 1 }],
+    ['bitop <AND | OR> destkey key [key ...]', -4, { first: 2, last: -1, step: 1 }],
+    ['cluster SLOTS | KEYSLOT key', -2, undefined],
+    ['mset key value [key value ...]', -3, pairs],
+    ['zmpop numkeys key [key ...] <MIN | MAX>', -4, countedFrom(1)],
+    ['keys pattern', 2, undefined],
+  ] as const) {
+    assert.deepEqual([defined(call).arity, defined(call).keys], [arity, keys], call);
+  }
+});
+
+test('remarks follow the version, and COMMAND knows every remark in use', () => {
+  const { flags, since, remarks } = defineCommand('a key', 'set write 1.0.0 denyoom @geo', '', () => okReply);
+  assert.deepEqual([flags, since, remarks], [['write'], '1.0.0', ['denyoom', '@geo']]);
+  assert.deepEqual(['denyom', '@maps', 'geo'].filter(isRemark), []);
+  const unknown = commands.flatMap((command) => command.remarks).filter((word) => !isRemark(word));
+  assert.deepEqual(unknown, []);
+});
+
+test('the definition declares the permission of a command, and of single subcommands', () => {
+  const traits = 'server 7.0.0 needs:user needs:admin=kill,pause';
+  const command = defineCommand('a ID | KILL | PAUSE', traits, '', { run: () => okReply });
+  const needed = ['id', 'KILL', 'pause', ''].map((word) => permissionOf(command, Buffer.from(word)));
+  assert.deepEqual([needed, command.remarks], [['user', 'admin', 'admin', 'user'], []]);
+  assert.equal(permissionOf(defined('time')), undefined);
+});
+
+test('a wrong group, flag or version, or a second handler, is a type error', () => {
+  const behaviour = { run: () => okReply };
+  // @ts-expect-error A command has one body.
+  defineCommand('a key', 'string fast 7.0.0', '', { ...behaviour, onKey: () => okReply });
+  // @ts-expect-error There is no such group.
+  defineCommand('a', 'strings fast 7.0.0', '', behaviour);
+  // @ts-expect-error There is no such flag.
+  defineCommand('a', 'string readable 7.0.0', '', behaviour);
+  // @ts-expect-error The version is missing.
+  assert.equal(defineCommand('a', 'string fast', '', behaviour).since, 'fast');
+});

@@ -1,0 +1,36 @@
+/**
+ * A one-entry cache of the hash, set, sorted set or list that this node decoded last.
+ *
+ * Each read decodes the whole value. Without the cache, a burst of reads on one key, such as a `ZRANK` for each row of a leaderboard, would
+ * decode the same value each time and block the node. Keeping only one value bounds the memory.
+ */
+
+import { compareDots, type Dot } from '../../../core/record/dot.ts';
+import type { HeldValue } from '../../../replica/requests/api/update-request.ts';
+import { valueIn, type KeyValue } from '../../values/key-value.ts';
+
+/** Identifies a key by its name and its database index. */
+interface Place {
+  readonly name: Buffer;
+  readonly database: number;
+}
+
+export class LastRead {
+  #last: (Place & { readonly dot: Dot; readonly value: KeyValue }) | undefined;
+
+  /** Returns the decoded value of a key. The object may be shared with other callers, so it must not be modified. */
+  valueOf(
+    { name, database }: Place,
+    held: Pick<HeldValue, 'value' | 'trees' | 'contentType' | 'dot'>,
+  ): KeyValue {
+    const [last, { dot }] = [this.#last, held];
+    if (last?.database === database && compareDots(last.dot, dot) === 0 && last.name.equals(name))
+      return last.value;
+    const value = valueIn(held);
+    // Do not cache a large collection, because only some of its B+tree pages are loaded. Do not cache a hash with field expiries either,
+    // because its contents depend on the time of the read.
+    if (value.kind !== 'string' && held.trees === undefined && !(value.kind === 'hash' && value.hasExpiries))
+      this.#last = { name: Buffer.from(name), database, dot, value };
+    return value;
+  }
+}

@@ -1,0 +1,97 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { clientLimits } from '../../client-limits.ts';
+import { limits } from '../../../core/limits.ts';
+import { distinct, forEachKey } from './key-batches.ts';
+import { multibulk, startRedisHarness } from '../../../../test/support/redis/test-harness.ts';
+
+test('results keep the order of the keys, and the number of concurrent requests is limited', async () => {
+  const items = Array.from({ length: 500 }, (_, index) => index);
+  let running = 0;
+  let most = 0;
+  const results = await forEachKey(items, async (item) => {
+    most = Math.max(most, ++running);
+    for (let turn = 0; turn <= item % 7; turn++) await undefined;
+    running--;
+    return item * 2;
+  });
+  assert.deepEqual(
+    results,
+    items.map((item) => item * 2),
+  );
+  assert.equal(most, clientLimits.redisKeysAtOnceMax);
+});
+
+test('after a failure no further key is requested, and requests in flight are awaited', async () => {
+  const started: number[] = [];
+  const ended: number[] = [];
+  await assert.rejects(
+    forEachKey(
+      Array.from({ length: 500 }, (_, index) => index),
+      async (item) => {
+        started.push(item);
+        await undefined;
+        if (item === 3) throw new Error('no quorum');
+        await undefined;
+        ended.push(item);
+      },
+    ),
+    /no quorum/,
+  );
+  assert.ok(started.length < 500);
+  assert.equal(ended.length, started.length - 1);
+});
+
+test('an argument that is given twice counts once', () => {
+  const words = ['a', 'b', 'a'].map((text) => Buffer.from(text));
+  assert.deepEqual(distinct(words).map(String), ['a', 'b']);
+});
+
+test('if MSET names a key twice, only the last value is written', async (context) => {
+  const harness = await startRedisHarness(context);
+  const client = await harness.connect();
+  client.send(multibulk('MSET', 'a', '1', 'b', '2', 'a', '3', 'b', '4'));
+  assert.equal(await client.reply(), '+OK\r\n');
+  const written = harness.node.puts.map(({ key, value }) => `${String(key)}=${String(value)}`);
+  assert.deepEqual(written, ['a=3', 'b=4']);
+});
+
+test('MSET sets thousands of keys, in batches of the pipeline limit, and stops at a failure', async (context) => {
+  const { ask, node } = await startRedisHarness(context);
+  const pairs = Array.from({ length: 5_000 }, (_, index) => [`key-${index}`, 'value']).flat();
+  assert.equal(await ask('MSET', ...pairs), '+OK\r\n');
+  assert.equal(node.puts.length, 5_000);
+  assert.equal(Math.max(...node.gathered), clientLimits.clientPipelineMax);
+
+  node.write = ({ key }) =>
+    Promise.resolve(
+      Buffer.from(key).toString() === 'key-200'
+        ? { kind: 'refused', code: 'OVERLOADED', message: 'try again later' }
+        : { kind: 'stored', dot: { wallMs: 1, counter: 0, actor: 'n1.test' }, acknowledged: 2, required: 2 },
+    );
+  assert.equal(
+    await ask('MSET', ...pairs),
+    '-BUSY try again later (255 of 5000 keys are known to be set)\r\n',
+  );
+});
+
+test("MGET holds at most one reply's worth of values, wherever the large values are", async (context) => {
+  const harness = await startRedisHarness(context);
+  const { node } = harness;
+  const long = new Uint8Array(1 << 20);
+  await node.put({ key: Buffer.from('long'), value: long });
+  await node.put({ key: Buffer.from('short'), value: new Uint8Array(9) });
+  const refusal = /^-ERR the values exceed 32 MiB in total; request fewer keys at once/;
+  for (const shortOnes of [0, 100]) {
+    node.gets.length = 0;
+    const names = Array.from({ length: 5_000 }, (_, index) => (index < shortOnes ? 'short' : 'long'));
+    assert.match(await harness.ask('MGET', ...names), refusal);
+    const asked = node.gets.length - shortOnes;
+    assert.ok(
+      asked <= clientLimits.clientOutputBytesMax / long.length + limits.keysAtOnceMax,
+      `${asked} MiB were read`,
+    );
+  }
+  const reply = await harness.ask('MGET', 'long', 'nothing', 'short');
+  assert.equal(reply.slice(0, 4), '*3\r\n');
+});

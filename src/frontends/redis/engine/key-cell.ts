@@ -1,0 +1,359 @@
+/**
+ * A cell: the in-memory working copy of one key while commands run on it.
+ *
+ * A cell is loaded from the stored value. The commands of one operation modify the cell in order, and then the store writes the result
+ * once. The cell is then discarded, so a retry gets a fresh cell.
+ *
+ * An operation is one command, script, transaction or batch that runs against the store. A key group is a set of keys that are replicated
+ * and updated as one unit, such as the keys that share a {hash tag}.
+ */
+
+import { append } from '../../../core/append.ts';
+import type { MaybeParts } from '../../../core/async/time-slicing.ts';
+import type { Dot } from '../../../core/record/dot.ts';
+import { hasPassed, type TimeBounds } from '../../../core/clock/time-bounds.ts';
+import type { Partitioner } from '../../../core/ring/partitioner.ts';
+import type { Change, HeldValue } from '../../../replica/requests/api/update-request.ts';
+import { checkFieldExpiry } from '../../values/field-expiry.ts';
+import {
+  longValueOf,
+  storedOf,
+  valueIn,
+  isEmptyValue,
+  type KeyValue,
+  type ValueKind,
+} from '../../values/key-value.ts';
+import type { Database } from '../databases/database.ts';
+import type { ScanPlaces } from '../keys/scan-cursor.ts';
+import type { LastRead } from './decoded-value-cache.ts';
+import type { OperationMeter } from '../memory/operation-meter.ts';
+import type { Outbox } from '../pubsub/outbox.ts';
+import { wrongType, type Reply } from '../protocol/reply.ts';
+
+/** The context that all cells of one operation (`operation.ts`) share. */
+export interface OperationOfCells {
+  /** The time against which expiries are checked. */
+  readonly time: TimeBounds;
+  /** The maximum value size of the store. A command that would exceed it is refused before it allocates memory. */
+  readonly valueBytesMax: number;
+  /** Collections larger than this many bytes are stored as B+trees. If absent, B+trees are not used. */
+  readonly treesFromBytes?: number;
+  /** Whether hash fields may have expiries. False by default. */
+  readonly storesFieldExpiries?: boolean;
+  /** Returns random numbers in [0, 1). Each request gets a different sequence, but a retry of an operation gets the same sequence again. */
+  readonly random: () => number;
+  /** Returns a seed for Lua's `math.random`. Each script of an operation gets a different seed, but a retry gets the same seeds again. */
+  nextSeed?(): number;
+  /** Collects the operation's pub/sub messages. */
+  readonly outbox: Outbox;
+  /** Whether any client is running `MONITOR`. If so, each command that a script runs must be reported to those clients. */
+  readonly isWatched?: boolean;
+  /** The operation's key group; absent in a single-key operation. */
+  readonly group?: GroupInOperation | undefined;
+  /** Whether this is a dry run, which only finds out whether the operation would change anything. */
+  readonly isTrial?: boolean;
+  /** A cache of the last decoded value. It is set only for read-only commands, which can safely share the decoded object. */
+  readonly lastRead?: LastRead | undefined;
+  /** Set while a script runs early (scripts/early-scripts.ts). Aborts the run unless its connection's earlier writes have finished. */
+  requireOrder?: (() => void) | undefined;
+  /** Lists keys of the whole database, including the operation's changes so far. Absent in a single-key operation. */
+  listKeys?(query: KeyQuery): KeyListing;
+  /** Returns the cell of another key. Absent in a single-key operation; `KeyCell.beside` then returns the same cell for every key. */
+  beside?(key: Buffer, database: number, use?: 'once'): KeyCell;
+  /** The meter of the command, script or transaction that is running; absent if its memory is not limited. */
+  meter?: OperationMeter | undefined;
+}
+
+/** A query for about `count` keys that match a pattern, starting at a `SCAN` cursor. */
+export interface KeyQuery {
+  readonly cursor: string;
+  readonly pattern: Buffer | undefined;
+  readonly count: number;
+}
+
+/** One page of a key listing, and the cursor of the next page. */
+export interface KeyListing {
+  readonly keys: readonly Uint8Array[];
+  readonly cursor: string;
+}
+
+/** Identifies a cell's key by its name and its database index. */
+export interface CellPlace {
+  readonly name: Buffer;
+  readonly database: number;
+}
+
+/** The key group on which an operation runs, with a function to list the group's keys. */
+export interface GroupInOperation {
+  readonly server: {
+    readonly database: Database;
+    readonly scanPlaces: ScanPlaces;
+    readonly node: { readonly partitioner: Partitioner };
+  };
+  /** The key of the record that stores the group. */
+  readonly name: Uint8Array;
+  /**
+   * Lists the stored names of the group's keys in order, up to `limit` at a time. To continue the listing, pass the returned `last` as
+   * `after`.
+   */
+  readonly keysAfter: (
+    after: Uint8Array | undefined,
+    limit: number,
+  ) => { readonly keys: readonly Uint8Array[]; readonly last: Uint8Array | undefined };
+}
+
+/**
+ * The function that an operation runs on its cells. It may run many times, each time on fresh cells, and only the last run takes effect. It
+ * must therefore depend only on its cells, and have no other side effects.
+ *
+ * A run throws `MissingPages` if it needs B+tree pages that are not loaded yet. A run is also discarded if it needs a key that has not been
+ * read from the store.
+ */
+export type Repeated<Answer = Reply> = (cell: KeyCell) => MaybeParts<Answer>;
+
+type ValueOf<Kind extends ValueKind> = Extract<KeyValue, { readonly kind: Kind }>;
+
+const nowhere: CellPlace = { name: Buffer.alloc(0), database: 0 };
+
+export class KeyCell {
+  readonly operation: OperationOfCells;
+  readonly name: Buffer;
+  /** The index of the key's database. */
+  readonly database: number;
+  /** The keyspace notification events, such as `del`, that commands have raised for this key so far. */
+  events: string[] = [];
+  readonly #held: HeldValue | undefined;
+  /** Whether the stored value has been decoded or replaced. A delete skips decoding, so it also works on a corrupt value. */
+  #isRead = false;
+  #value: KeyValue | undefined;
+  #expiresAtMs = 0;
+  #changes = 0;
+  /** The number of changes, out of `#changes`, that affected only the expiry. */
+  #expiryChanges = 0;
+
+  constructor(
+    held: HeldValue | undefined,
+    operation: OperationOfCells,
+    { name, database }: CellPlace = nowhere,
+  ) {
+    this.#held = held;
+    this.operation = operation;
+    this.name = name;
+    this.database = database;
+  }
+
+  get nowMs(): number {
+    return this.operation.time.nowMs;
+  }
+
+  get time(): TimeBounds {
+    return this.operation.time;
+  }
+
+  get valueBytesMax(): number {
+    return this.operation.valueBytesMax;
+  }
+
+  get treesFromBytes(): number {
+    return this.operation.treesFromBytes ?? Infinity;
+  }
+
+  get random(): () => number {
+    return this.operation.random;
+  }
+
+  get outbox(): Outbox {
+    return this.operation.outbox;
+  }
+
+  /**
+   * Returns the cell of another key in the same operation, or this cell if `key` names this cell's key. Throws `CommandError` if the key
+   * can't be added to the operation.
+   */
+  beside(key: Buffer, database = this.database): KeyCell {
+    if (database === this.database && key.length > 0 && key.equals(this.name)) return this;
+    return this.operation.beside?.(key, database) ?? this;
+  }
+
+  /** Like `beside`, for a key that is only read once. The operation does not keep a new cell, so the cell must not be changed. */
+  peek(key: Buffer): KeyCell {
+    if (key.length > 0 && key.equals(this.name)) return this;
+    return this.operation.beside?.(key, this.database, 'once') ?? this;
+  }
+
+  /**
+   * Adds all `keys` to the operation and returns the cell of the first key, or this cell if `keys` is empty. Throws `CommandError` if a key
+   * can't be added.
+   */
+  firstOf(keys: readonly Buffer[]): KeyCell {
+    const [first = this] = keys.map((key) => this.beside(key));
+    return first;
+  }
+
+  /** Whether the key still has the version that a client has seen. `seen` is undefined if the key was missing. */
+  isVersion(seen: Dot | undefined): boolean {
+    if (this.#held === undefined || seen === undefined) return this.#held === seen;
+    return this.#held.isVersion(seen);
+  }
+
+  #read(): void {
+    if (this.#isRead) return;
+    const held = this.#held;
+    const value = held && (this.operation.lastRead?.valueOf(this, held) ?? valueIn(held));
+    this.#value = value;
+    this.#expiresAtMs = held?.expiresAtMs ?? 0;
+    if (value?.kind === 'hash') {
+      this.#hideExpiredFields(value);
+      if (value.size === 0) this.#value = undefined;
+      this.#expiresAtMs = value.size === 0 ? 0 : value.keyExpiryMs(this.#expiresAtMs);
+    }
+    this.#isRead = true;
+  }
+
+  /**
+   * Hides expired hash fields, using the same time bounds as key expiry. Throws `NOT_READY` if clock uncertainty makes it impossible to
+   * tell whether a field has expired.
+   */
+  #hideExpiredFields(value: KeyValue): void {
+    if (value.kind !== 'hash' || !value.hasExpiries) return;
+    const { nextExpiryMs } = value.hideExpired(this.time.earliestMs);
+    if (nextExpiryMs !== 0) hasPassed(nextExpiryMs, this.time);
+  }
+
+  /** Throws `NOT_SUPPORTED` if the cluster does not support field expiries yet. */
+  checkFieldExpiry(): void {
+    checkFieldExpiry({ storesFieldExpiries: this.operation.storesFieldExpiries === true });
+  }
+
+  /** The id of the version that the operation read; undefined if the key was missing. */
+  get dot(): Dot | undefined {
+    return this.#held?.dot;
+  }
+
+  get isThere(): boolean {
+    return this.#isRead ? this.#value !== undefined : this.#held !== undefined;
+  }
+
+  /** The current value; undefined if the key does not exist. */
+  get value(): KeyValue | undefined {
+    this.#read();
+    return this.#value;
+  }
+
+  /** The expiry time in wall-clock milliseconds; 0 if the key does not expire. */
+  get expiresAtMs(): number {
+    this.#read();
+    return this.#expiresAtMs;
+  }
+
+  /** The value, if the key exists. Throws `WRONGTYPE` if the value has another type. */
+  as<Kind extends ValueKind>(kind: Kind): ValueOf<Kind> | undefined {
+    const { value } = this;
+    if (value === undefined) return undefined;
+    if (value.kind !== kind) throw wrongType();
+    return value as ValueOf<Kind>;
+  }
+
+  /** Sets the value and keeps the expiry. Must also be called after a value is modified in place. An empty collection deletes the key. */
+  put(value: KeyValue): void {
+    if (value !== this.#value) this.#hideExpiredFields(value);
+    if (value.kind !== 'string' && isEmptyValue(value)) {
+      this.delete();
+      return;
+    }
+    this.#read();
+    this.#value = value !== this.#value && value.kind === 'hash' ? value.forCopying() : value;
+    this.#changes++;
+  }
+
+  /**
+   * Like `put`, for a hash in which only the expiries of fields have changed. As with `expireAt`, such a change does not undo a delete that
+   * is still a hint.
+   */
+  putExpiries(hash: ValueOf<'hash'>): void {
+    this.put(hash);
+    if (this.#value !== undefined) this.#expiryChanges++;
+  }
+
+  /** Replaces the bytes of a string, and keeps its content type and expiry. */
+  putBytes(bytes: Uint8Array): void {
+    this.put({ kind: 'string', bytes, contentType: this.as('string')?.contentType ?? '' });
+  }
+
+  /** Applies the buffered edits of a large collection now, so that they do not accumulate until the end of the operation. */
+  makeEdits(): void {
+    if (this.#value?.kind === 'hash') this.#value.removeSomeExpired();
+    const stored = this.#value && storedOf(this.#value, this.treesFromBytes);
+    if (stored === undefined || !('trees' in stored)) return;
+    this.#value = longValueOf(stored);
+    this.#hideExpiredFields(this.#value);
+  }
+
+  /** Sets the expiry of an existing key; 0 means never. A time in the past deletes the key. */
+  expireAt(expiresAtMs: number): void {
+    if (this.value === undefined) return;
+    if (expiresAtMs !== 0 && hasPassed(expiresAtMs, this.time)) {
+      this.delete();
+      return;
+    }
+    if (expiresAtMs === this.#expiresAtMs) return;
+    this.#changes++;
+    this.#expiryChanges++;
+    this.#expiresAtMs = expiresAtMs;
+  }
+
+  /**
+   * Deletes the key. This counts as a change even if the key is absent, because the delete must override any earlier write that is still in
+   * flight.
+   */
+  delete(): void {
+    this.#changes++;
+    this.#isRead = true;
+    this.#value = undefined;
+    this.#expiresAtMs = 0;
+  }
+
+  /**
+   * Runs one command on this cell. If the command changes the key but raises no keyspace event itself, this method raises `event`. Pass an
+   * empty `event` to disable this.
+   */
+  during<Result>(
+    event: string,
+    run: (cell: KeyCell, words: readonly Buffer[]) => Result,
+    words: readonly Buffer[] = [],
+  ): Result {
+    if (event === '') return run(this, words);
+    const { isThere } = this;
+    const changes = this.#changes;
+    const named = this.events.length;
+    const expiresAtMs = event === 'set' ? this.expiresAtMs : 0;
+    const result = run(this, words);
+    if (this.#changes === changes || this.events.length > named) return result;
+    if (this.#value !== undefined) {
+      this.events = append(this.events, event);
+      if (event === 'set' && this.#expiresAtMs !== 0 && this.#expiresAtMs !== expiresAtMs)
+        this.events.push('expire');
+    } else if (isThere) {
+      // A `…STORE` command with an empty result only deletes its destination, so it raises only `del`.
+      if (!/^(?:del|expire|\w*store)$/.test(event)) this.events.push(event);
+      this.events.push('del');
+    }
+    return result;
+  }
+
+  /** The write that the store must apply so that the key matches this cell. */
+  get change(): Change {
+    if (this.#changes === 0) return { kind: 'keep' };
+    if (this.#value === undefined) return { kind: 'delete' };
+    const value = this.#value;
+    if (value.kind === 'hash') value.removeSomeExpired();
+    const expiresAtMs = value.kind === 'hash' ? value.endWith(this.#expiresAtMs) : this.#expiresAtMs;
+    const isExpiryOnly = this.#changes === this.#expiryChanges;
+    if (value.kind === 'string')
+      return { kind: 'put', value: value.bytes, contentType: value.contentType, expiresAtMs, isExpiryOnly };
+    const stored = storedOf(value, this.treesFromBytes);
+    return 'value' in stored
+      ? { kind: 'put', value: stored.value, contentType: stored.contentType, expiresAtMs, isExpiryOnly }
+      : Object.assign(stored, { expiresAtMs, isExpiryOnly });
+  }
+}

@@ -1,0 +1,36 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+
+import { SimulatedRedis } from '../../../../test/support/redis/simulated-redis.ts';
+import { playOnStage, second } from '../../../../test/support/replica/stage-harness-contract.ts';
+import { limits } from '../../../core/limits.ts';
+
+test('a command that waits too long behind others of its key is refused and counted, and later ones run', () =>
+  playOnStage({}, async ({ machine, world }) => {
+    const redis = new SimulatedRedis(world);
+    const [first, late, next] = [1, 2, 3].map(() => redis.connect(machine(1)));
+    assert.ok(first !== undefined && late !== undefined && next !== undefined);
+    const { node, observer } = first.session.server;
+    const counted: string[] = [];
+    Object.assign(first.session.server, {
+      observer: { ...observer, count: (name: string) => counted.push(name) },
+    });
+    // The first update takes longer than any request may wait, as a long script does.
+    const { changeTogether } = node;
+    const slowly: typeof changeTogether = async (request) => {
+      Object.assign(node, { changeTogether });
+      const outcome = await changeTogether(request);
+      await world.sleep(1_000 * limits.queueWaitMsMax + 10 * second);
+      return outcome;
+    };
+    Object.assign(node, { changeTogether: slowly });
+    const slow = first.ask('INCR hits');
+    await world.sleep(second);
+    const beganMicros = world.scheduler.nowMicros;
+    const refused = late.ask('INCR hits');
+    await world.sleep(20 * second);
+    const inTime = next.ask('INCR hits');
+    assert.match(String(await refused), /^-BUSY waited 30000 ms/);
+    assert.ok(world.scheduler.nowMicros - beganMicros <= 1_000 * limits.queueWaitMsMax + second);
+    assert.deepEqual([await slow, await inTime, counted], [1, 2, ['key-queue.timeouts']]);
+  }));

@@ -1,0 +1,126 @@
+/**
+ * Checks the execution plan of each command against a golden table (plans.txt). `node src/frontends/redis/engine/plan.test.ts --update` rewrites
+ * the table; review the difference like code.
+ */
+
+import assert from 'node:assert/strict';
+import { readFileSync, writeFileSync } from 'node:fs';
+import path from 'node:path';
+import { test } from 'node:test';
+import { commands } from '../command/command-table.ts';
+import { permissionOf, type Call, type Command } from '../command/command.ts';
+import { planOf, planOfTransaction } from './plan.ts';
+import type { Session } from '../session.ts';
+
+interface Place {
+  readonly areGrouped?: boolean;
+  readonly areTogether?: boolean;
+  readonly isAway?: boolean;
+}
+
+/** A session whose keys are placed as specified. */
+function clientAt({ areGrouped = false, areTogether = true, isAway = false }: Place): Session {
+  const home = { isAway, usual: 'far', awayOf: () => 'far' };
+  const node = {
+    members: { regions: { home } },
+    isUnderConsensus: () => false,
+    groupOf: () => (areGrouped ? Buffer.from('g') : undefined),
+  };
+  return {
+    node,
+    server: { transactions: 'all' },
+    storedKeyOf: (key: Buffer) => key,
+    isFree: () => false,
+    keepsSiblings: () => false,
+    areGrouped: () => areGrouped,
+    areTogether: () => areTogether,
+  } as unknown as Session;
+}
+
+/** The shortest call of a command, with a key if the command can take one. */
+function shortestCall(command: Command): Call {
+  const [choice = ''] = command.syntax.split(/ \| (?![^<[]*[>\]])/, 1);
+  let text = choice.replace('[key [arg ...]]', 'key');
+  for (let before = ''; before !== text;) [before, text] = [text, text.replace(/ ?\[[^[\]]*\]/g, '')];
+  text = text.replaceAll(/<([^<>|]*) \|[^<>]*>/g, '$1').replace('numkeys', '1');
+  const words = [command.name, ...text.split(' ').filter(Boolean)].map((word) => Buffer.from(word));
+  return { command, words };
+}
+
+/** A call with two keys, if the command takes any number of keys. */
+function withTwoKeys({ command, words }: Call): Call | undefined {
+  const isOpen = /^key (?:\[key|value \[key value) \.\.\.\]$/.test(command.syntax);
+  return isOpen ? { command, words: [...words, ...words.slice(1)] } : undefined;
+}
+
+function planIn(place: Place, call: Call, when?: 'at once'): string {
+  const plan = planOf(clientAt(place), call, when);
+  if (plan.kind === 'by key') return plan.way ?? plan.kind;
+  return 'queue' in plan && plan.queue !== undefined ? `${plan.kind} in line` : plan.kind;
+}
+
+function inTransaction(place: Place, call: Call): string {
+  const other = { command: commands.find(({ name }) => name === 'get') ?? call.command, words: [] };
+  const keys = ['a', 'b'].map((key) => Buffer.from(key));
+  try {
+    return planOfTransaction(clientAt(place), { calls: [call, other], keys, isWatching: false }).kind;
+  } catch {
+    return 'refused';
+  }
+}
+
+function inScript({ anywhere, inScripts, onKey }: Command): string {
+  if (anywhere !== undefined) return 'without key';
+  if (inScripts !== undefined) return 'on its group';
+  return onKey === undefined ? 'refused' : 'on keys';
+}
+
+function needsOf(command: Command): string {
+  const own = [...command.permissions].filter(([name]) => name !== '');
+  return [permissionOf(command), ...own.map((row) => row.join(': '))].join(', ');
+}
+
+test('each command runs as the table of plans says', () => {
+  const rows = commands.map((command) => {
+    const call = shortestCall(command);
+    const isOfTransaction = command.runsInTransaction === true || command.isSubscribing === true;
+    return [
+      command.name,
+      planIn({}, call),
+      planIn({}, withTwoKeys(call) ?? call),
+      planIn({ areGrouped: true }, withTwoKeys(call) ?? call),
+      planIn({}, call, 'at once'),
+      planIn({ isAway: true }, call),
+      planIn({ isAway: true }, call, 'at once'),
+      isOfTransaction ? 'never' : inTransaction({}, call),
+      isOfTransaction ? 'never' : inTransaction({ areTogether: false }, call),
+      inScript(command),
+      needsOf(command),
+    ];
+  });
+  const heads = [
+    '',
+    'alone',
+    'several keys',
+    'keys of a group',
+    'at once',
+    'far away',
+    'far, at once',
+    'with GET',
+    'beside old nodes',
+    'in a script',
+    'needs',
+  ];
+  const widths = heads.map((_, at) => Math.max(...[heads, ...rows].map((row) => row[at]?.length ?? 0)));
+  const table = [heads, ...rows]
+    .map((row) =>
+      row
+        .map((cell, at) => cell.padEnd(widths[at] ?? 0))
+        .join('  ')
+        .trimEnd(),
+    )
+    .join('\n');
+  const file = path.join(import.meta.dirname, 'plans.txt');
+  if (process.argv.includes('--update')) writeFileSync(file, `${table}\n`);
+  assert.equal(`${table}\n`, readFileSync(file, 'utf8'));
+});

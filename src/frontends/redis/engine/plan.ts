@@ -1,0 +1,189 @@
+/**
+ * Decides how a command call will run, before the store is accessed. The call can run as a read, a plain write, an atomic Paxos update, a
+ * blocking wait, or a request to another region. This is the only place that makes the choice. `run-call.ts` executes the plan.
+ *
+ * Plain reads and writes use quorums, without Paxos. A key group is a set of keys, such as those with one {hash tag}, that are replicated
+ * and updated as one unit. A key's home region is the region that executes its writes.
+ */
+
+import type { Way } from '../../operations/execute-operation.ts';
+import { homeAwayOf } from '../../forwarding/forwarded-message.ts';
+import { textOf } from '../../values/text-codec.ts';
+import { keysOf, type Bodies, type Call } from '../command/command.ts';
+import { CommandError, crossSlot } from '../protocol/reply.ts';
+import type { Session, WatchedKey } from '../session.ts';
+import { notTogether } from './operation-cells.ts';
+
+export type Plan =
+  /** The call is forwarded to the home region of its keys. */
+  | { readonly kind: 'home'; readonly region: string; readonly mayWait: boolean }
+  /** The command has no key: it acts on the connection, the node, or the whole keyspace. */
+  | { readonly kind: 'run' }
+  /** The keys are tried one by one. `wait` blocks until a key has data; `take` does not block. */
+  | { readonly kind: 'wait' | 'take'; readonly wants: Bodies['wants']; readonly keys: readonly Buffer[] }
+  /**
+   * The call is split by key. If `way` is set, it runs as batches of plain reads or writes. Otherwise each key becomes a separate call with
+   * its own plan.
+   */
+  | { readonly kind: 'by key'; readonly way: Way | undefined }
+  | OperationPlan;
+
+/** A plan to run the call as one operation. `kind` is the access path: how the operation reads and writes the store. */
+export interface OperationPlan {
+  readonly kind: Way;
+  readonly keys: readonly Buffer[];
+  /**
+   * The name of the queue to use (`operation-queues.ts`). Queued updates run as one batch. A read is queued only if the queue has updates
+   * in flight.
+   */
+  readonly queue?: string | undefined;
+}
+
+/**
+ * Plans a call outside a transaction. If `when` is `at once`, the call never blocks. Throws `CommandError` for arguments that can't be
+ * parsed.
+ */
+export function planOf(session: Session, call: Call, when: 'at once' | 'in time' = 'in time'): Plan {
+  const { command, words } = call;
+  const { keyAt, wants, byKey } = command;
+  const mayWait = when === 'in time';
+  const region = homeOf(session, [call]);
+  if (region !== undefined) return { kind: 'home', region, mayWait };
+  if ((command.onKey ?? command.script) === undefined) return { kind: 'run' };
+  const keys = keyAt === undefined ? keysOf(command, words) : words.slice(keyAt, keyAt + 1);
+  if (wants !== undefined && command.isBlocking && mayWait) return { kind: 'wait', wants, keys };
+  if (wants !== undefined && !session.areGrouped(keys)) return { kind: 'take', wants, keys };
+  const [key] = keys;
+  const isOne = byKey === undefined ? keys.length === 1 : words.length <= 1 + (command.keys?.step ?? 1);
+  if (!isOne && byKey !== undefined && !session.areGrouped(keys))
+    return { kind: 'by key', way: plainWayOf(call) };
+  const way = key && isOne ? wayOfKey(session, call, key) : undefined;
+  if (way !== undefined) return { kind: way, keys };
+  if (command.followsTogether === true)
+    return { kind: 'change', keys, queue: `key ${key?.toString('latin1')}` };
+  const group = key && command.followsInGroup && session.node.groupOf(session.storedKeyOf(key));
+  const queue = group && queueOfGroup(session, group);
+  const isReading = command.flags.includes('readonly') || command.isReading?.(words) === true;
+  return { ...operationOn(session, keys, isReading ? 'read' : 'change'), queue };
+}
+
+/**
+ * The name of the queue in which one user's scripts and transactions on a key group are batched. Each user has a separate queue, since
+ * permissions differ between users.
+ */
+function queueOfGroup({ user }: Session, group: Uint8Array): string {
+  return `group ${JSON.stringify(user?.name ?? null)} ${textOf(group)}`;
+}
+
+/** The access path of a call that needs no consensus on any key; undefined for all other calls. */
+function plainWayOf({ command: { flags, keyAt, byKey, isBlind, deletes }, words }: Call): Way | undefined {
+  // A read-only command with neither `keyAt` nor `byKey` may need to read several keys atomically.
+  if (flags.includes('readonly')) return (keyAt ?? byKey) === undefined ? undefined : 'plain read';
+  if (deletes === 'plainly') return 'plain delete';
+  return isBlind?.(words) === true ? 'plain write' : undefined;
+}
+
+/** The access path of a call on this single key; undefined if the call needs consensus. */
+function wayOfKey(session: Session, call: Call, key: Buffer): Way | undefined {
+  const { keepsValue, deletes } = call.command;
+  if (keepsValue === true) return session.isFree(key) ? 'touch' : undefined;
+  if (deletes !== undefined && session.areGrouped([key])) return undefined;
+  const isUnagreed = deletes !== undefined && (session.keepsSiblings(key) || session.isFree(key));
+  if (isUnagreed) return 'plain delete';
+  // If the key is already managed by Paxos, deleting it takes a Paxos round anyway. A plain delete reads the key first, so it would only
+  // add a round trip.
+  if (deletes === 'plainly' && session.node.isUnderConsensus(session.storedKeyOf(key))) return undefined;
+  return plainWayOf(call);
+}
+
+/** Plans an operation that may access undeclared keys. A read of a single ungrouped key is first tried as a plain read. */
+export function operationOn(
+  session: Session,
+  keys: readonly Buffer[],
+  way: 'read' | 'change',
+): OperationPlan {
+  return { kind: way === 'read' && keys.length <= 1 && !session.areGrouped(keys) ? 'plain read' : way, keys };
+}
+
+/** The calls of a transaction, and the keys that they use. */
+export interface CallsOfTransaction {
+  readonly calls: readonly Call[];
+  readonly keys: readonly Buffer[];
+  readonly isWatching: boolean;
+}
+
+/**
+ * Decides whether the calls of a transaction run atomically or one by one. Throws `CommandError` if they must run atomically but cannot.
+ */
+export function planOfTransaction(
+  session: Session,
+  { calls, keys, isWatching }: CallsOfTransaction,
+): OperationPlan | { readonly kind: 'by call' } {
+  const onKeys = calls.filter(({ command }) => command.keys !== undefined);
+  const { transactions } = session.server;
+  // If the keys are not all in one key group, an atomic transaction is slower than running its commands separately.
+  const areCostly = transactions !== 'all' && keys.length > 1 && !session.areGrouped(keys);
+  if (areCostly && transactions === 'one-key' && (isWatching || onKeys.length > 1)) {
+    throw crossSlot('multi-key transactions are disabled by "redisTransactions" in nodes.json');
+  }
+  const isPlain = !isWatching && onKeys.every(mayRunTwice);
+  // A pub/sub message must be sent only if the writes of its transaction take effect.
+  const isTelling = calls.some(({ command }) => command.isSentAhead === true);
+  const isOneOperation = isWatching || isTelling || onKeys.length > 1 || keys.length > 1;
+  // Even without declared keys, two scripts must run atomically, since they may access undeclared keys.
+  const areTogether =
+    keys.length === 0 ? onKeys.length > 1 && session.node.supportsTransactions : session.areTogether(keys);
+  const isReading = !isWatching && calls.every(({ command }) => command.flags.includes('readonly'));
+  if (isOneOperation && !(areCostly && isPlain) && areTogether) {
+    // Do not batch a transaction that uses `WATCH`. The check of the watched keys sees their versions from before the batch, so it would
+    // miss changes by other clients in the same batch.
+    const [key] = !isWatching && !isReading && session.areGrouped(keys) ? keys : [];
+    const group = key && session.node.groupOf(session.storedKeyOf(key));
+    return {
+      ...operationOn(session, keys, isReading ? 'read' : 'change'),
+      queue: group && queueOfGroup(session, group),
+    };
+  }
+  if (isWatching) throw notTogether(keys);
+  const decisive =
+    onKeys.length > 1 && keys.length > 1 ? onKeys.find((call) => !mayRunTwice(call)) : undefined;
+  if (decisive === undefined) return { kind: 'by call' };
+  throw crossSlot(
+    `${decisive.command.name.toUpperCase()} depends on the value of its key, so the transaction must be atomic, but its keys share no key group. ` +
+      'Send the command outside MULTI, or give the keys the same {tag}',
+  );
+}
+
+function mayRunTwice({ command, words }: Call): boolean {
+  try {
+    return command.flags.includes('readonly') || (command.isRepeatable ?? command.isBlind)?.(words) === true;
+  } catch (error) {
+    if (!(error instanceof CommandError)) throw error;
+    // A call with a syntax error changes nothing, so it is safe to repeat. The error is reported when the call runs.
+    return true;
+  }
+}
+
+/**
+ * The region to which these calls are forwarded together; undefined if they run here. Throws `BAD_REQUEST` for keys with different home
+ * regions.
+ */
+export function homeOf(
+  session: Session,
+  calls: readonly Call[],
+  watched: readonly WatchedKey[] = [],
+): string | undefined {
+  const { home } = session.node.members.regions;
+  if (!home.isAway || session.isFarAway) return undefined;
+  const keys = [
+    ...watched.map(({ key }) => key),
+    ...calls.flatMap(({ command, words }) => keysOf(command, words)),
+  ].map((key) => session.storedKeyOf(key));
+  const isChange = watched.length > 0 || calls.some(changesStore);
+  if (!isChange && !(session.readsHome && keys.length > 0)) return undefined;
+  return keys.length === 0 ? home.usual : homeAwayOf(session.node, keys);
+}
+
+function changesStore({ command, words }: Call): boolean {
+  return command.flags.includes('write') || command.changesShared?.(words) === true;
+}

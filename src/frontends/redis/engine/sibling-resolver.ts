@@ -1,0 +1,140 @@
+/**
+ * Lets Redis commands, which expect one value per key, work on keys that keep siblings (concurrent versions, as in Dynamo).
+ *
+ * nodes.json sets a policy for each key prefix. Under `refuse`, a read fails if the key has several siblings, and a write adds a new
+ * sibling, since the writer has not merged the existing ones. Under `newest`, a read returns the newest sibling, and a write first reads
+ * the siblings and then replaces them. Requests for all other keys go straight to the node.
+ */
+
+import { errorMessageOf } from '../../../core/errors.ts';
+import { noDot } from '../../../core/record/dot.ts';
+import { keyBytes, keyOf, keyText, type KeyBytes } from '../../../core/record/key-bytes.ts';
+import type { SiblingPrefix } from '../../../core/siblings/sibling-keys.ts';
+import type { NodeApi } from '../../../replica/node-api.ts';
+import type { ReadOutcome, WriteOutcome } from '../../../replica/requests/api/request-outcomes.ts';
+import type {
+  ClientRequests,
+  KeyRequest,
+  ReadRequest,
+  WriteRequest,
+} from '../../../replica/requests/api/client-request.ts';
+import { refusalOf } from '../../../replica/requests/api/write-validation.ts';
+import type { SiblingsApi } from '../../../replica/siblings/siblings-api.ts';
+
+export class SingleValues implements ClientRequests {
+  readonly #node: NodeApi;
+  readonly #siblings: SiblingsApi;
+  /** The most recent write in flight for each key with the `newest` policy. */
+  readonly #queues = new Map<string, Promise<unknown>>();
+
+  constructor(node: NodeApi) {
+    this.#node = node;
+    this.#siblings = node.siblings;
+  }
+
+  get(reads: readonly ReadRequest[]): void {
+    const plain = this.#plainOf(reads, (read, prefix) => {
+      const failed = (error: unknown): void =>
+        read.onOutcome({ kind: 'unavailable', ...refusalOf(error), answered: 0, required: 0 });
+      void this.#read({ ...requestOf(read), memory: read.memory }, prefix).then(
+        (outcome) => read.onOutcome(outcome),
+        failed,
+      );
+    });
+    if (plain.length > 0) this.#node.requests.get(plain);
+  }
+
+  put(writes: readonly WriteRequest[]): void {
+    const plain = this.#plainOf(writes, (write, prefix) => {
+      void this.#write(write, prefix).then((outcome) => write.onOutcome(outcome), failedWrite(write));
+    });
+    if (plain.length > 0) this.#node.requests.put(plain);
+  }
+
+  flushAfter(work: () => void): void {
+    this.#node.requests.flushAfter(work);
+  }
+
+  /** Returns the requests for keys without siblings, and passes the remaining requests to `take`. */
+  #plainOf<Request extends KeyBytes>(
+    requests: readonly Request[],
+    take: (request: Request, prefix: SiblingPrefix) => void,
+  ): readonly Request[] {
+    const { keys } = this.#siblings;
+    if (keys.prefixes.length === 0) return requests;
+    return requests.filter((request) => {
+      const prefix = keys.prefixOf(request);
+      if (prefix !== undefined) take(request, prefix);
+      return prefix === undefined;
+    });
+  }
+
+  async #read(request: WithoutDots, { redis }: SiblingPrefix): Promise<ReadOutcome> {
+    const outcome = await this.#siblings.read(request);
+    if (outcome.kind === 'missing') return { ...outcome, digest: undefined };
+    if (outcome.kind === 'unavailable') return outcome;
+    // A large collection can only have been written before siblings were enabled for the key, so it is the key's only value.
+    if (outcome.isLong) return await this.#node.get(request);
+    const { siblings, answered, required } = outcome;
+    const newest = siblings.at(-1);
+    if (newest === undefined) return { kind: 'missing', digest: undefined, answered, required };
+    if (siblings.length > 1 && redis === 'refuse') {
+      const message =
+        `this key has ${siblings.length} values (siblings). Read them with GET /kv/<key> over HTTP, then PUT the merged value with the ` +
+        'X-Causal-Context header of that response';
+      return { kind: 'unavailable', code: 'SIBLINGS', message, answered, required };
+    }
+    return { kind: 'found', version: { ...newest, tombstone: false, checksum: 0 }, answered, required };
+  }
+
+  #write(write: WriteRequest, { redis }: SiblingPrefix): Promise<WriteOutcome> {
+    if (write.tombstone === true) return this.#siblings.delete(requestOf(write));
+    const { value, contentType = '', expiresAtMs = 0 } = write;
+    const request = { ...requestOf(write), value, contentType, expiresAtMs };
+    return redis === 'refuse' ? this.#siblings.write(request) : this.#replace(request);
+  }
+
+  /** Reads a key's siblings and replaces them. Writes of one key are serialised, so that pipelined writes replace each other in order. */
+  async #replace(write: Parameters<SiblingsApi['write']>[0]): Promise<WriteOutcome> {
+    const name = keyText(keyBytes(write.key));
+    const replace = async (): Promise<WriteOutcome> => {
+      const { value: _, ...read } = write;
+      const held = await this.#siblings.read(read);
+      // If the read finds no quorum, write without a causal context. Such a write adds a sibling instead of replacing the others. Reads
+      // still return it, because it is the newest.
+      return await this.#siblings.write(held.kind === 'found' ? { ...write, context: held.context } : write);
+    };
+    const written = (this.#queues.get(name) ?? Promise.resolve()).then(replace, replace);
+    this.#queues.set(name, written);
+    try {
+      return await written;
+    } finally {
+      if (this.#queues.get(name) === written) this.#queues.delete(name);
+    }
+  }
+}
+
+/** A request without the options that refer to a dot (version id). One dot is not enough to describe a key with several siblings. */
+type WithoutDots = Omit<KeyRequest, 'context' | 'writtenAs' | 'onStamped'>;
+
+function requestOf(request: ReadRequest | WriteRequest): WithoutDots {
+  const {
+    context: _context,
+    writtenAs: _writtenAs,
+    onStamped: _onStamped,
+    ...options
+  } = request.options ?? {};
+  return { ...options, key: keyOf(request), client: request.client };
+}
+
+function failedWrite(write: WriteRequest): (error: unknown) => void {
+  return (error) =>
+    write.onOutcome({
+      kind: 'unknown',
+      code: 'QUORUM_NOT_MET',
+      message: errorMessageOf(error),
+      dot: noDot,
+      acknowledged: 0,
+      required: 0,
+    });
+}

@@ -1,0 +1,118 @@
+/**
+ * Converts outcomes of the store to Redis replies. A timed-out write is never reported as failed.
+ *
+ * The first word of an error is its code:
+ * - `UNKNOWN`: the write may have been applied, or may be applied later.
+ * - `NOQUORUM`: too few replicas replied to a read.
+ * - `TRYAGAIN`: nothing was done, because too few nodes are available or an atomic update found no quorum.
+ * - `BUSY`: nothing was done; retry later.
+ * - `ERR`: the request itself is invalid.
+ * - Any other word is an error code of the store.
+ */
+
+import { errorCodeOf, errorMessageOf, isErrorCode, type ErrorCode } from '../../../core/errors.ts';
+import { hasContentType } from '../../../core/record/record-value.ts';
+import type { ReadOutcome, WriteOutcome } from '../../../replica/requests/api/request-outcomes.ts';
+import type { Way } from '../../operations/execute-operation.ts';
+import { kindOf } from '../../values/key-value.ts';
+import {
+  CommandError,
+  errorReply,
+  nullReply,
+  okReply,
+  StoppedOperation,
+  wrongType,
+  type ErrorReply,
+  type Reply,
+} from '../protocol/reply.ts';
+
+/** Maps error codes of the store to the codes that Redis clients see. */
+const words: Partial<Readonly<Record<ErrorCode, string>>> = {
+  OVERLOADED: 'BUSY',
+  QUORUM_NOT_MET: 'NOQUORUM',
+  BAD_REQUEST: 'ERR',
+  MISSING_KEY: 'ERR',
+  NOT_SUPPORTED: 'ERR',
+  INTERNAL: 'ERR',
+  HOME_AWAY: 'TRYAGAIN',
+  NOT_READY: 'TRYAGAIN',
+};
+
+type Failure =
+  | { readonly kind: 'repeated' }
+  | {
+      readonly kind: 'refused' | 'unknown' | 'unavailable';
+      readonly code: ErrorCode;
+      readonly message: string;
+    };
+
+/** The Redis error text for an error code and message of the store. */
+export function errorTextOf(code: ErrorCode, message: string): string {
+  return `${words[code] ?? code} ${message}`;
+}
+
+/** Converts a read outcome to the value, null, or an error. A value that is not a string causes `WRONGTYPE`. */
+export function replyOfRead(outcome: ReadOutcome): Reply {
+  switch (outcome.kind) {
+    case 'found':
+      return isString(outcome) ? outcome : wrongType().reply;
+    case 'missing':
+      return nullReply;
+    case 'unavailable':
+      return replyOfFailure(outcome, 'plain read');
+  }
+}
+
+/** Whether a read found a string. As a fast path, a value without a content type is always a string. */
+function isString(found: Extract<ReadOutcome, { readonly kind: 'found' }>): boolean {
+  if (found.record !== undefined && !hasContentType(found.record)) return true;
+  return kindOf(found.version) === 'string';
+}
+
+export function replyOfWrite(outcome: WriteOutcome): Reply {
+  return outcome.kind === 'stored' ? okReply : replyOfFailure(outcome, 'plain write');
+}
+
+/** Error codes that become `TRYAGAIN` for an atomic update. Some cluster-mode clients retry automatically after `TRYAGAIN`. */
+const mendedByRetry: ReadonlySet<ErrorCode> = new Set(['QUORUM_NOT_MET', 'NOT_READY']);
+
+/** The error reply for a request that was rejected, or whose outcome is unknown. */
+export function replyOfFailure(outcome: Failure, way: Way): ErrorReply {
+  if (outcome.kind === 'repeated')
+    throw new Error('unexpected outcome "repeated": Redis requests carry no retry ids');
+  const { kind, code, message } = outcome;
+  if (kind === 'unknown') return errorReply(`UNKNOWN outcome unknown: ${message}`);
+  return errorReply(
+    way === 'change' && mendedByRetry.has(code) ? `TRYAGAIN ${message}` : errorTextOf(code, message),
+  );
+}
+
+/** Whether the error means that nothing was done, and that a retry may succeed. */
+export function isTemporary({ text }: ErrorReply): boolean {
+  return /^(?:TRYAGAIN|BUSY|NOQUORUM) /.test(text);
+}
+
+/** Whether the error reports a condition of the store, such as a missing quorum or a full disk, and not a fault of the request. */
+export function isStoreFailure(reply: ErrorReply): boolean {
+  const [code = ''] = reply.text.split(' ', 1);
+  return isTemporary(reply) || code === 'UNKNOWN' || isErrorCode(code);
+}
+
+/**
+ * Whether an error refuses one command because of its arguments, the types of its keys, or permissions. Only such an error may stay with
+ * its command while the rest of a transaction, script or batch commits. Every other error aborts the operation.
+ */
+export function isRefusalOfCommand(error: unknown): error is CommandError {
+  return error instanceof CommandError && !(error instanceof StoppedOperation);
+}
+
+/** The reply for any error that a handler threw. */
+export function replyOfThrown(error: unknown): ErrorReply {
+  if (error instanceof CommandError) return error.reply;
+  return errorReply(errorTextOf(errorCodeOf(error), errorMessageOf(error)));
+}
+
+/** The reply for an exception during a write. The write had already been submitted to the store, so its outcome is unknown. */
+export function replyOfThrownWrite(error: unknown): ErrorReply {
+  return errorReply(`UNKNOWN outcome unknown: ${errorMessageOf(error)}`);
+}

@@ -1,0 +1,38 @@
+/** The commands that session stores send to Redis, on active-active keys, which both regions write independently. */
+
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+
+import { SimulatedRedis } from '../../../../test/support/redis/simulated-redis.ts';
+import { areInSync, first, playInRegions, second } from '../../../../test/support/sim/two-regions.ts';
+import type { SimCluster } from '../../../sim/sim-cluster.ts';
+
+test('sessions are stored, touched and deleted in both regions, but counters and locks are refused on their keys', () =>
+  playInRegions({}, async (regions) => {
+    const { eu, us, until, world } = regions;
+    await regions.join();
+    await first(eu).members.regions.giveKeys(new Map([['sess:', 'any']]));
+    await until(() => first(us).members.regions.regions?.homes?.[0]?.state === 'open');
+    const redis = new SimulatedRedis(world);
+    const ask = async ({ nodes: [node] }: SimCluster, command: string): Promise<unknown> => {
+      return node && (await redis.connect(node)?.ask(command));
+    };
+    assert.equal(await ask(us, 'SET sess:7 cart EX 60'), 'OK');
+    await world.sleep(second);
+    assert.equal(await ask(eu, 'GET sess:7'), 'cart');
+    assert.equal(await ask(eu, 'EXPIRE sess:7 600'), 1);
+    assert.equal(await ask(eu, 'EXPIRE sess:8 600'), 0);
+    assert.equal(await ask(eu, 'GETEX sess:7 EX 900'), 'cart');
+    await until(() => areInSync(regions));
+    assert.equal(await ask(us, 'TTL sess:7'), 900);
+    // An update of the expiry does not overwrite a concurrent write.
+    await Promise.all([ask(us, 'EXPIRE sess:7 60'), ask(eu, 'SETEX sess:7 60 order')]);
+    await until(() => areInSync(regions));
+    assert.equal(await ask(us, 'GET sess:7'), 'order');
+    for (const command of ['INCR sess:9', 'SET sess:9 1 NX', 'HSET sess:9 a 1', 'APPEND sess:7 s']) {
+      assert.match(String(await ask(us, command)), /NO_HOME/, command);
+    }
+    assert.equal(await ask(us, 'DEL sess:7'), 1);
+    await until(() => areInSync(regions));
+    assert.equal(await ask(eu, 'EXISTS sess:7'), 0);
+  }));

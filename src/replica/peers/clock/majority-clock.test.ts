@@ -1,0 +1,190 @@
+/** Leases on simulated clusters whose clocks differ. */
+
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { defaultTiming, type NodeId } from '../../../core/config.ts';
+import { SimulatedRedis } from '../../../../test/support/redis/simulated-redis.ts';
+import { apply, id, join, until } from '../../../../test/support/replica/members-stage.ts';
+import {
+  bytes,
+  kill,
+  playOnStage,
+  second,
+  type Stage,
+  type StageOptions,
+} from '../../../../test/support/replica/stage-harness-contract.ts';
+import { MajorityClock } from './majority-clock.ts';
+
+type Ask = (node: number, request: string) => Promise<unknown>;
+
+/** Plays a story on nodes whose clocks have these offsets. Nodes that join have the last offsets. */
+function play(
+  offsetsMs: readonly number[],
+  options: StageOptions,
+  story: (stage: Stage, ask: Ask) => Promise<void>,
+): Promise<void> {
+  const clockOffsetMs = (node: NodeId): number => offsetsMs[Number(node.slice(1)) - 1] ?? 0;
+  return playOnStage({ nodes: offsetsMs.length, clockOffsetMs, ...options }, (stage) => {
+    const redis = new SimulatedRedis(stage.world);
+    return story(stage, async (node, request) => await redis.connect(stage.machine(node))?.ask(request));
+  });
+}
+
+/** The time from the start of `take` until a client of the node `taker` has the lock. */
+function heldMs(
+  stage: Stage,
+  ask: Ask,
+  { key, taker }: { readonly key: string; readonly taker: number },
+  take: () => Promise<unknown>,
+): Promise<number> {
+  return stage.timeMs(async () => {
+    await take();
+    for (let tries = 0; tries < 800; tries++) {
+      if ((await ask(taker, `SET ${key} second NX PX 1000`)) === 'OK') return;
+      await stage.world.sleep(20_000);
+    }
+  });
+}
+
+function assertWithin(ms: number, leastMs: number, mostMs: number, what = ''): void {
+  assert.ok(ms >= leastMs && ms <= mostMs, `${what} was held for ${ms} ms`);
+}
+
+/** A key of which at least two owners are among the nodes up to this number. */
+function keyAmongFirst(stage: Stage, count: number): string {
+  const keys = Array.from({ length: 200 }, (_, index) => `lock:${index}`);
+  const isUp = (owner: string): boolean => Number(owner.slice(1)) <= count;
+  return keys.find((key) => stage.node(1).placementOf(bytes(key)).owners.filter(isUp).length >= 2) ?? '';
+}
+
+async function restart(stage: Stage, number: number, offsetMs: number): Promise<void> {
+  const machine = stage.machine(number);
+  kill(machine);
+  machine.hardware.setOffset(offsetMs);
+  stage.cluster.start(machine);
+  await until(stage, () => machine.isServing);
+  await stage.world.sleep(8 * second);
+}
+
+const leases: readonly (readonly string[])[] = [
+  ['SET @ first NX PX 1000'],
+  ['SET @ first NX EX 1'],
+  ['SETNX @ first', 'PEXPIRE @ 1000'],
+  ['SETNX @ first', 'GETEX @ PX 1000'],
+  [`EVAL "return redis.call('SET', KEYS[1], 'first', 'NX', 'PX', 1000)" 1 @`],
+  ['MULTI', 'SETNX @ first', 'EXPIRE @ 1', 'INCR count', 'EXEC'],
+  ['MULTI', 'PSETEX @:new 1000 first', 'RENAMENX @:new @', 'EXEC'],
+];
+
+for (const key of ['lock', '{group}lock']) {
+  test(`healthy clocks that are 480 ms apart don't shorten a lease on ${key}, however it is taken`, () =>
+    play([-240, 0, 240], { groups: ['{}'] }, async (stage, ask) => {
+      const client = new SimulatedRedis(stage.world).connect(stage.machine(1));
+      for (const [index, requests] of leases.entries()) {
+        const name = `${key}${index}`;
+        const take = async (): Promise<void> => {
+          for (const request of requests) await client?.ask(request.replaceAll('@', name));
+          assertWithin(Number(await ask(1, `PTTL ${name}`)), 950, 1_000, 'PTTL');
+          // By the clock of n3 the lease expires soon. An update of a group drops its expired keys.
+          await stage.world.sleep(850_000);
+          await ask(3, `INCR ${key}:other`);
+          await ask(3, `SET ${name} renewed XX KEEPTTL`);
+        };
+        const ms = await heldMs(stage, ask, { key: name, taker: 3 }, take);
+        assertWithin(ms, 1_000, 1_100, requests.join('; '));
+      }
+    }));
+}
+
+test('a plain write counts its TTL by the clock of its node', () =>
+  play([-240, 0, 240], {}, async (stage, ask) => {
+    const nowMs = stage.node(1).wallNow();
+    await ask(1, 'SET key value PX 1000');
+    assert.equal(await ask(1, 'PEXPIRETIME key'), nowMs + 1_000);
+  }));
+
+for (const offsetsMs of [[0], [0, 0], [0, 0, 0], [0, 0, 0, 7_200_000, -7_200_000]]) {
+  const n = Math.min(3, offsetsMs.length);
+  const quorum = { n, r: Math.min(2, n), w: Math.min(2, n) };
+  test(`a lease lasts its TTL and hardly longer with the clocks ${offsetsMs.join(', ')}`, () =>
+    play(offsetsMs, { quorum }, async (stage, ask) => {
+      for (let setter = 1; setter <= offsetsMs.length; setter++) {
+        const key = `lock${setter}`;
+        const take = async (): Promise<void> => {
+          await ask(setter, `SET ${key} first NX PX 1000`);
+          assertWithin(Number(await ask(setter, `PTTL ${key}`)), 980, 1_000, 'PTTL');
+        };
+        const taker = (setter % offsetsMs.length) + 1;
+        assertWithin(await heldMs(stage, ask, { key, taker }, take), 1_000, 1_050, key);
+      }
+    }));
+}
+
+test('with two of five nodes down, a node that restarted 2 s behind hands out whole leases', () =>
+  play([0, 0, 0, 0, 0], {}, async (stage, ask) => {
+    for (const number of [4, 5]) kill(stage.machine(number));
+    await restart(stage, 3, -2_000);
+    const key = keyAmongFirst(stage, 3);
+    const take = async (): Promise<void> => assert.equal(await ask(3, `SET ${key} first NX PX 1000`), 'OK');
+    assertWithin(await heldMs(stage, ask, { key, taker: 1 }, take), 1_000, 3_100);
+  }));
+
+test('an update does not build on a value that reads have long stopped showing', () =>
+  play([0, 0, -7_200_000], {}, async (stage, ask) => {
+    await ask(1, 'RPUSH list old');
+    await ask(1, 'PEXPIRE list 3000');
+    kill(stage.machine(2));
+    await stage.world.sleep(5 * second);
+    assert.match(JSON.stringify(await ask(1, 'RPUSH list new')), /TRYAGAIN .*check the clocks/);
+    assert.equal(await ask(1, 'SET list plain EX 10'), 'OK');
+  }));
+
+test('five of nine nodes down stop no lease, except at a node that has never heard a majority', () =>
+  play(new Array<number>(9).fill(0), {}, async (stage, ask) => {
+    for (const number of [5, 6, 7, 8, 9]) kill(stage.machine(number));
+    await restart(stage, 4, 0);
+    const key = keyAmongFirst(stage, 3);
+    const take = async (): Promise<void> => assert.equal(await ask(1, `SET ${key} first NX PX 1000`), 'OK');
+    assertWithin(await heldMs(stage, ask, { key, taker: 2 }, take), 1_000, 1_150);
+    assert.equal(await ask(4, `SET ${key} 1 EX 100`), 'OK');
+    assert.equal(await ask(4, `INCR ${key}`), 2);
+    assert.match(JSON.stringify(await ask(4, `EXPIRE ${key} 5`)), /TRYAGAIN .*majority/);
+  }));
+
+test('after a clock steps back, a TTL counts from the earlier time while other nodes may still trust earlier readings', () => {
+  const { peerDownAfterMs, heartbeatMs } = defaultTiming;
+  const clock = new MajorityClock(defaultTiming);
+  const peers = [id(2), id(3)];
+  clock.setOwners({ peers, hasSelf: true }, 0);
+  const latestOffsetMs = (atMs: number, offsetMs: number): number => {
+    for (const peer of peers)
+      clock.told(peer, { leastMs: offsetMs, mostMs: offsetMs, askedAtMs: atMs, atMs });
+    const machineMs = atMs + offsetMs;
+    return clock.bounds({ machineMs, agreedMs: machineMs, monotonicMs: atMs }).latestMs - atMs;
+  };
+  assert.equal(latestOffsetMs(0, 9_000), 9_000);
+  // The clocks are set back just before the next heartbeat.
+  assert.equal(latestOffsetMs(heartbeatMs, 5_000), 9_000);
+  assert.equal(latestOffsetMs(heartbeatMs + peerDownAfterMs, 5_000), 9_000);
+  assert.equal(latestOffsetMs(2 * heartbeatMs + peerDownAfterMs, 5_000), 5_000);
+});
+
+test('old readings of a clock that has since been set back do not expire a lease', () =>
+  play([400, 400, 0], {}, async (stage, ask) => {
+    stage.cluster.network.partition([id(1)], [id(2)]);
+    stage.machine(2).hardware.setOffset(0);
+    await stage.world.sleep(4 * second);
+    const ms = await heldMs(stage, ask, { key: 'lock', taker: 1 }, () => ask(3, 'SET lock first NX PX 1000'));
+    assertWithin(ms, 1_000, 1_100);
+  }));
+
+test('a lease outlasts a move to owners whose clocks are ahead', () =>
+  play([-110, -110, 110, 110, 110], { nodes: 3 }, async (stage, ask) => {
+    for (const number of [4, 5]) await join(stage, number);
+    const ms = await heldMs(stage, ask, { key: 'lock', taker: 5 }, async () => {
+      await ask(1, 'SET lock first NX PX 20000');
+      assert.ok((await stage.timeMs(() => apply(stage))) < 15_000);
+      await stage.world.sleep(4 * second);
+    });
+    assertWithin(ms, 20_000, 20_100);
+  }));

@@ -1,0 +1,201 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import type { NodeId } from '../../../core/config.ts';
+import { compareTimes } from '../../../core/clock/hybrid-logical-clock.ts';
+import { ManualClock } from '../../../../test/support/sim/manual-clock.ts';
+import { NodeClock } from './node-clock.ts';
+
+/** A node clock that "saves" its bound in `saved`. */
+function nodeClock(
+  clock: ManualClock,
+  boundAtStartMs = 0,
+  members = 1,
+): { node: NodeClock; saved: number[] } {
+  const saved: number[] = [];
+  const node = new NodeClock({
+    clock,
+    clockSkewMsMax: 500,
+    members,
+    boundAtStartMs,
+    saveBound: (wallMs) => {
+      saved.push(wallMs);
+      return Promise.resolve();
+    },
+  });
+  return { node, saved };
+}
+
+test('every minted timestamp is below the bound on disk', async () => {
+  const clock = new ManualClock();
+  const { node, saved } = nodeClock(clock);
+  await node.start();
+  for (let step = 0; step < 100; step++) {
+    clock.advance(137);
+    await node.reserve();
+    const reading = node.mint();
+    assert.ok(reading !== undefined && reading.wallMs < (saved.at(-1) ?? 0));
+  }
+  assert.ok(saved.length < 40, 'the bound is moved a good part of a second at a time');
+});
+
+test('a ballot is promised in memory only below a bound on disk, which does not advance without promises', async () => {
+  const clock = new ManualClock();
+  const saved: (readonly number[])[] = [];
+  const saveBound = (...bounds: readonly number[]): Promise<void> => {
+    saved.push(bounds);
+    return Promise.resolve();
+  };
+  const node = new NodeClock({ clock, clockSkewMsMax: 500, boundAtStartMs: 0, saveBound });
+  const mint = async (isPromised: boolean): Promise<boolean> => {
+    await node.reserve(isPromised);
+    const reading = node.mint();
+    return reading !== undefined && node.mayPromise(reading);
+  };
+  assert.equal(await mint(false), false);
+  assert.equal(await mint(true), true);
+  const promisedUntilMs = saved.at(-1)?.[1] ?? 0;
+  assert.ok(promisedUntilMs > clock.wallNow());
+  for (let step = 0; step < 9; step++) {
+    clock.advance(400);
+    await mint(false);
+  }
+  assert.equal(saved.at(-1)?.[1], promisedUntilMs);
+  assert.equal(await mint(true), true);
+});
+
+test('after a restart with the wall clock set back, timestamps continue above the earlier ones', async () => {
+  const clock = new ManualClock();
+  const { node, saved } = nodeClock(clock);
+  await node.start();
+  await node.reserve();
+  const before = node.mint();
+  clock.setWall(clock.wallNow() - 400);
+  const { node: next } = nodeClock(clock, saved.at(-1));
+  const starting = next.start();
+  clock.advance(1_400);
+  await starting;
+  const after = next.mint();
+  assert.ok(before !== undefined && after !== undefined && compareTimes(after, before) > 0);
+});
+
+test('a single node keeps minting increasing timestamps when its clock is set back by an hour', async () => {
+  const clock = new ManualClock(10_000_000);
+  const { node } = nodeClock(clock, 10_000_000 + 3_600_000);
+  await node.start();
+  const first = node.mint();
+  assert.ok(first !== undefined && first.wallMs >= 13_600_000);
+  assert.equal(node.problem, undefined);
+});
+
+test('a future time that no clock shows any more blocks a lone member, and none once a second member has reached it', async () => {
+  const [n2, n3] = ['n2' as NodeId, 'n3' as NodeId];
+  const clock = new ManualClock(10_000_000);
+  const { node } = nodeClock(clock, 13_600_000, 3);
+  await node.start();
+  for (const peer of [n2, n3]) node.told(peer, 10_000_000, 0);
+  assert.equal(node.mint(), undefined);
+  assert.equal(node.problem?.code, 'CLOCK_AHEAD');
+  assert.equal(node.observe({ wallMs: 13_600_000, counter: 0 }), false);
+  // The bounds of members differ by some seconds, and a counter overflow carries into the next millisecond.
+  assert.equal(node.observePeer(n2, { wallMs: 13_598_000, counter: 7 }), true);
+  for (let round = 0; round < 3; round++) assert.ok(node.mint(0xffff) !== undefined);
+  assert.ok(node.last.wallMs > 13_600_000);
+  assert.equal(node.problem, undefined);
+  assert.equal(node.observe({ wallMs: 15_000_000, counter: 0 }), false, 'no further than that');
+});
+
+test('a clock that was ahead leaves no trace once it is right again', async () => {
+  const clock = new ManualClock(10_000_000);
+  const { node, saved } = nodeClock(clock, 0, 3);
+  for (const peer of ['n2', 'n3']) node.told(peer as NodeId, 10_000_000, 0);
+  clock.setWall(38_800_000);
+  assert.equal(node.problem?.code, 'CLOCK_AHEAD');
+  await node.reserve();
+  const reading = node.mint();
+  assert.ok(reading !== undefined && Math.abs(reading.wallMs - 10_000_000) <= 1);
+  await node.stop();
+  assert.ok((saved.at(-1) ?? 0) < 10_002_000, 'a restart begins from the time of the others');
+});
+
+test('a write waits for a slow disk only once, even after a pause', async () => {
+  const clock = new ManualClock();
+  let saveMs = 3_000;
+  let saves = 0;
+  const node = new NodeClock({
+    clock,
+    clockSkewMsMax: 500,
+    members: 3,
+    boundAtStartMs: 0,
+    saveBound: () => {
+      saves++;
+      return new Promise((resolve) => clock.startTimer(saveMs, resolve));
+    },
+  });
+  await node.start();
+  const run = async (ms: number, each: () => void): Promise<void> => {
+    for (let passed = 0; passed < ms; passed += 100) {
+      clock.advance(100);
+      each();
+      // The completion of a save is known a few ticks later.
+      for (let turn = 0; turn < 8; turn++) await Promise.resolve();
+    }
+  };
+  let isWaiting = true;
+  void node.reserve()?.then(() => (isWaiting = false));
+  await run(3_500, () => undefined);
+  assert.equal(isWaiting, true, 'the time has passed the first bound, and no reading may lie above it');
+  await run(3_000, () => undefined);
+  assert.equal(isWaiting, false);
+  await run(60_000, () => assert.equal(node.reserve(), undefined));
+  await run(60_000, () => node.retryBound());
+  assert.equal(node.reserve(), undefined);
+  saveMs = 0;
+  await run(300_000, () => node.retryBound());
+  const before = saves;
+  await run(60_000, () => node.retryBound());
+  assert.equal(saves, before, 'a quick disk has no such work');
+});
+
+test('if the bound cannot be saved, minting is refused once the old bound is reached', async () => {
+  const clock = new ManualClock();
+  let isFull = false;
+  const node = new NodeClock({
+    clock,
+    clockSkewMsMax: 500,
+    boundAtStartMs: 0,
+    saveBound: () => (isFull ? Promise.reject(new Error('disk full')) : Promise.resolve()),
+  });
+  await node.start();
+  isFull = true;
+  clock.advance(700);
+  assert.equal(node.reserve(), undefined);
+  clock.advance(700);
+  await assert.rejects(async () => node.reserve(), /disk full/);
+  isFull = false;
+  await node.reserve();
+  assert.ok(node.mint() !== undefined);
+});
+
+test('a clean stop leaves a bound that the next start need not wait for', async () => {
+  const clock = new ManualClock();
+  const { node, saved } = nodeClock(clock);
+  await node.start();
+  await node.reserve();
+  const last = node.mint();
+  await node.stop();
+  assert.equal(saved.at(-1), (last?.wallMs ?? 0) + 1);
+});
+
+test('a timestamp that is minted while the node stops is also below the bound of the next start', async () => {
+  const clock = new ManualClock();
+  const { node, saved } = nodeClock(clock);
+  await node.start();
+  await node.reserve();
+  node.mint();
+  const stopping = node.stop();
+  await Promise.resolve();
+  clock.setWall(clock.wallNow() + 10);
+  const last = node.mint();
+  await stopping;
+  assert.equal(saved.at(-1), (last?.wallMs ?? 0) + 1);
+});

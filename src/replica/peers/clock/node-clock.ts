@@ -1,0 +1,425 @@
+/**
+ * The node's hybrid logical clock. It follows the cluster time (member-clocks.ts), and stays monotonic across restarts.
+ *
+ * Every timestamp is below an upper bound that is persisted on disk, and a restart continues from that bound. The bound is set one second
+ * ahead, and is extended in the background when half a second is left. So minting a timestamp rarely waits for the disk. On a slow disk the
+ * bound is set further ahead. Otherwise writes would wait for this disk, even when faster replicas could complete them.
+ *
+ * Another persisted bound limits the Paxos ballots that this node may promise in memory, without a disk write (`Store.promise`, F5 in
+ * docs/internals/consensus.md). After a crash, all ballots up to this bound count as promised. So the bound advances only while the node
+ * makes such promises.
+ *
+ * A timestamp that is ahead of the cluster time by more than the allowed skew is neither accepted nor minted. The exception is when all
+ * members' clocks ran ahead together and were then set back. Stored versions then have future timestamps, which new versions must exceed.
+ * So the clock continues from the highest of them, at half the speed of real time, until real time has caught up.
+ *
+ * A timestamp is *confirmed* if this node has checked it against a majority of the clocks, and found it not too far ahead. The latest
+ * confirmed timestamp is saved with the bound, and heartbeats carry it while it is in the future. A member adopts it from any single peer,
+ * so new members and nodes with empty disks learn it too. A timestamp that a node took only from its own clock is never spread this way.
+ */
+
+import { defaultTiming, type NodeConfig, type NodeId, type Timing } from '../../../core/config.ts';
+import { errorCodeOf, errorMessageOf, type ErrorCode } from '../../../core/errors.ts';
+import { durationText } from '../../../core/text/format-duration.ts';
+import { HybridLogicalClock, type HlcTime } from '../../../core/clock/hybrid-logical-clock.ts';
+import { levelFor } from '../../../core/ring/cluster-level.ts';
+import { owningMembers, type PlacementTable } from '../../../core/ring/placement.ts';
+import type { TimeBounds } from '../../../core/clock/time-bounds.ts';
+import type { Clock } from '../../../ports/clock.ts';
+import { sleep } from '../../../ports/clock.ts';
+import { MajorityClock } from './majority-clock.ts';
+import { MemberClocks } from './member-clocks.ts';
+import { beatsPerRotation } from '../liveness/probe-schedule.ts';
+
+/** The minimum lead of the persisted bound over the clock. A restart after a crash may have to wait this long. */
+const boundAheadMs = 1_000;
+/** The bound's lead, as a multiple of the duration of the last save. The next save starts when half of the lead is left. */
+const savesAhead = 4;
+/** The maximum lead of the persisted bound over the clock. */
+const boundAheadMsMax = 30_000;
+/** Each save keeps at least this fraction of the previous lead, so that the lead shrinks only gradually after a slow save. */
+const slownessKept = 0.8;
+/**
+ * How far members' timestamps may differ while they are in the future. They can differ because each member persists its own bound, and
+ * because a member may have been cut off from the others for a while.
+ */
+const reachedSpreadMs = 60_000;
+
+/** While timestamps are in the future, they advance at this fraction of the speed of real time. */
+export const aheadRate = 0.5;
+
+/** The parts of the cluster record that the clock depends on. */
+export interface ClockTerms {
+  readonly config: Pick<NodeConfig, 'id' | 'members'>;
+  readonly placement: PlacementTable;
+  /** Removed members. Heartbeats probe them too, which lengthens the interval between clock readings. */
+  readonly removed?: readonly NodeId[];
+}
+
+export interface ClockProblem {
+  readonly ok: false;
+  readonly code: ErrorCode;
+  readonly message: string;
+}
+
+export interface NodeClockOptions extends Partial<Pick<Timing, 'heartbeatMs' | 'peerDownAfterMs'>> {
+  readonly clock: Clock;
+  readonly clockSkewMsMax: number;
+  /** The cluster size, including this node, to assume until `follow` is called. */
+  readonly members?: number;
+  readonly boundAtStartMs: number;
+  /** The upper bound on the timestamps of ballots that this node may have promised before the restart. */
+  readonly promisedUntilMs?: number;
+  /** The latest confirmed timestamp from before the restart. */
+  readonly confirmedMs?: number;
+  /** Persists both bounds and the confirmed timestamp. Never called concurrently. */
+  readonly saveBound: (wallMs: number, promisedUntilMs: number, confirmedMs: number) => Promise<void>;
+}
+
+export class NodeClock {
+  readonly #clock: Clock;
+  readonly #hybrid: HybridLogicalClock;
+  readonly #members: MemberClocks;
+  readonly #majority: MajorityClock;
+  readonly #clockSkewMsMax: number;
+  /** True in a single-node cluster, where there are no other clocks to compare with. */
+  #isAlone: boolean;
+  readonly #saveBound: NodeClockOptions['saveBound'];
+  #boundMs: number;
+  #aheadMs = boundAheadMs;
+  /**
+   * The reference point from which the clock advances while it is in the future: a timestamp, and the monotonic time at which the clock had
+   * that value.
+   */
+  #anchor = { readingMs: 0, sinceMs: 0 };
+  #confirmedMs: number;
+  /** Whether the compatibility level allows saving and sending `#confirmedMs`. */
+  #sharesConfirmed = false;
+  #isFollowing = false;
+  #promisedUntilMs: number;
+  /** True if a ballot has been promised in memory since the bound was last extended. */
+  #isPromising = false;
+  #hasPromised = false;
+  #extending: Promise<void> | undefined;
+  #boundError: unknown;
+  /** The highest wall time that this machine has reported to peers. They may have derived timestamps from that time. */
+  #toldMs = 0;
+
+  constructor(options: NodeClockOptions) {
+    this.#clock = options.clock;
+    this.#clockSkewMsMax = options.clockSkewMsMax;
+    this.#saveBound = options.saveBound;
+    this.#boundMs = options.boundAtStartMs;
+    this.#promisedUntilMs = options.promisedUntilMs ?? 0;
+    this.#confirmedMs = options.confirmedMs ?? 0;
+    this.#hybrid = new HybridLogicalClock({ wallMs: options.boundAtStartMs, counter: 0 });
+    const { members = 1 } = options;
+    this.#isAlone = members === 1;
+    // Half of the allowed skew is for this clock and half for a peer's, so two members never differ by more than the allowed skew.
+    const toleranceMs = options.clockSkewMsMax / 2;
+    this.#members = new MemberClocks({ members, toleranceMs });
+    this.#majority = new MajorityClock({ ...defaultTiming, ...options });
+  }
+
+  /** Applies the members, partition owners and compatibility level of a new cluster record. */
+  follow({ config, placement, removed = [] }: ClockTerms): void {
+    // Confirm the current timestamp before the membership changes. The timestamp has been checked against the previous members' clocks, but
+    // the new members do not know it yet.
+    if (this.#isFollowing) this.#confirm();
+    this.#isFollowing = true;
+    const peers = config.members.map(({ id }) => id).filter((id) => id !== config.id);
+    this.#isAlone = peers.length === 0;
+    this.#members.setPeers(peers);
+    this.#majority.beatsPerReading = beatsPerRotation({
+      peers: peers.length + removed.length,
+      level: placement.level,
+    });
+    const owners = owningMembers(placement);
+    const owningPeers = owners.filter((owner) => owner !== config.id).sort();
+    this.#majority.setOwners({ peers: owningPeers, hasSelf: owners.includes(config.id) }, this.monotonicNow);
+    this.#sharesConfirmed = placement.level >= levelFor.confirmedTimestamps;
+  }
+
+  /** True once the clocks of a majority of the members are known, including this node's. */
+  get hasHeardMajority(): boolean {
+    return this.#members.hasMajority;
+  }
+
+  /** True once a peer has reported its time, or if this node is the only member. */
+  get hasHeardPeer(): boolean {
+    return this.#members.hasHeardPeer;
+  }
+
+  /**
+   * True if this node owns partitions, or has heard from a node that does. Until then, a new member may not know the cluster's latest
+   * timestamp.
+   */
+  get hasHeardOwner(): boolean {
+    return this.#majority.hasHeardOwner;
+  }
+
+  /** The bounds on the current time that atomic updates use to set expiries and to decide whether a key has expired. */
+  timeBounds(): TimeBounds {
+    const [machineMs, monotonicMs] = [this.#clock.wallNow(), this.#clock.monotonicNow()];
+    const agreedMs = this.#members.agreedMs(machineMs, monotonicMs);
+    return this.#majority.bounds({ machineMs, agreedMs, monotonicMs });
+  }
+
+  /** The cluster time. It is this machine's own clock, unless most other members show a different time. */
+  get wallNow(): number {
+    return this.#members.agreedMs(this.#clock.wallNow(), this.#clock.monotonicNow());
+  }
+
+  get monotonicNow(): number {
+    return this.#clock.monotonicNow();
+  }
+
+  /** A lower bound on the next timestamp. */
+  get nextMs(): number {
+    return Math.max(this.wallNow, this.#hybrid.lastMs);
+  }
+
+  /** The current time on the scale of new timestamps. It is ahead of `wallNow` after all clocks have been set back. */
+  get timestampNow(): number {
+    return this.isAheadOfMembers ? this.wallNow : this.nextMs;
+  }
+
+  get last(): HlcTime {
+    return this.#hybrid.last;
+  }
+
+  /** Why this node can't mint timestamps; undefined if it can. */
+  get mintProblem(): ClockProblem | undefined {
+    if (this.#boundError !== undefined) {
+      const message = `this node cannot timestamp writes, because the upper bound of its clock cannot be saved to disk: ${errorMessageOf(this.#boundError)}`;
+      return { ok: false, code: errorCodeOf(this.#boundError), message };
+    }
+    if (!this.isAheadOfMembers) return undefined;
+    const message =
+      'this node has issued timestamps far ahead of the clocks of the other members, so they would reject its writes; ' +
+      'see docs/operations/troubleshooting.md, "Clocks"';
+    return { ok: false, code: 'CLOCK_AHEAD', message };
+  }
+
+  /** Like `mintProblem`, but also reports a wrong machine clock that the other members have outvoted. */
+  get problem(): ClockProblem | undefined {
+    const wallMs = this.#clock.wallNow();
+    const wrongByMs = wallMs - this.#members.agreedMs(wallMs, this.#clock.monotonicNow());
+    if (wrongByMs === 0) return this.mintProblem;
+    const difference = `${durationText(Math.abs(wrongByMs))} ${wrongByMs > 0 ? 'ahead of' : 'behind'}`;
+    const message = `the clock of this machine is ${difference} the clocks of most members, so the node uses their time instead; check NTP`;
+    return this.mintProblem ?? { ok: false, code: wrongByMs > 0 ? 'CLOCK_AHEAD' : 'CLOCK_BEHIND', message };
+  }
+
+  /**
+   * Waits until the wall clock has reached the bound from before the restart, which takes at most about a second. In a single-node cluster,
+   * the node then extends the bound immediately. Otherwise it defers this until it needs a timestamp, because its clock may be wrong and no
+   * peer has checked it yet.
+   */
+  async start(): Promise<void> {
+    const behindMs = this.#boundMs - this.#clock.wallNow();
+    if (behindMs > 0 && behindMs <= 2 * boundAheadMs) await sleep(this.#clock, behindMs);
+    if (this.#isAlone) await this.#extend();
+  }
+
+  /**
+   * Extends the persisted bound if the clock is close to it. Returns a `Promise` that must be awaited before `mint`, or undefined if no
+   * wait is needed. The `Promise` rejects if the bound can't be saved (e.g. `DISK_FULL`). Set `forPromises` to also extend the bound on
+   * ballots promised in memory.
+   */
+  reserve(forPromises = false): Promise<void> | undefined {
+    this.#isPromising ||= forPromises;
+    this.#hasPromised ||= forPromises;
+    const untilMs = forPromises ? Math.min(this.#boundMs, this.#promisedUntilMs) : this.#boundMs;
+    const leftMs = untilMs - Math.max(this.#hybrid.lastMs, this.wallNow);
+    if (leftMs > this.#aheadMs / 2) return undefined;
+    const extending = this.#extend();
+    if (leftMs <= 1) return extending;
+    // Ignore a failure for now: a later call reports it, once the clock reaches the bound.
+    extending.catch(() => undefined);
+    return undefined;
+  }
+
+  /** True if this ballot may be promised in memory. */
+  mayPromise({ wallMs }: HlcTime): boolean {
+    return wallMs <= this.#promisedUntilMs;
+  }
+
+  /**
+   * Called at each heartbeat. Retries a failed save of the bound, so that the problem clears once its cause is gone. On a slow disk it also
+   * keeps the bound ahead while no client writes; otherwise each write after a pause would wait for a save.
+   */
+  retryBound(): void {
+    if (this.#boundError !== undefined) this.#extend().catch(() => undefined);
+    else if (this.#aheadMs > boundAheadMs) this.reserve(this.#hasPromised)?.catch(() => undefined);
+    this.#followTime();
+    this.timeBounds();
+  }
+
+  /**
+   * While the clock is in the future, advances it at half the speed of real time, until real time has caught up. Without this, only its
+   * logical counter would grow, and caches could not tell from a timestamp how long ago a value was written. All members follow the highest
+   * timestamp. A peer's timestamp replaces `#anchor` only if it is ahead of the value extrapolated from `#anchor`, so that members don't
+   * speed each other up.
+   */
+  #followTime(): void {
+    const { lastMs } = this.#hybrid;
+    const nowMs = this.monotonicNow;
+    const dueMs = this.#anchor.readingMs + Math.floor((nowMs - this.#anchor.sinceMs) * aheadRate);
+    const wallMs = this.wallNow;
+    if (lastMs > dueMs || !this.#isAhead(lastMs, wallMs) || this.isAheadOfMembers) {
+      this.#anchor = { readingMs: lastMs, sinceMs: nowMs };
+      return;
+    }
+    this.reserve()?.catch(() => undefined);
+    const nextMs = Math.min(dueMs, this.#boundMs - 1);
+    if (nextMs > lastMs) this.observe({ wallMs: nextMs, counter: 0 }, wallMs);
+  }
+
+  /**
+   * Mints `count` timestamps that are later than all previous ones, and returns the first. The rest have consecutive counter values.
+   * Returns undefined if most members would reject the timestamp (`CLOCK_AHEAD`).
+   */
+  mint(count = 1): HlcTime | undefined {
+    const wallMs = this.wallNow;
+    return this.#hybrid.mint(wallMs, this.#limitMs(wallMs), count);
+  }
+
+  /**
+   * Advances the clock past a received timestamp. Returns false if the timestamp is too far ahead. To observe many timestamps, read
+   * `wallNow` once and pass it as `wallMs`.
+   */
+  observe(seen: HlcTime, wallMs = this.wallNow): boolean {
+    if (!this.#hybrid.observe(seen, this.#limitMs(wallMs))) return false;
+    // Persist a future timestamp immediately, because it could not be recovered from any wall clock after a restart.
+    if (seen.wallMs > this.#boundMs && this.#isAhead(seen.wallMs, wallMs)) {
+      this.#extend().catch(() => undefined);
+    }
+    return true;
+  }
+
+  /** Like `observe`, for a peer's highest timestamp. */
+  observePeer(peer: NodeId, seen: HlcTime): boolean {
+    const wallMs = this.wallNow;
+    if (this.#isAhead(seen.wallMs, wallMs)) this.#members.hasStamped(peer, seen.wallMs);
+    return this.observe(seen, wallMs);
+  }
+
+  /** Returns this machine's uncorrected wall time for a reply to a peer, and records that it was reported. */
+  tell(): number {
+    const wallMs = this.#clock.wallNow();
+    this.#toldMs = Math.max(this.#toldMs, wallMs);
+    return wallMs;
+  }
+
+  /** The latest confirmed timestamp, for a reply to a member. Returns an empty object unless the timestamp is in the future. */
+  tellConfirmed(): { readonly confirmedMs?: number } {
+    const confirmedMs = this.#confirm();
+    return this.#sharesConfirmed && this.#isAhead(confirmedMs, this.wallNow) ? { confirmedMs } : {};
+  }
+
+  /** Records a peer's machine time, and its confirmed timestamp if it sent one. The request was sent at `askedAtMs`, in monotonic time. */
+  told(peer: NodeId, wallMs: number, askedAtMs: number, confirmedMs = 0): void {
+    const isNews = this.isTooFarAhead({ wallMs: confirmedMs });
+    this.#confirmedMs = Math.max(this.#confirmedMs, confirmedMs);
+    // Use the next millisecond, which exceeds every timestamp in the confirmed millisecond, whatever its counter.
+    if (isNews) this.observe({ wallMs: confirmedMs + 1, counter: 0 });
+    if (this.#isAhead(wallMs, this.wallNow)) this.#members.hasReached(peer, wallMs);
+    this.#majority.told(peer, this.#members.told(peer, wallMs, { askedAtMs, nowMs: this.monotonicNow }));
+  }
+
+  /** True if this node's clock is too far ahead of the other members, so `mint` would fail. */
+  get isAheadOfMembers(): boolean {
+    return this.isTooFarAhead({ wallMs: this.#hybrid.lastMs });
+  }
+
+  /** True if a peer's clock lags too far, judged by `fresh`: a timestamp that the peer minted at most `ageMsMax` ago. */
+  isTooFarBehind(fresh: HlcTime, ageMsMax: number, wallMs = this.wallNow): boolean {
+    return fresh.wallMs < wallMs - this.#clockSkewMsMax - ageMsMax;
+  }
+
+  isTooFarAhead(seen: Pick<HlcTime, 'wallMs'>): boolean {
+    return seen.wallMs > this.#limitMs(this.wallNow);
+  }
+
+  /** Saves an exact bound on a clean stop, so that the next start need not wait. */
+  async stop(): Promise<void> {
+    await this.#extending?.catch(() => undefined);
+    let boundMs: number;
+    // A write in flight may still mint a timestamp during the save.
+    do {
+      boundMs = this.#hybrid.lastMs + 1;
+      await this.#saveBound(boundMs, Math.min(this.#promisedUntilMs, boundMs), this.#confirmedToSave());
+    } while (this.#hybrid.lastMs >= boundMs);
+  }
+
+  /**
+   * Confirms the current timestamp, provided that a majority of the clocks is known and the timestamp is not too far ahead of them. Returns
+   * the latest confirmed timestamp.
+   */
+  #confirm(): number {
+    if (this.#members.hasMajority && !this.isAheadOfMembers)
+      this.#confirmedMs = Math.max(this.#confirmedMs, this.#hybrid.lastMs);
+    return this.#confirmedMs;
+  }
+
+  /**
+   * The confirmed timestamp to persist. Once a majority of the clocks is known, the result is at least the current cluster time, to cover
+   * timestamps minted just after the save.
+   */
+  #confirmedToSave(): number {
+    const confirmedMs = Math.max(this.#confirm(), this.#members.hasMajority ? this.wallNow : 0);
+    return this.#sharesConfirmed ? confirmedMs : 0;
+  }
+
+  #isAhead(readingMs: number, wallMs: number): boolean {
+    return readingMs > wallMs + this.#clockSkewMsMax;
+  }
+
+  /** The highest timestamp that most members currently accept. */
+  #limitMs(wallMs: number): number {
+    const { lastMs } = this.#hybrid;
+    const reachedMs = Math.max(
+      this.#members.reachedMs(Math.max(lastMs, this.#toldMs), lastMs),
+      this.#confirmedMs,
+    );
+    // Even with correct clocks, members' timestamps can get ahead of the cluster time by up to twice the allowed skew.
+    const spreadMs = reachedMs > wallMs + 2 * this.#clockSkewMsMax ? reachedSpreadMs : 0;
+    return Math.max(wallMs + this.#clockSkewMsMax, reachedMs + spreadMs);
+  }
+
+  #extend(): Promise<void> {
+    this.#extending ??= this.#extendOnce().then(
+      () => this.#extended(undefined),
+      (error: unknown) => {
+        this.#extended(error);
+        throw error;
+      },
+    );
+    return this.#extending;
+  }
+
+  async #extendOnce(): Promise<void> {
+    const nextMs = (): number => Math.max(this.#hybrid.lastMs, this.wallNow);
+    do {
+      const beganAtMs = this.monotonicNow;
+      const bound = nextMs() + this.#aheadMs;
+      const promisedUntilMs = this.#isPromising ? bound : this.#promisedUntilMs;
+      this.#isPromising = false;
+      await this.#saveBound(bound, promisedUntilMs, this.#confirmedToSave());
+      this.#boundMs = Math.max(this.#boundMs, bound);
+      this.#promisedUntilMs = promisedUntilMs;
+      const wantedMs = Math.max(
+        savesAhead * (this.monotonicNow - beganAtMs),
+        slownessKept * this.#aheadMs,
+        boundAheadMs,
+      );
+      this.#aheadMs = Math.min(Math.ceil(wantedMs), boundAheadMsMax);
+    } while (this.#boundMs <= nextMs());
+  }
+
+  #extended(error: unknown): void {
+    this.#extending = undefined;
+    this.#boundError = error;
+  }
+}

@@ -1,0 +1,139 @@
+/** A cluster agrees on one random id, keeps it through lost disks, and keeps the disks of other clusters out. */
+
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { assertAllFound, join, until, writeAll } from '../../../../test/support/replica/members-stage.ts';
+import {
+  keyOf,
+  playOnStage,
+  second,
+  someValue,
+  type Stage,
+} from '../../../../test/support/replica/stage-harness-contract.ts';
+import { first, playInRegions } from '../../../../test/support/sim/two-regions.ts';
+import { isClusterId } from '../../../core/ring/cluster-id.ts';
+import { firstLevel, latestLevel, levelFor } from '../../../core/ring/cluster-level.ts';
+
+/** Founded as in production: at the first compatibility level, which rises immediately. */
+const founded = { foundingLevel: undefined } as const;
+
+/** Waits until all nodes serve, are connected, and have one id. */
+async function agreedId(stage: Stage): Promise<string> {
+  const { cluster } = stage;
+  const ids = (): Set<string | undefined> => new Set(cluster.nodes.map(({ api }) => api?.members.record.id));
+  await until(stage, () => cluster.isConnected && ids().size === 1 && !ids().has(undefined));
+  const [id = ''] = ids();
+  assert.ok(isClusterId(id));
+  return id;
+}
+
+test('founders that start together agree on one id, and each cluster gets another', async () => {
+  const ids = new Set<string>();
+  for (const [seed, nodes] of [3, 3, 5, 9].entries()) {
+    await playOnStage({ ...founded, seed, nodes }, async (stage) => void ids.add(await agreedId(stage)));
+  }
+  assert.equal(ids.size, 4);
+});
+
+test('a cluster gets its id when its last founder starts, and a node that joins has it too', () =>
+  playOnStage({ ...founded, started: 2 }, async (stage) => {
+    await until(stage, () => stage.node(1).members.record.level === latestLevel);
+    await stage.world.sleep(10 * second);
+    assert.equal(stage.node(1).members.record.id, undefined);
+    stage.cluster.start(stage.machine(3));
+    const id = await agreedId(stage);
+    await join(stage, 4);
+    assert.equal(await agreedId(stage), id);
+  }));
+
+test('a node whose disk is from before the upgrade adopts the id', () =>
+  playOnStage({ foundingLevel: firstLevel, upgrade: 'manual' }, async (stage) => {
+    await writeAll(stage, 1);
+    const before = stage.machine(3).snapshotDisk();
+    assert.equal(stage.node(1).members.record.id, undefined);
+    await stage.node(1).members.upgrade();
+    const id = await agreedId(stage);
+    stage.machine(3).rollBackDisk(before);
+    stage.cluster.start(stage.machine(3));
+    assert.equal(await agreedId(stage), id);
+    await assertAllFound(stage, [3]);
+  }));
+
+test('a majority with empty disks takes the id and the data of the member that starts after it', () =>
+  playOnStage(founded, async (stage) => {
+    const { cluster, world } = stage;
+    const id = await agreedId(stage);
+    await writeAll(stage, 1);
+    await world.sleep(second);
+    await stage.machine(1).stop();
+    for (const number of [2, 3]) stage.machine(number).replaceDisk();
+    assert.ok(await cluster.startAll(10 * second, cluster.nodes.slice(1)));
+    await until(stage, () => stage.node(2).members.record.level === latestLevel);
+    await world.sleep(10 * second);
+    cluster.start(stage.machine(1));
+    assert.equal(await agreedId(stage), id);
+    await world.sleep(30 * second);
+    await assertAllFound(stage, [1, 2, 3]);
+  }));
+
+test('regions that met before they had ids get one each, and learn that of the other', () =>
+  playInRegions({ foundingLevel: levelFor.clusterIds - 1, upgrade: 'manual' }, async (regions) => {
+    const { eu, us, world } = regions;
+    await regions.join();
+    await first(eu).members.upgrade();
+    await world.sleep(5 * second);
+    // The record of `us` may not have the field yet.
+    assert.equal(first(us).members.record.regions?.others[0]?.id, undefined);
+    await first(us).members.upgrade();
+    await world.sleep(10 * second);
+    const records = [eu, us].map((region) => first(region).members.record);
+    const ids = records.map(({ id }) => id ?? '');
+    assert.equal(new Set(ids.filter(isClusterId)).size, 2);
+    assert.deepEqual(
+      records.map((record) => record.regions?.others[0]?.id),
+      ids.toReversed(),
+    );
+    assert.equal((await first(eu).put({ key: keyOf(1), value: someValue })).kind, 'stored');
+    await world.sleep(5 * second);
+    assert.equal((await first(us).get({ key: keyOf(1) })).kind, 'found');
+  }));
+
+for (const [what, hasId] of [
+  ['with its own id', true],
+  ['from before it had an id', false],
+] as const) {
+  test(`the disk of an earlier cluster, ${what}, brings no data in and stops no node`, () =>
+    playOnStage({ foundingLevel: firstLevel, upgrade: 'manual' }, async (stage) => {
+      const { cluster, world } = stage;
+      if (hasId) await stage.node(1).members.upgrade();
+      assert.equal((await stage.node(3).put({ key: keyOf(999), value: someValue })).kind, 'stored');
+      await world.sleep(second);
+      const foreign = stage.machine(3).snapshotDisk();
+      for (const machine of cluster.nodes) machine.replaceDisk();
+      assert.ok(await cluster.startAll(10 * second));
+      await until(stage, () => cluster.isConnected);
+      await stage.node(1).members.upgrade();
+      const id = await agreedId(stage);
+      const own = stage.machine(3).snapshotDisk();
+      const incarnations = [1, 2].map((number) => stage.node(number).incarnation);
+
+      stage.machine(3).rollBackDisk(foreign);
+      cluster.start(stage.machine(3));
+      await world.sleep(30 * second);
+      assert.ok(
+        stage
+          .node(3)
+          .peers()
+          .every(({ up }) => !up),
+      );
+      assert.deepEqual(
+        [1, 2].map((number) => stage.node(number).incarnation),
+        incarnations,
+      );
+
+      stage.machine(3).rollBackDisk(own);
+      cluster.start(stage.machine(3));
+      assert.equal(await agreedId(stage), id);
+      assert.equal((await stage.node(1).get({ key: keyOf(999) })).kind, 'missing');
+    }));
+}

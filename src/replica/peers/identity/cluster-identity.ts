@@ -1,0 +1,80 @@
+/**
+ * The cluster id that this node presents to its peers (`core/ring/cluster-id.ts`).
+ *
+ * Members connect only if their ids are equal. A node's cluster record may lack the id, because its disk is empty or restored, or because
+ * it missed the version that introduced the id. Such a node must first adopt the id from a peer. A peer's reply does not prove that its id
+ * is the right one, since addresses are reused. The node adopts a member's id in two cases:
+ *
+ * - The two nodes have met before: either node remembers the other's disk generation (a random id of the data directory).
+ * - This node has never met that member, and each has reached the other at its configured address. With a stale address, only one of the
+ *   two directions would work.
+ *
+ * This node does not join if it remembers a different disk generation for that member, and the member does not know this node. In that
+ * case, this node's data belongs to another cluster.
+ *
+ * An adopted id is persisted only later, when the cluster record that contains it arrives. If the node crashes before then, it adopts the
+ * id again.
+ */
+
+import type { NodeId } from '../../../core/config.ts';
+import type { ClusterRecord } from '../../../core/ring/cluster-record.ts';
+import type { Observer } from '../../../ports/observer.ts';
+import type { ClusterAdmission, ClusterOffer, Introduction } from '../../../ports/transport.ts';
+import type { LifeMemory } from './incarnation-check.ts';
+
+export class ClusterIdentity implements ClusterAdmission {
+  readonly #memory: Pick<LifeMemory, 'known'>;
+  readonly #observer: Observer;
+  #id: string | undefined;
+  /** The latest cluster id offered by each member, on inbound and on outbound connections. */
+  readonly #offered = { inbound: new Map<NodeId, string>(), outbound: new Map<NodeId, string>() };
+  /** Members whose cluster id this node has declined. Used to log the warning only once per member. */
+  readonly #declined = new Set<NodeId>();
+
+  constructor(memory: Pick<LifeMemory, 'known'>, observer: Observer) {
+    this.#memory = memory;
+    this.#observer = observer;
+  }
+
+  get id(): string | undefined {
+    return this.#id;
+  }
+
+  /** Takes the id from the current cluster record. A record without an id does not clear an adopted id. */
+  follow({ id }: Pick<ClusterRecord, 'id'>): void {
+    this.#id = id ?? this.#id;
+  }
+
+  hasMet({ id, log }: Introduction): boolean {
+    return this.#memory.known(id)?.log.generation === log.generation;
+  }
+
+  consider(peer: NodeId, offer: ClusterOffer, direction: 'inbound' | 'outbound'): boolean {
+    if (this.#id !== undefined) return false;
+    const { clusterId } = offer;
+    const knownDisk = this.#memory.known(peer)?.log.generation;
+    if (!offer.hasMet && knownDisk !== offer.disk) {
+      if (knownDisk !== undefined) {
+        // Warn only on outbound connections, because an inbound handshake doesn't report whether the peer has met this node.
+        if (direction === 'outbound') this.#logDeclined(peer, clusterId);
+        return false;
+      }
+      this.#offered[direction].set(peer, clusterId);
+      if (this.#offered.inbound.get(peer) !== this.#offered.outbound.get(peer)) return false;
+    }
+    this.#id = clusterId;
+    this.#observer.log('info', 'cluster-id.adopted', `adopted the cluster id ${clusterId} from ${peer}`, {
+      peer,
+    });
+    return true;
+  }
+
+  #logDeclined(peer: NodeId, clusterId: string): void {
+    if (this.#declined.has(peer)) return;
+    this.#declined.add(peer);
+    const message =
+      `${peer} belongs to cluster ${clusterId}, but this data directory was used with another ${peer}, so this node may belong to ` +
+      `a different cluster. Check the peer addresses. To join ${peer}'s cluster, start this node with an empty data directory`;
+    this.#observer.log('warn', 'cluster-id.declined', message, { peer });
+  }
+}

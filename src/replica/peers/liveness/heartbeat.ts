@@ -1,0 +1,125 @@
+/**
+ * Sends heartbeat probes to peers, on the schedule from probe-schedule.ts. Each reply shows that the peer is alive. It also carries the
+ * peer's clock, its condition (status flags and progress counters) and the Merkle hash of the partitions that both nodes own.
+ */
+
+import type { NodeId, Timing } from '../../../core/config.ts';
+import type { Clock } from '../../../ports/clock.ts';
+import type { NodeCondition, Ping, Reply } from '../../../protocol/messages.ts';
+import { replicaLimits } from '../../replica-limits.ts';
+import type { PeerHealth } from './peer-health.ts';
+import { ProbeSchedule } from './probe-schedule.ts';
+import type { RemoteCalls } from '../rpc/remote-calls.ts';
+
+export type Pong = Extract<Reply, { readonly kind: 'pong' }>;
+
+export interface HeartbeatOptions {
+  readonly self: NodeId;
+  readonly timing: Pick<Timing, 'heartbeatMs' | 'peerDownAfterMs' | 'clockSkewMsMax'>;
+  readonly clock: Pick<Clock, 'monotonicNow'>;
+  readonly health: PeerHealth;
+  /** Returns the RPC client of the current configuration epoch. */
+  readonly calls: () => Pick<RemoteCalls, 'ask'>;
+  readonly pingFor: (peer: NodeId) => Ping;
+  readonly condition: () => NodeCondition;
+  /** Called with each reply to a probe. `askedAtMs` is the monotonic time at which the probe was sent. */
+  readonly onPong: (peer: NodeId, pong: Pong, askedAtMs: number) => void;
+  /**
+   * Called with the peers that have just missed a probe. The callback can alert nodes that also monitor those peers, but that this
+   * `Heartbeat` does not probe.
+   */
+  readonly onSuspects?: (peers: readonly NodeId[]) => void;
+}
+
+export class Heartbeat {
+  readonly #options: HeartbeatOptions;
+  readonly #schedule: ProbeSchedule;
+  /** This node's condition as last announced, and the offset of its wall clock from its monotonic clock at that time. */
+  #announced: { readonly state: string; readonly offsetMs: number } | undefined;
+
+  constructor(options: HeartbeatOptions) {
+    this.#options = options;
+    this.#schedule = new ProbeSchedule(options.self);
+  }
+
+  /** See `ProbeSchedule.setPeers`. */
+  setPeers(peers: readonly NodeId[], level: number, phase = 0): void {
+    this.#schedule.setPeers(peers, level, phase);
+  }
+
+  /** Called every `heartbeatMs`. */
+  beat(): void {
+    const { self, health, clock, timing, onSuspects } = this.#options;
+    const nowMs = clock.monotonicNow();
+    const { peers, rumours } = this.#schedule.beat({
+      isUp: (peer) => health.isUp(peer, nowMs),
+      isOverdue: (peer) => health.unansweredMs(peer, nowMs) >= timing.heartbeatMs / 2,
+      hasNews: this.#schedule.spreadsRumours && this.#takeNews(nowMs),
+    });
+    for (const peer of peers) this.probe(peer, rumours);
+    const suspects = rumours.filter((node) => node !== self);
+    if (suspects.length > 0) onSuspects?.(suspects);
+  }
+
+  /**
+   * Sends rumours (gossiped requests to probe a node) to all live peers, which then probe the named nodes immediately. By default, the
+   * rumour names this node. The cluster's compatibility level must support rumours.
+   */
+  announce(rumours: readonly NodeId[] = [this.#options.self]): void {
+    const { health, clock } = this.#options;
+    const nowMs = clock.monotonicNow();
+    for (const peer of this.#schedule.peers) if (health.isUp(peer, nowMs)) this.probe(peer, rumours);
+  }
+
+  /** Schedules a probe of a peer for the next heartbeat, regardless of its position in the round-robin order. */
+  probeNext(peer: NodeId): void {
+    this.#schedule.probed(peer);
+  }
+
+  onRumours(from: NodeId, rumours: readonly NodeId[]): void {
+    for (const peer of this.#schedule.hear(from, rumours)) this.probe(peer);
+  }
+
+  probe(peer: NodeId, rumours: readonly NodeId[] = []): void {
+    const { health, clock, timing, calls, pingFor, onPong } = this.#options;
+    const askedAtMs = clock.monotonicNow();
+    health.probed(peer, askedAtMs);
+    this.#schedule.probed(peer);
+    const ping = rumours.length === 0 ? pingFor(peer) : { ...pingFor(peer), rumours };
+    calls().ask([peer], ping, timing.peerDownAfterMs, (_, result) => {
+      if (result.kind !== 'pong') return;
+      this.#schedule.answered(peer);
+      onPong(peer, result, askedAtMs);
+    });
+  }
+
+  /**
+   * How long a peer has been unresponsive; `Infinity` if it is down. A healthy but idle peer may send nothing for seconds, so this method
+   * probes a peer that has been silent. It returns the time since that probe until the reply is overdue, and the full length of the silence
+   * after that.
+   */
+  stalledMs(peer: NodeId): number {
+    const { health, clock } = this.#options;
+    const nowMs = clock.monotonicNow();
+    const quietMs = health.msWithout(peer, nowMs);
+    if (quietMs <= replicaLimits.quietPeerMs || quietMs === Infinity) return quietMs;
+    if (!health.isProbed(peer)) this.probe(peer);
+    const unansweredMs = health.unansweredMs(peer, nowMs);
+    return unansweredMs < replicaLimits.quietPeerMs ? unansweredMs : quietMs;
+  }
+
+  /**
+   * Whether this node's condition has changed, or its wall clock has jumped, since the last call. A progress counter counts as changed only
+   * when it reaches or leaves zero.
+   */
+  #takeNews(nowMs: number): boolean {
+    const { wallMs, toFetch, toHandOver, confirmedMs: _, regionLag, ...flags } = this.#options.condition();
+    const state = JSON.stringify([flags, toFetch === 0, toHandOver === 0, regionLag?.ms === Infinity]);
+    const offsetMs = wallMs - nowMs;
+    const before = this.#announced;
+    const isStepped =
+      Math.abs(offsetMs - (before?.offsetMs ?? offsetMs)) > this.#options.timing.clockSkewMsMax / 10;
+    this.#announced = { state, offsetMs };
+    return isStepped || state !== before?.state;
+  }
+}

@@ -1,0 +1,250 @@
+/**
+ * Ranks peers by responsiveness, to decide the order in which reads query them. It never affects ownership or the targets of writes. It
+ * does no I/O, and takes `nowMs` as an argument.
+ *
+ * A peer becomes *suspect* after `strikesMax` consecutive strikes. A request counts as a strike if it times out, or if its latency is far
+ * above both that of the other peers and this peer's best. Strikes less than `strikeSpacingMs` apart count as one, because a single pause
+ * hits all requests in flight. Reads query a suspect last, so a slow peer delays only the first few requests. Heartbeats and probes
+ * continue, and two consecutive fast replies clear the suspicion.
+ *
+ * A node does not blame its peers for its own stalls (Lifeguard, Dadgar et al. 2017). A timer that fires late reveals a stall. Requests
+ * that were in flight during the stall do not count against any peer. Latency is an exponentially weighted average over small replies to
+ * reads and heartbeats. Writes are excluded, because fsync time does not show how fast a peer reads.
+ */
+
+import type { NodeId } from '../../../core/config.ts';
+import { replicaLimits } from '../../replica-limits.ts';
+import { LatencyQuantile } from './latency-quantile.ts';
+
+/** The time at which a request was sent, and the current time. Both are monotonic. */
+export interface RequestTimes {
+  readonly sentAtMs: number;
+  readonly nowMs: number;
+}
+
+/**
+ * A peer's position in the read order: 0 is normal and queried first, 1 is clearly slower than the fastest peer, and 2 is suspect and
+ * queried last.
+ */
+export type PeerRank = 0 | 1 | 2;
+
+interface PeerRecord {
+  /** The moving average of the reply latency; undefined until the first reply on this connection. */
+  averageMs: number | undefined;
+  /** The lowest latency seen on this connection, which approximates the network round-trip time. */
+  quickestMs: number;
+  strikes: number;
+  lastStrikeMs: number;
+  isSuspect: boolean;
+  fastInRow: number;
+  lastProbeMs: number;
+  rank: PeerRank;
+}
+
+const strikesMax = 3;
+const strikeSpacingMs = 10;
+const fastAnswersToTrust = 2;
+/** The weight of a new sample in the moving average. Samples below the average weigh more, so the average falls faster than it rises. */
+const averageWeight = { up: 0.2, down: 0.5 };
+/** How often ranks are computed from the averages. */
+const rankEveryMs = 10;
+/**
+ * A reply is slow if its latency exceeds all of these:
+ * - `replicaLimits.suspectAfterMsMin`;
+ * - this factor times the average latency of the fastest other peer;
+ * - this factor times this peer's lowest latency.
+ */
+const slowFactor = 4;
+/**
+ * A peer counts as clearly slower if its average exceeds `slowerFactor` times the fastest average, plus `slowerByMs`. The margin prevents
+ * jitter on a busy machine from changing the ranks.
+ */
+const slowerFactor = 3;
+const slowerByMs = 2;
+
+export class PeerSuspicion {
+  readonly #peers = new Map<NodeId, PeerRecord>();
+  readonly #onChange: (peer: NodeId, isSuspect: boolean) => void;
+  /** Estimates the 98th percentile latency of the peers that are not suspect. */
+  readonly #quantile = new LatencyQuantile(replicaLimits.suspectAfterMsMin / 2);
+  #stoodStillUntilMs = Number.NEGATIVE_INFINITY;
+  #rankedAtMs = Number.NEGATIVE_INFINITY;
+  #anyDemoted = false;
+  /** The fastest peer that is not suspect. The next two fields are its average latency and that of the second fastest peer. */
+  #quickest: PeerRecord | undefined;
+  #quickestMs = Number.POSITIVE_INFINITY;
+  #secondMs = Number.POSITIVE_INFINITY;
+
+  constructor(options: {
+    readonly peers: readonly NodeId[];
+    readonly onChange: (peer: NodeId, isSuspect: boolean) => void;
+  }) {
+    this.#onChange = options.onChange;
+    this.setPeers(options.peers);
+  }
+
+  /** Sets the list of peers. Peers that were already in the list keep their state. */
+  setPeers(peers: readonly NodeId[]): void {
+    for (const id of [...this.#peers.keys()]) if (!peers.includes(id)) this.#peers.delete(id);
+    for (const id of peers) if (!this.#peers.has(id)) this.#peers.set(id, newRecord());
+    this.#rankAll(Number.NEGATIVE_INFINITY);
+  }
+
+  /** Resets a peer's statistics: a new connection may take another route, and often leads to a new process. */
+  connected(peer: NodeId): void {
+    if (!this.#peers.has(peer)) return;
+    this.#peers.set(peer, newRecord());
+    this.#rankAll(Number.NEGATIVE_INFINITY);
+  }
+
+  /** Records the latency of a small reply to a read or a heartbeat. */
+  answered(peer: NodeId, { sentAtMs, nowMs }: RequestTimes): void {
+    const record = this.#peers.get(peer);
+    if (record === undefined) return;
+    const latencyMs = nowMs - sentAtMs;
+    const slowMs = this.#slowMs(record);
+    if (latencyMs > slowMs) {
+      if (this.#isExcused(sentAtMs)) return;
+      this.#strike(peer, record, { sentAtMs, nowMs });
+    } else {
+      record.strikes = 0;
+      if (!record.isSuspect) this.#quantile.add(latencyMs);
+      else if (++record.fastInRow >= fastAnswersToTrust) this.#trust(peer, record, latencyMs);
+    }
+    this.#average(record, latencyMs, slowMs);
+    if (nowMs - this.#rankedAtMs >= rankEveryMs) this.#rankAll(nowMs);
+  }
+
+  /** Called while a read is still waiting for this peer. Counts a strike if the reply is already slow. */
+  waitedFor(peer: NodeId, times: RequestTimes): void {
+    const record = this.#peers.get(peer);
+    if (record === undefined) return;
+    if (times.nowMs - times.sentAtMs > this.#slowMs(record)) this.#strike(peer, record, times);
+  }
+
+  /** Counts a strike for a request that has timed out. */
+  timedOut(peer: NodeId, times: RequestTimes): void {
+    const record = this.#peers.get(peer);
+    if (record !== undefined) this.#strike(peer, record, times);
+  }
+
+  /** Called when a timer fires. Returns true if it fired so late that this node itself must have stalled. */
+  timerFired({ dueAtMs, nowMs }: { readonly dueAtMs: number; readonly nowMs: number }): boolean {
+    if (nowMs - dueAtMs < replicaLimits.suspectAfterMsMin) return false;
+    this.#stoodStillUntilMs = nowMs;
+    for (const record of this.#peers.values()) record.strikes = 0;
+    return true;
+  }
+
+  isSuspect(peer: NodeId): boolean {
+    return this.#peers.get(peer)?.isSuspect === true;
+  }
+
+  /** The peer's position in the read order. This node and unknown nodes have rank 0. */
+  rank(peer: NodeId): PeerRank {
+    return this.#peers.get(peer)?.rank ?? 0;
+  }
+
+  /** True if any peer has a rank above 0. If not, reads can skip ranking the peers. */
+  get anyDemoted(): boolean {
+    return this.#anyDemoted;
+  }
+
+  /**
+   * True if a read should probe this suspect peer. A probe is an extra query, on top of those that the read needs. Returns true at most
+   * once per `probeMs`.
+   */
+  takeProbe(peer: NodeId, nowMs: number): boolean {
+    const record = this.#peers.get(peer);
+    if (record === undefined || !record.isSuspect || nowMs - record.lastProbeMs < replicaLimits.probeMs)
+      return false;
+    record.lastProbeMs = nowMs;
+    return true;
+  }
+
+  /** The peer's average latency for small replies, in milliseconds; undefined before its first reply. */
+  latencyMs(peer: NodeId): number | undefined {
+    return this.#peers.get(peer)?.averageMs;
+  }
+
+  /** The latency within which about 98% of the replies from non-suspect peers arrive, in milliseconds. */
+  get usualMsMax(): number {
+    return this.#quantile.valueMs;
+  }
+
+  /** The latency above which a reply of this peer is slow. A reply can be slow only if there is another peer to compare with. */
+  #slowMs(record: PeerRecord): number {
+    const quickestOtherMs = record === this.#quickest ? this.#secondMs : this.#quickestMs;
+    const atItsBestMs = record.averageMs === undefined ? 0 : record.quickestMs;
+    return Math.max(replicaLimits.suspectAfterMsMin, slowFactor * quickestOtherMs, slowFactor * atItsBestMs);
+  }
+
+  /** Adds a sample to the moving average. The sample is capped at `slowMs`, so that a single pause does not demote the peer. */
+  #average(record: PeerRecord, latencyMs: number, slowMs: number): void {
+    const isFirst = record.averageMs === undefined;
+    const sampleMs = Math.min(latencyMs, slowMs);
+    const averageMs = Math.min(record.averageMs ?? sampleMs, slowMs);
+    const weight = sampleMs < averageMs ? averageWeight.down : averageWeight.up;
+    record.averageMs = averageMs + weight * (sampleMs - averageMs);
+    record.quickestMs = Math.min(record.quickestMs, latencyMs);
+    if (isFirst) this.#rankedAtMs = Number.NEGATIVE_INFINITY;
+  }
+
+  #strike(peer: NodeId, record: PeerRecord, { sentAtMs, nowMs }: RequestTimes): void {
+    if (this.#isExcused(sentAtMs)) return;
+    record.fastInRow = 0;
+    if (nowMs - record.lastStrikeMs < strikeSpacingMs) return;
+    record.lastStrikeMs = nowMs;
+    record.strikes++;
+    if (record.isSuspect || record.strikes < strikesMax) return;
+    record.isSuspect = true;
+    this.#rankAll(nowMs);
+    this.#onChange(peer, true);
+  }
+
+  /** Whether a request was in flight while this node stalled. If so, its latency must not count against the peer. */
+  #isExcused(sentAtMs: number): boolean {
+    return sentAtMs <= this.#stoodStillUntilMs;
+  }
+
+  #trust(peer: NodeId, record: PeerRecord, latencyMs: number): void {
+    record.isSuspect = false;
+    record.fastInRow = 0;
+    record.averageMs = latencyMs;
+    this.#rankedAtMs = Number.NEGATIVE_INFINITY;
+    this.#onChange(peer, false);
+  }
+
+  #rankAll(nowMs: number): void {
+    this.#rankedAtMs = nowMs;
+    this.#quickest = undefined;
+    this.#quickestMs = this.#secondMs = Number.POSITIVE_INFINITY;
+    for (const record of this.#peers.values()) {
+      if (record.averageMs === undefined || record.isSuspect) continue;
+      if (record.averageMs < this.#quickestMs) {
+        this.#secondMs = this.#quickestMs;
+        this.#quickestMs = record.averageMs;
+        this.#quickest = record;
+      } else this.#secondMs = Math.min(this.#secondMs, record.averageMs);
+    }
+    const slowerMs = slowerFactor * this.#quickestMs + slowerByMs;
+    this.#anyDemoted = false;
+    for (const record of this.#peers.values()) {
+      record.rank = record.isSuspect ? 2 : (record.averageMs ?? 0) > slowerMs ? 1 : 0;
+      if (record.rank > 0) this.#anyDemoted = true;
+    }
+  }
+}
+
+function newRecord(): PeerRecord {
+  return {
+    averageMs: undefined,
+    quickestMs: Number.POSITIVE_INFINITY,
+    strikes: 0,
+    lastStrikeMs: Number.NEGATIVE_INFINITY,
+    isSuspect: false,
+    fastInRow: 0,
+    lastProbeMs: Number.NEGATIVE_INFINITY,
+    rank: 0,
+  };
+}

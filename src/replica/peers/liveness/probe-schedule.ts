@@ -1,0 +1,113 @@
+/**
+ * Decides which peers to probe at each heartbeat, and which rumours to spread (after SWIM, Das et al. 2002). A rumour is a node id sent
+ * along with a probe; it asks the receiver to probe that node.
+ *
+ * A node probes its peers in round-robin order (the "rotation"). It probes a fixed number per heartbeat, so its idle traffic does not grow
+ * with the cluster. A peer that leaves a probe unanswered is probed again at each heartbeat, and a rumour about it is sent to all peers. A
+ * node whose own status has changed sends a rumour about itself.
+ *
+ * A rumour only triggers a direct probe. Requests are never relayed, so a peer counts as up only if this node can reach it directly. Clock
+ * readings, Merkle hashes and status reports also come directly from the peer. If the cluster is so small that each heartbeat probes all
+ * peers, rumours are unnecessary and are not sent.
+ */
+
+import type { NodeId } from '../../../core/config.ts';
+import { levelFor } from '../../../core/ring/cluster-level.ts';
+import { replicaLimits } from '../../replica-limits.ts';
+
+/** How many heartbeats it takes to probe each peer once. */
+export function beatsPerRotation(cluster: { readonly peers: number; readonly level: number }): number {
+  // compat(level 4): earlier releases do not support rumours, so every heartbeat probes all peers.
+  if (cluster.level < levelFor.rumours) return 1;
+  return Math.max(1, Math.ceil(cluster.peers / replicaLimits.probesPerHeartbeat));
+}
+
+/** The state that this node has observed directly, as of a heartbeat. */
+export interface PeerView {
+  isUp(peer: NodeId): boolean;
+  /** Whether the peer has failed to reply to the previous heartbeat's probe. */
+  isOverdue(peer: NodeId): boolean;
+  /** Whether this node's status has changed since the last heartbeat. */
+  readonly hasNews: boolean;
+}
+
+export interface Probes {
+  readonly peers: readonly NodeId[];
+  /** The nodes that the probed peers are asked to probe. */
+  readonly rumours: readonly NodeId[];
+}
+
+export class ProbeSchedule {
+  readonly #self: NodeId;
+  /** The peers in probing order. The order starts after this node's id, so that all nodes receive equally many probes per heartbeat. */
+  #rotation: readonly NodeId[] = [];
+  #next = 0;
+  #probesAll = true;
+  /** The peers with an outstanding probe. `isRumoured` is true once a rumour about the peer has been sent or received. */
+  readonly #open = new Map<NodeId, { isRumoured: boolean }>();
+
+  constructor(self: NodeId) {
+    this.#self = self;
+  }
+
+  get peers(): readonly NodeId[] {
+    return this.#rotation;
+  }
+
+  get spreadsRumours(): boolean {
+    return !this.#probesAll;
+  }
+
+  /**
+   * Sets the peers to probe. `level` is the compatibility level. `phase`, from 0 to 1, shifts the start of the rotation. The shift is
+   * needed for peers in another region, because there, starting after this node's id would not spread the probes evenly.
+   */
+  setPeers(peers: readonly NodeId[], level: number, phase = 0): void {
+    this.#probesAll = beatsPerRotation({ peers: peers.length, level }) === 1;
+    const sorted = peers.toSorted();
+    const [after, before] = [sorted.filter((id) => id > this.#self), sorted.filter((id) => id < this.#self)];
+    const [order, first] = [[...after, ...before], Math.floor(phase * peers.length)];
+    this.#rotation = this.#probesAll ? peers : [...order.slice(first), ...order.slice(0, first)];
+    for (const peer of this.#open.keys()) if (!peers.includes(peer)) this.#open.delete(peer);
+  }
+
+  /** Returns the probes to send at this heartbeat. */
+  beat(view: PeerView): Probes {
+    const rotation = this.#rotation;
+    if (this.#probesAll) return { peers: rotation, rumours: [] };
+    const rumours = view.hasNews ? [this.#self] : [];
+    const peers = new Set<NodeId>();
+    for (const [peer, probe] of this.#open) {
+      // A peer that is down is probed only when the rotation reaches it.
+      if (!view.isUp(peer)) continue;
+      peers.add(peer);
+      if (probe.isRumoured || !view.isOverdue(peer)) continue;
+      probe.isRumoured = true;
+      rumours.push(peer);
+    }
+    if (rumours.length > 0) return { peers: rotation, rumours };
+    for (let count = 0; count < replicaLimits.probesPerHeartbeat; count++) {
+      this.#next %= rotation.length;
+      for (const peer of rotation.slice(this.#next, ++this.#next)) peers.add(peer);
+    }
+    return { peers: [...peers], rumours };
+  }
+
+  /** Handles rumours received from a peer, and returns the nodes to probe immediately. */
+  hear(from: NodeId, rumours: readonly NodeId[]): readonly NodeId[] {
+    const named = rumours.filter((node) => this.#rotation.includes(node));
+    // If the rumour is about its sender, probe the sender even if a probe is outstanding. The reply to the earlier probe may predate the
+    // sender's status change.
+    const toProbe = named.filter((node) => node === from || !this.#open.has(node));
+    for (const node of named) if (node !== from) this.#open.set(node, { isRumoured: true });
+    return toProbe;
+  }
+
+  probed(peer: NodeId): void {
+    if (!this.#open.has(peer)) this.#open.set(peer, { isRumoured: false });
+  }
+
+  answered(peer: NodeId): void {
+    this.#open.delete(peer);
+  }
+}

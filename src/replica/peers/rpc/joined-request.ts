@@ -1,0 +1,199 @@
+/**
+ * Joins several requests for one peer into one request, and splits the reply into one reply for each original request. A replica handles
+ * each key of a request independently, so joining changes no result.
+ */
+
+import type { Checksum } from '../../../core/bytes/crc32.ts';
+import { limits } from '../../../core/limits.ts';
+import { runOf, type RunPage } from '../../../core/record/entry-run.ts';
+import { Fingerprints, fingerprintWords, tokenWords } from '../../../core/record/fingerprint.ts';
+import type { TokenKey } from '../../../core/record/key-bytes.ts';
+import type { StoredRecord } from '../../../core/record/record.ts';
+import { levelFor } from '../../../core/ring/cluster-level.ts';
+import type {
+  PrepareRequest,
+  GetFingerprintsRequest,
+  GetRequest,
+  HeldRecords,
+  PutRequest,
+  RefusedRecord,
+  Reply,
+  Request,
+  Traced,
+} from '../../../protocol/messages.ts';
+import { replicaLimits } from '../../replica-limits.ts';
+import type { CallResult } from './remote-calls.ts';
+
+export type JoinableRequest = PutRequest | PrepareRequest | GetRequest | GetFingerprintsRequest;
+
+export interface JoiningTerms {
+  readonly checksum: Checksum;
+  /** The compatibility level of the cluster. */
+  readonly level: number;
+}
+
+/**
+ * Timeouts and age limits count as equal if they differ by at most this much. Requests that are created together read the clock at slightly
+ * different times.
+ */
+const sameMs = 2;
+
+/** Whether a request can be joined with others. Traced requests are never joined, because each needs its own span, and
+ * neither is the read of a large record. */
+export function isJoinable(request: Request & Traced): request is JoinableRequest {
+  const { kind } = request;
+  const isOfKeys = kind === 'put' || kind === 'claim' || kind === 'get' || kind === 'get-fingerprints';
+  return isOfKeys && request.traceparent === undefined && !(kind === 'get' && request.isAlone === true);
+}
+
+export class JoinedRequest {
+  readonly #first: JoinableRequest;
+  readonly #timeoutMs: number;
+  readonly #terms: JoiningTerms;
+  readonly #parts: JoinableRequest[];
+  #keys: number;
+  #bytes: number;
+
+  constructor(first: { readonly request: JoinableRequest; readonly timeoutMs: number }, terms: JoiningTerms) {
+    this.#first = first.request;
+    this.#timeoutMs = first.timeoutMs;
+    this.#terms = terms;
+    this.#parts = [first.request];
+    this.#keys = countKeys(first.request);
+    this.#bytes = countBytes(first.request);
+  }
+
+  /** Whether a request differs from the first one only in its keys. */
+  isLike(request: JoinableRequest, timeoutMs: number): boolean {
+    const first = this.#first;
+    if (Math.abs(timeoutMs - this.#timeoutMs) > sameMs) return false;
+    if (first.kind === 'put' && request.kind === 'put') {
+      const isSameAge = Math.abs((first.ageMsMax ?? -1_000) - (request.ageMsMax ?? -1_000)) <= sameMs;
+      return first.path === request.path && first.hintFor === request.hintFor && isSameAge;
+    }
+    const areReads = !('run' in first) && !('run' in request);
+    return first.kind === request.kind || (areReads && this.#terms.level >= levelFor.mixedReads);
+  }
+
+  /** Adds a request for which `isLike` is true. Returns false if the message would be too large. */
+  add(request: JoinableRequest): boolean {
+    const keys = this.#keys + countKeys(request);
+    const bytes = this.#bytes + countBytes(request);
+    if (keys > limits.keysAtOnceMax || bytes > replicaLimits.keysAtOnceBytesMax) return false;
+    this.#parts.push(request);
+    this.#keys = keys;
+    this.#bytes = bytes;
+    return true;
+  }
+
+  joined(): Request {
+    const first = this.#first;
+    const records: StoredRecord[] = [];
+    const pages: RunPage[] = [];
+    const keys: TokenKey[] = [];
+    const tokens: number[] = [];
+    for (const part of this.#parts) {
+      if (part.kind === 'get') keys.push(...part.keys);
+      else if (part.kind === 'get-fingerprints') tokens.push(...part.tokens);
+      else {
+        records.push(...part.run.records);
+        if (part.run.pages !== undefined) pages.push(...part.run.pages);
+      }
+    }
+    if ('run' in first) return { ...first, run: runOf(records, this.#terms.checksum, pages) };
+    const { timeoutMs } = first;
+    const isBounded = this.#parts.some((part) => part.kind === 'get' && part.isBounded === true);
+    const get = isBounded ? { timeoutMs, keys, isBounded } : { timeoutMs, keys };
+    if (tokens.length === 0) return { kind: 'get', ...get };
+    return keys.length === 0
+      ? { kind: 'get-fingerprints', timeoutMs, tokens }
+      : { kind: 'get-mixed', ...get, tokens };
+  }
+
+  /** Splits the result into one result per original request, in order. If the joined request failed, every request gets that failure. */
+  split(result: Reply): Reply[];
+  split(result: CallResult): CallResult[];
+  split(result: CallResult): CallResult[] {
+    const answers = countAnswers(result);
+    if (answers !== this.#keys) return this.#parts.map(() => (answers === undefined ? result : wrongLength));
+    let [records, fingerprints] = [0, 0];
+    return this.#parts.map((part) => {
+      const count = countKeys(part);
+      return part.kind === 'get-fingerprints'
+        ? shareOfFingerprints(result, fingerprints, (fingerprints += count))
+        : shareOfRecords(result, records, (records += count));
+    });
+  }
+}
+
+const wrongLength = {
+  kind: 'refused',
+  code: 'FRAME_INVALID',
+  message: 'the reply does not match its request',
+} as const;
+
+function countKeys(request: JoinableRequest): number {
+  if (request.kind === 'get') return request.keys.length;
+  return request.kind === 'get-fingerprints'
+    ? request.tokens.length / tokenWords
+    : request.run.records.length;
+}
+
+function countBytes(request: JoinableRequest): number {
+  if (request.kind === 'get') return request.keys.reduce((sum, { keyLength }) => sum + keyLength, 0);
+  return request.kind === 'get-fingerprints'
+    ? 4 * request.tokens.length
+    : request.run.end - request.run.start;
+}
+
+/** The number of per-key results in a reply; undefined if it has none. */
+function countAnswers(result: CallResult): number | undefined {
+  if (result.kind === 'stored') return result.count;
+  if (result.kind === 'claimed' || result.kind === 'got') return result.records.length;
+  if (result.kind === 'got-mixed') return result.records.length + result.fingerprints.count;
+  return result.kind === 'fingerprints' ? result.fingerprints.count : undefined;
+}
+
+function shareOfFingerprints(result: CallResult, start: number, end: number): Reply {
+  if (result.kind !== 'fingerprints' && result.kind !== 'got-mixed') return wrongLength;
+  const words = result.fingerprints.words.slice(start * fingerprintWords, end * fingerprintWords);
+  return { kind: 'fingerprints', fingerprints: new Fingerprints(words) };
+}
+
+function shareOfRecords(result: CallResult, start: number, end: number): Reply {
+  if (result.kind === 'stored')
+    return { kind: 'stored', count: end - start, refusals: refusalsWithin(result.refusals, start, end) };
+  if (result.kind === 'got' || result.kind === 'got-mixed')
+    return { kind: 'got', ...heldWithin(result, start, end) };
+  if (result.kind !== 'claimed') return wrongLength;
+  const share = {
+    kind: 'claimed',
+    ...heldWithin(result, start, end),
+    refusals: refusalsWithin(result.refusals, start, end),
+    floorsMs: result.floorsMs.slice(start, end),
+  } as const;
+  return result.cutoffsMs === undefined ? share : { ...share, cutoffsMs: result.cutoffsMs.slice(start, end) };
+}
+
+function heldWithin({ records, unsure, oversized }: HeldRecords, start: number, end: number): HeldRecords {
+  const within = (at: number): readonly number[] => (at >= start && at < end ? [at - start] : []);
+  const held = {
+    records: records.slice(start, end),
+    unsure: unsure.size === 0 ? unsure : new Set([...unsure].flatMap(within)),
+  };
+  const sizes = [...(oversized ?? [])].flatMap(([at, bytes]) =>
+    within(at).map((own) => [own, bytes] as const),
+  );
+  return sizes.length === 0 ? held : { ...held, oversized: new Map(sizes) };
+}
+
+function refusalsWithin(
+  refusals: readonly RefusedRecord[],
+  start: number,
+  end: number,
+): readonly RefusedRecord[] {
+  if (refusals.length === 0) return refusals;
+  return refusals
+    .filter(({ index }) => index >= start && index < end)
+    .map((refusal) => ({ ...refusal, index: refusal.index - start }));
+}

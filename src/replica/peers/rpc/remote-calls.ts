@@ -1,0 +1,305 @@
+/**
+ * RPCs to peers: sends requests, matches their replies, and fails requests that get no reply.
+ *
+ * Every request has exactly one result per peer: the reply, `timeout`, or `unreachable` (not sent, or the connection closed). After
+ * `timeout` or `unreachable`, the peer may or may not have executed the request. A reply is accepted only from the peer incarnation to
+ * which the request was sent. Duplicate replies are ignored, and a late reply reaches only a caller that passed `onLateReply`. The failure
+ * detector is notified of replies and timeouts.
+ */
+
+import type { NodeId } from '../../../core/config.ts';
+import type { HlcTime } from '../../../core/clock/hybrid-logical-clock.ts';
+import { replicaLimits } from '../../replica-limits.ts';
+import { limits } from '../../../core/limits.ts';
+import type { CancelTimer, Clock } from '../../../ports/clock.ts';
+import type { PeerIdentity, Transport } from '../../../ports/transport.ts';
+import { encodeRequest } from '../../../protocol/message-codec.ts';
+import type { MessageHeader } from '../../../protocol/message-frame.ts';
+import type { Reply, Request, Traced } from '../../../protocol/messages.ts';
+import { longTailOf } from '../../../protocol/request-codec.ts';
+import { CallTable } from './call-table.ts';
+import type { PeerSuspicion } from '../liveness/peer-suspicion.ts';
+import { tickOf } from './request-age.ts';
+
+export type CallResult = Reply | { readonly kind: 'timeout' } | { readonly kind: 'unreachable' };
+
+/** Receives the result of a request. Called once for each target peer. */
+export type OnResult = (peer: NodeId, result: CallResult) => void;
+
+/** Called for a peer whose result was `timeout`, if its reply arrives within a second timeout period. */
+export type OnLateReply = (peer: NodeId, reply: Reply) => void;
+
+interface Call {
+  readonly sequence: number;
+  readonly onResult: OnResult;
+  readonly onLateReply: OnLateReply | undefined;
+  readonly kind: Request['kind'];
+  readonly sentAtMs: number;
+  readonly timeoutMs: number;
+  /** The peers that have not replied yet. There are nearly always two, so this is an array: a `Map` would double the cost of a call. */
+  readonly waiting: AskedPeer[];
+  cancelTimer: CancelTimer;
+}
+
+interface AskedPeer {
+  readonly id: NodeId;
+  /** The peer's incarnation when the request was sent. */
+  readonly incarnation: number;
+}
+
+/** A call that has timed out, but whose caller still wants the replies. */
+interface LateCall {
+  readonly onLateReply: OnLateReply;
+  readonly waiting: AskedPeer[];
+  readonly cancelTimer: CancelTimer;
+}
+
+export class RemoteCalls {
+  readonly #transport: Transport;
+  readonly #clock: Clock;
+  readonly #header: { readonly epoch: number; readonly incarnation: number };
+  readonly #clockReading: () => HlcTime;
+  readonly #peerIncarnation: (peer: NodeId) => number | undefined;
+  readonly #suspicion: Pick<PeerSuspicion, 'answered' | 'timedOut' | 'timerFired'> | undefined;
+  readonly #calls = new CallTable<Call>();
+  /** Timed-out calls that still accept late replies, oldest first. Holds at most `replicaLimits.lateRepliesMax`. */
+  readonly #late = new Map<number, LateCall>();
+  readonly #inFlight = new Map<NodeId, number>();
+  readonly #onBehind: ((peer: NodeId) => void) | undefined;
+  #isOver = false;
+  #isBehind = false;
+
+  constructor(options: {
+    readonly transport: Transport;
+    readonly clock: Clock;
+    readonly epoch: number;
+    readonly incarnation: number;
+    readonly clockReading: () => HlcTime;
+    readonly peerIncarnation: (peer: NodeId) => number | undefined;
+    /** The failure detector, which is notified of replies and timeouts. */
+    readonly suspicion?: Pick<PeerSuspicion, 'answered' | 'timedOut' | 'timerFired'>;
+    /** Called when a peer rejects a request because the peer is already in a later placement epoch. */
+    readonly onBehind?: (peer: NodeId) => void;
+  }) {
+    this.#transport = options.transport;
+    this.#clock = options.clock;
+    this.#header = { epoch: options.epoch, incarnation: options.incarnation };
+    this.#clockReading = options.clockReading;
+    this.#peerIncarnation = options.peerIncarnation;
+    this.#suspicion = options.suspicion;
+    this.#onBehind = options.onBehind;
+  }
+
+  /** True after `stop`: the replies to all calls must be ignored. */
+  get isOver(): boolean {
+    return this.#isOver;
+  }
+
+  /** True once a peer has rejected a request because the peer is in a later placement epoch. */
+  get isBehind(): boolean {
+    return this.#isBehind;
+  }
+
+  /** The total number of outstanding requests to all peers. */
+  get inFlight(): number {
+    let count = 0;
+    for (const ofPeer of this.#inFlight.values()) count += ofPeer;
+    return count;
+  }
+
+  /** Sends one request to several peers, encoding it only once. `onResult` may be called before this method returns. */
+  ask(
+    peers: readonly NodeId[],
+    request: Request & Traced,
+    timeoutMs: number,
+    onResult: OnResult,
+    onLateReply?: OnLateReply,
+  ): void {
+    const sequence = this.#calls.nextSequence();
+    const sentAtMs = this.#clock.monotonicNow();
+    const frame = encodeRequest(this.#headerOf(sequence, sentAtMs), request);
+    const tail = longTailOf(request);
+    const call: Call = {
+      sequence,
+      onResult,
+      onLateReply,
+      kind: request.kind,
+      timeoutMs,
+      sentAtMs,
+      waiting: [],
+      cancelTimer: noTimer,
+    };
+    let unreachable: NodeId[] | undefined;
+    for (const peer of peers) {
+      const incarnation = this.#peerIncarnation(peer);
+      const inFlight = this.#inFlight.get(peer) ?? 0;
+      if (
+        incarnation !== undefined &&
+        !this.#isOver &&
+        inFlight < replicaLimits.peerRequestsInFlightMax &&
+        this.#transport.send(peer, frame, tail)
+      ) {
+        call.waiting.push({ id: peer, incarnation });
+        this.#inFlight.set(peer, inFlight + 1);
+      } else {
+        unreachable ??= [];
+        unreachable.push(peer);
+      }
+    }
+    if (call.waiting.length > 0) {
+      this.#calls.add(call);
+      call.cancelTimer = this.#clock.startTimer(timeoutMs, () => this.#timeOut(call));
+    }
+    if (unreachable !== undefined) for (const peer of unreachable) onResult(peer, { kind: 'unreachable' });
+  }
+
+  /** Runs `work`, then immediately flushes the messages that it sent to peers. */
+  flushAfter(work: () => void): void {
+    this.#transport.flushAfter(work);
+  }
+
+  /** Sends one request to one peer and waits for its result. */
+  askOne(peer: NodeId, request: Request, timeoutMs: number): Promise<CallResult> {
+    return new Promise((resolve) => {
+      this.ask([peer], request, timeoutMs, (_, result) => resolve(result));
+    });
+  }
+
+  onReply(from: PeerIdentity, header: MessageHeader, reply: Reply): void {
+    if (header.incarnation !== this.#header.incarnation || header.epoch !== this.#header.epoch) return;
+    const call = this.#calls.get(header.sequence);
+    if (call === undefined) return this.#onLateReply(from, header.sequence, reply);
+    if (!isAwaited(call.waiting, from)) return;
+    if (reply.kind === 'refused' && reply.code === 'PLACEMENT_MISMATCH') {
+      this.#isBehind = true;
+      this.#onBehind?.(from.id);
+    }
+    if (tellsLatency(call.kind, reply)) {
+      this.#suspicion?.answered(from.id, { sentAtMs: call.sentAtMs, nowMs: this.#clock.monotonicNow() });
+    }
+    this.#finish(call, from.id, reply);
+  }
+
+  /** Fails the pending requests to a peer whose connection has closed. */
+  onDisconnected(peer: Pick<PeerIdentity, 'id' | 'incarnation'>): void {
+    for (const call of this.#calls.all()) {
+      if (isAwaited(call.waiting, peer)) this.#finish(call, peer.id, { kind: 'unreachable' });
+    }
+  }
+
+  /** Fails all calls in flight, and all later calls, as `unreachable`. */
+  stop(): void {
+    this.#isOver = true;
+    for (const call of this.#calls.all()) {
+      for (const { id } of [...call.waiting]) this.#finish(call, id, { kind: 'unreachable' });
+    }
+    for (const sequence of this.#late.keys()) this.#forgetLate(sequence);
+  }
+
+  #timeOut(call: Call): void {
+    const nowMs = this.#clock.monotonicNow();
+    const { sentAtMs, timeoutMs } = call;
+    this.#suspicion?.timerFired({ dueAtMs: sentAtMs + timeoutMs, nowMs });
+    if (call.onLateReply !== undefined) this.#keepForLate(call, call.onLateReply);
+    for (const { id } of [...call.waiting]) {
+      if (isForeground(call.kind)) this.#suspicion?.timedOut(id, { sentAtMs, nowMs });
+      this.#finish(call, id, { kind: 'timeout' });
+    }
+  }
+
+  #keepForLate({ sequence, waiting, timeoutMs }: Call, onLateReply: OnLateReply): void {
+    const oldest = this.#late.keys().next();
+    if (this.#late.size >= replicaLimits.lateRepliesMax && oldest.done !== true)
+      this.#forgetLate(oldest.value);
+    this.#late.set(sequence, {
+      onLateReply,
+      waiting: [...waiting],
+      cancelTimer: this.#clock.startTimer(timeoutMs, () => this.#late.delete(sequence)),
+    });
+  }
+
+  #forgetLate(sequence: number): void {
+    this.#late.get(sequence)?.cancelTimer();
+    this.#late.delete(sequence);
+  }
+
+  #onLateReply(from: PeerIdentity, sequence: number, reply: Reply): void {
+    const late = this.#late.get(sequence);
+    if (late === undefined || !isAwaited(late.waiting, from)) return;
+    takeOut(late.waiting, from.id);
+    if (late.waiting.length === 0) this.#forgetLate(sequence);
+    late.onLateReply(from.id, reply);
+  }
+
+  #finish(call: Call, peer: NodeId, result: CallResult): void {
+    if (!takeOut(call.waiting, peer)) return;
+    this.#inFlight.set(peer, (this.#inFlight.get(peer) ?? 1) - 1);
+    if (call.waiting.length === 0) {
+      this.#calls.delete(call);
+      call.cancelTimer();
+    }
+    call.onResult(peer, result);
+  }
+
+  #headerOf(sequence: number, sentAtMs: number): MessageHeader {
+    const { epoch, incarnation } = this.#header;
+    return { epoch, incarnation, sequence, sentTick: tickOf(sentAtMs), clock: this.#clockReading() };
+  }
+}
+
+/**
+ * Sends a request to one peer. Resolves to `unreachable` as soon as `signal` aborts, so that shutdown does not wait for an unresponsive
+ * peer.
+ */
+export function askUntilAborted(
+  calls: Pick<RemoteCalls, 'ask'>,
+  peer: NodeId,
+  request: Request & { readonly timeoutMs: number },
+  signal: AbortSignal,
+): Promise<CallResult> {
+  return new Promise((resolve) => {
+    const onAbort = (): void => resolve({ kind: 'unreachable' });
+    if (signal.aborted) return onAbort();
+    signal.addEventListener('abort', onAbort, { once: true });
+    calls.ask([peer], request, request.timeoutMs, (_, result) => {
+      signal.removeEventListener('abort', onAbort);
+      resolve(result);
+    });
+  });
+}
+
+/** True if the call still waits for exactly this incarnation of the peer. */
+function isAwaited(waiting: readonly AskedPeer[], peer: AskedPeer): boolean {
+  for (const { id, incarnation } of waiting) if (id === peer.id) return incarnation === peer.incarnation;
+  return false;
+}
+
+function takeOut(waiting: AskedPeer[], peer: NodeId): boolean {
+  const index = waiting.findIndex(({ id }) => id === peer);
+  if (index >= 0) waiting.splice(index, 1);
+  return index >= 0;
+}
+
+function noTimer(): void {
+  // A no-op `CancelTimer` for calls without a timer.
+}
+
+/**
+ * True for heartbeats, and for requests on which a client is waiting. Other requests may legitimately be slow, so their timeouts don't
+ * count against the peer.
+ */
+function isForeground(kind: Request['kind']): boolean {
+  return kind === 'put' || kind === 'claim' || isShortRead(kind);
+}
+
+/** True if this reply's latency is a valid sample of the peer's read latency: it is a small reply to a read or a heartbeat. */
+function tellsLatency(kind: Request['kind'], reply: Reply): boolean {
+  if (reply.kind !== 'got' && reply.kind !== 'got-mixed') return isShortRead(kind);
+  return reply.records.every(
+    (record) => record === undefined || record.length <= limits.sampledReplyBytesMax,
+  );
+}
+
+function isShortRead(kind: Request['kind']): boolean {
+  return kind === 'get' || kind === 'ping' || kind === 'get-fingerprints' || kind === 'get-mixed';
+}

@@ -1,0 +1,340 @@
+/**
+ * Admission control for client requests. A request starts immediately while the node is below its concurrency limit. Otherwise the request
+ * is queued, and it is refused if it waits too long.
+ *
+ * A refusal costs nearly as much as a reply, and the client retries immediately. A node that refused all excess requests would spend its
+ * CPU on refusals. So requests are queued instead, since a waiting client sends nothing.
+ *
+ * The queue is FIFO until its oldest request has waited for most of the typical client timeout. From then on the newest request is admitted
+ * first, since its client is the most likely to be still connected (adaptive LIFO, "Fail at Scale", Maurer 2015). The order does not switch
+ * sooner, because a starved client disconnects, and a new connection costs more than a request. The typical timeout is estimated from how
+ * long clients wait before they disconnect. It is `admissionWaitMsMax` if no client disconnects.
+ *
+ * A request is refused once it has waited for `admissionWaitMsMax`, or for as long as its client allows. The criterion is waiting time
+ * rather than queue length, since only waiting time indicates overload (CoDel, Nichols and Jacobson 2012). A timer sweeps the queue for
+ * such requests. If the timer fires late, this process was stalled and could admit nothing. In that case the sweep ignores
+ * `admissionWaitMsMax`. A request whose client has disconnected is dropped when it is dequeued, or by the next sweep.
+ *
+ * Invariants: No request starts while the node is at the limit, or after its client's deadline. No request waits while the node is below
+ * the limit. At most `admissionQueueMax` requests are queued.
+ *
+ * The gate measures latency from admission to outcome. That includes disk, peers and event-loop delay, but not time in this queue or in the
+ * client's socket. It samples one request in `measuredOneIn`. Requests that failed to reach a quorum or have large values are excluded,
+ * since their latency does not reflect the load.
+ */
+
+import { AdmissionLimit } from '../../../core/latency/admission-limit.ts';
+import { replicaLimits } from '../../replica-limits.ts';
+import type { CancelTimer, Clock } from '../../../ports/clock.ts';
+import type { Observer } from '../../../ports/observer.ts';
+import type { Span } from '../../../ports/tracing.ts';
+
+/** A client that is waiting for a reply. Its fields can change, so the gate reads them again at each check. */
+export interface WaitingClient {
+  /** True if the client has closed its connection, and can't get the reply. */
+  readonly isGone: boolean;
+  /**
+   * The client's deadline, in wall-clock milliseconds on the nodes' clocks; undefined if it set none. The client's writes are never given a
+   * timestamp later than this deadline.
+   */
+  readonly waitsUntilMs?: number | undefined;
+  /**
+   * The number of times that this process is known to have stalled and resumed (stall-detector.ts) before the client sent its request.
+   * Undefined if the frontend does not know.
+   */
+  readonly sentAfterStalls?: number | undefined;
+  /** The trace span of the client's current request, if the request is traced. It is copied into each new request object. */
+  readonly span?: Span | undefined;
+}
+
+export type Admission =
+  | { readonly kind: 'admitted'; readonly waitedMs: number }
+  /**
+   * - `too-late`: the request timed out in the queue.
+   * - `full`: the queue is full.
+   * - `client-gone`: the client has closed its connection.
+   * - `no-peers`: the request timed out while the gate was closed (see `close`).
+   * - `stopping`: the node is stopping.
+   */
+  | { readonly kind: 'refused'; readonly reason: RefusalReason; readonly waitedMs: number };
+
+export type RefusalReason = 'too-late' | 'full' | 'client-gone' | 'no-peers' | 'stopping';
+
+export interface AdmissionStatus {
+  /** The concurrency limit, and the numbers of requests in flight and queued. */
+  readonly limit: number;
+  readonly inFlight: number;
+  readonly queued: number;
+  /** How long the oldest queued request has waited. */
+  readonly oldestMs: number;
+  /**
+   * Request latencies: the average in the latest measurement window, the baseline under light load, and the target. The first two are
+   * undefined until measured.
+   */
+  readonly averageMs: number | undefined;
+  readonly usualMs: number | undefined;
+  readonly targetMs: number;
+}
+
+interface WaitingRequest {
+  readonly sinceMs: number;
+  /** The client's deadline. */
+  readonly untilMs: number;
+  readonly client: WaitingClient | undefined;
+  readonly resolve: (admission: Admission) => void;
+}
+
+/** Looked up once here, because the value is needed for every request. */
+const { admissionCrowdedFrom: crowdedFrom } = replicaLimits;
+/**
+ * Latency is measured for one in this many requests, because reading the clock accounts for half of the gate's cost. The number is odd, so
+ * that both reads and writes are measured if a client alternates between them.
+ */
+const measuredOneIn = 7;
+/**
+ * The queue switches to LIFO once its oldest request has waited for this fraction of the client timeout. That request would be answered too
+ * late anyway.
+ */
+const lateShare = 0.8;
+/**
+ * Smoothing weights for the estimated client timeout. One disconnect barely changes the estimate, but a few dozen change it substantially.
+ * The effect of disconnects decays within a few seconds.
+ */
+const goneWeight = 0.05;
+const clientTimeoutWeight = 0.02;
+/** Marks a request whose latency is not sampled. */
+export const notMeasured = -1;
+
+export class AdmissionGate {
+  readonly #clock: Clock;
+  readonly #observer: Pick<Observer, 'count'>;
+  readonly #limit: AdmissionLimit;
+  #limitNow: number;
+  #inFlight = 0;
+  /** Queued requests in order of arrival. Entries before `#first` have already been dequeued. */
+  #queue: WaitingRequest[] = [];
+  #first = 0;
+  #cancelSweep: CancelTimer | undefined;
+  /** The number of `close` calls that `open` has yet to undo. */
+  #closed = 0;
+  #isStopping = false;
+  // The current measurement window, and the average of the previous one.
+  #windowEndsMs = 0;
+  #inFlightMax = 0;
+  #begun = 0;
+  #served = 0;
+  #measured = 0;
+  #measuredMs = 0;
+  #averageMs: number | undefined;
+  /** The estimated client timeout, learned from recent disconnects. */
+  #clientTimeoutMs: number = replicaLimits.admissionWaitMsMax;
+
+  constructor(options: {
+    readonly clock: Clock;
+    readonly observer: Pick<Observer, 'count'>;
+    readonly limit?: AdmissionLimit;
+  }) {
+    this.#clock = options.clock;
+    this.#observer = options.observer;
+    this.#limit = options.limit ?? new AdmissionLimit();
+    this.#limitNow = this.#limit.value;
+  }
+
+  get inFlight(): number {
+    return this.#inFlight;
+  }
+
+  get queued(): number {
+    return this.#queue.length - this.#first;
+  }
+
+  /** True if the queue is so long that each connection should run only one request at a time. */
+  get isCrowded(): boolean {
+    return this.queued >= crowdedFrom;
+  }
+
+  get status(): AdmissionStatus {
+    const oldest = this.#queue[this.#first];
+    return {
+      limit: this.#limitNow,
+      inFlight: this.#inFlight,
+      queued: this.queued,
+      oldestMs: oldest === undefined ? 0 : this.#clock.monotonicNow() - oldest.sinceMs,
+      averageMs: this.#averageMs,
+      usualMs: this.#limit.usualMs,
+      targetMs: this.#limit.targetMs,
+    };
+  }
+
+  /** Suspends admission: all requests are queued until each call of `close` is undone by a call of `open`. */
+  close(): void {
+    this.#closed++;
+    this.#limitNow = 0;
+  }
+
+  /** Undoes one `close`. Once all have been undone, admission resumes, starting with the queued requests. */
+  open(): void {
+    this.#closed--;
+    if (this.#closed > 0) return;
+    this.#limitNow = this.#limit.value;
+    this.#admitWaiting(this.#clock.monotonicNow());
+  }
+
+  /** Admits a request if there is capacity, and returns true if so. The caller must then call `leave` once. */
+  tryEnter(): boolean {
+    if (this.#inFlight >= this.#limitNow) return false;
+    if (++this.#inFlight > this.#inFlightMax) this.#inFlightMax = this.#inFlight;
+    return true;
+  }
+
+  /** Queues a request that `tryEnter` did not admit. It waits for at most `waitMsMax`. If it is admitted, `leave` must be called. */
+  wait(options: {
+    readonly client: WaitingClient | undefined;
+    readonly waitMsMax: number;
+  }): Promise<Admission> {
+    if (this.#isStopping) return refusedAtOnce('stopping');
+    if (this.queued >= replicaLimits.admissionQueueMax) {
+      this.#observer.count('admission.refused.full');
+      return refusedAtOnce('full');
+    }
+    this.#observer.count('admission.queued');
+    const sinceMs = this.#clock.monotonicNow();
+    const untilMs = sinceMs + options.waitMsMax;
+    this.#sweepLater(sinceMs);
+    return new Promise((resolve) => {
+      this.#queue.push({ sinceMs, untilMs, client: options.client, resolve });
+    });
+  }
+
+  /** Call when an admitted request starts, and pass the result to `leave`. Returns the start time, or `notMeasured`. */
+  begin(): number {
+    return ++this.#begun % measuredOneIn === 0 ? this.#clock.monotonicNow() : notMeasured;
+  }
+
+  /** Call when a request finishes. `isTypical` is true if the request's latency reflects the load. */
+  leave(beganAtMs: number, isTypical: boolean): void {
+    this.#inFlight--;
+    if (isTypical) this.#served++;
+    const isMeasured = beganAtMs !== notMeasured;
+    if (!isMeasured && this.queued === 0) return;
+    const nowMs = this.#clock.monotonicNow();
+    if (isMeasured) {
+      if (isTypical) {
+        this.#measured++;
+        this.#measuredMs += nowMs - beganAtMs;
+      }
+      if (nowMs >= this.#windowEndsMs) this.#endWindow(nowMs);
+    }
+    this.#admitWaiting(nowMs);
+  }
+
+  /** Refuses all waiting requests, and every later request that would have to wait. */
+  stop(): void {
+    this.#isStopping = true;
+    this.#cancelSweep?.();
+    this.#cancelSweep = undefined;
+    const nowMs = this.#clock.monotonicNow();
+    for (let waiter = this.#takeOldest(); waiter !== undefined; waiter = this.#takeOldest()) {
+      refuse(waiter, 'stopping', nowMs);
+    }
+  }
+
+  #endWindow(nowMs: number): void {
+    // Requests were served but none was sampled, so extend the measurement window.
+    if (this.#served > 0 && this.#measured === 0) return;
+    this.#clientTimeoutMs += clientTimeoutWeight * (replicaLimits.admissionWaitMsMax - this.#clientTimeoutMs);
+    this.#averageMs = this.#measured === 0 ? undefined : this.#measuredMs / this.#measured;
+    this.#limit.endWindow({ averageMs: this.#averageMs, inFlightMax: this.#inFlightMax });
+    if (this.#closed === 0) this.#limitNow = this.#limit.value;
+    this.#windowEndsMs = nowMs + replicaLimits.admissionWindowMs;
+    this.#inFlightMax = this.#inFlight;
+    this.#served = 0;
+    this.#measured = 0;
+    this.#measuredMs = 0;
+  }
+
+  #admitWaiting(nowMs: number): void {
+    while (this.#inFlight < this.#limitNow) {
+      const waiter = this.#isNewestFirst(nowMs) ? this.#takeNewest() : this.#takeOldest();
+      if (waiter === undefined) return;
+      if (this.#mayBegin(waiter, nowMs)) {
+        this.tryEnter();
+        waiter.resolve({ kind: 'admitted', waitedMs: nowMs - waiter.sinceMs });
+      }
+    }
+  }
+
+  #isNewestFirst(nowMs: number): boolean {
+    const oldest = this.#queue[this.#first];
+    return oldest !== undefined && nowMs - oldest.sinceMs >= lateShare * this.#clientTimeoutMs;
+  }
+
+  /**
+   * Returns true if the client is still connected, its deadline has not passed, and the request arrived after `tooOldMs`. Otherwise refuses
+   * the request.
+   */
+  #mayBegin(waiter: WaitingRequest, nowMs: number, tooOldMs = Number.NEGATIVE_INFINITY): boolean {
+    if (waiter.client?.isGone === true) {
+      this.#observer.count('admission.dropped');
+      this.#clientTimeoutMs += goneWeight * (nowMs - waiter.sinceMs - this.#clientTimeoutMs);
+      refuse(waiter, 'client-gone', nowMs);
+      return false;
+    }
+    if (nowMs < waiter.untilMs && waiter.sinceMs > tooOldMs) return true;
+    this.#observer.count('admission.refused.late');
+    refuse(waiter, this.#closed > 0 ? 'no-peers' : 'too-late', nowMs);
+    return false;
+  }
+
+  #takeOldest(): WaitingRequest | undefined {
+    const waiter = this.#queue[this.#first];
+    if (waiter === undefined) return undefined;
+    this.#first++;
+    // Remove the dequeued entries once they make up half of the array.
+    if (this.#first * 2 >= this.#queue.length) {
+      this.#queue.splice(0, this.#first);
+      this.#first = 0;
+    }
+    return waiter;
+  }
+
+  #takeNewest(): WaitingRequest | undefined {
+    const waiter = this.#queue.pop();
+    if (this.queued === 0) {
+      this.#queue = [];
+      this.#first = 0;
+    }
+    return waiter;
+  }
+
+  #sweepLater(nowMs: number): void {
+    const dueMs = nowMs + replicaLimits.admissionSweepMs;
+    this.#cancelSweep ??= this.#clock.startTimer(replicaLimits.admissionSweepMs, () => this.#sweep(dueMs));
+  }
+
+  /**
+   * Refuses requests that are too old or whose clients have disconnected. Also ends the measurement window if it is due, and admits queued
+   * requests. Those two steps normally run in `leave`, but `leave` is not called while all requests in flight hang.
+   */
+  #sweep(dueMs: number): void {
+    this.#cancelSweep = undefined;
+    const nowMs = this.#clock.monotonicNow();
+    const stoodStill = nowMs - dueMs > replicaLimits.admissionSweepMs;
+    const isHeldUp = stoodStill || this.#closed > 0;
+    const tooOldMs = isHeldUp ? undefined : nowMs - replicaLimits.admissionWaitMsMax;
+    const waiting = this.#queue.slice(this.#first);
+    this.#queue = waiting.filter((waiter) => this.#mayBegin(waiter, nowMs, tooOldMs));
+    this.#first = 0;
+    if (nowMs >= this.#windowEndsMs) this.#endWindow(nowMs);
+    this.#admitWaiting(nowMs);
+    if (this.queued > 0) this.#sweepLater(nowMs);
+  }
+}
+
+function refuse(waiter: WaitingRequest, reason: RefusalReason, nowMs: number): void {
+  waiter.resolve({ kind: 'refused', reason, waitedMs: nowMs - waiter.sinceMs });
+}
+
+function refusedAtOnce(reason: RefusalReason): Promise<Admission> {
+  return Promise.resolve({ kind: 'refused', reason, waitedMs: 0 });
+}

@@ -1,0 +1,31 @@
+/**
+ * A FIFO queue that limits the bytes of large reads in flight. A peer drops the replies that do not fit in its outbound queue, so dozens of
+ * concurrent reads of large values would time out. They wait here instead, and their timeouts start when they are admitted.
+ */
+
+import { replicaLimits } from '../../replica-limits.ts';
+
+export class LargeFetches {
+  readonly #waiting: { readonly bytes: number; readonly start: () => void }[] = [];
+  #bytesInFlight = 0;
+
+  /** Queues a fetch. `start` may be called before this call returns. Once it has been called, the caller must call `leave` once. */
+  enter(bytes: number, start: () => void): void {
+    if (this.#waiting.push({ bytes, start }) === 1) this.#startNext();
+  }
+
+  leave(bytes: number): void {
+    this.#bytesInFlight -= bytes;
+    this.#startNext();
+  }
+
+  #startNext(): void {
+    for (let next = this.#waiting[0]; next !== undefined; next = this.#waiting[0]) {
+      if (this.#bytesInFlight > 0 && this.#bytesInFlight + next.bytes > replicaLimits.largeFetchBytesMax)
+        return;
+      this.#waiting.shift();
+      this.#bytesInFlight += next.bytes;
+      next.start();
+    }
+  }
+}

@@ -1,0 +1,103 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { ManualClock } from '../../../../test/support/sim/manual-clock.ts';
+import { Standstill } from './stall-detector.ts';
+
+interface Stage {
+  readonly clock: ManualClock;
+  readonly standstill: Standstill;
+  /** Handles a write like the coordinator, and adds its outcome to `outcomes`. */
+  readonly write: (name: string, client: { isGone: boolean }) => Promise<void>;
+  readonly outcomes: string[];
+  readonly pass: (ms: number) => Promise<void>;
+}
+
+function stage(): Stage {
+  const clock = new ManualClock();
+  const standstill = new Standstill({ clock, observer: { count: () => undefined } });
+  const outcomes: string[] = [];
+  const write = async (name: string, client: { isGone: boolean }): Promise<void> => {
+    const endsRead = standstill.endsRead();
+    if (endsRead !== undefined) await endsRead;
+    outcomes.push(standstill.isLeftBehind(client) ? `${name} is left behind` : name);
+  };
+  const pass = async (ms: number): Promise<void> => {
+    for (let step = 0; step < 20; step++) {
+      clock.advance(ms / 20);
+      for (let turn = 0; turn < 5; turn++) await Promise.resolve();
+    }
+  };
+  return { clock, standstill, write, outcomes, pass };
+}
+
+const patient = { isGone: false };
+
+test('after a stall a write waits until the EOF of its connection would have been read', async () => {
+  const { clock, write, outcomes, pass } = stage();
+  const impatient = { isGone: false };
+  void write('before', patient);
+  await pass(1_000);
+  void write('idle', patient);
+  assert.deepEqual(outcomes, ['before', 'idle']);
+  // The request is read before any timer runs, and the EOF after it.
+  clock.startTimer(-1, () => {
+    void write('impatient', impatient);
+    void write('patient', patient);
+  });
+  clock.startTimer(0, () => (impatient.isGone = true));
+  clock.sleepThrough(5_000);
+  assert.equal(outcomes.length, 2);
+  await pass(200);
+  assert.deepEqual(outcomes.slice(2), ['impatient is left behind', 'patient']);
+});
+
+test('a connection that is accepted some time after a stall is read up to its EOF too', async () => {
+  const { clock, write, outcomes, pass } = stage();
+  clock.sleepThrough(300);
+  await pass(1_000);
+  const late = { isGone: false };
+  void write('late', late);
+  clock.nextTurn(() => (late.isGone = true));
+  await pass(10);
+  await pass(5_000);
+  void write('half closed', { isGone: true });
+  assert.deepEqual(outcomes, ['late is left behind', 'half closed']);
+});
+
+test('a request that was sent after the last stall runs although its client has disconnected', async () => {
+  const { clock, standstill, pass } = stage();
+  const told: number[] = [];
+  standstill.follow((stalls) => told.push(stalls));
+  clock.sleepThrough(300);
+  await pass(200);
+  assert.deepEqual(told, [0, 1]);
+  assert.equal(standstill.isLeftBehind({ isGone: true, sentAfterStalls: 0 }), true);
+  assert.equal(standstill.isLeftBehind({ isGone: true, sentAfterStalls: 1 }), false);
+  clock.sleepThrough(300);
+  await pass(200);
+  assert.equal(standstill.isLeftBehind({ isGone: true, sentAfterStalls: 1 }), true);
+});
+
+test('a suspend of the machine is detected by the wall clock', async () => {
+  const { clock, write, outcomes, pass } = stage();
+  clock.setWall(clock.wallNow() + 60_000);
+  void write('first', patient);
+  assert.deepEqual(outcomes, []);
+  await pass(200);
+  assert.deepEqual(outcomes, ['first']);
+});
+
+test('a second stall restarts the wait, and no timer runs after a stop', async () => {
+  const { clock, standstill, write, outcomes, pass } = stage();
+  clock.sleepThrough(1_000);
+  const impatient = { isGone: false };
+  void write('impatient', impatient);
+  clock.sleepThrough(1_000);
+  await pass(40);
+  impatient.isGone = true;
+  assert.deepEqual(outcomes, []);
+  await pass(100);
+  assert.deepEqual(outcomes, ['impatient is left behind']);
+  standstill.stop();
+  assert.equal(clock.timers, 0);
+});

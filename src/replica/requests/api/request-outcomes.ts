@@ -1,0 +1,184 @@
+/**
+ * The types of clients' reads, writes and scans, and of their outcomes.
+ *
+ * A write that missed its quorum is `unknown`, because some replicas may have it. A write is `refused` only if it is certain that no
+ * replica applied it.
+ */
+
+import type { NodeConfig, NodeId } from '../../../core/config.ts';
+import type { ErrorCode } from '../../../core/errors.ts';
+import type { KeyFilter } from '../../../core/keys/key-branch.ts';
+import type { Dot } from '../../../core/record/dot.ts';
+import type { StoredRecord, Version, VersionDigest } from '../../../core/record/record.ts';
+import type { Token } from '../../../core/ring/token.ts';
+import type { TreePages } from '../../pages/tree-pages.ts';
+import type { WaitingClient } from '../admission/admission-gate.ts';
+
+/** Decides whether a client's read may bring something large into memory. */
+export interface ReadMemory {
+  /**
+   * Reserves `bytes` for a record, or for the B+tree pages that the request has loaded. A second call for the same `subject` replaces the
+   * first. Returns the reason if there is no memory; the read then ends as `unavailable`. Must not throw.
+   */
+  admit(
+    subject: Token | 'pages',
+    bytes: number,
+  ): { readonly code: ErrorCode; readonly message: string } | undefined;
+}
+
+/** Per-request overrides of the cluster's settings. `r` and `w` must be between 1 and N. */
+export interface RequestOptions {
+  readonly r?: number | undefined;
+  readonly w?: number;
+  /** With `strict`, only replicas count toward the quorum. With `sloppy`, nodes that store a hint count too. */
+  readonly quorumMode?: NodeConfig['quorumMode'];
+  readonly timeoutMs?: number | undefined;
+  /** The id of the newest version of this key that the client has seen. The write gets a later timestamp than that version. */
+  readonly context?: Dot | undefined;
+  /**
+   * For imported data: the version id of the original write, in this or another cluster. The new write is backdated by a few seconds, so it
+   * loses to all later writes (core/record/former-dot.ts). If `writtenAs` is set, `context` is the version that the new write replaces.
+   */
+  readonly writtenAs?: Dot | undefined;
+  /** Called with the dot (version id) of a write before its value is encoded, so the callback may still modify the value. */
+  readonly onStamped?: (dot: Dot) => void;
+  /** The client that is waiting for the result. If it disconnects while its request is queued, the request is dropped. */
+  readonly client?: WaitingClient | undefined;
+  /**
+   * If set, reads the record stored under this exact key, even if the key's value has moved into a key group (a record that stores several
+   * keys).
+   */
+  readonly ofRecord?: true;
+  /** Asked before a large record is fetched. If it is absent, every record is fetched. */
+  readonly memory?: ReadMemory | undefined;
+}
+
+export interface PutRequest extends RequestOptions {
+  readonly key: Uint8Array;
+  /** The value. Its bytes must not be modified after the request is submitted. */
+  readonly value: Uint8Array;
+  readonly contentType?: string | undefined;
+  /** The expiry time, in wall-clock milliseconds. */
+  readonly expiresAtMs?: number | undefined;
+}
+
+/** Why a write missed its quorum. */
+export interface Silence {
+  /** True if the write timed out. False if it failed earlier, because too few replicas were left to try. */
+  readonly isTimeout: boolean;
+  /** The replicas that did not reply. */
+  readonly replicas: readonly NodeId[];
+}
+
+export type WriteOutcome =
+  | {
+      readonly kind: 'stored';
+      readonly dot: Dot;
+      /** The number of durable copies when the quorum was met. */
+      readonly acknowledged: number;
+      readonly required: number;
+    }
+  | {
+      /** Some replicas may have stored the write, so it may still take effect. */
+      readonly kind: 'unknown';
+      readonly code: 'QUORUM_NOT_MET' | 'DISK_FULL';
+      readonly dot: Dot;
+      readonly acknowledged: number;
+      readonly required: number;
+      readonly message: string;
+      readonly silence?: Silence | undefined;
+    }
+  | {
+      /** No replica applied the write. */
+      readonly kind: 'refused';
+      readonly code: ErrorCode;
+      readonly message: string;
+    };
+
+export type ReadOutcome =
+  | {
+      readonly kind: 'found';
+      readonly version: Version;
+      /** The stored record that contains the version, if available. Absent for a key in a key group. */
+      readonly record?: StoredRecord;
+      /** The B+tree pages of the value, if it is a large collection in a key group; see `NodeApi.pagesOf`. */
+      readonly pages?: TreePages | undefined;
+      /** The number of replies on which this outcome is based. */
+      readonly answered: number;
+      readonly required: number;
+    }
+  | {
+      /** The R replicas that replied have no version of the key, or their newest version is a tombstone or has expired. */
+      readonly kind: 'missing';
+      /** The digest of the tombstone or expired version, if there is one. */
+      readonly digest: VersionDigest | undefined;
+      /** The stored record of the tombstone or expired version, if available. */
+      readonly record?: StoredRecord | undefined;
+      readonly answered: number;
+      readonly required: number;
+    }
+  | {
+      readonly kind: 'unavailable';
+      readonly code: ErrorCode;
+      readonly answered: number;
+      readonly required: number;
+      readonly message: string;
+    };
+
+/** The newest version that a read found, even if it is a tombstone or has expired. */
+export function newestOf(read: ReadOutcome): VersionDigest | undefined {
+  return read.kind === 'found' ? read.version : read.kind === 'missing' ? read.digest : undefined;
+}
+
+export interface KeyEntry {
+  readonly key: Uint8Array;
+  /** The version digest of the record that contains the key. All keys of a key group share one version. */
+  readonly digest: VersionDigest;
+  /**
+   * For a key in a key group: the group's token (key hash), which determines the key's position in a scan. Absent for other keys, which are
+   * ordered by their own tokens.
+   */
+  readonly place?: Token;
+  /** The number of keys in the key group, including expired keys. Present only if the entry stands for a whole group. */
+  readonly keysOfGroup?: number;
+}
+
+/** The position at which a page of a scan begins. */
+export interface ScanPlace extends Token {
+  /** Set if the page starts in the middle of the key group at this token. The page then starts after this key. */
+  readonly behind?: Uint8Array;
+}
+
+export interface ScanRequest extends Pick<RequestOptions, 'r' | 'timeoutMs' | 'client'> {
+  readonly from: ScanPlace;
+  readonly limit: number;
+  /**
+   * Restricts the scan to keys with this prefix. The page may still contain other keys, which the caller must ignore. They may be stale,
+   * because not all replicas listed them.
+   */
+  readonly prefix?: Uint8Array | undefined;
+  /**
+   * An alternative to `prefix`: restricts the scan to keys that have an expiry and were written at or after this timestamp. The page may
+   * still contain other keys, and a listed expiry may already have been removed.
+   */
+  readonly expiringFromMs?: number | undefined;
+  /** Restricts the scan to matching stored records, as `prefix` does for keys. The key group layer derives this filter from `prefix`. */
+  readonly filter?: KeyFilter | undefined;
+  /** True if a page may end inside a key group; `next.behind` then says where to resume. Otherwise each group is listed in full. */
+  readonly cutsGroups?: boolean;
+  /** A key group with more keys than this is returned as one entry with its key count. */
+  readonly countsGroupsAbove?: number;
+  /** Given the number of keys in a key group, returns the index of the key at which to start listing. The default is the first key. */
+  readonly startInGroup?: (keys: number) => number;
+}
+
+/** One page of a scan over the whole cluster. */
+export type ScanOutcome =
+  | {
+      readonly kind: 'page';
+      /** The entries in token order, including tombstones and expired versions. */
+      readonly entries: readonly KeyEntry[];
+      /** The position at which the next page begins; undefined at the end. */
+      readonly next: ScanPlace | undefined;
+    }
+  | Extract<ReadOutcome, { readonly kind: 'unavailable' }>;

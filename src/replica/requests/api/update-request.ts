@@ -1,0 +1,251 @@
+/**
+ * Types for atomic updates (read-modify-write). No other write to the key can occur between an update's read and its write.
+ *
+ * The coordinator reads the newest value from a quorum in the Paxos prepare phase. It then runs the update's change function, `decide`, on
+ * that value, and proposes the result.
+ */
+
+import type { ErrorCode } from '../../../core/errors.ts';
+import type { HlcTime } from '../../../core/clock/hybrid-logical-clock.ts';
+import type { PageTree } from '../../../core/pages/page-tree.ts';
+import { compareDots, type Dot } from '../../../core/record/dot.ts';
+import type { WriteTimes } from '../../../core/record/history.ts';
+import type { TimeBounds } from '../../../core/clock/time-bounds.ts';
+import type { RequestOptions, Silence } from './request-outcomes.ts';
+import { writtenTime } from '../../../core/record/former-dot.ts';
+import type { WriteRequest } from './client-request.ts';
+
+/** The value of a key that is neither deleted nor expired. */
+export interface HeldValue {
+  readonly value: Uint8Array;
+  /**
+   * The B+trees of a large collection; `value` then holds only their roots. Accessing a page that is not loaded throws `MissingPages`, and
+   * the change function runs again once the pages are loaded.
+   */
+  readonly trees?: readonly PageTree[] | undefined;
+  readonly contentType: string;
+  /** The expiry time, in wall-clock milliseconds; 0 if the value never expires. */
+  readonly expiresAtMs: number;
+  readonly dot: Dot;
+  /** True if too few replicas can read the value. Accessing the other fields then throws `RECORD_CORRUPT`. */
+  readonly isUnreadable?: true;
+  /**
+   * Returns true if this is the value that a client saw with the given dot (version id). The value's current dot may be later, because a
+   * Paxos round may rewrite the same value under a higher ballot.
+   */
+  readonly isVersion: (dot: Dot) => boolean;
+  /**
+   * Returns true if this value was imported, and had the given version id before the import. The method is absent if the original id can be
+   * derived from `dot` (core/record/former-dot.ts).
+   */
+  readonly isFrom?: (version: Dot) => boolean;
+}
+
+/**
+ * Builds a `HeldValue` from a quorum read that did not use Paxos. No version history is known, so `isVersion` matches only `version.dot`.
+ */
+export function heldOf(version: Omit<HeldValue, 'isVersion'>, trees?: HeldValue['trees']): HeldValue {
+  const { value, contentType, expiresAtMs, dot } = version;
+  return { value, trees, contentType, expiresAtMs, dot, isVersion: (seen) => compareDots(seen, dot) === 0 };
+}
+
+/** The effect of an update on a key. */
+export type Change =
+  /** Leaves the key unchanged: the request only reads, or its condition does not hold. */
+  | { readonly kind: 'keep' }
+  | {
+      readonly kind: 'put';
+      readonly value: Uint8Array;
+      readonly contentType?: string | undefined;
+      readonly expiresAtMs?: number | undefined;
+      readonly written?: HlcTime | undefined;
+      /**
+       * True if the update changes only the expiry. Such an update can lose to a delete that arrives late, even if the delete has an
+       * earlier timestamp (rule W5 in docs/internals/consensus.md).
+       */
+      readonly isExpiryOnly?: boolean;
+    }
+  /** Stores a large collection as B+trees. See `NodeApi.treesFromBytes`. */
+  | {
+      readonly kind: 'put-trees';
+      readonly trees: readonly PageTree[];
+      /**
+       * Set if `trees` are stored under this key already, but not as its current value: the version that created them (`TreeValue`).
+       * The replicas then fetch the pages that they lack, so the size of the collection is not limited.
+       */
+      readonly createdBy?: Uint8Array | undefined;
+      readonly contentType: string;
+      readonly expiresAtMs?: number | undefined;
+      readonly written?: HlcTime | undefined;
+      readonly isExpiryOnly?: boolean;
+    }
+  /**
+   * Deletes the key. In every kind of change, `written` is set for an imported value or delete, and holds its original write time. The
+   * change then has no effect on a key that has been written since that time.
+   */
+  | { readonly kind: 'delete'; readonly written?: HlcTime | undefined };
+
+/** The `Change` that sets a key to this value. */
+export function changeTo({ value, trees, contentType, expiresAtMs }: HeldValue, written?: HlcTime): Change {
+  const others = { contentType, expiresAtMs, written };
+  return trees === undefined ? { kind: 'put', value, ...others } : { kind: 'put-trees', trees, ...others };
+}
+
+/** The `Change` that is equivalent to a blind write (a write without Paxos). */
+export function changeOfWrite(
+  write: Pick<WriteRequest, 'value' | 'tombstone' | 'contentType' | 'expiresAtMs' | 'options'>,
+): Change {
+  const { value, tombstone, contentType, expiresAtMs, options } = write;
+  const written = options?.writtenAs && writtenTime(options.writtenAs);
+  return tombstone === true
+    ? { kind: 'delete', written }
+    : { kind: 'put', value, contentType, expiresAtMs, written };
+}
+
+/**
+ * The change function. It may run many times, and only the last run takes effect. It must therefore depend only on its arguments and have
+ * no side effects. A run is discarded if:
+ *
+ * - the replicas turn out to hold another version;
+ * - the run looks up a key that is not yet in the transaction; or
+ * - the run needs B+tree pages that are not loaded.
+ *
+ * A slow function returns `unfinished` every few milliseconds, and is called again.
+ *
+ * `time` is the current time, for checking expiries and computing new ones. `dot` is the id of the version that the update creates.
+ */
+export type RepeatedDecision<Held, Result> = (
+  held: Held,
+  time: TimeBounds,
+  dot: Dot,
+) => Result | 'unfinished';
+
+export interface Decision<Answer> {
+  readonly change: Change;
+  /** The result that is returned to the client once the update has committed. */
+  readonly answer: Answer;
+}
+
+export interface ChangeRequest<Answer> extends Pick<RequestOptions, 'timeoutMs' | 'client'> {
+  readonly key: Uint8Array;
+  readonly decide: RepeatedDecision<HeldValue | undefined, Decision<Answer>>;
+  /** The ids of earlier attempts at the same update. If one of them was applied, this request does nothing. */
+  readonly retryOf?: readonly Dot[] | undefined;
+  /**
+   * True if the new version's timestamp must exceed every timestamp that this node has seen, on any key. By default it only has to exceed
+   * the timestamp of this key's current version.
+   */
+  readonly isLatest?: boolean | undefined;
+  /** True if the record is written under a new ballot even if nothing changes. The value keeps its original write time. */
+  readonly isRewrite?: boolean | undefined;
+  /**
+   * Extra time, beyond the timeout, for finding out whether an unconfirmed update was applied. After that, the outcome is `unknown`.
+   * Defaults to 0.
+   */
+  readonly graceMs?: number | undefined;
+}
+
+/** The change to one key in a multi-key update. */
+export interface KeyChange {
+  readonly key: Uint8Array;
+  readonly change: Change;
+}
+
+/**
+ * A snapshot of the values of several keys.
+ *
+ * Attach its methods with `Object.assign`. With `held.keysAfter = () => …`, V8 allocates the closure in the old generation, and the closure
+ * then keeps the whole request alive until a full garbage collection.
+ */
+export interface HeldKeys {
+  /** The value of a key; undefined if it has none. */
+  (key: Uint8Array): HeldValue | undefined;
+  /** Up to `limit` keys of the key group, in order, starting after `after`. Absent for a single key. */
+  readonly keysAfter?: ((after: Uint8Array | undefined, limit: number) => readonly Uint8Array[]) | undefined;
+}
+
+/** The values of several keys, as a change function sees them. */
+export interface KeysToChange extends HeldKeys {
+  /**
+   * Returns a string that identifies the stored versions of all these keys. Returns undefined if any value is not stored yet or can't be
+   * read. A slow change function may resume its work as long as the string is unchanged. If the method is absent, the change function must
+   * finish in one call.
+   */
+  readonly versionOf?: (() => string | undefined) | undefined;
+  /** Returns when a key was last written, even if it has no value now. Works only for whole records, not for keys inside a key group. */
+  readonly writeTimesOf?: (key: Uint8Array) => WriteTimes | undefined;
+}
+
+/** The result of a change function on several keys, with at most one `Change` per key. */
+export interface DecisionOnKeys<Answer> {
+  readonly changes: readonly KeyChange[];
+  readonly answer: Answer;
+}
+
+/** An atomic update of several keys. */
+export interface ChangeTogetherRequest<Answer>
+  extends
+    Pick<RequestOptions, 'timeoutMs' | 'client'>,
+    Pick<ChangeRequest<Answer>, 'retryOf' | 'graceMs' | 'isLatest' | 'isRewrite'> {
+  /** The first key. Per-key fields of the outcome refer to this key. */
+  readonly key: Uint8Array;
+  /** The other keys, if they are known in advance. The list may be incomplete. The update is fastest if all keys are in one key group. */
+  readonly keys?: readonly Uint8Array[] | undefined;
+  readonly decide: RepeatedDecision<KeysToChange, DecisionOnKeys<Answer>>;
+}
+
+/** Converts a single-key update to the multi-key form. */
+export function ofOneKey<Answer>(request: ChangeRequest<Answer>): ChangeTogetherRequest<Answer> {
+  const { key, decide } = request;
+  return {
+    ...request,
+    decide: (held, time, dot) => {
+      const run = decide(held(key), time, dot);
+      return run === 'unfinished' ? run : { changes: [{ key, change: run.change }], answer: run.answer };
+    },
+  };
+}
+
+/** Whether any of the changes writes or deletes a key. */
+export function isAnyChange(changes: readonly KeyChange[]): boolean {
+  return changes.some(({ change }) => change.kind !== 'keep');
+}
+
+export type ChangeOutcome<Answer> =
+  | {
+      /** The answer is final: the update is durable, or it changed nothing. */
+      readonly kind: 'done';
+      readonly answer: Answer;
+      /**
+       * The version id of the changed keys. If nothing changed, the id of the key's current version (possibly a tombstone), or undefined if
+       * there is no version.
+       */
+      readonly dot: Dot | undefined;
+      readonly acknowledged: number;
+      readonly required: number;
+    }
+  | {
+      /** One of the attempts in `retryOf` had taken effect, so this request did nothing. */
+      readonly kind: 'repeated';
+      readonly attempt: Dot;
+      /** The key's current value. Other clients may have changed it since that attempt. */
+      readonly held: HeldValue | undefined;
+    }
+  | {
+      /**
+       * One of `attempts` may have been applied, or may be applied later. To find out, repeat the request with `attempts` as `retryOf`. If
+       * the list is empty, the outcome can't be determined.
+       */
+      readonly kind: 'unknown';
+      readonly code: ErrorCode;
+      readonly message: string;
+      readonly attempts: readonly Dot[];
+      readonly silence?: Silence | undefined;
+    }
+  /** The update was not applied, and never will be. */
+  | {
+      readonly kind: 'refused';
+      readonly code: ErrorCode;
+      readonly message: string;
+      readonly silence?: Silence | undefined;
+    };

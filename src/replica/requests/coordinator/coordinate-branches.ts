@@ -1,0 +1,47 @@
+/**
+ * Lists the top-level key prefixes ("branches", such as `user:`) in the cluster, with their key counts (core/keys/key-branch.ts). Every live
+ * member reports the prefixes from its in-memory index, so nothing is read from disk. The counts are estimates: the members' counts are
+ * added up and divided by the expected number of copies of a key.
+ */
+
+import type { BranchList } from '../../../core/keys/key-branch.ts';
+import { keyBytes, keyText } from '../../../core/record/key-bytes.ts';
+import { levelFor } from '../../../core/ring/cluster-level.ts';
+import type { Store } from '../../../storage/store.ts';
+import type { NodeContext } from '../../node-context.ts';
+
+/** Collects the key prefixes from all live members. Never rejects. */
+export async function coordinateBranches(
+  { config, placement, calls, clock, isUp }: NodeContext,
+  store: Pick<Store, 'branches'>,
+): Promise<BranchList> {
+  const { id: self, members, quorum, timing } = config;
+  const request = {
+    kind: 'list-branches',
+    timeoutMs: timing.requestTimeoutMs,
+    atMs: Math.floor(clock.wallNow()),
+  } as const;
+  const peers =
+    placement.level < levelFor.keyFilters ? [] : members.filter(({ id }) => id !== self && isUp(id));
+  const replies = await Promise.all(peers.map(({ id }) => calls.askOne(id, request, request.timeoutMs)));
+  const lists = [store.branches(request.atMs), ...replies.filter((reply) => reply.kind === 'branches')];
+  const copies = (Math.min(quorum.n, members.length) * lists.length) / members.length;
+  const { branches, isComplete } = sumOfBranches(lists);
+  return {
+    branches: branches.map(({ name, keys }) => ({ name, keys: Math.max(1, Math.round(keys / copies)) })),
+    // An acknowledged write is on W members, so no key is missed if fewer than W members failed to reply.
+    isComplete: isComplete && members.length - lists.length < quorum.w,
+  };
+}
+
+/** Merges prefix lists, adding up the key counts of each prefix. */
+export function sumOfBranches(lists: readonly BranchList[]): BranchList {
+  const sums = new Map<string, { readonly name: Uint8Array; keys: number }>();
+  for (const { name, keys } of lists.flatMap(({ branches }) => branches)) {
+    const text = keyText(keyBytes(name));
+    const sum = sums.get(text);
+    if (sum === undefined) sums.set(text, { name, keys });
+    else sum.keys += keys;
+  }
+  return { branches: [...sums.values()], isComplete: lists.every(({ isComplete }) => isComplete) };
+}

@@ -1,0 +1,289 @@
+/**
+ * Coordinates the quorum reads of one event-loop tick that go to the same nodes, with one RPC to each node.
+ *
+ * One node returns the full records: this node, if it is a replica. The other nodes return a fingerprint of a few bytes per key, like a
+ * digest read in Cassandra (core/record/fingerprint.ts). A read is answered once R nodes report the same version, or all report that the
+ * key is absent. A node that may have lost acknowledged writes of the key replies "unsure". If the replies differ or a node is unsure, the
+ * versions are fetched and merged (reconcile-read.ts).
+ *
+ * For a large record, the node returns only its size. Once the client's request has reserved that much memory, the key is read again alone.
+ *
+ * Invariant: for every pending read, all replies so far are equal.
+ */
+
+import type { NodeId } from '../../../core/config.ts';
+import { Fingerprints } from '../../../core/record/fingerprint.ts';
+import { compareTimes } from '../../../core/clock/hybrid-logical-clock.ts';
+import { limits } from '../../../core/limits.ts';
+import { countsOf, inBoth, type Holders } from '../../../core/ring/quorum.ts';
+import { readsAsDeleted, type StoredRecord, type Version } from '../../../core/record/record.ts';
+import type { HeldRecords } from '../../../protocol/messages.ts';
+import type { NodeContext } from '../../node-context.ts';
+import type { LargeFetches } from '../admission/large-fetch-limiter.ts';
+import type { ReadOutcome } from '../api/request-outcomes.ts';
+import { ReadFanOut } from './read-fan-out.ts';
+import type { ReadRepair } from '../../repair/read-repair.ts';
+import { readIntent } from '../../transactions/ledger-reads.ts';
+import { isIntact, reconcileRead, unavailable } from './reconcile-read.ts';
+import type { ReadRequest } from '../api/client-request.ts';
+
+export interface ReadBatch {
+  readonly reads: readonly ReadRequest[];
+  /** The nodes to query, in order of preference. */
+  readonly nodes: readonly NodeId[];
+  readonly holders: Holders;
+  readonly r: number;
+  /**
+   * True for a strict quorum: only replicas count toward R, not fallback nodes. A quorum that includes a fallback might not overlap with
+   * the W replicas of a write.
+   */
+  readonly strict: boolean;
+  readonly timeoutMs: number;
+  readonly largeFetches: LargeFetches;
+  /** Set if the only read has been admitted for a large record. */
+  readonly isLarge?: true;
+  /** Called once for each read. */
+  readonly onOutcome: (read: ReadRequest, outcome: ReadOutcome) => void;
+}
+
+const waitedTooLong = {
+  code: 'OVERLOADED',
+  message: 'the read waited too long behind other reads of large values. Try another node, or retry later',
+} as const;
+
+export function coordinateReads(nodeContext: NodeContext, readRepair: ReadRepair, batch: ReadBatch): void {
+  new CoordinatedReads(nodeContext, readRepair, batch).start();
+}
+
+/** A `found` outcome that decodes its version lazily. Most callers only copy the value out of the record. */
+class FoundRecord {
+  readonly kind = 'found';
+  readonly record: StoredRecord;
+  readonly answered: number;
+  readonly required: number;
+
+  constructor(record: StoredRecord, answered: number, required: number) {
+    this.record = record;
+    this.answered = answered;
+    this.required = required;
+  }
+
+  get version(): Version {
+    return this.record.version;
+  }
+}
+
+class CoordinatedReads {
+  readonly #nodeContext: NodeContext;
+  readonly #readRepair: ReadRepair;
+  readonly #batch: ReadBatch;
+  readonly #deadlineMs: number;
+  readonly #fanOut: ReadFanOut;
+  /** The fingerprints from the first reply, and the number of nodes that have replied. */
+  #held: Fingerprints | undefined;
+  #answered = 0;
+  /** The records of all keys in the batch, kept for read repair of replicas that turn out to be stale. */
+  #records: HeldRecords['records'] | undefined;
+  /** The batch indexes of the reads that have left the batch, to be reconciled or read alone. */
+  #reconciled: Set<number> | undefined;
+  /** True once every read has been answered, except the reads that are being reconciled. */
+  #isAnswered = false;
+
+  constructor(nodeContext: NodeContext, readRepair: ReadRepair, batch: ReadBatch) {
+    this.#nodeContext = nodeContext;
+    this.#readRepair = readRepair;
+    this.#batch = batch;
+    this.#deadlineMs = nodeContext.clock.monotonicNow() + batch.timeoutMs;
+    this.#fanOut = new ReadFanOut(nodeContext, {
+      keys: batch.reads,
+      nodes: batch.nodes,
+      // Don't query extra nodes during a rebalance: a departing replica's reply would not help, and would force reconciliation.
+      asksFew: batch.holders.isMoving,
+      records: batch.isLarge === true ? 'large' : 'small',
+      deadlineMs: this.#deadlineMs,
+      // Keep requesting full records until they arrive, since the overdue node may be the one that was asked for them.
+      nextWant: () => (this.#records === undefined ? 'records' : 'fingerprints'),
+      onAnswer: (from, answer) => this.#onAnswer(from, answer),
+      onDeadline: () => this.#onDeadline(),
+    });
+  }
+
+  start(): void {
+    this.#fanOut.start(this.#batch.r, 'fingerprints');
+    this.#reconcileRestIfStuck();
+  }
+
+  #onAnswer(from: NodeId, answer: HeldRecords | Fingerprints | undefined): void {
+    if (answer === undefined) {
+      if (!this.#isDone) this.#fanOut.askNext();
+    } else if (answer instanceof Fingerprints) {
+      this.#onFingerprints(from, answer);
+    } else {
+      for (const [index, bytes] of answer.oversized ?? []) this.#readLarge(index, bytes);
+      const held = this.#fingerprintsOf(from, answer);
+      this.#records ??= answer.records;
+      this.#onFingerprints(from, held);
+    }
+    this.#reconcileRestIfStuck();
+  }
+
+  /** Takes a read out of the batch, and starts it again alone if its client has memory for the record. */
+  #readLarge(index: number, bytes: number): void {
+    const { reads, r, onOutcome } = this.#batch;
+    const read = reads[index];
+    if (read === undefined || this.#isAnswered || this.#isReconciled(index)) return;
+    (this.#reconciled ??= new Set()).add(index);
+    if (this.#isDone) this.#fanOut.stop();
+    const refusal = read.memory?.admit(read.token, bytes);
+    if (refusal !== undefined)
+      return onOutcome(read, { kind: 'unavailable', ...refusal, answered: 0, required: r });
+    const { clock } = this.#nodeContext;
+    const { largeFetches } = this.#batch;
+    const end: ReadBatch['onOutcome'] = (_, outcome) => {
+      onOutcome(read, outcome);
+      largeFetches.leave(bytes);
+    };
+    // A client's own timeout includes the wait.
+    const untilMs = this.#deadlineMs + (read.options?.timeoutMs === undefined ? limits.queueWaitMsMax : 0);
+    largeFetches.enter(bytes, () => {
+      const timeoutMs = Math.min(this.#batch.timeoutMs, untilMs - clock.monotonicNow());
+      if (timeoutMs <= 0)
+        return end(read, { kind: 'unavailable', ...waitedTooLong, answered: 0, required: r });
+      const alone = { ...this.#batch, reads: [read], isLarge: true, timeoutMs, onOutcome: end } as const;
+      coordinateReads(this.#nodeContext, this.#readRepair, alone);
+    });
+  }
+
+  #fingerprintsOf(from: NodeId, { records, unsure }: HeldRecords): Fingerprints {
+    const isOwn = from === this.#nodeContext.config.id;
+    const held = Fingerprints.of(records.length);
+    let index = 0;
+    for (const read of this.#batch.reads) {
+      const record = records[index];
+      if (unsure.size > 0 && unsure.has(index)) held.addUnsure();
+      else if (record === undefined) held.addNothing();
+      else if (isOwn || isIntact(this.#nodeContext, record, read)) held.addVersion(record, record.checksum);
+      else held.addUnsure();
+      index++;
+    }
+    return held;
+  }
+
+  #onFingerprints(from: NodeId, held: Fingerprints): void {
+    const { strict, holders, reads, r } = this.#batch;
+    const counts = countsOf(holders, from, strict) === inBoth;
+    const others = (this.#held ??= held);
+    for (let index = 0; index < reads.length; index++) {
+      if (held.isSure(index) && held.isSame(index, others)) {
+        if (!counts && !this.#isAnswered) this.#reconcile(index);
+      } else if (this.#isAnswered) {
+        this.#repairIfBehind(from, held, index);
+      } else {
+        this.#reconcile(index);
+      }
+    }
+    this.#answered++;
+    if (!this.#isDone && this.#records !== undefined && this.#answered >= r) {
+      this.#answer(others, this.#records);
+    }
+  }
+
+  /** Answers all pending reads: R nodes report the same versions, and the records have arrived. */
+  #answer(held: Fingerprints, records: HeldRecords['records']): void {
+    const { nodeClock, observer, clock } = this.#nodeContext;
+    const { reads, onOutcome } = this.#batch;
+    const nowMs = clock.wallNow();
+    // Advance this node's hybrid logical clock, so that its future timestamps are later than those of all versions that the node has
+    // returned.
+    const isBelievable = nodeClock.observe(held.newestTime, nowMs);
+    if (!isBelievable) {
+      for (let index = 0; index < reads.length; index++) {
+        // Refuse a version whose timestamp is far in the future: if it were adopted, later writes would lose to it.
+        if (this.#isReconciled(index) || nodeClock.observe(held.timeOf(index), nowMs)) continue;
+        observer.count('clock.refused');
+        this.#reconcile(index);
+      }
+    }
+    this.#isAnswered = true;
+    this.#fanOut.stop();
+    const answered = reads.length - (this.#reconciled?.size ?? 0);
+    if (answered > 0) observer.count('gets.answered', answered);
+    let index = -1;
+    for (const read of reads) {
+      index++;
+      if (this.#isReconciled(index)) continue;
+      const record = records[index];
+      const outcome = this.#outcomeOf(record, nowMs);
+      if (record?.isIntent === true) this.#tell(read, outcome);
+      else onOutcome(read, outcome);
+    }
+  }
+
+  /** Delivers the outcome of a read. If the read found a transaction's write intent, resolves the intent first. */
+  #tell(read: ReadRequest, outcome: ReadOutcome): void {
+    const { onOutcome } = this.#batch;
+    if (outcome.kind === 'unavailable' || outcome.record?.isIntent !== true) return onOutcome(read, outcome);
+    void readIntent(this.#nodeContext, outcome, outcome.record, this.#deadlineMs).then((found) =>
+      onOutcome(read, found),
+    );
+  }
+
+  #outcomeOf(record: StoredRecord | undefined, nowMs: number): ReadOutcome {
+    const required = this.#batch.r;
+    const answered = this.#answered;
+    if (record === undefined) return { kind: 'missing', digest: undefined, answered, required };
+    if (readsAsDeleted(record, nowMs)) {
+      return { kind: 'missing', digest: record.version, record, answered, required };
+    }
+    return new FoundRecord(record, answered, required);
+  }
+
+  /** Repairs a node that replied late with an older version. If the node replied "unsure", anti-entropy repairs it instead. */
+  #repairIfBehind(node: NodeId, held: Fingerprints, index: number): void {
+    const record = this.#records?.[index];
+    // A reconciled read has no common version to compare a late reply with.
+    if (record === undefined || this.#isReconciled(index)) return;
+    // Repair on equal timestamps too, since the versions may still differ. The receiving node decides which one wins.
+    if (held.isSure(index) && compareTimes(held.timeOf(index), record) <= 0) {
+      this.#readRepair.repair(record, [node]);
+    }
+  }
+
+  /** True when every read has its outcome or is being reconciled. */
+  get #isDone(): boolean {
+    return this.#isAnswered || this.#reconciled?.size === this.#batch.reads.length;
+  }
+
+  #isReconciled(index: number): boolean {
+    return this.#reconciled !== undefined && this.#reconciled.has(index);
+  }
+
+  #reconcile(index: number): void {
+    const read = this.#batch.reads[index];
+    if (read === undefined || this.#isReconciled(index)) return;
+    (this.#reconciled ??= new Set()).add(index);
+    if (this.#isDone) this.#fanOut.stop();
+    this.#nodeContext.observer.count('gets.reconciled');
+    const question = { ...this.#batch, key: read, deadlineMs: this.#deadlineMs };
+    void reconcileRead(this.#nodeContext, this.#readRepair, question).then((outcome) =>
+      this.#tell(read, outcome),
+    );
+  }
+
+  /** Reconciles every pending read if all nodes have replied or failed. */
+  #reconcileRestIfStuck(): void {
+    if (this.#isDone || !this.#fanOut.isExhausted) return;
+    if (this.#nodeContext.clock.monotonicNow() >= this.#deadlineMs) this.#onDeadline();
+    for (let index = 0; index < this.#batch.reads.length; index++) this.#reconcile(index);
+  }
+
+  #onDeadline(): void {
+    const { reads, r, timeoutMs, onOutcome } = this.#batch;
+    for (const [index, read] of reads.entries()) {
+      if (this.#isReconciled(index)) continue;
+      (this.#reconciled ??= new Set()).add(index);
+      this.#nodeContext.observer.count('gets.unavailable');
+      onOutcome(read, unavailable({ answered: this.#answered, required: r, withinMs: timeoutMs }));
+    }
+  }
+}

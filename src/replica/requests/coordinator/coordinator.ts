@@ -1,0 +1,456 @@
+/**
+ * The coordinator of client requests. Every node acts as a coordinator.
+ *
+ * Each request first passes admission control (admission-gate.ts), and its timeout includes the wait there. Queued requests that are
+ * admitted in the same event-loop tick start together. request-sender.ts sends them to the replicas.
+ */
+
+import type { NodeId } from '../../../core/config.ts';
+import type { GroupKeys } from '../../../core/groups/group-keys.ts';
+import type { TokenKey } from '../../../core/record/key-bytes.ts';
+import type { Token } from '../../../core/ring/token.ts';
+import { holdsSiblings, shownVersion } from '../../../core/siblings/sibling-record.ts';
+import type { Durations } from '../../../core/latency/latency-histogram.ts';
+import type { MaybePromise } from '../../../core/async/maybe-promise.ts';
+import { limits } from '../../../core/limits.ts';
+import { replicaLimits } from '../../replica-limits.ts';
+import { valueBytesOf } from '../../../core/record/record-value.ts';
+import {
+  AdmissionGate,
+  notMeasured,
+  type RefusalReason,
+  type WaitingClient,
+} from '../admission/admission-gate.ts';
+import type { ClientRequest, ClientRequests, ReadRequest, WriteRequest } from '../api/client-request.ts';
+import type { OwnShare } from './coordinate-scan.ts';
+import type { NodeContext } from '../../node-context.ts';
+import { LongWrites } from '../admission/large-write-limiter.ts';
+import { RequestDurations } from './request-durations.ts';
+import type { ReadOutcome, ScanOutcome, ScanRequest, WriteOutcome } from '../api/request-outcomes.ts';
+import type { Holders } from '../../../core/ring/quorum.ts';
+import { RequestSender, type EndOfRequest } from './request-sender.ts';
+import { Standstill } from '../admission/stall-detector.ts';
+import { problemWithKey, problemWithVersion, refusalOf, type Refusal } from '../api/write-validation.ts';
+
+/** Reads of values above this size are excluded from latency sampling, because they are slow regardless of the load. */
+const typicalValueBytesMax = limits.sampledReplyBytesMax;
+const { keyBytesMax } = limits;
+
+/** The fraction of its timeout that a request may spend waiting for admission. */
+const waitShare = 0.5;
+
+interface QueuedRequest<Request> {
+  readonly request: Request;
+  readonly refuse: (problem: Refusal) => void;
+  /** The number of nodes that must reply. */
+  readonly quorum: number;
+}
+
+/** Requests that had to wait for admission. */
+class RequestQueue<Request extends ClientRequest<never>> {
+  /** Requests that were admitted and have not started yet, and the longest wait among them. */
+  readonly admitted: Request[] = [];
+  waitedMs = 0;
+  /** The requests that are still queued, by client, in order of arrival. */
+  readonly #ofClients = new Map<Request['client'], QueuedRequest<Request>[]>();
+
+  add(waiter: QueuedRequest<Request>): void {
+    const ofClient = this.#ofClients.get(waiter.request.client);
+    if (ofClient === undefined) this.#ofClients.set(waiter.request.client, [waiter]);
+    else ofClient.push(waiter);
+  }
+
+  /**
+   * Dequeues a request after admission control has admitted or refused one. Admission control may reorder requests, but a client's last
+   * write to a key must win. So an admission applies to the client's oldest queued request for that key, and a refusal applies to the
+   * newest.
+   */
+  take(
+    { request: { client, token } }: QueuedRequest<Request>,
+    which: 'first' | 'last',
+  ): QueuedRequest<Request> | undefined {
+    const ofClient = this.#ofClients.get(client) ?? [];
+    const isOfKey = ({ request }: QueuedRequest<Request>): boolean =>
+      request.token.low === token.low && request.token.high === token.high;
+    const index = which === 'first' ? ofClient.findIndex(isOfKey) : ofClient.findLastIndex(isOfKey);
+    const [taken] = ofClient.splice(index, 1);
+    if (ofClient.length === 0) this.#ofClients.delete(client);
+    return taken;
+  }
+}
+
+export interface CoordinatorOptions {
+  readonly nodeContext: NodeContext;
+  readonly actor: string;
+  readonly groupKeys: Pick<GroupKeys, 'has'>;
+  /**
+   * Returns the handler for key groups (sets of keys that are stored as one unit). A pending request is passed to it if the request's key
+   * joins a group.
+   */
+  readonly ofGroups: () => Pick<ClientRequests, 'get' | 'put'>;
+}
+
+export class Coordinator implements ClientRequests {
+  /** Admission control for all client requests. */
+  readonly gate: AdmissionGate;
+  readonly standstill: Standstill;
+  readonly durations = new RequestDurations();
+  #nodeContext: NodeContext;
+  readonly #sender: RequestSender;
+  readonly #refusals: ReturnType<typeof refusalsOf>;
+  readonly #longWrites: LongWrites;
+  readonly #ofGroups: CoordinatorOptions['ofGroups'];
+  readonly #reads = new RequestQueue<ReadRequest>();
+  readonly #writes = new RequestQueue<WriteRequest>();
+  /** The number of scan pages that are being read or are waiting, and the functions that start the waiting ones. */
+  #scans = 0;
+  readonly #waitingScans: (() => void)[] = [];
+  #isBeginDue = false;
+  /**
+   * Resolves once the writes that are waiting for their timestamps have been sent. Later writes wait for this promise, to stay in order.
+   */
+  #unstamped: Promise<void> | undefined;
+  #stopping = false;
+
+  constructor({ nodeContext, actor, groupKeys, ofGroups }: CoordinatorOptions) {
+    this.#nodeContext = nodeContext;
+    this.#ofGroups = ofGroups;
+    this.gate = new AdmissionGate(nodeContext);
+    this.standstill = new Standstill(nodeContext);
+    this.#longWrites = new LongWrites(nodeContext.clock);
+    this.#sender = new RequestSender(nodeContext, actor, groupKeys);
+    this.#refusals = refusalsOf(nodeContext.config.id);
+  }
+
+  /** The number of client requests that have not been answered yet. */
+  get inFlight(): number {
+    return this.gate.inFlight + this.gate.queued + this.#longWrites.queued;
+  }
+
+  get(reads: readonly ReadRequest[]): void {
+    this.#beginReads(
+      reads.filter((read) => this.#mayRead(read)),
+      0,
+    );
+  }
+
+  /** Performs reads on behalf of a request that has already been admitted, bypassing admission control. */
+  readWithin(reads: readonly ReadRequest[]): void {
+    this.#sender.sendReads(reads, 0, (read, outcome) => {
+      if (outcome === undefined) this.#ofGroups().get([read]);
+      else read.onOutcome(outcome);
+    });
+  }
+
+  /** Submits writes. If one client writes a key several times, its last write wins, even if its earlier writes were queued. */
+  put(writes: readonly WriteRequest[]): void {
+    // Start the writes that were admitted earlier, so that they get the earlier timestamps.
+    this.#beginAdmitted();
+    this.#beginWrites(
+      writes.filter((write) => this.#mayWrite(write)),
+      0,
+    );
+  }
+
+  /**
+   * Waits for the admission of a request other than a simple read or write. Returns the refusal, or undefined if the request was admitted.
+   * Returns a promise only if the request has to wait. After admission, `gate.leave` must be called.
+   */
+  enter(client: WaitingClient | undefined, waitMsMax: number): MaybePromise<Refusal | undefined> {
+    if (this.#stopping) return this.#refusals.stopping;
+    return this.gate.tryEnter() ? this.#checkAfterStall(client) : this.#enterLater(client, waitMsMax);
+  }
+
+  async #enterLater(client: WaitingClient | undefined, waitMsMax: number): Promise<Refusal | undefined> {
+    const admission = await this.gate.wait({ client, waitMsMax });
+    return admission.kind === 'refused'
+      ? this.#refusalFor(admission.reason)
+      : await this.#checkAfterStall(client);
+  }
+
+  #checkAfterStall(client: WaitingClient | undefined): MaybePromise<Refusal | undefined> {
+    return (
+      this.standstill.endsRead()?.then(this.#refuseIfGone.bind(this, client)) ?? this.#refuseIfGone(client)
+    );
+  }
+
+  #refuseIfGone(client: WaitingClient | undefined): Refusal | undefined {
+    if (!this.standstill.isLeftBehind(client)) return undefined;
+    this.gate.leave(notMeasured, false);
+    return this.#refusals['client-gone'];
+  }
+
+  holdersOf(token: Token): Holders {
+    return this.#sender.holdersOf(token);
+  }
+
+  flushAfter(work: () => void): void {
+    this.#nodeContext.calls.flushAfter(work);
+  }
+
+  /** Switches to a new placement; see `RequestSender.moveTo`. */
+  moveTo(nodeContext: NodeContext): void {
+    this.#nodeContext = nodeContext;
+    this.#sender.moveTo(nodeContext);
+  }
+
+  /** Reads one page of a cluster-wide scan. `own` serves the scan requests that are addressed to this node. */
+  async scan(request: ScanRequest, own: () => OwnShare): Promise<ScanOutcome> {
+    if (this.#scans++ >= replicaLimits.scanPagesAtOnce)
+      await new Promise<void>((start) => this.#waitingScans.push(start));
+    try {
+      return await this.#scan(request, own);
+    } finally {
+      this.#scans--;
+      this.#waitingScans.shift()?.();
+    }
+  }
+
+  async #scan(request: ScanRequest, own: () => OwnShare): Promise<ScanOutcome> {
+    const { config, clock } = this.#nodeContext;
+    const { r = config.quorum.r, timeoutMs = config.timing.requestTimeoutMs, client } = request;
+    const untilMs = clock.monotonicNow() + timeoutMs;
+    const refusal = await this.enter(client, waitShare * timeoutMs);
+    if (refusal !== undefined) return { kind: 'unavailable', answered: 0, required: r, ...refusal };
+    try {
+      return await this.#sender.scan({ ...request, r }, own, untilMs);
+    } finally {
+      this.gate.leave(notMeasured, false);
+    }
+  }
+
+  /** Refuses new and waiting requests. */
+  stop(): void {
+    this.#stopping = true;
+    this.standstill.stop();
+    this.#sender.stop();
+    this.#longWrites.stop();
+    this.gate.stop();
+  }
+
+  /** Returns true if the read starts now. Otherwise it has been refused or queued. */
+  #mayRead(read: ReadRequest): boolean {
+    const r = read.options?.r ?? this.#nodeContext.config.quorum.r;
+    const problem = this.problemWith(read, r, 'r');
+    if (problem === undefined && this.gate.tryEnter()) return true;
+    const refuse = (reason: Refusal): void =>
+      read.onOutcome({ kind: 'unavailable', answered: 0, required: r, ...reason });
+    if (problem === undefined) this.#waitForAdmission(this.#reads, { request: read, refuse, quorum: r });
+    else refuse(problem);
+    return false;
+  }
+
+  /** Returns true if the write starts now. Otherwise it has been refused or queued. */
+  #mayWrite(write: WriteRequest): boolean {
+    const { config } = this.#nodeContext;
+    const w = write.options?.w ?? config.quorum.w;
+    const problem =
+      this.problemWith(write, w, 'w') ?? problemWithKey(write) ?? problemWithVersion(config, write);
+    const isLong = LongWrites.isLong(write);
+    if (problem === undefined && !isLong && this.gate.tryEnter()) return true;
+    const refuse = (reason: Refusal): void => write.onOutcome({ kind: 'refused', ...reason });
+    const waiter = { request: write, refuse, quorum: w };
+    if (problem !== undefined) refuse(problem);
+    else if (isLong) this.#waitWithLong(waiter);
+    else this.#waitForAdmission(this.#writes, waiter);
+    return false;
+  }
+
+  /** Queues a large write behind earlier large writes. */
+  #waitWithLong(waiter: QueuedRequest<WriteRequest>): void {
+    const { request: write, refuse } = waiter;
+    const { length } = write.value;
+    const refuseBegun = (reason: Refusal): void => {
+      refuse(reason);
+      this.#longWrites.leave(length);
+    };
+    this.#longWrites.enter(write, {
+      begin: () => {
+        if (this.gate.tryEnter()) this.#beginWrites([write], 0);
+        else this.#waitForAdmission(this.#writes, { ...waiter, refuse: refuseBegun });
+      },
+      refuse: (reason) => refuse(this.#refusalFor(reason)),
+    });
+  }
+
+  /** Returns the reason why this node must refuse the request regardless of its load, or undefined if there is none. */
+  problemWith(
+    request: Pick<TokenKey, 'keyLength'>,
+    quorum: number,
+    name = 'the quorum',
+  ): Refusal | undefined {
+    const { n } = this.#nodeContext.config.quorum;
+    if (this.#stopping) return this.#refusals.stopping;
+    if (request.keyLength === 0) return { code: 'MISSING_KEY', message: 'missing key' };
+    if (request.keyLength > keyBytesMax) {
+      return { code: 'KEY_TOO_LARGE', message: `the key exceeds the limit of ${keyBytesMax} bytes` };
+    }
+    if (!Number.isInteger(quorum) || quorum < 1 || quorum > n) {
+      return { code: 'BAD_REQUEST', message: `${name} must be a whole number from 1 to ${n}` };
+    }
+    return this.#isOutOfReach(quorum) ? this.#withoutPeers : undefined;
+  }
+
+  #refusalFor(reason: RefusalReason): Refusal {
+    return reason === 'no-peers' ? this.#withoutPeers : this.#refusals[reason];
+  }
+
+  /** The error to return when this node has reached too few peers since it started. */
+  get #withoutPeers(): Refusal {
+    const { config, isUp } = this.#nodeContext;
+    const missing = config.members.map(({ id }) => id).filter((id) => !isUp(id));
+    const who = missing.length === 0 ? 'enough other nodes' : missing.join(', ');
+    const message = `${config.id} has not reached ${who} since it started; the request was not executed. Try another node, or start the missing nodes`;
+    return { code: 'NOT_READY', message };
+  }
+
+  #isOutOfReach(quorum: number): boolean {
+    return this.#nodeContext.serving?.isOutOfReach(quorum) === true;
+  }
+
+  /** Queues a request for admission. Requests that are admitted in the same tick start together. */
+  #waitForAdmission<Request extends ClientRequest<never>>(
+    waiting: RequestQueue<Request>,
+    waiter: QueuedRequest<Request>,
+  ): void {
+    const { request } = waiter;
+    const timeoutMs = request.options?.timeoutMs ?? this.#nodeContext.config.timing.requestTimeoutMs;
+    waiting.add(waiter);
+    void this.gate.wait({ client: request.client, waitMsMax: waitShare * timeoutMs }).then((admission) => {
+      if (admission.kind === 'refused') {
+        waiting.take(waiter, 'last')?.refuse(this.#refusalFor(admission.reason));
+        return;
+      }
+      const first = waiting.take(waiter, 'first');
+      if (first !== undefined && this.#isOutOfReach(first.quorum)) {
+        // While the request waited, it turned out that too few peers are reachable.
+        this.gate.leave(notMeasured, false);
+        first.refuse(this.#withoutPeers);
+        return;
+      }
+      if (first !== undefined) waiting.admitted.push(first.request);
+      waiting.waitedMs = Math.max(waiting.waitedMs, admission.waitedMs);
+      if (this.#isBeginDue) return;
+      this.#isBeginDue = true;
+      this.#nodeContext.clock.nextTurn(() => {
+        this.#isBeginDue = false;
+        this.#beginAdmitted();
+      });
+    });
+  }
+
+  /** Starts all admitted requests. */
+  #beginAdmitted(): void {
+    const [reads, writes] = [this.#reads, this.#writes];
+    if (reads.admitted.length > 0) this.#beginReads(reads.admitted.splice(0), reads.waitedMs);
+    if (writes.admitted.length > 0) this.#beginWrites(writes.admitted.splice(0), writes.waitedMs);
+    reads.waitedMs = writes.waitedMs = 0;
+  }
+
+  #beginReads(reads: readonly ReadRequest[], waitedMs: number): void {
+    if (reads.length === 0) return;
+    const end = this.#endOf(readIsTypical, this.durations.ofRead, waitedMs);
+    this.#sender.sendReads(reads, waitedMs, (read, outcome) => {
+      end(read, outcome && this.#shown(outcome));
+      if (outcome === undefined) this.#ofGroups().get([read]);
+    });
+  }
+
+  /**
+   * If the key has siblings (concurrent values), picks one of them as the result of an ordinary read. `outcome.record` still holds them
+   * all.
+   */
+  #shown(outcome: ReadOutcome): ReadOutcome {
+    if (outcome.kind !== 'found' || outcome.record === undefined || !holdsSiblings(outcome.record))
+      return outcome;
+    const { record, answered, required } = outcome;
+    const version = shownVersion(record.version, this.#nodeContext.clock.wallNow());
+    return { kind: 'found', version, record, answered, required };
+  }
+
+  #beginWrites(writes: readonly WriteRequest[], waitedMs: number): void {
+    if (writes.length === 0) return;
+    const end = this.#endOf(writeIsTypical, this.durations.ofWrite, waitedMs);
+    const onOutcome: EndOfRequest<WriteRequest, WriteOutcome> = (write, outcome) => {
+      const longBytes = LongWrites.isLong(write) ? write.value.length : 0;
+      end(write, outcome);
+      if (longBytes > 0) this.#longWrites.leave(longBytes);
+      if (outcome === undefined) this.#ofGroups().put([write]);
+    };
+    const reserved = this.#nodeContext.nodeClock.reserve();
+    // The node persists an upper bound on the timestamps that it issues. Check for a process stall only after that disk write, since the
+    // process may also stall during it.
+    const ready =
+      reserved === undefined ? this.standstill.endsRead() : reserved.then(() => this.standstill.endsRead());
+    if (ready === undefined && this.#unstamped === undefined) {
+      this.#sender.sendWrites(writes, waitedMs, onOutcome);
+      return;
+    }
+    const send = (): void => {
+      const isLeftBehind = ({ client }: WriteRequest): boolean => this.standstill.isLeftBehind(client);
+      for (const write of writes.filter(isLeftBehind)) {
+        onOutcome(write, { kind: 'refused', ...this.#refusals['client-gone'] });
+      }
+      const present = writes.filter((write) => !isLeftBehind(write));
+      this.#sender.sendWrites(present, waitedMs, onOutcome);
+    };
+    const sent = Promise.all([ready, this.#unstamped]).then(send, (error: unknown) => {
+      for (const write of writes) onOutcome(write, { kind: 'refused', ...refusalOf(error) });
+    });
+    this.#unstamped = sent;
+    void sent.then(() => {
+      if (this.#unstamped === sent) this.#unstamped = undefined;
+    });
+  }
+
+  /**
+   * Returns the callback that finishes each request of a batch. The callback releases the request's admission slot and delivers the
+   * outcome, if there is one. If the batch is sampled, `durationsOf` selects the histogram for its latency.
+   */
+  #endOf<Outcome>(
+    isTypical: (outcome: Outcome) => boolean,
+    durationsOf: (outcome: Outcome) => Durations,
+    waitedMs: number,
+  ): EndOfRequest<ClientRequest<Outcome>, Outcome> {
+    const beganAtMs = this.gate.begin();
+    const { clock } = this.#nodeContext;
+    return (request, outcome) => {
+      if (outcome === undefined) {
+        this.gate.leave(notMeasured, false);
+        return;
+      }
+      if (beganAtMs !== notMeasured) durationsOf(outcome).add(clock.monotonicNow() - beganAtMs + waitedMs);
+      this.gate.leave(beganAtMs, isTypical(outcome));
+      request.onOutcome(outcome);
+    };
+  }
+}
+
+/** The errors that admission control returns to clients, by refusal reason. */
+function refusalsOf(node: NodeId): Readonly<Record<Exclude<RefusalReason, 'no-peers'>, Refusal>> {
+  const advice = 'Try another node, or retry later with backoff';
+  return {
+    'too-late': {
+      code: 'OVERLOADED',
+      message: `${node} is overloaded: the request waited too long in the queue and was not executed. ${advice}`,
+    },
+    full: {
+      code: 'OVERLOADED',
+      message: `${node} is overloaded: its queue is full (${replicaLimits.admissionQueueMax} requests), so the request was not executed. ${advice}`,
+    },
+    'client-gone': { code: 'OVERLOADED', message: 'the client disconnected; the request was not executed' },
+    stopping: { code: 'STOPPING', message: `${node} is stopping; try another node` },
+  };
+}
+
+/** True if the latency of this outcome reflects the load. */
+function writeIsTypical(outcome: WriteOutcome): boolean {
+  return outcome.kind === 'stored';
+}
+
+function readIsTypical(outcome: ReadOutcome): boolean {
+  if (outcome.kind !== 'found') return outcome.kind === 'missing';
+  const { record } = outcome;
+  const valueBytes = record === undefined ? outcome.version.value.length : valueBytesOf(record);
+  return valueBytes <= typicalValueBytesMax;
+}

@@ -1,0 +1,26 @@
+/**
+ * Latency histograms of client requests, by operation and outcome.
+ *
+ * Reads and writes are sampled as in admission control, one batch in seven. Every atomic update is measured. Latency runs from a request's
+ * arrival at this node to its outcome, and includes the wait for admission.
+ */
+
+import { Durations } from '../../../core/latency/latency-histogram.ts';
+import type { ReadOutcome, WriteOutcome } from '../api/request-outcomes.ts';
+import type { ChangeOutcome } from '../api/update-request.ts';
+
+export class RequestDurations {
+  readonly read = { ok: new Durations(), unavailable: new Durations() };
+  readonly write = { ok: new Durations(), unknown: new Durations(), refused: new Durations() };
+  readonly change = { ok: new Durations(), unknown: new Durations(), refused: new Durations() };
+
+  readonly ofRead = ({ kind }: ReadOutcome): Durations =>
+    kind === 'unavailable' ? this.read.unavailable : this.read.ok;
+
+  readonly ofWrite = ({ kind }: WriteOutcome): Durations =>
+    kind === 'stored' ? this.write.ok : this.write[kind];
+
+  ofChange({ kind }: ChangeOutcome<unknown>): Durations {
+    return kind === 'done' || kind === 'repeated' ? this.change.ok : this.change[kind];
+  }
+}

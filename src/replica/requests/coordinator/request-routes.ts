@@ -1,0 +1,239 @@
+/**
+ * Batches keys that go to the same nodes, so that they share RPCs, and caches their routes.
+ *
+ * The route of a read depends on its key's partition, and on which nodes are up and fast. Each partition's route is cached until a node's
+ * state changes, which is rare. A write goes to all replicas, whether they are up or down.
+ */
+
+import { limits } from '../../../core/limits.ts';
+import { replicaLimits } from '../../replica-limits.ts';
+import type { NodeId } from '../../../core/config.ts';
+import type { Holders } from '../../../core/ring/quorum.ts';
+import { holdersIn } from '../../../core/ring/placement.ts';
+import { partitionOf, type Token } from '../../../core/ring/token.ts';
+import type { NodeContext } from '../../node-context.ts';
+import type { PeerRank } from '../../peers/liveness/peer-suspicion.ts';
+import { planRead } from './routing.ts';
+
+/** Destructured once, because these limits are checked for every key. */
+const { keysAtOnceMax } = limits;
+const { keysAtOnceBytesMax } = replicaLimits;
+/**
+ * Routes are cached for at most this many views. A view holds the state of every member: either "down" or a rank that says how responsive
+ * the member is.
+ */
+const viewsMax = 32;
+
+/** The nodes to query for one or more partitions. Partitions with equal routes share one object, until a node's state changes. */
+export interface Route {
+  /**
+   * Alternative orders in which to query the nodes, each with the most preferred node first. Batches of reads use these orders round-robin,
+   * to spread the load over equally ranked nodes.
+   */
+  readonly orders: readonly (readonly NodeId[])[];
+  /** The index in `orders` that was used last. */
+  rotation: number;
+  readonly holders: Holders;
+}
+
+/** Everything that routes depend on. */
+export type RouteView = Pick<NodeContext, 'placement' | 'isUp'> & {
+  readonly config: Pick<NodeContext['config'], 'id' | 'members'>;
+  readonly suspicion: Pick<NodeContext['suspicion'], 'rank'>;
+};
+
+/** The routes for one view of the members' states. */
+class PlannedRoutes {
+  readonly ofPartition: Route[] = [];
+  readonly byNodes = new Map<string, Route>();
+}
+
+export class RequestRoutes {
+  readonly #seen: RouteView;
+  readonly #members: readonly NodeId[];
+  /** The latest known state of each member. */
+  readonly #view: (PeerRank | 'down')[] = [];
+  /**
+   * The routes for the current view. Routes for earlier views stay cached, because on a busy machine a peer often switches between slow and
+   * fast.
+   */
+  #planned = new PlannedRoutes();
+  readonly #byView = new Map<string, PlannedRoutes>();
+  /** The replicas of each partition. Equal sets share one object. */
+  readonly #holders: Holders[] = [];
+  readonly #byName = new Map<string, Holders>();
+
+  constructor(seen: RouteView) {
+    this.#seen = seen;
+    this.#members = seen.config.members.map(({ id }) => id);
+  }
+
+  /** Refreshes which nodes are up and how fast they are. Call it before routing the reads of each event-loop tick. */
+  look(): void {
+    const { isUp, suspicion } = this.#seen;
+    let isAsBefore = true;
+    let index = 0;
+    for (const member of this.#members) {
+      const seen = isUp(member) ? suspicion.rank(member) : 'down';
+      if (seen !== this.#view[index]) isAsBefore = false;
+      this.#view[index++] = seen;
+    }
+    if (isAsBefore) return;
+    const view = this.#view.join();
+    this.#planned = this.#byView.get(view) ?? new PlannedRoutes();
+    if (this.#byView.size >= viewsMax) this.#byView.clear();
+    this.#byView.set(view, this.#planned);
+  }
+
+  /** The route of a key, by the rules of routing.ts. The first N nodes include all live replicas. */
+  routeOf(token: Token): Route {
+    const partition = partitionOf(token, this.#seen.placement.partitions);
+    return (this.#planned.ofPartition[partition] ??= this.#plan(partition));
+  }
+
+  /** The replicas of a key. Keys with the same replicas share one object. */
+  holdersOf(token: Token): Holders {
+    return this.#holdersOf(partitionOf(token, this.#seen.placement.partitions));
+  }
+
+  /** Returns the order in which the next batch of reads should query the nodes. */
+  takeOrder(route: Route): readonly NodeId[] {
+    route.rotation = (route.rotation + 1) % route.orders.length;
+    return route.orders[route.rotation] ?? route.holders.owners;
+  }
+
+  /**
+   * The replicas of a partition, in member order rather than preference order. Otherwise two partitions with the same replicas in different
+   * orders could not share a batch, and would need separate RPCs.
+   */
+  #holdersOf(partition: number): Holders {
+    return (this.#holders[partition] ??= this.#findHolders(partition));
+  }
+
+  #findHolders(partition: number): Holders {
+    const { placement } = this.#seen;
+    const inOrder = (nodes: readonly NodeId[]): NodeId[] =>
+      this.#members.filter((member) => nodes.includes(member));
+    const { owners, before, after, isMoving } = holdersIn(placement, partition);
+    const inOneOrder = {
+      owners: inOrder(owners),
+      before: inOrder(before),
+      after: inOrder(after),
+      isMoving,
+    };
+    const name = `${inOneOrder.before.join(' ')}/${inOneOrder.after.join(' ')}`;
+    const holders = this.#byName.get(name) ?? inOneOrder;
+    this.#byName.set(name, holders);
+    return holders;
+  }
+
+  #plan(partition: number): Route {
+    const { config, placement, isUp, suspicion } = this.#seen;
+    const holders = this.#holdersOf(partition);
+    const owners = askingOrder(holders);
+    const rank = (node: NodeId): PeerRank => rankIn(holders, node, suspicion.rank(node));
+    const nodes = planRead({
+      preference: { owners, fallbacks: placement.fallbacks(partition), machines: placement.machines },
+      coordinator: config.id,
+      isUp,
+      rank,
+    });
+    const name = `${nodes.join(' ')}/${owners.join(' ')}/${holders.after.join(' ')}`;
+    const { byNodes } = this.#planned;
+    let route = byNodes.get(name);
+    if (route === undefined) {
+      route = { orders: this.#orders(nodes, owners, rank), rotation: 0, holders };
+      byNodes.set(name, route);
+    }
+    return route;
+  }
+
+  /** Builds the alternative query orders by rotating the best-ranked replicas. If this node is first, it stays first in every order. */
+  #orders(
+    nodes: readonly NodeId[],
+    owners: readonly NodeId[],
+    rank: (node: NodeId) => PeerRank,
+  ): (readonly NodeId[])[] {
+    const from = nodes[0] === this.#seen.config.id ? 1 : 0;
+    const [best] = nodes.slice(from);
+    if (best === undefined) return [nodes];
+    const isAsGood = (node: NodeId): boolean => owners.includes(node) && rank(node) === rank(best);
+    let to = from;
+    for (const node of nodes.slice(from)) {
+      if (!isAsGood(node)) break;
+      to++;
+    }
+    const equals = nodes.slice(from, to);
+    if (equals.length < 2) return [nodes];
+    return equals.map((_, rotation) => [
+      ...nodes.slice(0, from),
+      ...equals.slice(rotation),
+      ...equals.slice(0, rotation),
+      ...nodes.slice(to),
+    ]);
+  }
+}
+
+/** The replicas that a read queries. During a rebalance, replicas that will still own the partition afterwards come first. */
+function askingOrder({ before, after }: Holders): readonly NodeId[] {
+  return [
+    ...before.filter((owner) => after.includes(owner)),
+    ...before.filter((owner) => !after.includes(owner)),
+  ];
+}
+
+/**
+ * Lowers the rank of an owner that is losing the partition in a rebalance, even if that owner is this node. That owner's reply does not
+ * count toward the quorum of the new owners, so a read that queried it would have to query all the new owners too.
+ */
+function rankIn({ after }: Holders, node: NodeId, rank: PeerRank): PeerRank {
+  return after.includes(node) || rank === 2 ? rank : 1;
+}
+
+interface Group<Target, Item> {
+  readonly target: Target;
+  readonly items: Item[];
+  bytes: number;
+}
+
+/** Groups items by target, and splits each group so that it fits one RPC. An item that exceeds the RPC size limit is sent alone. */
+export class RequestGroups<Target, Item> {
+  /** All groups except `#latest`. There are usually none. */
+  #others: Map<Target, Group<Target, Item>> | undefined;
+  /** The group of the most recently added item. The next item nearly always belongs to the same group. */
+  #latest: Group<Target, Item> | undefined;
+  readonly #onGroup: (target: Target, items: readonly Item[]) => void;
+
+  /** `onGroup` is called once for each group, when the group is full or on `finish`. */
+  constructor(onGroup: (target: Target, items: readonly Item[]) => void) {
+    this.#onGroup = onGroup;
+  }
+
+  add(target: Target, item: Item, bytes: number): void {
+    if (this.#latest !== undefined && this.#latest.target !== target) {
+      this.#others ??= new Map();
+      this.#others.set(this.#latest.target, this.#latest);
+      this.#latest = this.#others.get(target);
+      this.#others.delete(target);
+    }
+    const group = this.#latest;
+    if (group === undefined) {
+      this.#latest = { target, items: [item], bytes };
+    } else if (group.items.length >= keysAtOnceMax || group.bytes + bytes > keysAtOnceBytesMax) {
+      this.#latest = { target, items: [item], bytes };
+      this.#onGroup(target, group.items);
+    } else {
+      group.items.push(item);
+      group.bytes += bytes;
+    }
+  }
+
+  /** Passes the remaining groups to `onGroup`. */
+  finish(): void {
+    const [others, latest] = [this.#others, this.#latest];
+    this.#others = undefined;
+    this.#latest = undefined;
+    if (others !== undefined) for (const { target, items } of others.values()) this.#onGroup(target, items);
+    if (latest !== undefined) this.#onGroup(latest.target, latest.items);
+  }
+}

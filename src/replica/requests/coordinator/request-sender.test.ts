@@ -1,0 +1,125 @@
+/** Requests in flight while the replicas of their keys change. */
+
+import assert from 'node:assert/strict';
+import test from 'node:test';
+
+import { placementFor } from '../../../../test/support/core/placement-for.ts';
+import { nodeClockOn } from '../../../../test/support/replica/replica-harness-contract.ts';
+import { ManualClock } from '../../../../test/support/sim/manual-clock.ts';
+import { SiblingKeys } from '../../../core/siblings/sibling-keys.ts';
+import { defaultTiming, type NodeConfig, type NodeId } from '../../../core/config.ts';
+import { crc32 } from '../../../core/bytes/crc32.ts';
+import type { ErrorCode } from '../../../core/errors.ts';
+import { murmur3 } from '../../../core/ring/partitioner.ts';
+import { WritesUnderWay } from '../../floor/floor-promise.ts';
+import type { NodeContext } from '../../node-context.ts';
+import type { WriteOutcome } from '../api/request-outcomes.ts';
+import type { OnResult } from '../../peers/rpc/remote-calls.ts';
+import { writeFor } from '../api/client-request.ts';
+import { RequestSender } from './request-sender.ts';
+
+const self = 'n1' as NodeId;
+const members = ['n2', 'n3', 'n4'].map((id) => ({ id: id as NodeId, weight: 1, zone: id }));
+const timeoutMs = 1_000;
+
+/** A node that coordinates for three owners, which all refuse writes with one code. */
+class Stage {
+  readonly clock = new ManualClock();
+  readonly finished: ((outcome: WriteOutcome | undefined) => void)[] = [];
+  isInGroup = false;
+  readonly outcomes: (WriteOutcome | undefined)[] = [];
+  readonly #calls = { isOver: false, isBehind: false };
+  readonly #sender: RequestSender;
+  readonly #changeOwners: () => void;
+
+  constructor(code: ErrorCode, answerMs: number) {
+    const { clock } = this;
+    const quorum = { n: 3, r: 2, w: 2 };
+    const config = {
+      id: self,
+      members,
+      partitions: 4,
+      quorum,
+      timing: defaultTiming,
+    } as unknown as NodeConfig;
+    const refuse = (peers: readonly NodeId[], _request: unknown, _ms: number, onResult: OnResult): void => {
+      const refused = { kind: 'stored', count: 1, refusals: [{ index: 0, code, message: '' }] } as const;
+      for (const peer of peers) clock.startTimer(answerMs, () => onResult(peer, refused));
+    };
+    const nodeContext = {
+      config,
+      placement: placementFor(config),
+      calls: Object.assign(this.#calls, { ask: refuse, together: (work: () => void) => work() }),
+      replica: { holdsAgreed: () => false },
+      nodeClock: nodeClockOn(clock),
+      clock,
+      checksum: crc32,
+      siblingKeys: new SiblingKeys(),
+      observer: { count: () => undefined, log: () => undefined },
+      isUp: () => true,
+      writesUnderWay: new WritesUnderWay(),
+      agreement: { finish: () => new Promise((resolve) => this.finished.push(resolve)) },
+    } as unknown as NodeContext;
+    this.#sender = new RequestSender(nodeContext, 'n1.a', { has: () => this.isInGroup });
+    this.#changeOwners = () => this.#sender.moveTo({ ...nodeContext });
+  }
+
+  write(): void {
+    const key = new TextEncoder().encode('list');
+    const write = writeFor(murmur3, { key, value: key, timeoutMs }, () => undefined);
+    this.#sender.sendWrites([write], 0, (_, outcome) => this.outcomes.push(outcome));
+  }
+
+  changeOwners(): void {
+    this.#calls.isOver = true;
+    this.#changeOwners();
+  }
+
+  /** Lets time pass in small increments, so that the node can run in between. */
+  async pass(stepMs: number, steps = 1): Promise<void> {
+    for (let step = 0; step < steps; step++) {
+      this.clock.advance(stepMs);
+      await new Promise((resolve) => setImmediate(resolve));
+    }
+  }
+}
+
+test('a write that became an atomic update does not restart under a new placement', async () => {
+  const stage = new Stage('AGREED', 0);
+  stage.write();
+  await stage.pass(0);
+  assert.equal(stage.finished.length, 1);
+  stage.changeOwners();
+  // One of its attempts may have taken effect, and only that update knows of them.
+  const dot = { wallMs: 1, counter: 0, actor: 'n1.a' };
+  const counts = { acknowledged: 0, required: 2 };
+  const unknown: WriteOutcome = { kind: 'unknown', code: 'QUORUM_NOT_MET', dot, message: '', ...counts };
+  stage.finished[0]?.(unknown);
+  await stage.pass(0, 3);
+  assert.deepEqual([stage.outcomes, stage.finished.length], [[unknown], 1]);
+});
+
+test('a write that restarts under a new placement keeps its deadline', async () => {
+  const stage = new Stage('STALE_VERSION', 300);
+  stage.write();
+  stage.changeOwners();
+  await stage.pass(100, 8);
+  assert.equal(stage.outcomes.length, 0, 'it was refused, and tries again');
+  await stage.pass(100, 2);
+  assert.deepEqual(
+    stage.outcomes.map((outcome) => outcome?.kind),
+    ['unknown'],
+  );
+});
+
+test('a write whose group was enabled while it was in flight is finished by its replicas, or passed on if none has it', async () => {
+  const stage = new Stage('STALE_VERSION', 0);
+  stage.write();
+  stage.isInGroup = true;
+  stage.changeOwners();
+  await stage.pass(1, 4);
+  assert.equal(stage.finished.length, 1);
+  stage.finished[0]?.(undefined);
+  await stage.pass(0, 3);
+  assert.deepEqual(stage.outcomes, [undefined]);
+});

@@ -1,0 +1,95 @@
+/** Which copies of a write count towards its quorum: one per machine, and any that a fallback can store. */
+
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+
+import {
+  bytes,
+  keyOf,
+  kill,
+  playOnStage,
+  second,
+  someValue,
+  type Stage,
+} from '../../../../test/support/replica/stage-harness-contract.ts';
+
+const keys = Array.from({ length: 24 }, (_, at) => keyOf(at));
+
+async function killAll(stage: Stage, numbers: readonly number[]): Promise<void> {
+  for (const number of numbers) kill(stage.machine(number));
+  await stage.world.sleep(5 * second);
+}
+
+async function outcomesAt(
+  stage: Stage,
+  numbers: readonly number[],
+  written = keys,
+): Promise<readonly string[]> {
+  const writes = written.map((key, at) =>
+    stage.node(numbers[at % numbers.length] ?? 1).put({ key, value: someValue }),
+  );
+  return [...new Set((await Promise.all(writes)).map(({ kind }) => kind))];
+}
+
+for (const [nodes, workers] of [
+  [3, 2],
+  [5, 3],
+] as const) {
+  test(`the workers of one of ${nodes} machines acknowledge no write alone`, () =>
+    playOnStage({ nodes: nodes * workers, workers }, async (stage) => {
+      await killAll(
+        stage,
+        Array.from({ length: (nodes - 1) * workers }, (_, at) => workers + 1 + at),
+      );
+      assert.deepEqual(await outcomesAt(stage, [1, 2]), ['unknown']);
+    }));
+}
+
+test('two of five machines acknowledge every write, and each of them holds it', () =>
+  playOnStage({ nodes: 10, workers: 2 }, async (stage) => {
+    await killAll(stage, [5, 6, 7, 8, 9, 10]);
+    assert.deepEqual(await outcomesAt(stage, [1, 2, 3, 4]), ['stored']);
+    for (const number of [1, 2]) stage.machine(number).replaceDisk();
+    await stage.cluster.startAll(10 * second);
+    await stage.world.sleep(30 * second);
+    for (const key of keys) assert.equal((await stage.node(5).get({ key })).kind, 'found');
+  }));
+
+test('with exactly N machines, no worker stands in for a replica', () =>
+  playOnStage({ nodes: 6, workers: 2 }, async (stage) => {
+    const key = bytes('key');
+    assert.deepEqual(await outcomesAt(stage, [1], [key]), ['stored']);
+    const owners = stage
+      .node(1)
+      .placementOf(key)
+      .owners.map((id) => Number(id.slice(1)));
+    const [kept = 1, ...down] = owners;
+    await killAll(stage, down);
+    assert.deepEqual(await outcomesAt(stage, [kept], [key]), ['unknown']);
+    assert.equal((await stage.node(kept).get({ key })).kind, 'unavailable');
+  }));
+
+test('with fewer machines than N, workers count as copies', () =>
+  playOnStage({ nodes: 4, workers: 2 }, async (stage) => {
+    await killAll(stage, [3, 4]);
+    assert.deepEqual(await outcomesAt(stage, [1, 2]), ['stored']);
+  }));
+
+for (const coordinator of [1, 2]) {
+  test(`a fallback whose hints for one replica are at their limit stores a hint for another, through n${coordinator}`, () =>
+    playOnStage({ nodes: 4, hintBytesPerTargetMax: 20_000 }, async (stage) => {
+      const ownedBy = (owners: string): Uint8Array[] =>
+        Array.from({ length: 400 }, (_, at) => keyOf(at)).filter(
+          (key) => stage.node(1).placementOf(key).owners.toSorted().join() === owners,
+        );
+      const wanted = ownedBy('n1,n3,n4');
+      await killAll(stage, [3]);
+      for (const key of wanted.slice(20)) await stage.node(1).put({ key, value: new Uint8Array(1_000) });
+      assert.ok(stage.node(2).hints().full > 0);
+      await killAll(stage, [4]);
+      for (const key of wanted.slice(0, 10)) {
+        const written = await stage.node(coordinator).put({ key, value: new Uint8Array(1_000) });
+        assert.equal(written.kind, 'stored');
+      }
+    }));
+}

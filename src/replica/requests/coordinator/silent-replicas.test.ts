@@ -1,0 +1,66 @@
+/** What a client is told when replicas do not answer its write, on a simulated cluster of real nodes. */
+
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import {
+  keyOf,
+  playOnStage,
+  second,
+  someValue,
+  type Stage,
+} from '../../../../test/support/replica/stage-harness-contract.ts';
+
+/** Isolates n1, and returns a key that it owns with the other owners. */
+function isolate(stage: Stage): { readonly key: Uint8Array; readonly others: readonly string[] } {
+  const node = stage.node(1);
+  let index = 0;
+  while (!node.placementOf(keyOf(index)).owners.includes(node.id)) index++;
+  stage.cluster.network.partition(
+    [node.id],
+    stage.nodes.slice(1).map(({ id }) => id),
+  );
+  const key = keyOf(index);
+  return {
+    key,
+    others: node
+      .placementOf(key)
+      .owners.filter((id) => id !== node.id)
+      .toSorted(),
+  };
+}
+
+for (const nodes of [3, 5, 9]) {
+  for (const timeoutMs of [undefined, 300]) {
+    test(`a write that times out says so, and names the silent replicas (${nodes} nodes, timeout ${timeoutMs ?? 'default'})`, () =>
+      playOnStage({ nodes }, async (stage) => {
+        const { key, others } = isolate(stage);
+        const outcome = await stage.node(1).put({ key, value: someValue, timeoutMs });
+        assert.ok(outcome.kind === 'unknown');
+        assert.deepEqual(outcome.silence, { isTimeout: true, replicas: others });
+        assert.match(outcome.message, new RegExp(`^timed out.*no answer from ${others.join(', ')}`));
+      }));
+  }
+
+  test(`an atomic update that times out says so, within one and a half times its timeout (${nodes} nodes)`, () =>
+    playOnStage({ nodes }, async (stage) => {
+      const { key, others } = isolate(stage);
+      const changes = [{ key, change: { kind: 'put', value: someValue } }] as const;
+      const tookMs = await stage.timeMs(async () => {
+        const outcome = await stage
+          .node(1)
+          .changeTogether({ key, timeoutMs: 300, decide: () => ({ changes, answer: undefined }) });
+        assert.ok(outcome.kind === 'unknown' || outcome.kind === 'refused');
+        assert.deepEqual(outcome.silence, { isTimeout: true, replicas: others });
+        assert.match(outcome.message, new RegExp(`^timed out.*no answer from ${others.join(', ')}`));
+      });
+      assert.ok(tookMs <= 452, `${tookMs} ms`);
+    }));
+}
+
+test('a write that fails at once, since replicas are down, names them and is no timeout', () =>
+  playOnStage({}, async (stage) => {
+    const { key, others } = isolate(stage);
+    await stage.world.sleep(10 * second);
+    const outcome = await stage.node(1).put({ key, value: someValue, w: 3, quorumMode: 'strict' });
+    assert.deepEqual(outcome.kind === 'unknown' && outcome.silence, { isTimeout: false, replicas: others });
+  }));

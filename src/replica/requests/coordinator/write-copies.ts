@@ -1,0 +1,97 @@
+/**
+ * Tracks which nodes hold the plain (non-Paxos) writes of one batch, and whether a Paxos round could still overwrite those writes with an
+ * older value (rule W2 in docs/internals/consensus.md).
+ *
+ * A Paxos round that misses a write rewrites the older value under a higher ballot, and repair then overwrites the write. So a write is
+ * safe in only two cases:
+ *
+ * - It is stored on a plain-write quorum: a set of replicas that intersects the prepare quorum of every round.
+ * - It is stored in hints, which are replayed later (repair/replay-writes.ts). This requires W hints, since up to W - 1 disks may be lost.
+ */
+
+import type { NodeId } from '../../../core/config.ts';
+import { fewestOwners, type Holders } from '../../../core/ring/quorum.ts';
+import type { Machines } from '../../../core/ring/placement-machines.ts';
+
+export class WriteCopies {
+  readonly #holders: Holders;
+  readonly #w: number;
+  readonly #quorum: number;
+  readonly #machines: Machines | undefined;
+  /** The replicas that have replied and, for each replica, the batch indexes of the writes that it refused. */
+  readonly #replicas: NodeId[] = [];
+  readonly #refused: (Pick<ReadonlySet<number>, 'has'> | undefined)[] = [];
+  /** The machines that store a hint for each write, keyed by the write's index in the batch. */
+  #hintHolders: Map<number, Set<NodeId>> | undefined;
+
+  /** `quorum` is the size of a plain-write quorum. */
+  constructor(
+    holders: Holders,
+    {
+      w,
+      quorum,
+      machines,
+    }: { readonly w: number; readonly quorum: number; readonly machines?: Machines | undefined },
+  ) {
+    this.#holders = holders;
+    this.#w = w;
+    this.#quorum = quorum;
+    this.#machines = machines;
+  }
+
+  #machineOf(node: NodeId): NodeId {
+    return this.#machines?.get(node) ?? node;
+  }
+
+  /** Records that a replica has stored all writes except those in `refused`. */
+  addReplica(replica: NodeId, refused: Pick<ReadonlySet<number>, 'has'> | undefined): void {
+    this.#replicas.push(replica);
+    this.#refused.push(refused);
+  }
+
+  addHint(index: number, holder: NodeId): void {
+    this.#hintHolders ??= new Map();
+    this.#hintHolders.set(
+      index,
+      (this.#hintHolders.get(index) ?? new Set<NodeId>()).add(this.#machineOf(holder)),
+    );
+  }
+
+  isAt(index: number, replica: NodeId): boolean {
+    const at = this.#replicas.indexOf(replica);
+    return at >= 0 && this.#refused[at]?.has(index) !== true;
+  }
+
+  hasQuorum(index: number): boolean {
+    return fewestOwners(this.#holders, (owner) => this.isAt(index, owner)) >= this.#quorum;
+  }
+
+  /** Whether the write would survive a Paxos round that misses it. Call this only after W nodes have stored the write. */
+  isSafe(index: number): boolean {
+    const hints = this.#hintHolders?.get(index)?.size ?? 0;
+    // If there are no hints, all W nodes that hold the write are replicas.
+    return (hints === 0 && this.#w >= this.#quorum) || hints >= this.#w || this.hasQuorum(index);
+  }
+
+  /**
+   * Returns the additional hints that would make a write safe. W nodes must already hold the write. The coordinator is the first choice to
+   * store a hint, since that needs no round trip. Each hint is addressed to a replica that already has the write. Because that replica is
+   * up, the hint is replayed as soon as a quorum is reachable.
+   */
+  missingHints(
+    index: number,
+    coordinator: NodeId,
+  ): readonly { readonly holder: NodeId; readonly hintFor: NodeId }[] {
+    const hinted = this.#hintHolders?.get(index);
+    const replicas = this.#replicas.filter((replica) => this.isAt(index, replica));
+    const [first] = replicas;
+    if (first === undefined) return [];
+    const candidates = [coordinator, ...replicas];
+    const machines = candidates.map((holder) => this.#machineOf(holder));
+    return candidates
+      .filter((holder, at) => machines.indexOf(this.#machineOf(holder)) === at)
+      .filter((holder) => hinted?.has(this.#machineOf(holder)) !== true)
+      .slice(0, this.#w - (hinted?.size ?? 0))
+      .map((holder) => ({ holder, hintFor: replicas.includes(holder) ? holder : first }));
+  }
+}

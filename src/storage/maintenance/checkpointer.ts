@@ -1,0 +1,189 @@
+/**
+ * Writes checkpoints of the index while writes continue.
+ *
+ * A checkpoint records the log position at which it started, and reflects every entry before that position. Index tables are copied one at
+ * a time, with other work in between, so the checkpoint may also include later writes. The log is fsynced before the checkpoint is
+ * published, so that a power cut can't lose an entry that the checkpoint points to. Files replaced by a compaction are deleted only after a
+ * checkpoint without them has become durable.
+ */
+
+import { giveBack } from '../../core/bytes/byte-pool.ts';
+import type { Checksum } from '../../core/bytes/crc32.ts';
+import { storageLimits } from '../storage-limits.ts';
+import { nextTurn, type Clock } from '../../ports/clock.ts';
+import type { Disk } from '../../ports/disk.ts';
+import {
+  checkpointPath,
+  parseCheckpointName,
+  snapshotDirectory,
+  writeCheckpoint,
+} from '../recovery/checkpoint-file.ts';
+import {
+  partOverheadBytes,
+  slotBytes,
+  type CheckpointSegment,
+  type CheckpointTable,
+} from '../recovery/checkpoint-records.ts';
+import type { LogIndex } from '../index/log-index.ts';
+import type { AppliedPosition } from '../recovery/applied-position.ts';
+import type { Quarantine } from '../recovery/quarantine.ts';
+import { segmentFileName } from '../log/segment-name.ts';
+
+export interface CheckpointerOptions {
+  readonly disk: Disk;
+  readonly clock: Clock;
+  readonly checksum: Checksum;
+  readonly index: LogIndex;
+  readonly quarantine: Quarantine;
+  /** Highest checkpoint number so far. */
+  readonly number: number;
+  /** Size of the checkpoint that was loaded at startup; 0 if there was none. */
+  readonly bytes: number;
+  /** The initial value of `Checkpointer.format`. */
+  readonly format: number;
+  /** Returns the position up to which the log has been applied to the index. */
+  readonly position: () => AppliedPosition;
+  /** Fsyncs the log, so that every entry that the index points to is durable. */
+  readonly syncLog: () => Promise<void>;
+}
+
+/** The typical size of the record that describes one segment in a checkpoint. */
+const segmentRecordBytes = 68;
+
+export class Checkpointer {
+  /** The format of the next checkpoint. */
+  format: number;
+  readonly #options: CheckpointerOptions;
+  #number: number;
+  #bytes: number;
+  #lastWallMs: number | undefined;
+
+  constructor(options: CheckpointerOptions) {
+    this.#options = options;
+    this.format = options.format;
+    this.#number = options.number;
+    this.#bytes = options.bytes;
+  }
+
+  /** Number of the newest checkpoint. */
+  get number(): number {
+    return this.#number;
+  }
+
+  get bytes(): number {
+    return this.#bytes;
+  }
+
+  get lastWallMs(): number | undefined {
+    return this.#lastWallMs;
+  }
+
+  /** Estimates the size of a checkpoint of the current index. */
+  estimateBytes(): number {
+    const { index } = this.#options;
+    let bytes = index.segments.count * segmentRecordBytes;
+    for (const name of index.branches.names) bytes += 1 + name.length;
+    for (const { keys, name, tables } of index.spaces()) {
+      bytes += keys * slotBytes + Math.min(keys, tables.length) * partOverheadBytes({ spaceName: name });
+    }
+    return bytes;
+  }
+
+  /** Writes a checkpoint, which is durable once the call resolves. If it rejects with a disk error, nothing has changed. */
+  async write(): Promise<void> {
+    const { branches } = this.#options.index;
+    branches.keepsNames = true;
+    try {
+      await this.#write();
+    } finally {
+      branches.keepsNames = false;
+    }
+  }
+
+  async #write(): Promise<void> {
+    const { disk, clock, checksum, index, position, quarantine, syncLog } = this.#options;
+    const number = this.#number + 1;
+    const { segmentId, offset, sequence } = position();
+    this.#bytes = await writeCheckpoint(disk, {
+      checksum,
+      format: this.format,
+      head: {
+        number,
+        partitions: index.own.tables.length,
+        position: { segmentId, offset },
+        sequence,
+      },
+      tables: this.#tables(),
+      finish: async () => {
+        await syncLog();
+        return {
+          actors: index.actors.names,
+          branches: index.branches.names,
+          segments: this.#segments(),
+          hasLost: quarantine.hasLost,
+        };
+      },
+    });
+    this.#number = number;
+    this.#lastWallMs = clock.wallNow();
+    // Keep the previous checkpoint too, in case the new checkpoint is corrupt.
+    await this.keep(2);
+  }
+
+  /** Generates a copy of each non-empty table, and yields to the event loop periodically. */
+  async *#tables(): AsyncGenerator<CheckpointTable> {
+    let copiedBytes = 0;
+    for (const space of [...this.#options.index.spaces()]) {
+      for (const [number, table] of space.tables.entries()) {
+        if (table.count === 0) continue;
+        const words = table.dump();
+        yield { spaceName: space.name, table: number, words };
+        copiedBytes += words.byteLength;
+        // The consumer has written the copy, so its memory can be freed.
+        giveBack(words);
+        if (copiedBytes < storageLimits.checkpointTurnBytes) continue;
+        copiedBytes = 0;
+        await nextTurn(this.#options.clock);
+      }
+    }
+  }
+
+  #segments(): CheckpointSegment[] {
+    const segments: CheckpointSegment[] = [];
+    for (const segment of this.#options.index.segments.inOrder()) {
+      // Skip a segment that has no batches yet, since it may still be deleted.
+      if (segment.end === 0) continue;
+      segments.push({
+        ordinal: segment.ordinal,
+        fileName: segmentFileName(segment),
+        batchMark: segment.batchMark ?? 0,
+        sequence: segment.sequence,
+        end: segment.end,
+        liveBytes: Math.max(0, segment.liveBytes),
+        dropBytes: segment.dropBytes,
+        collectedBytes: segment.collectedBytes,
+        cleanSequence: segment.cleanSequence,
+        sealed: segment.sealed,
+        mayHoldHints: segment.mayHoldHints,
+        damaged: segment.damaged,
+      });
+    }
+    return segments;
+  }
+
+  /** Durably removes all checkpoints, so that the next startup rebuilds the index from the log. */
+  async removeAll(): Promise<void> {
+    await this.keep(0);
+    await this.#options.disk.syncDirectory(snapshotDirectory);
+  }
+
+  /** Removes all but the newest `count` checkpoints. Returns whether any were removed. */
+  async keep(count: number): Promise<boolean> {
+    const { disk } = this.#options;
+    const names = await disk.list(snapshotDirectory);
+    const numbers = names.flatMap(({ name }) => parseCheckpointName(name) ?? []);
+    const old = numbers.toSorted((left, right) => right - left).slice(count);
+    for (const number of old) await disk.remove(checkpointPath(number));
+    return old.length > 0;
+  }
+}

@@ -1,0 +1,416 @@
+/**
+ * Compacts a "run" of adjacent log segments into one output file, which holds only the entries that are still needed.
+ *
+ * A "forgotten" entry is a tombstone or expired value that garbage collection has removed from the index. A "drop" is a log entry that
+ * removes a key from this store only, such as a delivered hint. A "sequence" is a log sequence number: the count of entries appended before
+ * a given point.
+ *
+ * Compaction copies the live entries (those that the index points to) byte for byte, except that it replaces long-expired versions
+ * with stubs (core/record/expired-stub.ts). It also keeps drops and forgotten entries for as long as an
+ * older segment may hold the versions that those entries removed. Otherwise a replay would resurrect those versions.
+ *
+ * The log is fsynced before the output is renamed into place, so that a newer version is durable before the entry that it replaces
+ * disappears. Only then is the index updated, in batches, to point to the output. Entries that were superseded in the meantime are skipped.
+ * The input files are kept until a checkpoint that no longer lists them is durable, so a crash always leaves either the inputs or the
+ * output. Even an empty output file is written: its name covers the run's segment ids, so recovery ignores any older file with those ids.
+ */
+
+import type { Checksum } from '../../core/bytes/crc32.ts';
+import { assert, outOfRange } from '../../core/errors.ts';
+import { storageLimits } from '../storage-limits.ts';
+import {
+  expiryOfEncoded,
+  isEncodedDeleteOrExpiry,
+  tokenOfEncoded,
+} from '../../core/record/encoded-record.ts';
+import { isExpiredBy, stubOf } from '../../core/record/expired-stub.ts';
+import { decodeRecord } from '../../core/record/record.ts';
+import type { Token } from '../../core/ring/token.ts';
+import { nextTurn, sleep, type Clock } from '../../ports/clock.ts';
+import type { Disk } from '../../ports/disk.ts';
+import type { Random } from '../../ports/random.ts';
+import { CompactionFile } from './compaction-file.ts';
+import type { EntryPlace } from '../log/entry-reader.ts';
+import { isCollectable } from '../../core/floor/tombstone-floor.ts';
+import { liveOffsets } from './live-offsets.ts';
+import type { KeySpace, LogIndex } from '../index/log-index.ts';
+import { segmentParts, segmentPartsAt, type SegmentPart } from '../log/segment-entries.ts';
+import { decodeDrop, recordKind, withPayload, type EntryView } from '../log/segment-format.ts';
+import { logDirectory, segmentPath } from '../log/segment-name.ts';
+import { Segment } from '../log/segment.ts';
+import type { StabilityFloors } from '../floors/stability-floors.ts';
+import { checkStopped, WorkShare } from '../upkeep/work-share.ts';
+import { giveBack } from '../../core/bytes/byte-pool.ts';
+
+/** A segment is "sparse" if at most this fraction of it is live. Only its live entries are read, at offsets taken from the index. */
+const sparseShareMax = 1 / 8;
+/** Scanning this many index slots costs about as much as looking up one log entry in the index. */
+const slotsPerEntryMax = 16;
+
+export interface CompactionOptions {
+  readonly disk: Disk;
+  readonly clock: Clock;
+  readonly random: Random;
+  readonly checksum: Checksum;
+  readonly index: LogIndex;
+  /** The segments to compact, in log order. They must be adjacent and sealed. */
+  readonly run: readonly Segment[];
+  readonly keepsDrops: boolean;
+  /** Versions that expired at or before this time are replaced with stubs; 0 keeps all values. */
+  readonly expiryHorizonMs: number;
+  readonly floors: StabilityFloors;
+  /** No log entry before this sequence supersedes a version in a segment that precedes the run. */
+  readonly cleanSequence: number;
+  /** Sequence at the start of the segment after the run. */
+  readonly endSequence: number;
+  readonly bytesPerSecond: number;
+  /** The fraction of event loop time that the compaction may use; see `WorkShare`. */
+  readonly share: number;
+  /** Fsyncs the log, so that every entry that the index points to is durable. */
+  readonly syncLog: () => Promise<void>;
+  /** Aborted when the store closes. */
+  readonly signal: AbortSignal;
+}
+
+export interface CompactionResult {
+  /** The output segment, which has replaced the run in the index's segment table. */
+  readonly segment: Segment;
+  readonly bytesRead: number;
+}
+
+/** A chunk of entries read from an input segment, with details of that segment. */
+interface PartOfRun {
+  readonly part: SegmentPart;
+  readonly segment: Segment;
+  /** Position of the segment in the run. */
+  readonly position: number;
+  readonly isNeededForReplay: boolean;
+}
+
+/** Compacts a run. If the disk fails, a segment is corrupt or the signal is aborted, removes the partial output and rejects. */
+export async function compact(options: CompactionOptions): Promise<CompactionResult> {
+  return await new Compaction(options).run();
+}
+
+class Compaction {
+  readonly #options: CompactionOptions;
+  readonly #share: WorkShare;
+  readonly #moves = new MoveList();
+  readonly #spaces: KeySpace[] = [];
+  readonly #spaceNumbers = new Map<KeySpace, number>();
+  readonly #startedMs: number;
+  #bytesRead = 0;
+  #dropBytes = 0;
+  #collectedBytes = 0;
+  #movedBytes = 0;
+  #mayHoldHints = false;
+
+  constructor(options: CompactionOptions) {
+    this.#options = options;
+    this.#share = new WorkShare(options);
+    this.#startedMs = options.clock.monotonicNow();
+  }
+
+  async run(): Promise<CompactionResult> {
+    const { disk, run, random, index } = this.#options;
+    const collectedBefore = collectedBytesOf(run);
+    const first = run[0];
+    const last = run.at(-1);
+    assert(first !== undefined && last !== undefined, 'expected at least one segment to compact');
+    const name = {
+      firstId: first.firstId,
+      lastId: last.lastId,
+      generation: Math.max(...run.map((segment) => segment.generation)) + 1,
+    };
+    const header = { ...name, batchMark: random.below(2 ** 32), sequence: first.sequence, isReused: false };
+    const path = segmentPath(name);
+    let file = await disk.open(`${path}.tmp`, 'create');
+    try {
+      const output = new CompactionFile({ file, header, checksum: this.#options.checksum });
+      await this.#copy(output);
+      await this.#options.syncLog();
+      await file.close();
+      await disk.rename(`${path}.tmp`, path);
+      await disk.syncDirectory(logDirectory);
+      file = await disk.open(path, 'read');
+      const segment = new Segment({ ...header, file, end: output.end });
+      index.segments.add(segment);
+      await this.#replace(segment);
+      // Some entries were forgotten after they had been copied, so the output contains them too.
+      const forgotten = collectedBytesOf(run) - collectedBefore;
+      const copiedAndDead = this.#movedBytes - segment.liveBytes;
+      segment.collectedBytes += this.#collectedBytes + Math.min(forgotten, copiedAndDead);
+      if (this.#dropBytes + this.#collectedBytes === 0) segment.spotlessBytes = this.#movedBytes;
+      return { segment, bytesRead: this.#bytesRead };
+    } catch (error) {
+      // Ignore cleanup errors and report the original failure. Recovery handles any leftover files.
+      await file.close().catch(() => undefined);
+      await disk.remove(`${path}.tmp`).catch(() => undefined);
+      await disk.remove(path).catch(() => undefined);
+      throw error;
+    }
+  }
+
+  async #copy(output: CompactionFile): Promise<void> {
+    const { run, endSequence } = this.#options;
+    await output.start();
+    const live = await this.#findLive();
+    for (const [position, segment] of run.entries()) {
+      const isNeededForReplay = this.#isNeededForReplay(position);
+      // Check again that the segment is sparse. An entry that was forgotten during the index scan is missing from `live`, but may have to
+      // be kept.
+      const offsets = this.#isSparse(position) ? live.get(segment) : undefined;
+      const parts =
+        offsets === undefined
+          ? segmentParts(segment, this.#options)
+          : segmentPartsAt(segment, offsets, this.#options);
+      for await (const part of parts) {
+        await this.#share.slice(() => this.#copyPart({ part, segment, position, isNeededForReplay }, output));
+        if (output.isFull) await output.flush();
+        await this.#pause();
+      }
+    }
+    await output.finish(endSequence);
+  }
+
+  /**
+   * Whether the segment has few live entries and no dead entries that must be kept. For a corrupt segment, the number of live entries is
+   * ignored.
+   */
+  #isSparse(position: number): boolean {
+    const segment = this.#options.run[position];
+    if (segment === undefined) return false;
+    if (!segment.damaged && segment.liveBytes > segment.end * sparseShareMax) return false;
+    if (this.#options.keepsDrops && segment.dropBytes > 0) return false;
+    return !(this.#isNeededForReplay(position) && segment.collectedBytes > 0);
+  }
+
+  /**
+   * Scans the index for the offsets of the live entries in sparse segments. Returns an empty map if it is cheaper to read those segments in
+   * full and look up each entry.
+   */
+  async #findLive(): Promise<ReadonlyMap<Segment, Uint32Array>> {
+    const { run, index, clock } = this.#options;
+    let entries = 0;
+    let slots = 0;
+    const sparse = run.filter((_, position) => this.#isSparse(position));
+    for (const segment of sparse) entries += this.#endSequenceOf(run.indexOf(segment)) - segment.sequence;
+    for (const space of index.spaces()) slots += space.keys;
+    const isCheap = slots <= slotsPerEntryMax * entries;
+    if (!isCheap && !sparse.some(({ damaged }) => damaged)) return new Map();
+    return await liveOffsets(index, sparse, { share: this.#share, clock });
+  }
+
+  #endSequenceOf(position: number): number {
+    return this.#options.run[position + 1]?.sequence ?? this.#options.endSequence;
+  }
+
+  /** Whether an older segment may hold versions that entries of this segment superseded. */
+  #isNeededForReplay(position: number): boolean {
+    return this.#endSequenceOf(position) > this.#options.cleanSequence;
+  }
+
+  #copyPart(from: PartOfRun, output: CompactionFile): void {
+    const { part, segment, position } = from;
+    for (const [index, entry] of part.entries.entries()) {
+      this.#bytesRead += entry.length;
+      const place = { segment, offset: part.fileOffset + entry.start, length: entry.length };
+      const token = this.#neededToken(entry, part.bytes, place);
+      if (token === undefined && !(from.isNeededForReplay && this.#isCollected(entry, part.bytes))) continue;
+      const stub = token === undefined ? undefined : this.#stubEntry(entry, part.bytes);
+      const bytes = stub ?? part.bytes.subarray(entry.start, entry.start + entry.length);
+      const to = output.add(bytes, part.sequence + index);
+      if (token === undefined) {
+        this.#collectedBytes += entry.length;
+        continue;
+      }
+      if (entry.kind !== recordKind) continue;
+      this.#movedBytes += bytes.length;
+      const space = this.#spaceNumber(entry.spaceName);
+      this.#moves.add({ token, segment: position, space, length: bytes.length, from: place.offset, to });
+    }
+  }
+
+  /** The log entry that replaces a live entry if its version expired before the horizon; undefined if the entry is to be copied. */
+  #stubEntry(entry: EntryView, bytes: Uint8Array): Uint8Array | undefined {
+    const { expiryHorizonMs, checksum, index } = this.#options;
+    if (entry.kind !== recordKind) return undefined;
+    const expiresAtMs = expiryOfEncoded(bytes, entry.payloadStart);
+    if (!isExpiredBy({ expiresAtMs }, expiryHorizonMs)) return undefined;
+    const stub = stubOf(decodeRecord(payloadOf(entry, bytes), index.partitioner), checksum);
+    return stub && withPayload(bytes.subarray(entry.start, entry.payloadStart), stub.bytes, checksum);
+  }
+
+  /** Returns the entry's token if the entry is a live record or a drop that must be kept; otherwise undefined. */
+  #neededToken(entry: EntryView, bytes: Uint8Array, place: EntryPlace): Token | undefined {
+    const { index, keepsDrops } = this.#options;
+    if (entry.kind === recordKind) {
+      // Read only the token. Most entries are dead, and decoding them in full would dominate the cost.
+      const token = tokenOfEncoded(bytes, index.partitioner, entry.payloadStart, entry.start + entry.length);
+      const space = index.spaceHeld(entry.spaceName);
+      if (space === undefined || index.slotAt(space.table(token), token, place) < 0) return undefined;
+      if (!space.isOwn && !space.isTree) this.#mayHoldHints = true;
+      return token;
+    }
+    const isOwn = entry.spaceName === '';
+    const keepsDrop = keepsDrops && !isOwn;
+    const drop = keepsDrop ? decodeDrop(payloadOf(entry, bytes)) : undefined;
+    if (drop === undefined) return undefined;
+    this.#dropBytes += entry.length;
+    return index.partitioner.tokenOf(drop.key);
+  }
+
+  /**
+   * Whether a dead entry must be kept, because otherwise a replay could resurrect the version that the entry superseded. This applies only
+   * to forgotten entries, and to drops of records that this node holds as a replica.
+   */
+  #isCollected(entry: EntryView, bytes: Uint8Array): boolean {
+    if (entry.spaceName !== '') return false;
+    if (entry.kind !== recordKind) return true;
+    if (!isEncodedDeleteOrExpiry(bytes, entry.payloadStart)) return false;
+    const { index, floors } = this.#options;
+    const record = decodeRecord(payloadOf(entry, bytes), index.partitioner);
+    const { key, token, version } = record;
+    // If this version was evicted from a cache, so were all versions that it superseded.
+    if (index.cuts.isGone(record)) return false;
+    if (!isCollectable(version, floors.floorFor(token))) return false;
+    // The entry is not needed if the key has a newer, intact version, which supersedes everything that this entry superseded.
+    const slot = index.find(index.own, key, token);
+    return slot < 0 || index.own.table(token).isDamagedAt(slot);
+  }
+
+  #spaceNumber(name: string): number {
+    const space = this.#options.index.space(name);
+    let number = this.#spaceNumbers.get(space);
+    if (number === undefined) {
+      number = this.#spaces.push(space) - 1;
+      this.#spaceNumbers.set(space, number);
+    }
+    return number;
+  }
+
+  /** Sleeps as needed to stay within the rate limit. Throws if the store is closing. */
+  async #pause(): Promise<void> {
+    const { clock, bytesPerSecond, signal } = this.#options;
+    checkStopped(signal);
+    const dueMs = this.#startedMs + (this.#bytesRead / bytesPerSecond) * 1_000;
+    const waitMs = dueMs - clock.monotonicNow();
+    // Timers are coarse, so many short sleeps would take much longer than requested.
+    if (waitMs < 10) return;
+    await sleep(clock, Math.ceil(waitMs), signal);
+    checkStopped(signal);
+  }
+
+  /** Points the index to the copies, and removes the run from the segment table. */
+  async #replace(segment: Segment): Promise<void> {
+    const { index, run, clock } = this.#options;
+    segment.sealed = true;
+    segment.dropBytes = this.#dropBytes;
+    segment.mayHoldHints = this.#mayHoldHints;
+    for (let next = 0; next < this.#moves.count; next += storageLimits.compactionSlotsPerTurn) {
+      // Continue even if the store is closing. A partly updated index would point to a deleted file.
+      await this.#share.sliceToTheEnd(() => this.#repoint(next, segment));
+      await nextTurn(clock);
+    }
+    this.#moves.clear();
+    for (const source of run) index.segments.remove(source);
+  }
+
+  /** Points one batch of index slots to the output segment, starting at move number `from`. */
+  #repoint(from: number, segment: Segment): void {
+    const { index, run } = this.#options;
+    const end = Math.min(from + storageLimits.compactionSlotsPerTurn, this.#moves.count);
+    for (let next = from; next < end; next++) {
+      const move = this.#moves.at(next);
+      const source = run[move.segment];
+      const space = this.#spaces[move.space];
+      assert(
+        source !== undefined && space !== undefined,
+        'expected a move to name an input segment and a key space',
+      );
+      const table = space.table(move.token);
+      const { length } = move;
+      const slot = index.slotAt(table, move.token, { segment: source, offset: move.from, length });
+      if (slot < 0) continue;
+      const formerLength = table.lengthAt(slot);
+      table.relocate(slot, { segmentOrdinal: segment.ordinal, offset: move.to, length });
+      space.account(0, length - formerLength);
+      source.addLiveBytes(-formerLength);
+      segment.addLiveBytes(length);
+    }
+  }
+}
+
+function payloadOf(entry: EntryView, bytes: Uint8Array): Uint8Array {
+  return bytes.subarray(entry.payloadStart, entry.start + entry.length);
+}
+
+function collectedBytesOf(run: readonly Segment[]): number {
+  return run.reduce((sum, segment) => sum + segment.collectedBytes, 0);
+}
+
+/** An entry that was copied from offset `from` of an input segment to offset `to` of the output. */
+interface Move {
+  readonly token: Token;
+  /** Position of the input segment in the run. The next field, `space`, is the position of the key space in `Compaction.#spaces`. */
+  readonly segment: number;
+  readonly space: number;
+  /** The entry's length in the output. A stub is shorter than its original. */
+  readonly length: number;
+  readonly from: number;
+  readonly to: number;
+}
+
+const moveWords = 7;
+const firstWords = 1_024 * moveWords;
+
+/**
+ * The old and new location of each copied entry. Moves are packed into one typed array, at 28 bytes each, because a segment may hold half a
+ * million entries.
+ */
+class MoveList {
+  #words = new Uint32Array(firstWords);
+  #count = 0;
+
+  get count(): number {
+    return this.#count;
+  }
+
+  add(move: Move): void {
+    const at = this.#count * moveWords;
+    if (at === this.#words.length) {
+      const grown = new Uint32Array(this.#words.length * 2);
+      grown.set(this.#words);
+      giveBack(this.#words);
+      this.#words = grown;
+    }
+    const words = this.#words;
+    words[at] = move.token.high;
+    words[at + 1] = move.token.low;
+    words[at + 2] = move.from;
+    words[at + 3] = move.to;
+    words[at + 4] = move.length;
+    words[at + 5] = move.segment;
+    words[at + 6] = move.space;
+    this.#count++;
+  }
+
+  clear(): void {
+    giveBack(this.#words);
+    this.#words = new Uint32Array(firstWords);
+    this.#count = 0;
+  }
+
+  at(index: number): Move {
+    const words = this.#words;
+    const at = index * moveWords;
+    return {
+      token: { high: words[at] ?? outOfRange(), low: words[at + 1] ?? outOfRange() },
+      from: words[at + 2] ?? outOfRange(),
+      to: words[at + 3] ?? outOfRange(),
+      length: words[at + 4] ?? outOfRange(),
+      segment: words[at + 5] ?? outOfRange(),
+      space: words[at + 6] ?? outOfRange(),
+    };
+  }
+}

@@ -1,0 +1,100 @@
+/**
+ * Fills in index slots that were loaded from a format 2 checkpoint. That format stores neither the expiry nor the top-level key prefix
+ * ("branch").
+ *
+ * The upgrade reads the key of each such slot once, in the background, using a limited fraction of event loop time. Meanwhile the store
+ * serves requests, and reads the missing keys and expiries from the log on demand. The upgrade does not start until checkpoints may be
+ * written in format 3. Otherwise a restart would lose its results.
+ */
+
+import { errorCodeOf, errorMessageOf } from '../../core/errors.ts';
+import { keyBytes } from '../../core/record/key-bytes.ts';
+import type { Token } from '../../core/ring/token.ts';
+import { nextTurn, type Clock } from '../../ports/clock.ts';
+import type { Observer } from '../../ports/observer.ts';
+import { unknownBranch } from '../index/branch-table.ts';
+import type { LogIndex } from '../index/log-index.ts';
+import type { PartitionIndex } from '../index/partition-index.ts';
+import type { EntryReader } from '../log/entry-reader.ts';
+import { storageLimits } from '../storage-limits.ts';
+import { WorkShare } from '../upkeep/work-share.ts';
+
+export interface IndexUpgradeOptions {
+  readonly index: LogIndex;
+  readonly entries: Pick<EntryReader, 'keySync'>;
+  readonly clock: Clock;
+  readonly observer: Observer;
+  readonly checkpoint: () => Promise<void>;
+}
+
+export class IndexUpgrade {
+  readonly #options: IndexUpgradeOptions;
+  readonly #stop = new AbortController();
+  /** The upgrade task, once it has started. It never rejects. */
+  #running: Promise<void> | undefined;
+
+  constructor(options: IndexUpgradeOptions) {
+    this.#options = options;
+  }
+
+  /** Starts the upgrade in the background. Does nothing if no slot needs it, or if it has already been started. */
+  start(): void {
+    if (this.#options.index.branches.unknownSlots === 0) return;
+    this.#running ??= this.#run().catch((error: unknown) => {
+      if (errorCodeOf(error) === 'STORE_CLOSED') return;
+      const message = `the index upgrade failed, and may be repeated at the next start: ${errorMessageOf(error)}`;
+      this.#options.observer.log('warn', 'index.upgrade-failed', message);
+    });
+  }
+
+  async stop(): Promise<void> {
+    this.#stop.abort();
+    await this.#running;
+  }
+
+  async #run(): Promise<void> {
+    const { index, clock, observer, checkpoint } = this.#options;
+    const keys = index.branches.unknownSlots;
+    observer.log('info', 'index.upgrading', `upgrading the index: reading ${keys} keys in the background`, {
+      keys,
+    });
+    const share = new WorkShare({ clock, signal: this.#stop.signal });
+    for (const table of index.own.tables) {
+      let from = table.count === 0 ? undefined : table.tokenAt(table.firstSlot());
+      while (from !== undefined) {
+        const start = from;
+        await share.slice(() => {
+          from = this.#completeSome(table, start);
+        });
+        await nextTurn(clock);
+      }
+    }
+    // Skip the checkpoint if no slot was upgraded. This happens when all remaining slots have unreadable keys.
+    if (index.branches.unknownSlots < keys) await checkpoint();
+    observer.log('info', 'index.upgraded', 'the index upgrade is complete');
+  }
+
+  /**
+   * Upgrades as many slots as fit into one event loop tick. Returns the token to resume at, since slot numbers may change between ticks.
+   */
+  #completeSome(table: PartitionIndex, from: Token): Token | undefined {
+    const { sweptSlotsPerTurn, sweptSlotsPerRead } = storageLimits;
+    let work = 0;
+    for (let slot = table.seek(from); slot >= 0; slot = table.slotAfter(slot)) {
+      if (work++ >= sweptSlotsPerTurn && !table.isTokenAt(slot, from)) return table.tokenAt(slot);
+      if (table.branchAt(slot) !== unknownBranch) continue;
+      work += 2 * sweptSlotsPerRead;
+      this.#complete(table, slot);
+    }
+    return undefined;
+  }
+
+  /** Upgrades one slot. If its entry is unreadable, the slot is marked as corrupt instead; a later repair then writes a complete slot. */
+  #complete(table: PartitionIndex, slot: number): void {
+    const { index, entries } = this.#options;
+    const key = entries.keySync(index.placeOf(table, slot), 0, table.tokenAt(slot));
+    if (key === undefined) return table.markDamaged(slot);
+    index.expiryOf(index.own, table, slot);
+    table.replace(slot, { ...table.read(slot), branchOrdinal: index.branches.ordinalOf(keyBytes(key)) });
+  }
+}

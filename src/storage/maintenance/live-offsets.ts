@@ -1,0 +1,97 @@
+/**
+ * Finds the live entries of log segments that are mostly dead. One scan of the index costs much less than looking up every entry of these
+ * segments.
+ */
+
+import { storageLimits } from '../storage-limits.ts';
+import type { Token } from '../../core/ring/token.ts';
+import { nextTurn, type Clock } from '../../ports/clock.ts';
+import type { LogIndex } from '../index/log-index.ts';
+import type { PartitionIndex } from '../index/partition-index.ts';
+import type { Segment } from '../log/segment.ts';
+import type { WorkShare } from '../upkeep/work-share.ts';
+
+/**
+ * Returns the offsets of the live entries in each given segment, in ascending order. An offset may appear twice. The segments are sealed,
+ * so no entry becomes live during the scan. An entry that is superseded during the scan may or may not be included.
+ */
+export async function liveOffsets(
+  index: LogIndex,
+  segments: readonly Segment[],
+  { share, clock }: { readonly share: WorkShare; readonly clock: Pick<Clock, 'nextTurn'> },
+): Promise<ReadonlyMap<Segment, Uint32Array>> {
+  const found = new FoundOffsets(segments);
+  if (segments.length === 0) return found.sorted();
+  for (const space of index.spaces()) {
+    for (const table of space.tables) {
+      // Slots move as keys are added and removed, so the scan resumes from a token instead of a slot number.
+      let from: Token | undefined = { high: 0, low: 0 };
+      while (from !== undefined) {
+        const start: Token = from;
+        await share.slice(() => {
+          from = found.look(table, start);
+        });
+        if (found.seenThisTurn < storageLimits.compactionSlotsSeenPerTurn) continue;
+        found.seenThisTurn = 0;
+        await nextTurn(clock);
+      }
+    }
+  }
+  return found.sorted();
+}
+
+class FoundOffsets {
+  /** Slots visited since the last event-loop tick. */
+  seenThisTurn = 0;
+  readonly #segments: readonly Segment[];
+  /** The offsets found so far, indexed by segment ordinal. */
+  readonly #offsets: (OffsetList | undefined)[] = [];
+
+  constructor(segments: readonly Segment[]) {
+    this.#segments = segments;
+    for (const segment of segments) this.#offsets[segment.ordinal] = new OffsetList();
+  }
+
+  /**
+   * Scans slots, starting at token `from`, up to the limit for one tick. Returns the token to resume at, or undefined at the end of the
+   * table.
+   */
+  look(table: PartitionIndex, from: Token): Token | undefined {
+    let slot = table.seek(from);
+    for (; slot >= 0; slot = table.slotAfter(slot)) {
+      // Don't stop at the starting token, or the scan may never advance.
+      if (this.seenThisTurn >= storageLimits.compactionSlotsSeenPerTurn && !table.isTokenAt(slot, from))
+        break;
+      this.seenThisTurn++;
+      this.#offsets[table.segmentAt(slot)]?.add(table.offsetAt(slot));
+    }
+    return slot < 0 ? undefined : table.tokenAt(slot);
+  }
+
+  sorted(): ReadonlyMap<Segment, Uint32Array> {
+    const sorted = new Map<Segment, Uint32Array>();
+    for (const segment of this.#segments) {
+      const offsets = this.#offsets[segment.ordinal];
+      if (offsets !== undefined) sorted.set(segment, offsets.sorted());
+    }
+    return sorted;
+  }
+}
+
+class OffsetList {
+  #words = new Uint32Array(1_024);
+  #count = 0;
+
+  add(offset: number): void {
+    if (this.#count === this.#words.length) {
+      const grown = new Uint32Array(this.#words.length * 2);
+      grown.set(this.#words);
+      this.#words = grown;
+    }
+    this.#words[this.#count++] = offset;
+  }
+
+  sorted(): Uint32Array {
+    return this.#words.subarray(0, this.#count).sort();
+  }
+}

@@ -1,0 +1,510 @@
+/**
+ * Schedules the store's background work: checkpoints, compaction and backups. These tasks run one at a time, so that a checkpoint never
+ * sees a partial compaction, and a backup can hard-link every file.
+ *
+ * The reserve is a file that sets disk space aside for deletes and compaction. A "sequence" is a log sequence number: the count of entries
+ * appended before a given point. A "run" is a range of adjacent segments that are compacted together.
+ *
+ * Several compactions may share one checkpoint (checkpoint-schedule.ts). Until that checkpoint is written, a crash may undo any of them. So
+ * a compaction plan must be valid whether or not the earlier compactions are undone.
+ *
+ * On a full disk, compaction frees segments one run at a time. It borrows space from the reserve, and restores the reserve after each run.
+ *
+ * If a background task fails, the failure is logged and the task is retried later.
+ */
+
+import type { Checksum } from '../../core/bytes/crc32.ts';
+import { assert, errorCodeOf, errorMessageOf, StoreError } from '../../core/errors.ts';
+import { storageLimits } from '../storage-limits.ts';
+import type { Store } from '../store.ts';
+import type { Clock } from '../../ports/clock.ts';
+import type { Disk } from '../../ports/disk.ts';
+import type { Observer } from '../../ports/observer.ts';
+import type { Random } from '../../ports/random.ts';
+import { copyStore } from './backup.ts';
+import type { Checkpointer } from './checkpointer.ts';
+import {
+  dueAfterBytes,
+  isCheckpointDue,
+  mayRewriteMore,
+  type CheckpointFacts,
+} from './checkpoint-schedule.ts';
+import { compact } from './compaction.ts';
+import {
+  compactionShare,
+  planCompaction,
+  planForRoom,
+  runOf,
+  type CompactionCandidate,
+  type CompactionRun,
+} from './compaction-plan.ts';
+import { ExpiredValues } from './expired-values.ts';
+import type { LogIndex } from '../index/log-index.ts';
+import type { AppliedPosition } from '../recovery/applied-position.ts';
+import type { LogReserve } from '../log/log-reserve.ts';
+import type { Segment } from '../log/segment.ts';
+import type { SpareFiles } from '../log/spare-files.ts';
+import type { StabilityFloors } from '../floors/stability-floors.ts';
+import { checkStopped } from '../upkeep/work-share.ts';
+
+export interface MaintenanceOptions {
+  readonly disk: Disk;
+  readonly clock: Clock;
+  readonly random: Random;
+  readonly observer: Observer;
+  readonly checksum: Checksum;
+  readonly index: LogIndex;
+  readonly floors: StabilityFloors;
+  readonly spares: SpareFiles;
+  readonly reserve: LogReserve;
+  readonly checkpointer: Checkpointer;
+  readonly checkpointAfterBytes?: number;
+  /** The number of log bytes that recovery replayed. */
+  readonly bytesSinceCheckpoint: number;
+  readonly segmentBytesMax: number;
+  readonly compactionBytesPerSecond?: number;
+  /** See `CompactionLimits.deadBytesMin`. Defaults to the size of a few segments. */
+  readonly compactionDeadBytesMin?: number;
+  readonly position: () => AppliedPosition;
+  readonly syncLog: () => Promise<void>;
+}
+
+/** The result of a compaction whose replaced files are still on the disk. */
+interface PendingResult {
+  /** The value that the output segment's `cleanSequence` gets once the replaced files are deleted. */
+  readonly cleanSequence: number;
+  /** Whether the replaced files may hold hints. */
+  readonly replacesHints: boolean;
+}
+
+export class Maintenance {
+  readonly expired: ExpiredValues;
+  readonly #options: Required<MaintenanceOptions>;
+  readonly #stop = new AbortController();
+  /** The last queued task; never rejects. */
+  #queue: Promise<unknown> = Promise.resolve();
+  /** Segments that compaction has replaced. They are deleted after the next checkpoint. */
+  #replaced: Segment[] = [];
+  readonly #pending = new Map<Segment, PendingResult>();
+  #bytesSinceCheckpoint: number;
+  /** When `#bytesSinceCheckpoint` reaches this value, a maintenance pass checks whether a checkpoint is due. */
+  #dueAfterBytes: number;
+  #bytesSinceReserve = 0;
+  /** The earliest monotonic time at which compaction may be retried after it has failed on a full disk. */
+  #nextRoomMs = 0;
+  /** The number of dead bytes that remained after the last maintenance pass. */
+  #deadBytesLeft = 0;
+  #isPassQueued = false;
+  /** Whether a segment has been sealed since the last batch was appended. */
+  #hasSealed = false;
+  #compactions = 0;
+  #compactedBytes = 0;
+
+  constructor(options: MaintenanceOptions) {
+    const { segmentBytesMax } = options;
+    this.#options = {
+      ...options,
+      checkpointAfterBytes: options.checkpointAfterBytes ?? storageLimits.checkpointAfterBytesDefault,
+      compactionBytesPerSecond:
+        options.compactionBytesPerSecond ?? storageLimits.compactionBytesPerSecondDefault,
+      compactionDeadBytesMin:
+        options.compactionDeadBytesMin ?? storageLimits.compactionDeadSegmentsDefault * segmentBytesMax,
+    };
+    this.expired = new ExpiredValues(options);
+    this.#bytesSinceCheckpoint = options.bytesSinceCheckpoint;
+    this.#dueAfterBytes = this.#options.checkpointAfterBytes;
+  }
+
+  get compactions(): number {
+    return this.#compactions;
+  }
+
+  get compactedBytes(): number {
+    return this.#compactedBytes;
+  }
+
+  /** Counts bytes appended to the log. Starts a maintenance pass if a checkpoint may be due or a segment has been sealed. */
+  appended(bytes: number): void {
+    this.#bytesSinceCheckpoint += bytes;
+    this.#bytesSinceReserve += bytes;
+    if (this.#bytesSinceReserve >= storageLimits.reserveStepShare * this.#options.segmentBytesMax) {
+      this.#bytesSinceReserve = 0;
+      this.#enqueue(async () => void (await this.#keepReserve())).catch(() => undefined);
+    }
+    if (!this.#hasSealed && this.#bytesSinceCheckpoint < this.#dueAfterBytes) return;
+    this.#hasSealed = false;
+    this.#queuePass();
+  }
+
+  /**
+   * Starts a maintenance pass if enough dead bytes have accumulated. Deletes and expiries barely grow the log, so `appended` alone would not
+   * trigger a pass for them. Call this method about once a second.
+   */
+  checkDeadBytes(): void {
+    const { segmentBytesMax, compactionDeadBytesMin } = this.#options;
+    if (this.expired.takeDueScan()) this.#enqueue(() => this.#scanExpired()).catch(() => undefined);
+    const newBytes = this.#deadBytes - this.#deadBytesLeft;
+    if (newBytes >= Math.max(segmentBytesMax, compactionDeadBytesMin)) this.#queuePass();
+  }
+
+  get #deadBytes(): number {
+    return this.#options.index.segments
+      .inOrder()
+      .reduce((sum, segment) => sum + segment.end - segment.liveBytes + this.expired.bytesIn(segment), 0);
+  }
+
+  #scanExpired(): Promise<void> {
+    return this.expired.scan(this.#stop.signal);
+  }
+
+  /** Notes that a segment was sealed, and may now be worth compacting. The next appended batch starts a maintenance pass. */
+  sealed(): void {
+    this.#hasSealed = true;
+  }
+
+  /** Writes a checkpoint once the queued tasks have finished. Rejects on an I/O error. */
+  checkpoint(): Promise<void> {
+    return this.#enqueue(() => this.#checkpoint());
+  }
+
+  /** Copies the store to a new directory. Rejects with an I/O error or `BAD_REQUEST`. */
+  backup(...[path, beforeEnd]: Parameters<Store['backup']>): Promise<void> {
+    return this.#enqueue(async () => {
+      await this.#checkpoint();
+      const { disk, index, checkpointer, floors, checksum } = this.#options;
+      const segments = (): readonly Segment[] => index.segments.inOrder().filter(({ end }) => end > 0);
+      const { number: checkpointNumber } = checkpointer;
+      const { cuts } = index;
+      const { name: partitioner } = index.partitioner;
+      await copyStore({
+        disk,
+        path,
+        segments,
+        beforeEnd,
+        checkpointNumber,
+        floors,
+        cuts,
+        checksum,
+        partitioner,
+      });
+    });
+  }
+
+  /**
+   * Calls `seal` to seal the last segment, then rewrites every segment that has dead entries. Segments are rewritten from oldest to newest.
+   * This order also removes the entries that were needed only to supersede versions in older segments.
+   */
+  compactNow(seal: () => Promise<void>): Promise<void> {
+    return this.#enqueue(() => this.#options.spares.without(() => this.#compactAll(seal)));
+  }
+
+  /**
+   * Reclaims dead bytes on a full disk, and returns whether any were freed. Calls `seal` to seal the last segment if most of that segment
+   * is dead. Never rejects; a later call retries any failed work.
+   */
+  async makeRoom(seal: () => Promise<void>): Promise<boolean> {
+    const { clock, spares, reserve } = this.#options;
+    if (clock.monotonicNow() < this.#nextRoomMs) return false;
+    const [before, wasHolding] = [this.#compactions, this.#replaced.length > 0];
+    await this.#attempt('compaction of a full disk', async () => {
+      try {
+        await this.#enqueue(() => spares.without(() => this.#freeAll(seal)));
+      } catch (error) {
+        this.#nextRoomMs = clock.monotonicNow() + storageLimits.diskTrialPauseMs;
+        throw error;
+      }
+    });
+    const hasFreed = this.#compactions > before || (wasHolding && this.#replaced.length === 0);
+    if (!hasFreed && reserve.isLent) reserve.shareWithDeletes();
+    return hasFreed;
+  }
+
+  async #freeAll(seal: () => Promise<void>): Promise<void> {
+    const { index, reserve, segmentBytesMax } = this.#options;
+    await this.#deleteReplaced();
+    if (this.expired.takeDueScan()) await this.#scanExpired();
+    const last = index.segments.inOrder().at(-1);
+    if (last?.sealed === false && last.liveBytes - this.expired.bytesIn(last) < last.end / 2) await seal();
+    for (;;) {
+      const candidates = this.#candidates();
+      // Compacting a run is sure to succeed if its output fits into the reserve. If there is no such run, try a run whose output fits into
+      // one disk block, since that much space may still be free.
+      const plan =
+        planForRoom(candidates, Math.min(segmentBytesMax, reserve.bytes)) ??
+        planForRoom(candidates, storageLimits.diskPageBytes);
+      if (plan === undefined) return;
+      await this.#compactRun(plan);
+      await this.#deleteReplaced();
+    }
+  }
+
+  #keepReserve(): Promise<boolean> {
+    const { index, reserve } = this.#options;
+    return reserve.keep(index.segments.bytes);
+  }
+
+  async #compactAll(seal: () => Promise<void>): Promise<void> {
+    await seal();
+    await this.#deleteReplaced();
+    await this.#scanExpired();
+    for (let doneId = 0; ;) {
+      const plan = this.#nextToClean(doneId);
+      if (plan === undefined) return;
+      doneId = this.#options.index.segments.inOrder()[plan.to]?.lastId ?? Number.MAX_SAFE_INTEGER;
+      await this.#compactRun(plan);
+      await this.#deleteReplaced();
+    }
+  }
+
+  /** Finds the next run to compact after the segment with id `doneId`. The run has dead entries, and its output fits into one segment. */
+  #nextToClean(doneId: number): CompactionRun | undefined {
+    const { index, segmentBytesMax, position } = this.#options;
+    const segments = index.segments.inOrder();
+    const isClean = (segment: Segment): boolean =>
+      segment.isSpotless && segment.cleanSequence > 0 && this.expired.bytesIn(segment) === 0;
+    // All entries of a clean segment are live, so no entry up to the current sequence supersedes any of them.
+    for (const segment of segments) if (isClean(segment)) segment.cleanSequence = position().sequence;
+    const candidates = this.#candidates();
+    let from = -1;
+    let kept = 0;
+    for (const [at, segment] of segments.entries()) {
+      if (segment.firstId <= doneId) continue;
+      kept += segment.liveBytes;
+      const isWanted = candidates[at]?.isEligible === true && !isClean(segment);
+      if (from >= 0 && (!isWanted || kept > segmentBytesMax)) return runOf(candidates, from, at - 1);
+      if (from >= 0 || !isWanted) continue;
+      from = at;
+      kept = segment.liveBytes;
+    }
+    return from < 0 ? undefined : runOf(candidates, from, segments.length - 1);
+  }
+
+  /** Aborts the work that can be interrupted, and waits for the rest. */
+  async stop(): Promise<void> {
+    this.#stop.abort();
+    await this.#queue;
+  }
+
+  /** Writes a final checkpoint, so that the next start has nothing to replay. Call it after `stop`. */
+  async finish(): Promise<void> {
+    if (this.#bytesSinceCheckpoint > 0 || this.#replaced.length > 0) await this.#checkpoint();
+  }
+
+  #enqueue(task: () => Promise<void>): Promise<void> {
+    const result = this.#queue.then(() => {
+      checkStopped(this.#stop.signal);
+      return task();
+    });
+    this.#queue = result.catch(() => undefined);
+    return result;
+  }
+
+  #queuePass(): void {
+    if (this.#isPassQueued || this.#stop.signal.aborted) return;
+    this.#isPassQueued = true;
+    // A maintenance pass reports its own failures.
+    this.#enqueue(() => this.#pass()).catch(() => undefined);
+  }
+
+  async #pass(): Promise<void> {
+    this.#isPassQueued = false;
+    await this.#attempt('checkpoint', async () => {
+      if (this.#isCheckpointDue()) await this.#checkpoint();
+    });
+    for (let isWorking = true; isWorking;) {
+      isWorking = false;
+      await this.#attempt('compaction', async () => {
+        isWorking = await this.#compactOnce();
+      });
+    }
+    this.#deadBytesLeft = this.#deadBytes;
+    const { checkpointer, checkpointAfterBytes } = this.#options;
+    this.#dueAfterBytes = dueAfterBytes(checkpointer.estimateBytes(), checkpointAfterBytes);
+  }
+
+  #isCheckpointDue(): boolean {
+    const { reserve, checkpointAfterBytes } = this.#options;
+    if (reserve.isLent && this.#replaced.length > 0) return true;
+    return isCheckpointDue(this.#checkpointFacts(), checkpointAfterBytes);
+  }
+
+  #checkpointFacts(): CheckpointFacts {
+    const bytesOf = (segments: readonly Segment[]): number => segments.reduce((sum, { end }) => sum + end, 0);
+    return {
+      indexBytes: this.#options.checkpointer.estimateBytes(),
+      appendedBytes: this.#bytesSinceCheckpoint,
+      replacedBytes: bytesOf(this.#replaced),
+      writtenBytes: bytesOf([...this.#pending.keys()]),
+    };
+  }
+
+  /** Deletes the files that compaction has replaced. This requires a new checkpoint that no longer refers to them. */
+  async #deleteReplaced(): Promise<void> {
+    if (this.#replaced.length === 0) return;
+    await this.#checkpoint().catch((error: unknown) => {
+      // On a full disk, the replaced files may have been deleted although the checkpoint failed. Ignore the error then, since the missing
+      // checkpoint only slows the next start.
+      if (errorCodeOf(error) !== 'DISK_FULL' || this.#replaced.length > 0) throw error;
+    });
+  }
+
+  async #checkpoint(): Promise<void> {
+    const bytes = this.#bytesSinceCheckpoint;
+    // Reset the count even if the checkpoint fails. Otherwise, on a full disk, every batch would trigger another attempt.
+    this.#bytesSinceCheckpoint = 0;
+    const { checkpointer, observer, reserve } = this.#options;
+    if (reserve.isLent) {
+      await this.#freeReplaced();
+      // A checkpoint only speeds up recovery, so it must not use the space that deletes and compaction need.
+      if (!(await this.#keepReserve()))
+        throw new StoreError('DISK_FULL', 'there is not enough disk space to write a checkpoint');
+    }
+    await this.#withRoom({ frees: false }, () => checkpointer.write());
+    observer.log('debug', 'checkpoint.written', 'wrote a checkpoint of the index', { logBytes: bytes });
+    await this.#bury();
+  }
+
+  async #bury(): Promise<void> {
+    await this.#options.spares.bury(this.#replaced);
+    this.#replaced = [];
+    // Advance `cleanSequence` only now. Until this point, a crash could have brought back the replaced files and their superseded entries.
+    for (const [segment, { cleanSequence }] of this.#pending) segment.cleanSequence = cleanSequence;
+    this.#pending.clear();
+  }
+
+  /**
+   * Deletes the files that compaction has replaced, without writing a checkpoint. Existing checkpoints refer to these files, so all
+   * checkpoints are deleted too, and the next start replays the whole log. Returns false if there are no replaced files.
+   */
+  async #freeReplaced(): Promise<boolean> {
+    if (this.#replaced.length === 0) return false;
+    await this.#options.checkpointer.removeAll();
+    await this.#bury();
+    return true;
+  }
+
+  /**
+   * Runs `work`. Each time it fails because the disk is full, removes expendable files and retries. Gives up when no such files are left.
+   */
+  async #withRoom<Result>(use: { readonly frees: boolean }, work: () => Promise<Result>): Promise<Result> {
+    for (;;) {
+      try {
+        return await work();
+      } catch (error) {
+        if (errorCodeOf(error) === 'DISK_FULL' && (await this.#giveWay(use))) continue;
+        if (this.#options.reserve.isLent) await this.#keepReserve();
+        throw error;
+      }
+    }
+  }
+
+  /**
+   * Frees disk space by removing the most expendable files. If `frees` is set, the caller's work will free space, so the reserve and the
+   * last checkpoint may be given up too. Returns false if nothing is left to remove.
+   */
+  async #giveWay({ frees }: { readonly frees: boolean }): Promise<boolean> {
+    const { spares, checkpointer, reserve } = this.#options;
+    if ((await spares.removeAll()) || (await checkpointer.keep(1)) || (await this.#freeReplaced()))
+      return true;
+    return frees && ((await reserve.lendAll()) || (await checkpointer.keep(0)));
+  }
+
+  /** Compacts the best run; returns false if none is worthwhile. */
+  async #compactOnce(): Promise<boolean> {
+    const { index, segmentBytesMax, compactionDeadBytesMin: deadBytesMin } = this.#options;
+    const isShortOfSpace = !mayRewriteMore(this.#checkpointFacts(), index.segments.bytes);
+    const plan = planCompaction(this.#candidates(), { segmentBytesMax, deadBytesMin, isShortOfSpace });
+    if (plan === undefined) return false;
+    await this.#compactRun(plan);
+    if (this.#isCheckpointDue()) await this.#deleteReplaced();
+    return true;
+  }
+
+  #candidates(): CompactionCandidate[] {
+    const segments = this.#options.index.segments.inOrder();
+    return segments.map((segment, at) => ({
+      bytes: segment.end,
+      liveBytes: segment.liveBytes,
+      expiredBytes: this.expired.bytesIn(segment),
+      dropBytes: segment.dropBytes,
+      collectedBytes: segment.collectedBytes,
+      cleanSequence: segment.cleanSequence,
+      endSequence: segments[at + 1]?.sequence ?? this.#options.position().sequence,
+      mayHoldHints: this.#mayHoldHints(segment),
+      isPending: this.#pending.has(segment),
+      // A segment with a corrupt header has sequence 0, meaning unknown. Compaction needs the sequences of both this segment and the next.
+      isEligible:
+        segment.sealed &&
+        segment.isReadable &&
+        (at === 0 || segment.sequence !== 0) &&
+        segments[at + 1]?.sequence !== 0,
+    }));
+  }
+
+  #mayHoldHints(segment: Segment): boolean {
+    return segment.mayHoldHints || this.#pending.get(segment)?.replacesHints === true;
+  }
+
+  async #compactRun(plan: CompactionRun): Promise<void> {
+    const { index, reserve, position, compactionBytesPerSecond, compactionDeadBytesMin } = this.#options;
+    const run = index.segments.inOrder().slice(plan.from, plan.to + 1);
+    const last = run.at(-1);
+    if (last === undefined) return;
+    const { sequence } = position();
+    const options = {
+      ...this.#options,
+      run,
+      keepsDrops: plan.keepsDrops,
+      expiryHorizonMs: this.expired.horizonMs(),
+      cleanSequence: plan.cleanSequence,
+      endSequence: this.#endSequence(last),
+      bytesPerSecond: compactionBytesPerSecond,
+      share: reserve.isLent
+        ? storageLimits.maintenanceShareMax
+        : compactionShare(this.#candidates(), { deadBytesMin: compactionDeadBytesMin }),
+      signal: this.#stop.signal,
+    };
+    const result = await this.#withRoom({ frees: true }, () => compact(options)).catch((error: unknown) => {
+      // Log the corruption instead of throwing. The next compaction copies just the live entries of the corrupt segment, or skips that
+      // segment.
+      const code = errorCodeOf(error);
+      if (code === 'LOG_CORRUPT' || code === 'DISK_READ_FAILED') return this.#report('compaction', error);
+      throw error;
+    });
+    if (result === undefined) return;
+    const { segment, bytesRead } = result;
+    assert(
+      run.every(({ liveBytes }) => liveBytes === 0),
+      'expected compaction to move every live entry before its input is deleted',
+    );
+    this.expired.compacted(segment, options.expiryHorizonMs);
+    segment.cleanSequence = Math.min(...run.map(({ cleanSequence }) => cleanSequence));
+    const replacesHints = run.some((replaced) => this.#mayHoldHints(replaced));
+    this.#pending.set(segment, { cleanSequence: sequence, replacesHints });
+    this.#replaced.push(...run);
+    this.#compactions++;
+    this.#compactedBytes += bytesRead;
+  }
+
+  /** The sequence at the end of a sealed segment, which is also the sequence at the start of the next segment. */
+  #endSequence(segment: Segment): number {
+    const segments = this.#options.index.segments.inOrder();
+    const next = segments[segments.indexOf(segment) + 1];
+    return next?.sequence ?? this.#options.position().sequence;
+  }
+
+  async #attempt(what: string, work: () => Promise<void>): Promise<void> {
+    if (this.#stop.signal.aborted) return;
+    try {
+      await work();
+    } catch (error) {
+      if (errorCodeOf(error) !== 'STORE_CLOSED') this.#report(what, error);
+    }
+  }
+
+  #report(what: string, error: unknown): void {
+    this.#options.observer.log('warn', 'maintenance.failed', `${what} failed and will be retried later`, {
+      error: errorMessageOf(error),
+    });
+  }
+}
