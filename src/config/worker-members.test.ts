@@ -96,7 +96,7 @@ test('copies of a key are on different machines if there are enough of them', ()
         const placement = placementFor(nodeConfigOf(settings, first.id));
         const ownedBy = new Map<string, number>();
         for (let partition = 0; partition < placement.partitions; partition++) {
-          const owners = placement.owners(partition);
+          const owners = placement.replicaIds(partition);
           const copies = workers.map(
             (_count, index) => owners.filter((owner) => machineOf.get(owner) === `n${index + 1}`).length,
           );

@@ -98,7 +98,7 @@ export class WatchedRun {
       rings: regions.map(([name, { nodes: own, placement }]) => ({
         region: regions.length > 1 ? name : '',
         nodes: own.map(({ id }) => id),
-        firstOwners: Array.from({ length: partitions }, (_, index) => placement.owners(index)[0] ?? ''),
+        firstOwners: Array.from({ length: partitions }, (_, index) => placement.replicaIds(index)[0] ?? ''),
       })),
       far: regions.length > 1 ? { distanceMs: farMs, behindMs: this.#behindMs(regions) } : undefined,
       key,

@@ -14,7 +14,7 @@ test('a task runs an iteration, waits for the returned time, and continues', asy
     clock,
     observer: silentObserver,
     iterate: () => Promise.resolve(rounds++ === 0 ? 50 : 1_000),
-    pauseAfterErrorMs: 10,
+    errorBackoffMs: 10,
   });
   task.start();
   await settled();
@@ -24,7 +24,7 @@ test('a task runs an iteration, waits for the returned time, and continues', asy
   clock.advance(1);
   await settled();
   assert.equal(rounds, 2);
-  task.nudge();
+  task.wake();
   await settled();
   assert.equal(rounds, 3);
   await task.stop();
@@ -39,7 +39,7 @@ test('a failed iteration is reported, and retried after its pause', async () => 
     clock,
     observer: silentObserver,
     iterate: () => (rounds++ === 0 ? Promise.reject(new Error('no luck')) : Promise.resolve(1_000)),
-    pauseAfterErrorMs: 10,
+    errorBackoffMs: 10,
   });
   task.start();
   await settled();
@@ -59,10 +59,10 @@ test('a nudge during an iteration is not lost', async () => {
     clock,
     observer: silentObserver,
     iterate: () => {
-      if (rounds++ === 0) task.nudge();
+      if (rounds++ === 0) task.wake();
       return Promise.resolve(1_000);
     },
-    pauseAfterErrorMs: 10,
+    errorBackoffMs: 10,
   });
   task.start();
   await settled();

@@ -1,7 +1,7 @@
 /**
  * Runs a named background loop, which its owner can abort and await with `stop()`.
  *
- * Each iteration returns how long to wait until the next, and `nudge` cuts the wait short. An iteration that throws is counted,
+ * Each iteration returns how long to wait until the next, and `wake` cuts the wait short. An iteration that throws is counted,
  * shown to the operator as `lastError`, and retried after a pause, so no loop dies silently.
  */
 
@@ -14,11 +14,11 @@ export class BackgroundTask {
   readonly #clock: Clock;
   readonly #observer: Observer;
   readonly #iterate: (signal: AbortSignal) => Promise<number>;
-  readonly #pauseAfterErrorMs: number;
-  readonly #firstAfterMs: number;
+  readonly #errorBackoffMs: number;
+  readonly #initialDelayMs: number;
   readonly #abort = new AbortController();
-  #endWait: () => void = () => undefined;
-  #nudged = false;
+  #interruptWait: () => void = () => undefined;
+  #wakeRequested = false;
   #running: Promise<void> | undefined;
   #lastError = '';
 
@@ -28,16 +28,16 @@ export class BackgroundTask {
     readonly observer: Observer;
     /** Runs one iteration, and returns the milliseconds to wait before the next. */
     readonly iterate: (signal: AbortSignal) => Promise<number>;
-    readonly pauseAfterErrorMs: number;
-    /** The delay before the first iteration, for example to give peers time to connect. `nudge` cuts it short too. */
-    readonly firstAfterMs?: number;
+    readonly errorBackoffMs: number;
+    /** The delay before the first iteration, for example to give peers time to connect. `wake` cuts it short too. */
+    readonly initialDelayMs?: number;
   }) {
     this.name = options.name;
     this.#clock = options.clock;
     this.#observer = options.observer;
     this.#iterate = options.iterate;
-    this.#pauseAfterErrorMs = options.pauseAfterErrorMs;
-    this.#firstAfterMs = options.firstAfterMs ?? 0;
+    this.#errorBackoffMs = options.errorBackoffMs;
+    this.#initialDelayMs = options.initialDelayMs ?? 0;
   }
 
   /** Why the latest iteration failed; empty if it succeeded. */
@@ -50,36 +50,36 @@ export class BackgroundTask {
   }
 
   /** Cuts the current wait short, or skips the next wait if an iteration is running. */
-  nudge(): void {
-    this.#nudged = true;
-    this.#endWait();
+  wake(): void {
+    this.#wakeRequested = true;
+    this.#interruptWait();
   }
 
   /** Aborts the running iteration through its signal, and resolves once that iteration has finished. */
   async stop(): Promise<void> {
     this.#abort.abort();
-    this.#endWait();
+    this.#interruptWait();
     await this.#running;
   }
 
   async #run(): Promise<void> {
-    if (this.#firstAfterMs > 0) await this.#wait(this.#firstAfterMs);
+    if (this.#initialDelayMs > 0) await this.#wait(this.#initialDelayMs);
     while (!this.#abort.signal.aborted) {
-      this.#nudged = false;
+      this.#wakeRequested = false;
       const pauseMs = await this.#iterateOnce();
-      if (this.#nudged || this.#abort.signal.aborted) continue;
+      if (this.#wakeRequested || this.#abort.signal.aborted) continue;
       await this.#wait(pauseMs);
     }
   }
 
   /**
-   * Waits for `pauseMs`, or until `#endWait` is called. An abort signal would cost more than this callback, and `nudge` can be very
+   * Waits for `pauseMs`, or until `#interruptWait` is called. An abort signal would cost more than this callback, and `wake` can be very
    * frequent: it is called for every message from a peer that has come back.
    */
   #wait(pauseMs: number): Promise<void> {
     return new Promise((resolve) => {
       const cancel = this.#clock.startTimer(pauseMs, resolve);
-      this.#endWait = () => {
+      this.#interruptWait = () => {
         cancel();
         resolve();
       };
@@ -95,7 +95,7 @@ export class BackgroundTask {
       this.#lastError = errorMessageOf(error);
       this.#observer.count(`${this.name}.errors`);
       this.#observer.log('warn', `${this.name}.failed`, this.#lastError);
-      return this.#pauseAfterErrorMs;
+      return this.#errorBackoffMs;
     }
   }
 }

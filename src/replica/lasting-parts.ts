@@ -4,10 +4,10 @@ import type { NodeConfig, NodeId } from '../core/config.ts';
 import { GroupKeys } from '../core/groups/group-keys.ts';
 import type { Clock } from '../ports/clock.ts';
 import type { NodeCondition } from '../protocol/messages.ts';
-import { ArrivalMemory } from './arrival-memory.ts';
+import { ArrivalLog } from './arrival-log.ts';
 import { ClosedTimestamp, WritesUnderWay } from './floor/floor-promise.ts';
 import type { Membership } from './members/membership.ts';
-import type { NodeNaming } from './naming/node-naming.ts';
+import type { MasterTracker } from './advertised-node/master-tracker.ts';
 import type { NodeOptions } from './node-options.ts';
 import type { Counters } from './operator/counters.ts';
 import { hedgingOf } from './requests/coordinator/hedge-policy.ts';
@@ -28,7 +28,7 @@ interface Dependencies {
   readonly nodeClock: NodeClock;
   readonly observer: Counters;
   readonly liveness: PeerLiveness;
-  readonly naming: Pick<NodeNaming, 'tell'>;
+  readonly naming: Pick<MasterTracker, 'report'>;
   readonly tenure: () => Tenure;
   readonly membership: () => Membership;
   readonly pipeline: () => RequestPipeline;
@@ -50,11 +50,11 @@ export function createLastingParts(
   const { messages, keyWatch } = createMessaging(options, {
     ...{ clock, observer, nodeClock, health, suspicion },
     peers: () => peersOf(tenure().config),
-    ownersOf: (token) => pipeline().coordinator.holdersOf(token).owners,
+    replicasOf: (token) => pipeline().coordinator.holdersOf(token).replicaIds,
   });
   const regions = regionsOf(options, {
     ...{ clock, observer, nodeClock, heartbeat },
-    condition: () => ({ ...condition(), ...naming.tell() }),
+    condition: () => ({ ...condition(), ...naming.report() }),
     present: () => ({ membership: membership(), tenure: tenure() }),
   });
   return {
@@ -83,20 +83,20 @@ export function createLastingParts(
     keyWatch,
     workers: createWorkerRequests(options, config, dependencies),
     groupKeys: new GroupKeys(store.siblingKeys),
-    arrivals: new ArrivalMemory(config.members.map(({ id }) => id)),
+    arrivals: new ArrivalLog(config.members.map(({ id }) => id)),
     requestAge: new RequestAge(),
     serving,
     agreement: RequestPipeline.agreementOf(pipeline),
     isUp: liveness.isUp,
     silentMs: (peer) => heartbeat.stalledMs(peer),
     onRumours: (...rumours) => [heartbeat, regions].forEach((each) => each.onRumours(...rumours)),
-    condition: () => ({ ...condition(), ...nodeClock.tellConfirmed(), ...naming.tell() }),
+    condition: () => ({ ...condition(), ...nodeClock.tellConfirmed(), ...naming.report() }),
     onPeerLog: options.onPeerLog,
     tracing: options.tracing,
-    otherEpochs: {
+    crossEpoch: {
       hearOfLater: (peer) => membership().hearOfLater(peer),
-      keep: (from, frame) => serving.keepEarly(from, frame),
-      answer: (request) => membership().answer(request).catch(refusalReply),
+      defer: (from, frame) => serving.keepEarly(from, frame),
+      handleRecordRequest: (request) => membership().answer(request).catch(refusalReply),
     },
   };
 }

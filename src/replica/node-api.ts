@@ -20,7 +20,7 @@ import type { AdmissionStatus, WaitingClient } from './requests/admission/admiss
 import type { AntiEntropyStatus, RepairReport } from './repair/anti-entropy-status.ts';
 import type { ScrubStatus } from './repair/scrub-loop.ts';
 import type { MessagesApi } from './pubsub/message-exchange.ts';
-import type { NamingApi } from './naming/node-naming.ts';
+import type { MasterApi } from './advertised-node/master-tracker.ts';
 import type { KeyTrace } from './operator/key-trace.ts';
 import type { LoadedPages, TreePages } from './pages/tree-pages.ts';
 import type { RegionsApi } from './regions/regions-api.ts';
@@ -393,7 +393,7 @@ export interface NodeApi extends ClockApi, KeyValueApi, UpdateApi, AdmissionApi,
   readonly messages: MessagesApi;
 
   /** Selects the node that the cluster advertises to clients that need a single address. */
-  readonly naming: NamingApi;
+  readonly naming: MasterApi;
 
   /** Forwarding of updates among the workers of this node; undefined if the node has only one worker. */
   readonly workers?: WorkersApi | undefined;

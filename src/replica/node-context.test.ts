@@ -30,11 +30,11 @@ interface Story extends Stage {
 function play(options: StageOptions, story: (stage: Story) => Promise<void>): Promise<void> {
   return playOnStage({ seed: 7, ...options }, async (stage) => {
     const { nodes, cluster } = stage;
-    const { owners } = preferenceOf(cluster.placement, murmurHash(key));
+    const { replicaIds } = preferenceOf(cluster.placement, murmurHash(key));
     await story({
       ...stage,
-      owners: owners.flatMap((id) => nodes.filter((node) => node.id === id)) as unknown as Stage['nodes'],
-      others: nodes.filter(({ id }) => !owners.includes(id)),
+      owners: replicaIds.flatMap((id) => nodes.filter((node) => node.id === id)) as unknown as Stage['nodes'],
+      others: nodes.filter(({ id }) => !replicaIds.includes(id)),
     });
   });
 }

@@ -329,7 +329,12 @@ function refuseLosingCopies(
 ): void {
   const { members, partitions, quorum, id } = config;
   if (state === undefined || state.record !== undefined || gone.length < quorum.n) return;
-  const placement = computePlacement({ members, partitions, replicas: quorum.n, epoch: foundingVersion });
+  const placement = computePlacement({
+    members,
+    partitions,
+    replicationFactor: quorum.n,
+    epoch: foundingVersion,
+  });
   const isGaining = ownedPartitions(placement, id).some(({ partition }) => !state.vouched.has(partition));
   if (!isGaining) return;
   const names = gone.join(', ');

@@ -33,20 +33,20 @@ async function rotten(): Promise<Replica> {
 for (const path of ['write', 'read', 'handoff'] as const) {
   test(`a ${path} that loses to an unreadable version is not acknowledged`, async () => {
     const replica = await rotten();
-    const refusals = await replica.put(runOf([older]), { origin: replica.arrivals.originOf(path, n2) });
+    const refusals = await replica.put(runOf([older]), { origin: replica.arrivals.encodeOrigin(path, n2) });
     assert.equal(refusals[0]?.code, 'RECORD_CORRUPT');
   });
 }
 
 test('a record from anti-entropy that loses to an unreadable version is no error', async () => {
   const replica = await rotten();
-  const origin = replica.arrivals.originOf('anti-entropy', n2);
+  const origin = replica.arrivals.encodeOrigin('anti-entropy', n2);
   assert.deepEqual(await replica.put(runOf([older]), { origin }), []);
 });
 
 test('a newer version replaces the unreadable one, and is acknowledged', async () => {
   const replica = await rotten();
   const newest = recordOf({ key: 'k', value: 'newest', wallMs: 1_700 });
-  const origin = replica.arrivals.originOf('write', n2);
+  const origin = replica.arrivals.encodeOrigin('write', n2);
   assert.deepEqual(await replica.put(runOf([newest]), { origin }), []);
 });

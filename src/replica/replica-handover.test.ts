@@ -33,8 +33,8 @@ for (const durability of levels) {
     const replica = replicaOn(store);
     // The record is held already but not synced. The second merge changes nothing, and must still sync it.
     assert.deepEqual(await replica.put(runOf(first), { origin: 0 }), []);
-    assert.deepEqual(await replica.takeOver(runOf(first), { origin: 0 }), []);
-    assert.deepEqual(await replica.takeOver(runOf(records), { origin: 0 }), []);
+    assert.deepEqual(await replica.putDurably(runOf(first), { origin: 0 }), []);
+    assert.deepEqual(await replica.putDurably(runOf(records), { origin: 0 }), []);
     disk.crash();
     const reopened = await openTestStore(disk.session(), { clock, durability });
     for (const { key, token } of records) assert.ok((await reopened.get(key, token)) !== undefined);
@@ -47,7 +47,7 @@ test('a handed-over record is refused, not lost, if the fsync fails', async () =
   disk.beforeOperation = (operation) => {
     if (operation === 'sync') throw new StoreError('DISK_SYNC_FAILED', 'i/o error');
   };
-  const refusals = await replicaOn(store).takeOver(runOf(['one', 'two'].map(recordOf)), { origin: 0 });
+  const refusals = await replicaOn(store).putDurably(runOf(['one', 'two'].map(recordOf)), { origin: 0 });
   assert.deepEqual(
     refusals.map(({ index, code }) => [index, code]),
     [

@@ -13,12 +13,12 @@ export const replicaLimits = {
   /** How long a node keeps retrying an update of the cluster record (membership and settings). This is enough for several Paxos rounds. */
   recordRoundsMsMax: 10_000,
   /** How long a node waits for the other members to receive a newly chosen cluster record, before switching to that record itself. */
-  recordToldMs: 200,
+  recordBroadcastWaitMs: 200,
   /**
    * How long a node waits before it exits, once peers have rejected it as unknown. A newly started node needs this time to connect to a
    * majority.
    */
-  strangerGraceMs: 5_000,
+  rejectionGraceMs: 5_000,
   /**
    * The maximum number of queued peer requests that belong to a later placement epoch. They wait until this node enters that epoch.
    * Entering an epoch takes an fsync or two.
@@ -33,7 +33,7 @@ export const replicaLimits = {
    * The cluster advertises one node to clients that need a single address. If the advertised node changes several times within this window,
    * only one announcement is sent. An announcement costs two round trips with each peer.
    */
-  namingAnnounceMs: 10,
+  masterAnnounceMs: 10,
   /** How long the advertised node waits at shutdown for its peers to pick a successor. That takes milliseconds unless a peer is frozen. */
   handOverMsMax: 3_000,
   /**
@@ -48,10 +48,10 @@ export const replicaLimits = {
   quietPeerMs: 50,
   /**
    * The maximum number of records in one atomic read, which holds them all in memory. The records are read in batches of
-   * `recordsReadAtOnce`, so that other requests can run in between.
+   * `snapshotBatchRecords`, so that other requests can run in between.
    */
-  recordsReadTogetherMax: 50_000,
-  recordsReadAtOnce: 1_000,
+  snapshotRecordsMax: 50_000,
+  snapshotBatchRecords: 1_000,
   /** The maximum number of unanswered requests per peer, which bounds the backlog for a paused peer. */
   peerRequestsInFlightMax: 16_384,
   /**
@@ -67,7 +67,7 @@ export const replicaLimits = {
   /** The maximum length of the admission queue. Further requests are refused immediately. */
   admissionQueueMax: 4_096,
   /** The admission queue length at which frontends stop reading from connections that have a pending request. */
-  admissionCrowdedFrom: 1_024,
+  admissionSaturatedLength: 1_024,
   /**
    * The maximum time that a request waits for admission; the wait is also capped at half of the request's timeout. Longer waits would mean
    * fewer refusals, but after a second or more clients time out and drop their connections.
@@ -81,43 +81,43 @@ export const replicaLimits = {
    * The maximum total bytes of large writes (values above `batchBytesMax`) in flight. A slow disk fsyncs this much in a second. A value
    * that exceeds this limit is written on its own.
    */
-  longWriteBytesMax: 8 * mebibyte,
+  largeWriteBytesMax: 8 * mebibyte,
   /** The maximum total bytes of large reads in flight: a small part of a peer's outbound queue. A larger value is read on its own. */
   largeFetchBytesMax: 16 * mebibyte,
   /**
    * The maximum time that a large write waits for admission. It is long enough to write out all the request bodies that may be in memory
    * (`bodyBytesInFlightMax`).
    */
-  longWriteWaitMsMax: 30_000,
+  largeWriteWaitMsMax: 30_000,
   /** How often the admission queue is checked for disconnected clients. A request may wait this much longer than its limit. */
   admissionSweepMs: 50,
   /**
-   * A key group stores several keys in one record. `intakePauseMs` is the delay between scans for keys to migrate into their groups.
-   * `intakeRestMs` is the delay when there is nothing to migrate.
+   * A key group stores several keys in one record. `migrationPauseMs` is the delay between scans for keys to migrate into their groups.
+   * `migrationIdleMs` is the delay when there is nothing to migrate.
    */
-  intakePauseMs: 500,
-  intakeRestMs: 5_000,
+  migrationPauseMs: 500,
+  migrationIdleMs: 5_000,
   /** The number of key groups that a scan reads per batch. If the groups are small, a batch fills about one RPC. */
-  groupsReadAtOnce: 256,
+  groupsPerBatch: 256,
   /** The maximum number of elements of a large collection that one update migrates into a key group. */
-  entriesCopiedAtOnce: 10_000,
+  entriesPerCopyBatch: 10_000,
   /** The number of keys that a scan lists from a key group per batch. Only the B+tree pages of one batch are in memory at a time. */
-  keysListedAtOnce: 1_000,
+  keysPerListBatch: 1_000,
   /** Each update of a key group also removes expired keys. It may remove as many keys as it adds, plus this number. */
-  expiredPerChange: 100,
+  expiredPerUpdate: 100,
   /** The maximum number of updates in one consensus round. About this many queue up for a hot counter during a round. */
-  changesPerRound: 256,
+  updatesPerRound: 256,
   /**
    * The maximum total bytes that the updates of one consensus round may rewrite. Each update reads and writes the whole value, and the
    * round must finish within its timeout. So the larger the value, the fewer updates share a round.
    */
-  changedBytesPerRound: 4 * mebibyte,
+  updatedBytesPerRound: 4 * mebibyte,
   /**
    * The maximum number of versions of one large value that a lagging replica queues while it fetches the value's missing B+tree pages. A
    * hot value can get a hundred versions per second, so further versions are refused. The pages of a refused version are fetched along with
    * a later version.
    */
-  treeVersionsWaiting: 32,
+  btreeVersionsQueuedMax: 32,
   /**
    * The bounds on the random backoff after a proposer loses a round, which lets the competing proposer finish. The maximum delay starts at
    * `proposerBackoffMsMin` and doubles up to `proposerBackoffMsMax`.
@@ -137,7 +137,7 @@ export const replicaLimits = {
    * The timeout for a node that has already been silent for longer than the normal timeout. A healthy but idle node replies within this
    * shorter time.
    */
-  silentAnswerMs: 20,
+  silentPeerTimeoutMs: 20,
   /**
    * How long a node waits for a lease. This is long enough for two other nodes to hold the lease first. If it is exceeded, the replica that
    * grants the lease must be unresponsive.
@@ -158,9 +158,9 @@ export const replicaLimits = {
    */
   ledgersPerNode: 64,
   /** How long an idle ledger keeps the outcomes of finished transactions. */
-  ledgerRestMs: 1_000,
+  ledgerIdleMs: 1_000,
   /** The number of aborted transactions that a coordinator caches, to avoid reading the ledger. */
-  abortsRemembered: 1_024,
+  abortCacheSize: 1_024,
   /** The maximum number of records that one transaction may read or write. A key group counts as one record. */
   recordsPerTransaction: 1_000,
   /** The maximum number of stored Paxos promises that one background sweep checks for abandoned rounds. */
@@ -174,12 +174,12 @@ export const replicaLimits = {
    * The number of local versions that anti-entropy lists per event-loop tick, and the number that it looks up. Each batch takes about a
    * millisecond.
    */
-  treeVersionsPerTurn: 2_048,
-  treeLookUpsPerTurn: 512,
+  merkleVersionsPerTick: 2_048,
+  merkleLookupsPerTick: 512,
   /** The read rate of an automatic scrub: 160 GB per week, which is too slow to affect clients. */
   scrubBytesPerSecond: 256 * kibibyte,
   /** The read rate of a scrub that an operator has requested. */
-  scrubNowBytesPerSecond: 64 * mebibyte,
+  manualScrubBytesPerSecond: 64 * mebibyte,
   /** The minimum delay between start-up and the first automatic scrub, since a node is busy after a restart. */
   scrubDelayMs: 3_600_000,
   /** The number of hints per batch during hinted handoff: the initial size, and the minimum to which it shrinks if the target is slow. */
@@ -213,44 +213,44 @@ export const replicaLimits = {
   /** The maximum interval between two log lines for an event that keeps recurring. */
   logRepeatMsMax: 60_000,
   /** The maximum number of versions that a replica lists per reply. The replica and the requester each spend half a millisecond on them. */
-  treeVersionsListed: 512,
+  merkleVersionsPerReply: 512,
   /** The maximum bytes of records per anti-entropy reply. A reply may exceed it to include all records that share a token (key hash). */
-  treeRecordsBytesPerReply: 256 * kibibyte,
+  recordBytesPerReply: 256 * kibibyte,
   /**
    * The maximum number of partitions whose Merkle hashes are compared in one round trip. The request is then 10 KiB, and the reply 20 KiB.
    */
-  treePartitionsPerRequest: 1_024,
+  merklePartitionsPerRequest: 1_024,
   /**
    * The number of partitions whose Merkle trees are walked together. It is large enough to batch round trips, and small enough that little
    * work is repeated after a failure.
    */
-  treePartitionsPerWalk: 16,
+  merklePartitionsPerWalk: 16,
   /** The number of fetched records that anti-entropy verifies and stores per event-loop tick. That takes about half a millisecond. */
-  healingMergesPerTurn: 64,
+  antiEntropyMergesPerTick: 64,
   /** The maximum rate at which anti-entropy reads from peers: a million records of 100 bytes in 5 s. */
-  healingBytesPerSecond: 32 * mebibyte,
+  antiEntropyBytesPerSecond: 32 * mebibyte,
   /** If an event-loop tick takes at least this long, anti-entropy treats the node as busy with client requests. */
-  healingBusyTurnMs: 2,
+  antiEntropyBusyTickMs: 2,
   /**
    * The pause between non-urgent comparisons of Merkle hashes or version lists. The pause is several times longer than the work that one
    * comparison causes on the two nodes.
    */
-  healingComparisonRestMs: 5,
+  antiEntropyComparisonPauseMs: 5,
   /**
-   * The fraction of time that a busy node spends on anti-entropy. `healingShareUrgent` applies while some of the node's partitions may lack
+   * The fraction of time that a busy node spends on anti-entropy. `antiEntropyUrgentTimeFraction` applies while some of the node's partitions may lack
    * acknowledged writes.
    */
-  healingShare: 0.2,
-  healingShareUrgent: 0.4,
+  antiEntropyTimeFraction: 0.2,
+  antiEntropyUrgentTimeFraction: 0.4,
   /** The maximum number of corrupt versions per partition that a node asks the other replicas about in one request. */
-  damagedPerInquiry: 64,
+  corruptVersionsPerRequest: 64,
   /** When anti-entropy sessions fail or fetch nothing, the interval between them grows, up to this multiple of the normal interval. */
-  healingBackoffMax: 8,
+  antiEntropyBackoffMax: 8,
   /**
    * While writes continue and replica comparisons find nothing missing, the interval between comparisons grows, up to this multiple of the
    * normal interval. Comparisons are costly, because each one examines every key written since the previous one.
    */
-  comparisonPausesMax: 32,
+  comparisonBackoffMax: 32,
   /**
    * A lagging replica counts as catching up if its lag shrinks by this many versions between two heartbeats. Anti-entropy then postpones
    * its comparison with that replica.
@@ -271,31 +271,31 @@ export const replicaLimits = {
    */
   scanPassesPerPage: 8,
   /** The maximum number of scan pages that a node reads at once. Each may hold a few values of the maximum size while it is read. */
-  scanPagesAtOnce: 8,
+  scanPagesInFlightMax: 8,
   /**
    * A node remembers how each recent version arrived (by write, hint or repair). This is the number of versions remembered, a power of two.
    * They take 2 MiB, and cover about a second on a busy node.
    */
-  arrivalsRemembered: 65_536,
+  arrivalLogSize: 65_536,
   /** The maximum bytes of keys or records per batched RPC. Larger batches are split. This is well below the smallest frame size limit. */
-  keysAtOnceBytesMax: 48 * kibibyte,
+  batchedCallBytesMax: 48 * kibibyte,
   /** How long a publishing node waits for other nodes to report how many subscribers received the message. */
-  messageAnswerMs: 250,
+  publishTimeoutMs: 250,
   /**
    * How long an out-of-order pub/sub message waits for an earlier message from the same node. Only large messages can arrive late, and the
    * largest take this long to transfer on a slow network.
    */
   messageGapMsMax: 5_000,
   /** The maximum number of out-of-order pub/sub messages that are buffered per sending node. */
-  messagesHeldMax: 4_096,
+  messagesBufferedMax: 4_096,
   /**
    * How often the replicas of a watched key are polled again, in case a reply was lost. If very many keys are watched, the interval grows,
    * so that at most `watchesPerSecond` keys are polled per second.
    */
   watchMsMin: 10_000,
   /** How often a watching client re-reads the key if a replica does not support watch requests. */
-  watchLookMs: 1_000,
+  watchPollMs: 1_000,
   watchesPerSecond: 50,
   /** The timeout for a replica's reply to a watch request, in addition to the long-poll time. */
-  watchAnswerMs: 5_000,
+  watchReplyTimeoutMs: 5_000,
 } as const;

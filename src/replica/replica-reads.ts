@@ -19,7 +19,7 @@ import type { GetRequest, HeldRecords } from '../protocol/messages.ts';
 import type { Store } from '../storage/store.ts';
 
 /** The empty set of unsure key indexes, shared by nearly all replies. */
-const noPositions: ReadonlySet<number> = new Set();
+const noIndexes: ReadonlySet<number> = new Set();
 
 /** A bounded read returns only the size of a record that is larger than this. */
 const boundedRecordBytesMax = 64 * 1024;
@@ -29,7 +29,7 @@ export interface ReplicaReadsOptions {
   readonly partitions: number;
   readonly owns: (partition: number) => boolean;
   /** True if this node still has every write that it acknowledged in the partition. Called only for partitions that this node owns. */
-  readonly vouchesFor: (partition: number) => boolean;
+  readonly isAuthoritative: (partition: number) => boolean;
   /** Called with the error of each failed read. */
   readonly onRefused: (error: unknown) => void;
 }
@@ -50,36 +50,36 @@ export class ReplicaReads {
    */
   records(keys: readonly TokenKey[], bounds?: ReadBounds): MaybePromise<HeldRecords> {
     const { store } = this.#options;
-    const held: GatheredRecords = {
+    const buildResult: GatheredRecords = {
       records: new Array<undefined>(keys.length).fill(undefined),
-      unsure: noPositions,
+      unsure: noIndexes,
     };
-    let waits: Promise<void>[] | undefined;
+    let pending: Promise<void>[] | undefined;
     let index = 0;
     for (const key of keys) {
-      const at = index++;
+      const position = index++;
       const bytes = bounds?.isBounded === true ? store.recordBytes(key.token) : 0;
       if (bytes > boundedRecordBytesMax) {
-        (held.oversized ??= new Map()).set(at, bytes);
-        markUnsure(held, at);
+        (buildResult.oversized ??= new Map()).set(position, bytes);
+        markUnsure(buildResult, position);
         continue;
       }
-      const record = this.#record(key, at, held);
-      if (record instanceof Promise) (waits ??= []).push(this.#addWhenRead(record, at, held));
-      else held.records[at] = record;
+      const record = this.#readOne(key, position, buildResult);
+      if (record instanceof Promise) (pending ??= []).push(this.#addWhenRead(record, position, buildResult));
+      else buildResult.records[position] = record;
     }
-    return waits === undefined ? held : afterAll(waits, held);
+    return pending === undefined ? buildResult : afterAll(pending, buildResult);
   }
 
   async #addWhenRead(
     reading: Promise<StoredRecord | undefined>,
-    at: number,
-    held: GatheredRecords,
+    position: number,
+    stored: GatheredRecords,
   ): Promise<void> {
     try {
-      held.records[at] = await reading;
+      stored.records[position] = await reading;
     } catch (error) {
-      markUnsure(held, at);
+      markUnsure(stored, position);
       this.#options.onRefused(error);
     }
   }
@@ -89,58 +89,67 @@ export class ReplicaReads {
    * separately.
    */
   recordsForPeer(keys: readonly TokenKey[], bounds?: ReadBounds): MaybePromise<HeldRecords> {
-    const held = this.records(keys, bounds);
-    return held instanceof Promise ? held.then(withinOneMessage) : withinOneMessage(held);
+    const stored = this.records(keys, bounds);
+    return stored instanceof Promise ? stored.then(truncateToMessage) : truncateToMessage(stored);
   }
 
   /** The fingerprints for a list of tokens, each given as two 32-bit words. Never throws or rejects. */
   fingerprints(tokens: readonly number[]): MaybePromise<Fingerprints> {
     // Decide what this node vouches for before reading the store. Otherwise the node could become authoritative during the read, and vouch
     // for a result that it had read earlier.
-    const isVouched = this.#vouchedAmong(tokens);
-    const held = this.#options.store.fingerprints(tokens);
-    if (!(held instanceof Promise)) return onlyVouched(held, isVouched);
-    return held.then(
-      (later) => onlyVouched(later, isVouched),
+    const authorityFlags = this.#authorityFlags(tokens);
+    const stored = this.#options.store.fingerprints(tokens);
+    if (!(stored instanceof Promise)) return maskNonAuthoritative(stored, authorityFlags);
+    return stored.then(
+      (resolved) => maskNonAuthoritative(resolved, authorityFlags),
       (error: unknown) => {
         this.#options.onRefused(error);
-        return onlyVouched(new Fingerprints(), new Array<boolean>(tokens.length / tokenWords).fill(false));
+        return maskNonAuthoritative(
+          new Fingerprints(),
+          new Array<boolean>(tokens.length / tokenWords).fill(false),
+        );
       },
     );
   }
 
   /** For each token, whether this node vouches for it. Undefined in the usual case that it vouches for all. */
-  #vouchedAmong(tokens: readonly number[]): readonly boolean[] | undefined {
-    const { partitions, owns, vouchesFor } = this.#options;
-    const isSure = (at: number): boolean => {
-      const partition = partitionOfHigh(tokens[at] ?? 0, partitions);
-      return owns(partition) && vouchesFor(partition);
+  #authorityFlags(tokens: readonly number[]): readonly boolean[] | undefined {
+    const { partitions, owns, isAuthoritative } = this.#options;
+    const isAuthoritativeAt = (position: number): boolean => {
+      const partition = partitionOfHigh(tokens[position] ?? 0, partitions);
+      return owns(partition) && isAuthoritative(partition);
     };
-    let at = 0;
-    while (at < tokens.length && isSure(at)) at += tokenWords;
-    if (at >= tokens.length) return undefined;
-    return Array.from({ length: tokens.length / tokenWords }, (_, index) => isSure(index * tokenWords));
+    let position = 0;
+    while (position < tokens.length && isAuthoritativeAt(position)) position += tokenWords;
+    if (position >= tokens.length) return undefined;
+    return Array.from({ length: tokens.length / tokenWords }, (_, index) =>
+      isAuthoritativeAt(index * tokenWords),
+    );
   }
 
   /** Reads one key, and calls `doubt` if the node does not vouch for the answer. */
-  #record(key: TokenKey, at: number, held: GatheredRecords): MaybePromise<StoredRecord | undefined> {
-    const { store, partitions, owns, vouchesFor } = this.#options;
+  #readOne(key: TokenKey, position: number, stored: GatheredRecords): MaybePromise<StoredRecord | undefined> {
+    const { store, partitions, owns, isAuthoritative } = this.#options;
     const { token } = key;
     const partition = partitionOfHigh(token.high, partitions);
-    if (!owns(partition)) return this.#hintedRecord(key, at, held);
-    if (!vouchesFor(partition)) markUnsure(held, at);
-    const record = store.get(this.#keys.lend(key), token);
-    if (record instanceof Promise) this.#keys.giveAway(key);
+    if (!owns(partition)) return this.#hintedRecord(key, position, stored);
+    if (!isAuthoritative(partition)) markUnsure(stored, position);
+    const record = store.get(this.#keys.borrow(key), token);
+    if (record instanceof Promise) this.#keys.detach(key);
     return record;
   }
 
-  async #hintedRecord(key: TokenKey, at: number, held: GatheredRecords): Promise<StoredRecord | undefined> {
+  async #hintedRecord(
+    key: TokenKey,
+    position: number,
+    stored: GatheredRecords,
+  ): Promise<StoredRecord | undefined> {
     const { store } = this.#options;
     const hinted = await store.findHinted(keyOf(key), key.token);
     // In a cache, a hint is kept until it is replayed, even if its version has since been evicted. Ignore such a hint.
     if (hinted !== undefined && hinted.wallMs > store.cutoffFor(hinted)) return hinted;
     // A fallback node without a hint must not reply "not found", because the replicas may hold a value.
-    markUnsure(held, at);
+    markUnsure(stored, position);
     return undefined;
   }
 }
@@ -152,45 +161,50 @@ interface GatheredRecords extends HeldRecords {
   oversized?: Map<number, number>;
 }
 
-function markUnsure(held: GatheredRecords, at: number): void {
-  held.unsure = (held.unsure === noPositions ? new Set<number>() : (held.unsure as Set<number>)).add(at);
+function markUnsure(stored: GatheredRecords, position: number): void {
+  stored.unsure = (stored.unsure === noIndexes ? new Set<number>() : (stored.unsure as Set<number>)).add(
+    position,
+  );
 }
 
-async function afterAll(waits: readonly Promise<void>[], held: HeldRecords): Promise<HeldRecords> {
-  await Promise.all(waits);
-  return held;
+async function afterAll(pending: readonly Promise<void>[], stored: HeldRecords): Promise<HeldRecords> {
+  await Promise.all(pending);
+  return stored;
 }
 
 /** Omits the records that don't fit in one reply, and marks them as unsure. If only one key was requested, its record is always sent. */
-function withinOneMessage(held: HeldRecords): HeldRecords {
-  const { records, unsure } = held;
+function truncateToMessage(stored: HeldRecords): HeldRecords {
+  const { records, unsure } = stored;
   let bytes = 0;
-  const leftOut = new Set(unsure);
+  const omitted = new Set(unsure);
   const fitting = records.map((record, index) => {
     bytes += record?.length ?? 0;
-    if (bytes <= replicaLimits.keysAtOnceBytesMax || records.length === 1) return record;
-    if (record !== undefined) leftOut.add(index);
+    if (bytes <= replicaLimits.batchedCallBytesMax || records.length === 1) return record;
+    if (record !== undefined) omitted.add(index);
     return undefined;
   });
-  return leftOut.size === unsure.size ? held : { ...held, records: fitting, unsure: leftOut };
+  return omitted.size === unsure.size ? stored : { ...stored, records: fitting, unsure: omitted };
 }
 
 /** Replaces each fingerprint that this node does not vouch for with "unsure". */
-function onlyVouched(held: Fingerprints, isVouched: readonly boolean[] | undefined): Fingerprints {
-  if (isVouched === undefined) return held;
-  const vouched = new Fingerprints();
-  isVouched.forEach((isSo, index) => {
-    if (isSo) vouched.addSame(held, index);
-    else vouched.addUnsure();
+function maskNonAuthoritative(
+  stored: Fingerprints,
+  authorityFlags: readonly boolean[] | undefined,
+): Fingerprints {
+  if (authorityFlags === undefined) return stored;
+  const masked = new Fingerprints();
+  authorityFlags.forEach((isAuthoritative, index) => {
+    if (isAuthoritative) masked.addSame(stored, index);
+    else masked.addUnsure();
   });
-  return vouched;
+  return masked;
 }
 
 /**
  * The maximum length of a key that is copied into a reusable buffer. For a longer key, copying is no cheaper than creating a `Uint8Array`
  * view.
  */
-const lentBytesMax = 64;
+const scratchBytesMax = 64;
 
 /**
  * Reusable buffers for passing keys to the store, which does not retain the keys. Without these buffers, each key would need a `Uint8Array`
@@ -200,17 +214,17 @@ const lentBytesMax = 64;
 class KeyScratch {
   readonly #byLength: (Uint8Array | undefined)[] = [];
 
-  /** Returns the key's bytes. They are valid only until the next call, unless `giveAway` is called first. */
-  lend(key: KeyBytes): Uint8Array {
+  /** Returns the key's bytes. They are valid only until the next call, unless `detach` is called first. */
+  borrow(key: KeyBytes): Uint8Array {
     const { source, keyStart, keyLength } = key;
-    if (keyLength > lentBytesMax) return keyOf(key);
+    if (keyLength > scratchBytesMax) return keyOf(key);
     const copy = (this.#byLength[keyLength] ??= new Uint8Array(keyLength));
     copyShort(source, keyStart, keyLength, copy, 0);
     return copy;
   }
 
   /** Transfers ownership of the last lent buffer to the caller, so that it is not reused. */
-  giveAway({ keyLength }: KeyBytes): void {
-    if (keyLength <= lentBytesMax) this.#byLength[keyLength] = undefined;
+  detach({ keyLength }: KeyBytes): void {
+    if (keyLength <= scratchBytesMax) this.#byLength[keyLength] = undefined;
   }
 }

@@ -6,7 +6,7 @@ import { test } from 'node:test';
 import { createDeferred } from '../core/async/deferred.ts';
 import { noPages, PageTree } from '../core/pages/page-tree.ts';
 import { pushToken } from '../core/record/fingerprint.ts';
-import { placementOf } from '../core/ring/placement.ts';
+import { createPlacement } from '../core/ring/placement.ts';
 import { partitionOf } from '../core/ring/token.ts';
 import { storeWith } from '../sim/store-with.ts';
 import { runOf } from '../../test/support/core/entry-run-contract.ts';
@@ -140,13 +140,13 @@ test('a pending owner promises and accepts, but returns its records only once it
   const { members, partitions } = pairConfig;
   const [self, other] = members.map(({ id }) => [id]);
   assert.ok(self !== undefined && other !== undefined);
-  const owners = Array.from({ length: partitions }, () => other);
-  const placement = placementOf({
+  const replicaIds = Array.from({ length: partitions }, () => other);
+  const placement = createPlacement({
     epoch: 2,
-    replicas: 1,
+    replicationFactor: 1,
     members,
-    owners,
-    nextOwners: owners.map(() => self),
+    replicaIds,
+    nextReplicaIds: replicaIds.map(() => self),
   });
   let vouches = false;
   const replica = replicaOn(store, { placement, vouchesFor: () => vouches });
@@ -193,9 +193,9 @@ test('while a replica fetches a large value, few of its next versions wait, and 
     const run = treeRun(new TextEncoder().encode('list'), dot, { trees }, (page) => page > 0);
     for (const { code } of await replica.store(run, { origin: 0 })) refused.push(code);
   };
-  const { treeVersionsWaiting } = replicaLimits;
-  const waiting = Array.from({ length: treeVersionsWaiting }, (_, counter) => arrive(counter));
-  await arrive(treeVersionsWaiting);
+  const { btreeVersionsQueuedMax } = replicaLimits;
+  const waiting = Array.from({ length: btreeVersionsQueuedMax }, (_, counter) => arrive(counter));
+  await arrive(btreeVersionsQueuedMax);
   assert.deepEqual(refused, ['NOT_READY']);
   fetched.resolve([]);
   await Promise.all(waiting);

@@ -72,7 +72,7 @@ async function startHandler(disk = new SimDisk()): Promise<Node> {
     observer: counters,
     vouchesFor: () => store.status().doubt !== 'damaged',
   });
-  const healing = {
+  const antiEntropy = {
     onPing: () => ({ kind: 'pong' }) as const,
     answer: (): Promise<Reply> => Promise.resolve({ kind: 'refused', code: 'NOT_SUPPORTED', message: '' }),
   };
@@ -81,8 +81,8 @@ async function startHandler(disk = new SimDisk()): Promise<Node> {
     ...shared,
     replica,
     calls,
-    healing,
-    floor: { answer: healing.answer },
+    antiEntropy,
+    floor: { answer: antiEntropy.answer },
     pages: { answer: () => Promise.resolve({ kind: 'pages', records: [] }) },
     leases: new LeaseKeeper(clock, defaultTiming),
     messages: { answer: () => ({ kind: 'published', deliveries: 2 }), onReply: () => undefined },
@@ -92,10 +92,10 @@ async function startHandler(disk = new SimDisk()): Promise<Node> {
     },
     clock,
     requestAge: new RequestAge(),
-    otherEpochs: {
+    crossEpoch: {
       hearOfLater: () => undefined,
-      keep: (_, frame) => void early.push(frame),
-      answer: healing.answer,
+      defer: (_, frame) => void early.push(frame),
+      handleRecordRequest: antiEntropy.answer,
     },
   });
   const ask = (request: Request, epoch = foundingVersion, sentMs = clock.monotonicNow()): Promise<Reply> =>

@@ -44,13 +44,13 @@ import type { StabilityFloor } from './floor/stability-floor.ts';
 import type { WorkerRequests } from './workers/worker-requests.ts';
 
 /** Handles peers that are in a different placement epoch from this node. */
-export interface OtherEpochs {
+export interface CrossEpochHandler {
   /** Called when a peer turns out to be in a later epoch. */
   hearOfLater(peer: NodeId): void;
   /** Queues a request from a later epoch until this node enters that epoch. */
-  keep(from: PeerIdentity, frame: Uint8Array): void;
+  defer(from: PeerIdentity, frame: Uint8Array): void;
   /** Serves a request about the cluster record (membership and settings), regardless of its epoch. */
-  answer(request: RecordRequest): Promise<Reply>;
+  handleRecordRequest(request: RecordRequest): Promise<Reply>;
 }
 
 interface RequestHandlerOptions {
@@ -59,7 +59,7 @@ interface RequestHandlerOptions {
   readonly replica: Replica;
   readonly calls: RemoteCalls;
   /** Serves anti-entropy requests. */
-  readonly healing: Pick<HealingRequests, 'onPing' | 'answer'>;
+  readonly antiEntropy: Pick<HealingRequests, 'onPing' | 'answer'>;
   /** Serves requests from the nodes that advance the tombstone GC watermarks. */
   readonly floor: Pick<StabilityFloor, 'answer'>;
   /** Grants leases on contended keys. */
@@ -81,7 +81,7 @@ interface RequestHandlerOptions {
   /** Called with the gossip in a peer's probe: a list of nodes that this node should probe too. */
   readonly onRumours?: (from: NodeId, rumours: readonly NodeId[]) => void;
   readonly requestAge: RequestAge;
-  readonly otherEpochs: OtherEpochs;
+  readonly crossEpoch: CrossEpochHandler;
   /** Receives the spans of traced requests. */
   readonly tracing?: Tracing | undefined;
   /** True if the peer was removed from the cluster, and has come back with an intact disk to hand over its records. */
@@ -91,7 +91,7 @@ interface RequestHandlerOptions {
 export class RequestHandler {
   readonly #options: RequestHandlerOptions;
   #stopping = false;
-  #isOver = false;
+  #isEpochEnded = false;
 
   constructor(options: RequestHandlerOptions) {
     this.#options = options;
@@ -99,26 +99,26 @@ export class RequestHandler {
 
   /** Handles one frame from a peer. Never throws. */
   onFrame(from: PeerIdentity, frame: Uint8Array): void {
-    const { nodeClock, observer, epoch, otherEpochs, requestAge, clock, tracing } = this.#options;
+    const { nodeClock, observer, epoch, crossEpoch, requestAge, clock, tracing } = this.#options;
     try {
       const message = decodeMessage(frame, this.#options.partitioner);
       // Keeps the clocks of communicating nodes close. A timestamp too far ahead is not adopted.
       if (!nodeClock.observePeer(from.id, message.header.clock)) observer.count('clock.refused');
       if (message.type === 'reply') {
-        this.#callsOf(message).onReply(from, message.header, message.reply);
+        this.#findCaller(message).onReply(from, message.header, message.reply);
         return;
       }
       const { header, request, traceparent } = message;
       if (header.epoch > epoch) {
-        otherEpochs.hearOfLater(from.id);
+        crossEpoch.hearOfLater(from.id);
         if (request.kind !== 'ping' && request.kind !== 'record') {
-          otherEpochs.keep(from, frame);
+          crossEpoch.defer(from, frame);
           return;
         }
       }
       // Measure the transit time of heartbeats too, so that a baseline is known even when there is little other traffic.
       const ageMs = requestAge.of(from.id, header, clock.monotonicNow());
-      if (isTooLate(request, ageMs)) {
+      if (isExpired(request, ageMs)) {
         observer.count('requests.expired');
         return;
       }
@@ -126,7 +126,7 @@ export class RequestHandler {
         traceparent === undefined
           ? undefined
           : tracing?.answer(request.kind, { of: traceparent, fields: { 'mini_dynamo.peer': from.id } });
-      this.#answer(from, message, ageMs, span);
+      this.#respond(from, message, ageMs, span);
     } catch (error) {
       observer.count('frames.refused');
       observer.log('warn', 'frame.refused', errorMessageOf(error), {
@@ -137,7 +137,7 @@ export class RequestHandler {
   }
 
   /** The component that sent the request to which this reply belongs. */
-  #callsOf({ header, reply }: Extract<Message, { readonly type: 'reply' }>): Pick<RemoteCalls, 'onReply'> {
+  #findCaller({ header, reply }: Extract<Message, { readonly type: 'reply' }>): Pick<RemoteCalls, 'onReply'> {
     if (header.epoch !== everyEpoch) return this.#options.calls;
     const { keyWatch, messages, workers } = this.#options;
     if (workers !== undefined && (reply.kind === 'forwarded' || reply.kind === 'declined')) return workers;
@@ -146,7 +146,7 @@ export class RequestHandler {
 
   /** Refuses all requests of this epoch from now on. */
   stopServing(): void {
-    this.#isOver = true;
+    this.#isEpochEnded = true;
   }
 
   /** Refuses new requests, so that coordinators switch to other replicas immediately. */
@@ -158,7 +158,7 @@ export class RequestHandler {
    * Executes a request and sends the reply. Neither this method nor its callees are async, so an immediate reply allocates no `Promise`,
    * and a deferred reply allocates only one.
    */
-  #answer(
+  #respond(
     from: PeerIdentity,
     { header, request }: { readonly header: MessageHeader; readonly request: Request },
     ageMs: number,
@@ -168,8 +168,8 @@ export class RequestHandler {
     if (workers !== undefined && (request.kind === 'forward' || request.kind === 'forward-end')) {
       return workers.answer(from, request, ageMs, (reply) => this.#send(from, header, reply, span));
     }
-    const reply = this.#carryOut(from, header, request, ageMs);
-    if (reply instanceof Promise) void reply.then((later) => this.#send(from, header, later, span));
+    const reply = this.#execute(from, header, request, ageMs);
+    if (reply instanceof Promise) void reply.then((resolved) => this.#send(from, header, resolved, span));
     else this.#send(from, header, reply, span);
   }
 
@@ -189,26 +189,29 @@ export class RequestHandler {
     return isSent;
   }
 
-  #carryOut(
+  #execute(
     from: PeerIdentity,
     header: MessageHeader,
     request: Request,
     ageMs: number,
   ): Reply | Promise<Reply> {
-    const { replica, healing, leases, epoch, condition } = this.#options;
+    const { replica, antiEntropy, leases, epoch, condition } = this.#options;
     if (request.kind === 'ping') {
       if (request.rumours !== undefined) this.#options.onRumours?.(from.id, request.rumours);
-      const pong = healing.onPing(from, request, header.epoch === epoch);
+      const pong = antiEntropy.onPing(from, request, header.epoch === epoch);
       return condition === undefined ? pong : { ...pong, condition: condition() };
     }
-    if (request.kind === 'record') return this.#options.otherEpochs.answer(request);
+    if (request.kind === 'record') return this.#options.crossEpoch.handleRecordRequest(request);
     if (request.kind === 'publish' || request.kind === 'subscriptions') {
       return this.#options.messages.answer(from, request);
     }
     if (request.kind === 'watch') return this.#options.keyWatch.answer(request);
-    if (this.#stopping) return refused('STOPPING', 'this node is stopping');
-    if (header.epoch < epoch || this.#isOver) {
-      return refused('PLACEMENT_MISMATCH', `this node no longer serves placement epoch ${header.epoch}`);
+    if (this.#stopping) return createRefusal('STOPPING', 'this node is stopping');
+    if (header.epoch < epoch || this.#isEpochEnded) {
+      return createRefusal(
+        'PLACEMENT_MISMATCH',
+        `this node no longer serves placement epoch ${header.epoch}`,
+      );
     }
     switch (request.kind) {
       case 'put':
@@ -218,30 +221,30 @@ export class RequestHandler {
       case 'take-turn':
         return leases
           .take(request.key, from.id)
-          .then((given) =>
-            given === 'none'
-              ? refused('OVERLOADED', 'another node holds the lease on this key; try again')
-              : { kind: 'turn', isWanted: given === 'after others' },
+          .then((result) =>
+            result === 'none'
+              ? createRefusal('OVERLOADED', 'another node holds the lease on this key; try again')
+              : { kind: 'turn', isWanted: result === 'after others' },
           );
       case 'end-turn':
         leases.end(request.key, from.id);
         return { kind: 'turn', isWanted: false };
       case 'get':
-        return replying(replica.reads.recordsForPeer(request.keys, request), (held) => ({
+        return mapToReply(replica.reads.recordsForPeer(request.keys, request), (stored) => ({
           kind: 'got',
-          ...held,
+          ...stored,
         }));
       case 'get-fingerprints':
-        return replying(replica.reads.fingerprints(request.tokens), (fingerprints) => ({
+        return mapToReply(replica.reads.fingerprints(request.tokens), (fingerprints) => ({
           kind: 'fingerprints',
           fingerprints,
         }));
       case 'get-mixed':
-        return replying(replica.reads.fingerprints(request.tokens), (fingerprints) =>
-          replying(replica.reads.recordsForPeer(request.keys, request), (held) => ({
+        return mapToReply(replica.reads.fingerprints(request.tokens), (fingerprints) =>
+          mapToReply(replica.reads.recordsForPeer(request.keys, request), (stored) => ({
             kind: 'got-mixed',
             fingerprints,
-            ...held,
+            ...stored,
           })),
         );
       case 'get-pages':
@@ -251,12 +254,12 @@ export class RequestHandler {
         return this.#options.floor.answer(request);
       case 'forward':
       case 'forward-end':
-        return refused(
+        return createRefusal(
           'BAD_REQUEST',
           'forwarded client requests are accepted only from other regions and workers',
         );
       default:
-        return healing.answer(from.id, request);
+        return antiEntropy.answer(from.id, request);
     }
   }
 
@@ -271,32 +274,32 @@ export class RequestHandler {
   ): Promise<StoredReply> {
     const { replica, isReturning } = this.#options;
     const arrival = {
-      origin: replica.arrivals.originOf(path, from.id),
+      origin: replica.arrivals.encodeOrigin(path, from.id),
       hintFor,
       ageMsMax: ageMsMax === undefined ? undefined : ageMsMax + waitedMs,
       path: path === 'handoff' && isReturning?.(from.id) === true ? 'return' : path,
       waitedMs,
     } as const;
     const storing =
-      path === 'handoff' || path === 'replay' ? replica.takeOver(run, arrival) : replica.put(run, arrival);
+      path === 'handoff' || path === 'replay' ? replica.putDurably(run, arrival) : replica.put(run, arrival);
     return storing.then((refusals) => ({ kind: 'stored', count: run.records.length, refusals }));
   }
 }
 
 /** Converts a result into a reply, synchronously unless the result is a `Promise`. */
-function replying<Answer>(
-  answer: MaybePromise<Answer>,
-  replyOf: (answer: Answer) => MaybePromise<Reply>,
+function mapToReply<Result>(
+  result: MaybePromise<Result>,
+  toReply: (result: Result) => MaybePromise<Reply>,
 ): MaybePromise<Reply> {
-  return answer instanceof Promise ? answer.then(replyOf) : replyOf(answer);
+  return result instanceof Promise ? result.then(toReply) : toReply(result);
 }
 
-function refused(code: ErrorCode, message: string): Reply {
+function createRefusal(code: ErrorCode, message: string): Reply {
   return { kind: 'refused', code, message };
 }
 
 /** True for a request whose sender has timed out. A request that carries values is never too late. */
-function isTooLate(request: Request, ageMs: number): boolean {
+function isExpired(request: Request, ageMs: number): boolean {
   switch (request.kind) {
     case 'get':
     case 'get-fingerprints':

@@ -35,7 +35,7 @@ import { HintedHandoff } from './repair/hinted-handoff.ts';
 import { TreeResponder } from './repair/tree-responder.ts';
 import type { KeyWatch } from './pubsub/key-watch.ts';
 import type { MessageExchange } from './pubsub/message-exchange.ts';
-import type { ArrivalMemory } from './arrival-memory.ts';
+import type { ArrivalLog } from './arrival-log.ts';
 import type { Counters } from './operator/counters.ts';
 import { KeyTracer } from './operator/key-trace.ts';
 import { PageExchange } from './pages/page-exchange.ts';
@@ -45,7 +45,7 @@ import { BatchedCalls } from './peers/rpc/batched-calls.ts';
 import type { PeerHealth } from './peers/liveness/peer-health.ts';
 import { RemoteCalls } from './peers/rpc/remote-calls.ts';
 import type { RequestAge } from './peers/rpc/request-age.ts';
-import { RequestHandler, type OtherEpochs } from './request-handler.ts';
+import { RequestHandler, type CrossEpochHandler } from './request-handler.ts';
 import { RegionArrivals } from './regions/region-arrivals.ts';
 import { RegionHealing } from './regions/region-anti-entropy.ts';
 import type { RegionPeers, RegionRequest } from './regions/region-peers.ts';
@@ -75,13 +75,13 @@ export interface LastingParts extends Omit<
   /** Undefined if this member is the only worker of its node. */
   readonly workers: WorkerRequests | undefined;
   readonly groupKeys: GroupKeys;
-  readonly arrivals: ArrivalMemory;
+  readonly arrivals: ArrivalLog;
   readonly requestAge: RequestAge;
   readonly serving: Serving;
   readonly condition: () => NodeCondition;
   readonly onRumours: (from: NodeId, rumours: readonly NodeId[]) => void;
   readonly onPeerLog: OnPeerLog;
-  readonly otherEpochs: OtherEpochs;
+  readonly crossEpoch: CrossEpochHandler;
   readonly regions: RegionPeers;
   readonly tracing: Tracing | undefined;
 }
@@ -150,7 +150,7 @@ export class Tenure {
 
   constructor(lasting: LastingParts, terms: Terms, former?: Tenure) {
     const { config, placement, removed, isRemoved, hasRegions } = terms;
-    const { store, clock, nodeClock, observer, health, checksum, otherEpochs } = lasting;
+    const { store, clock, nodeClock, observer, health, checksum, crossEpoch } = lasting;
     const regions = hasRegions ? lasting.regions : undefined;
     if (former !== undefined) assertEpochChange(former, placement);
     this.config = config;
@@ -164,7 +164,7 @@ export class Tenure {
       placement,
       former: former?.vouching,
       isRemoved,
-      beyond: regions && ((partition) => regions.all?.map(({ ownersOf }) => ownersOf(partition))),
+      beyond: regions && ((partition) => regions.all?.map(({ replicasOf }) => replicasOf(partition))),
       foreignAt: (member) => this.#foreignAt(member),
     }));
     const vouchesFor = (partition: number): boolean => vouching.vouchesFor(partition);
@@ -173,7 +173,7 @@ export class Tenure {
       epoch: placement.epoch,
       clockReading: () => nodeClock.last,
       peerIncarnation: (peer) => health.incarnationOf(peer),
-      onBehind: (peer) => otherEpochs.hearOfLater(peer),
+      onBehind: (peer) => crossEpoch.hearOfLater(peer),
     });
     const calls = new BatchedCalls(this.#calls, { checksum, level: placement.level });
     const pages = (this.#pages = new PageExchange({
@@ -195,7 +195,7 @@ export class Tenure {
       config,
       placement,
       clock: nodeClock,
-      vouchesFor,
+      isAuthoritative: vouchesFor,
     });
     const ofSending = { ...lasting, config, placement };
     this.regionSending = regions && new RegionSending({ nodeContext: ofSending, regions });
@@ -237,7 +237,7 @@ export class Tenure {
       replica: this.replica,
       calls: this.#calls,
       pages,
-      healing: this.healing,
+      antiEntropy: this.healing,
       floor: this.floor,
       epoch: placement.epoch,
       isReturning: (peer) => removed.includes(peer) && health.conditionOf(peer)?.vouches === true,

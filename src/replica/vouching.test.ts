@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
 import type { NodeId } from '../core/config.ts';
-import { placementOf, type PlacementTable } from '../core/ring/placement.ts';
+import { createPlacement, type PlacementTable } from '../core/ring/placement.ts';
 import { silentObserver } from '../ports/observer.ts';
 import type { Vouched } from '../protocol/anti-entropy-messages.ts';
 import type { ClusterState } from '../storage/node-files/cluster-file.ts';
@@ -16,11 +16,11 @@ const [n1, n2, n3, n4] = [node(1), node(2), node(3), node(4)];
 function ownedByAll(n: number, partitions = 1): PlacementTable {
   const ids = Array.from({ length: n }, (_, index) => node(index + 1));
   const members = ids.map((id) => ({ id, weight: 1, zone: '' }));
-  return placementOf({
+  return createPlacement({
     epoch: 1,
-    replicas: n,
+    replicationFactor: n,
     members,
-    owners: Array.from({ length: partitions }, () => ids),
+    replicaIds: Array.from({ length: partitions }, () => ids),
   });
 }
 
@@ -100,7 +100,7 @@ async function vouchesAfter(
 ): Promise<boolean> {
   const { vouching } = vouchingOf(setup);
   comparisons.forEach((theirs, index) => {
-    if (theirs !== undefined) vouching.compared(0, { peer: node(index + 2), theirs, beganAtMs: 1_500 });
+    if (theirs !== undefined) vouching.compared(0, { peer: node(index + 2), theirs, startedAtMs: 1_500 });
   });
   await vouching.settle(isUp);
   return vouching.vouchesFor(0);
@@ -142,7 +142,7 @@ test('a node vouches for all its partitions except those just gained, and notes 
   ]);
   assert.deepEqual(vouching.doubted, { cause: 'gained', partitions: 1 });
   assert.deepEqual([vouching.answerFor(1), vouching.toFetch], ['no', 1]);
-  for (const peer of [n2, n3]) vouching.compared(1, { peer, theirs: 'yes', beganAtMs: 1_500 });
+  for (const peer of [n2, n3]) vouching.compared(1, { peer, theirs: 'yes', startedAtMs: 1_500 });
   await vouching.settle(() => true);
   assert.deepEqual(notes, [{ partition: 1, isVouched: true }, { vouched: [0, 1] }]);
   assert.deepEqual([vouching.doubted, vouching.toFetch], [undefined, 0]);
@@ -200,7 +200,7 @@ test('where W members have each write, W - 1 of them may be down when the nodes 
   const vouches = async (...up: readonly NodeId[]): Promise<boolean> => {
     const members = [n1, n2, n3, n4, node(5)];
     const { vouching } = vouchingOf({ w: 2, saved: [], members });
-    for (const peer of [n2, n3]) vouching.compared(0, { peer, theirs: 'no', beganAtMs: 1_500 });
+    for (const peer of [n2, n3]) vouching.compared(0, { peer, theirs: 'no', startedAtMs: 1_500 });
     for (let look = 0; look < 2; look++) await vouching.settle((id) => up.includes(id));
     return vouching.vouchesFor(0);
   };
@@ -215,9 +215,9 @@ test('an owner that is up is waited for', async () => {
 });
 
 test('a comparison that started while requests from before the restart may be in flight proves nothing', async () => {
-  const vouches = async (cause: DoubtCause, beganAtMs: number): Promise<boolean> => {
+  const vouches = async (cause: DoubtCause, startedAtMs: number): Promise<boolean> => {
     const { vouching } = vouchingOf({ n: 3, w: 3, cause });
-    for (const peer of [n2, n3]) vouching.compared(0, { peer, theirs: 'yes', beganAtMs });
+    for (const peer of [n2, n3]) vouching.compared(0, { peer, theirs: 'yes', startedAtMs });
     await vouching.settle(() => false);
     return vouching.vouchesFor(0);
   };
@@ -229,12 +229,12 @@ test('a comparison that started while requests from before the restart may be in
 test('an owner that does not vouch is compared again until it does', async () => {
   const { vouching, notes } = vouchingOf({ n: 3, w: 2, cause: 'lost' });
   assert.equal(vouching.needs(0, n2), true);
-  vouching.compared(0, { peer: n2, theirs: 'no', beganAtMs: 2_000 });
+  vouching.compared(0, { peer: n2, theirs: 'no', startedAtMs: 2_000 });
   assert.equal(vouching.needs(0, n2), true);
-  vouching.compared(0, { peer: n2, theirs: 'yes', beganAtMs: 2_000 });
+  vouching.compared(0, { peer: n2, theirs: 'yes', startedAtMs: 2_000 });
   assert.equal(vouching.needs(0, n2), false);
   assert.deepEqual([vouching.doubted, vouching.answerFor(0)], [{ cause: 'lost', partitions: 1 }, 'no']);
-  vouching.compared(0, { peer: n3, theirs: 'yes', beganAtMs: 2_000 });
+  vouching.compared(0, { peer: n3, theirs: 'yes', startedAtMs: 2_000 });
   await vouching.settle(() => true);
   assert.deepEqual([vouching.doubted, vouching.answerFor(0)], [undefined, 'yes']);
   assert.deepEqual(notes, [{ partition: 0, isVouched: true }, 'the store vouches again']);
@@ -270,16 +270,16 @@ function table(isMoving: boolean): PlacementTable {
   const before = [n1, n2, n3];
   const after = [n2, n3, n4];
   const members = [n1, n2, n3, n4].map((id) => ({ id, weight: 1, zone: '' }));
-  const owners = [before, isMoving ? before : after];
-  const nextOwners = isMoving ? [before, after] : undefined;
-  return placementOf({ epoch: 2, replicas: 3, members, owners, nextOwners });
+  const replicaIds = [before, isMoving ? before : after];
+  const nextReplicaIds = isMoving ? [before, after] : undefined;
+  return createPlacement({ epoch: 2, replicationFactor: 3, members, replicaIds, nextReplicaIds });
 }
 
 test('a pending owner compares with enough former owners to find every write', async () => {
   const isDone = async (r: number, w: number, compared: number): Promise<boolean> => {
     const { vouching } = vouchingOf({ r, w, self: n4, placement: table(true), saved: [] });
     for (const peer of [n1, n2, n3].slice(0, compared)) {
-      vouching.compared(1, { peer, theirs: 'yes', beganAtMs: 1_500 });
+      vouching.compared(1, { peer, theirs: 'yes', startedAtMs: 1_500 });
     }
     await vouching.settle(() => false);
     return vouching.vouchesFor(1);
@@ -295,14 +295,14 @@ test('a pending owner compares with enough former owners to find every write', a
 
 test('after a member was removed, either of two replicas may have what the other lacks', async () => {
   const members = [n1, n2, n4].map((id) => ({ id, weight: 1, zone: '' }));
-  const [owners, nextOwners] = [[[n1, n2]], [[n1, n2, n4]]];
-  const placement = placementOf({ epoch: 3, replicas: 3, members, owners, nextOwners });
+  const [replicaIds, nextReplicaIds] = [[[n1, n2]], [[n1, n2, n4]]];
+  const placement = createPlacement({ epoch: 3, replicationFactor: 3, members, replicaIds, nextReplicaIds });
   const { vouching } = vouchingOf({ w: 2, self: n4, placement, saved: [] });
   for (const [peer, vouches] of [
     [n2, false],
     [n1, true],
   ] as const) {
-    vouching.compared(0, { peer, theirs: 'yes', beganAtMs: 1_500 });
+    vouching.compared(0, { peer, theirs: 'yes', startedAtMs: 1_500 });
     await vouching.settle(() => false);
     assert.equal(vouching.vouchesFor(0), vouches);
   }
@@ -325,7 +325,7 @@ test('where too few owners are complete, N - W + 1 owners of each other region a
   const [e1, e2, e3] = ['e1', 'e2', 'e3'] as [NodeId, NodeId, NodeId];
   const vouchesAfterAll = async (...compared: readonly (readonly [NodeId, Vouched])[]): Promise<boolean> => {
     const { vouching } = vouchingOf({ w: 2, cause: 'lost', beyond: () => [[e1, e2, e3]] });
-    for (const [peer, theirs] of compared) vouching.compared(0, { peer, theirs, beganAtMs: 1_500 });
+    for (const [peer, theirs] of compared) vouching.compared(0, { peer, theirs, startedAtMs: 1_500 });
     await vouching.settle(() => false);
     return vouching.vouchesFor(0);
   };

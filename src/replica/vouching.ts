@@ -67,7 +67,7 @@ export interface VouchingOptions {
  */
 type OwnersBeyond = (partition: number) => readonly (readonly NodeId[])[] | undefined;
 
-interface DoubtedPartition extends Pick<OwnedPartition, 'others' | 'isNew'> {
+interface DoubtedPartition extends Pick<OwnedPartition, 'peers' | 'isNew'> {
   /** The number of vouching replicas that this node must be compared with. Together they hold all acknowledged writes. */
   readonly needed: number;
   /** True if the nodes file may have reassigned the partition, so that unknown former owners may still hold some of its records. */
@@ -108,7 +108,7 @@ export class Vouching {
     const formerRequestMs = this.#doubt === 'fresh' ? 0 : 2 * config.timing.requestTimeoutMs;
     this.#countsFromMs = lifeBeganAtMs + formerRequestMs;
     const saved = clusterFile.state?.vouched;
-    for (const { partition, others, owners, isNew } of owned) {
+    for (const { partition, peers, replicaCount, isNew } of owned) {
       const isGained = saved?.has(partition) !== true;
       if (isGained) this.#gained++;
       const isKept = this.#doubt === undefined || former?.vouchesFor(partition) === true;
@@ -118,9 +118,9 @@ export class Vouching {
         this.#vouched[partition] = 1;
         continue;
       }
-      const needed = isNew ? sourcesNeeded(owners, quorum) : quorum.n - quorum.w + 1;
+      const needed = isNew ? sourcesNeeded(replicaCount, quorum) : quorum.n - quorum.w + 1;
       const isFromFile = !isNew && (isGained || this.#doubt === 'fresh');
-      this.#doubted.set(partition, { others, isNew, needed, isFromFile, compared: new Map() });
+      this.#doubted.set(partition, { peers, isNew, needed, isFromFile, compared: new Map() });
     }
   }
 
@@ -172,14 +172,14 @@ export class Vouching {
   /** Records a finished comparison. This node now has every record of the partition that the peer had when the comparison started. */
   compared(
     partition: number,
-    comparison: { readonly peer: NodeId; readonly theirs: Vouched; readonly beganAtMs: number },
+    comparison: { readonly peer: NodeId; readonly theirs: Vouched; readonly startedAtMs: number },
   ): void {
     const doubted = this.#doubted.get(partition);
-    if (doubted === undefined || comparison.beganAtMs < this.#countsFromMs) return;
+    if (doubted === undefined || comparison.startedAtMs < this.#countsFromMs) return;
     const { beyond } = this.#options;
     const isOwner =
-      doubted.others.includes(comparison.peer) ||
-      beyond?.(partition)?.some((owners) => owners.includes(comparison.peer)) === true;
+      doubted.peers.includes(comparison.peer) ||
+      beyond?.(partition)?.some((replicaIds) => replicaIds.includes(comparison.peer)) === true;
     if (isOwner) doubted.compared.set(comparison.peer, comparison.theirs);
   }
 
@@ -220,17 +220,17 @@ export class Vouching {
   }
 
   #suffices(partition: number, doubted: DoubtedPartition, isUp: (node: NodeId) => boolean): boolean {
-    const { others, needed, compared, isFromFile } = doubted;
-    if (others.some((owner) => !compared.has(owner) && isUp(owner))) return false;
-    const vouchingAmong = (owners: readonly NodeId[]): number =>
-      owners.filter((owner) => compared.get(owner) === 'yes').length;
-    const vouching = vouchingAmong(others);
+    const { peers, needed, compared, isFromFile } = doubted;
+    if (peers.some((replicaId) => !compared.has(replicaId) && isUp(replicaId))) return false;
+    const vouchingAmong = (replicaIds: readonly NodeId[]): number =>
+      replicaIds.filter((replicaId) => compared.get(replicaId) === 'yes').length;
+    const vouching = vouchingAmong(peers);
     const { beyond } = this.#options;
     if (beyond !== undefined) {
-      const isEnough = (owners: readonly NodeId[]): boolean =>
-        vouchingAmong(owners) >= Math.min(needed, owners.length);
+      const isEnough = (replicaIds: readonly NodeId[]): boolean =>
+        vouchingAmong(replicaIds) >= Math.min(needed, replicaIds.length);
       // A replica that is down may have the only copy of a write that is still in flight to the other regions.
-      const areAllHeard = others.every((owner) => compared.has(owner));
+      const areAllHeard = peers.every((replicaId) => compared.has(replicaId));
       return vouching >= needed || (areAllHeard && beyond(partition)?.every(isEnough) === true);
     }
     const answers = [...compared.values()];
@@ -238,7 +238,7 @@ export class Vouching {
     // One empty disk does not prove that the cluster is new: it may belong to a new member whose data is still on other nodes.
     const isNewCluster = fresh >= Math.max(this.#options.config.quorum.w, 2);
     if (vouching >= needed) return true;
-    if (!isNewCluster && compared.size < others.length) return false;
+    if (!isNewCluster && compared.size < peers.length) return false;
     return !isFromFile || this.#isHandedOver(partition, doubted, isUp);
   }
 
@@ -248,7 +248,7 @@ export class Vouching {
    */
   #isHandedOver(
     partition: number,
-    { others, compared }: DoubtedPartition,
+    { peers, compared }: DoubtedPartition,
     isUp: (node: NodeId) => boolean,
   ): boolean {
     const { config } = this.#options;
@@ -260,7 +260,7 @@ export class Vouching {
     for (const { id } of asked) void this.#ask(id);
     if (asked.length > 0) return false;
     // If all unconfirmed members are current owners, read quorums will find their writes.
-    return silent.length < config.quorum.w || silent.every(({ id }) => others.includes(id));
+    return silent.length < config.quorum.w || silent.every(({ id }) => peers.includes(id));
   }
 
   /** Asks a member for its foreign partitions (see `foreignAt`). The next `settle` uses the reply. */

@@ -48,8 +48,8 @@ export class ServiceLog {
     this.#task = new BackgroundTask({
       ...options,
       name: 'service-log',
-      firstAfterMs: pauseMs,
-      pauseAfterErrorMs: pauseMs,
+      initialDelayMs: pauseMs,
+      errorBackoffMs: pauseMs,
       iterate: () => {
         this.look();
         return Promise.resolve(pauseMs);

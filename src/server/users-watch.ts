@@ -40,8 +40,8 @@ export class UsersWatch {
     this.#task = new BackgroundTask({
       ...options,
       name: 'users-watch',
-      firstAfterMs: pauseMs,
-      pauseAfterErrorMs: pauseMs,
+      initialDelayMs: pauseMs,
+      errorBackoffMs: pauseMs,
       iterate: () => this.look().then(() => pauseMs),
     });
     this.#task.start();

@@ -68,7 +68,7 @@ async function readableCopy(
 export function sumsOf(cluster: SimCluster, partitions: number): SumsOfPartition[] {
   return Array.from({ length: partitions }, (_, partition) => ({
     partition,
-    sums: cluster.placement.owners(partition).flatMap((owner) => {
+    sums: cluster.placement.replicaIds(partition).flatMap((owner) => {
       const sum = cluster.nodes.find(({ id }) => id === owner)?.store?.partitionSum(partition);
       return sum === undefined ? [] : [{ node: owner, sum }];
     }),

@@ -33,7 +33,7 @@ export async function takeBackup({
   const backup = await BackupRecords.open(copies, { partitions, checksum: crc32, clock, random });
   const records: StoredRecord[] = [];
   for (let partition = 0; partition < partitions; partition++) {
-    for await (const page of backup.pagesOf(partition)) records.push(...page);
+    for await (const page of backup.readBatches(partition)) records.push(...page);
   }
   await backup[Symbol.asyncDispose]();
   scope.kill();

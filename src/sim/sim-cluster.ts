@@ -234,5 +234,5 @@ export class SimCluster {
 
 function placementOf(members: readonly Member[], config: SharedConfig): PlacementTable {
   const { partitions, quorum } = config;
-  return computePlacement({ members, partitions, replicas: quorum.n, epoch: foundingVersion });
+  return computePlacement({ members, partitions, replicationFactor: quorum.n, epoch: foundingVersion });
 }

@@ -12,8 +12,8 @@ export const interactionMutations: readonly Mutation[] = [
     name: 'workers-count-as-one-copy',
     guarantee: 'a hint counts only on a machine that has no other copy of the write',
     file: 'src/replica/requests/coordinator/routing.ts',
-    find: 'if (machines === undefined) return !holders.has(node);',
-    replace: 'if (owners.length > 0 || machines === undefined) return !holders.has(node);',
+    find: 'if (machines === undefined) return !usedNodes.has(node);',
+    replace: 'if (replicaIds.length > 0 || machines === undefined) return !usedNodes.has(node);',
     tests: copies,
   },
   {
@@ -28,8 +28,8 @@ export const interactionMutations: readonly Mutation[] = [
     name: 'a-full-hint-store-takes-other-hints',
     guarantee: 'a write succeeds if a fallback can store a hint for any replica that missed it',
     file: 'src/replica/requests/coordinator/coordinate-write.ts',
-    find: 'else if (asked.counts !== 0)',
-    replace: 'else if (asked.counts < 0)',
+    find: 'else if (target.counts !== 0)',
+    replace: 'else if (target.counts < 0)',
     tests: copies,
   },
   {

@@ -135,7 +135,7 @@ export const overloadMutations: readonly Mutation[] = [
     name: 'long-values-take-turns',
     guarantee: 'values that fill the queues of disks and peers are not all begun at once',
     file: 'src/replica/requests/admission/large-write-limiter.ts',
-    find: 'if (this.#bytesUnderWay > 0 && bytes > replicaLimits.longWriteBytesMax) return;',
+    find: 'if (this.#bytesUnderWay > 0 && bytes > replicaLimits.largeWriteBytesMax) return;',
     replace: '',
     tests: ['src/replica/requests/admission/admission-gate.test.ts'],
   },

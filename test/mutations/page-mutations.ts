@@ -20,7 +20,7 @@ export const pageMutations: readonly Mutation[] = [
     name: 'pages-no-version-without',
     guarantee: 'an owner takes a version only where all its pages are',
     file: 'src/replica/replica.ts',
-    find: 'isTorn ? this.#storeTrees(run, arrival) : ',
+    find: 'hasMissingPages ? this.#storeTrees(run, arrival) : ',
     replace: '',
     tests: [running],
   },

@@ -41,7 +41,7 @@ export const regionMutations: readonly Mutation[] = [
     name: 'region-writes-go-home',
     guarantee: 'a region that follows makes no version by a write',
     file: 'src/replica/requests/coordinator/request-sender.ts',
-    find: '? problemWithHome(homes?.of(write))',
+    find: '? validateHome(homes?.of(write))',
     replace: '? undefined',
     tests: twoRegions,
   },

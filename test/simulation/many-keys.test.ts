@@ -6,7 +6,7 @@ import { test } from 'node:test';
 import { limits } from '../../src/core/limits.ts';
 import { levelFor } from '../../src/core/ring/cluster-level.ts';
 import type { NodeApi } from '../../src/replica/node-api.ts';
-import type { ScanOutcome, ScanPlace } from '../../src/replica/requests/api/request-outcomes.ts';
+import type { ScanOutcome, ScanPosition } from '../../src/replica/requests/api/request-outcomes.ts';
 import { inMacrotask } from '../../src/sim/kernel/drain.ts';
 import { runWorld, type World } from '../../src/sim/kernel/simulation.ts';
 import { ordinaryCluster } from '../../src/sim/ordinary-cluster.ts';
@@ -178,7 +178,7 @@ test('writes of one client that wait too long for their group are refused, and c
 
 async function keysUnder(node: NodeApi, prefix: string): Promise<string[]> {
   const keys: string[] = [];
-  for (let from: ScanPlace | undefined = { high: 0, low: 0 }; from !== undefined;) {
+  for (let from: ScanPosition | undefined = { high: 0, low: 0 }; from !== undefined;) {
     const page: ScanOutcome = await node.scan({ from, limit: 20, prefix: bytes(prefix) });
     assert.ok(page.kind === 'page');
     keys.push(

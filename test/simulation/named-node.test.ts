@@ -39,7 +39,7 @@ class Stage {
 
   /** The different answers of these nodes. */
   answersOf(nodes: readonly SimNode[]): readonly (NodeId | undefined)[] {
-    return [...new Set(nodes.map(({ api }) => api?.naming.ask()))];
+    return [...new Set(nodes.map(({ api }) => api?.naming.getMaster()))];
   }
 
   /** Waits until all these nodes name the same node, and not `former`. */
@@ -166,7 +166,7 @@ test('a node is still named when two of nine are down, and so none is ready', as
     for (const id of lost) stage.node(id).crash({ kind: 'killed', unsynced: 'lose' });
     await stage.keep(stage.others(...lost), 3_000, named);
     assert.equal(stage.node(named).api?.readiness().ready, false);
-    for (const { api } of stage.others(...lost)) assert.equal(api?.naming.problem(), undefined);
+    for (const { api } of stage.others(...lost)) assert.equal(api?.naming.unhealthyReason(), undefined);
   });
 });
 
@@ -231,7 +231,7 @@ test('a forced failover skips unhealthy nodes, and is refused without a quorum',
     const [lost, other] = stage.others(named);
     lost?.crash({ kind: 'killed', unsynced: 'lose' });
     await stage.world.sleep(1e6);
-    assert.deepEqual(naming.healthy, [named, other?.id]);
+    assert.deepEqual(naming.healthyNodes, [named, other?.id]);
     assert.equal(naming.failOver(), 'started');
     assert.equal(await stage.agree(stage.others(lost?.id ?? ''), 200, named), other?.id);
     other?.crash({ kind: 'killed', unsynced: 'lose' });
@@ -272,11 +272,11 @@ test('a follower node that alone has lost its link to the home region is not nam
     eu.network.partition([named], idsOf(eu.nodes));
     const next = await stage.agree(us.nodes, 7_000, named);
     await stage.keep(us.nodes, 3_000, next);
-    assert.match(stage.node(named).api?.naming.problem() ?? '', /home region/);
+    assert.match(stage.node(named).api?.naming.unhealthyReason() ?? '', /home region/);
     assert.ok(hangUps > 0);
     assert.equal(await stage.connect(stage.node(next)).ask('INCR counter'), 1);
     regions.mend();
-    await regions.until(() => stage.node(next).api?.naming.healthy.length === 3);
+    await regions.until(() => stage.node(next).api?.naming.healthyNodes.length === 3);
     assert.equal(await stage.agree(us.nodes, 0), next);
   }));
 

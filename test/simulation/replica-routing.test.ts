@@ -42,7 +42,8 @@ class Clients {
     if (node?.isServing !== true || !this.isReachable(hostname)) throw lostConnection('not-sent');
     const json = (value: unknown): Response =>
       answer(200, { 'Content-Type': 'application/json' }, JSON.stringify(value));
-    if (pathname === '/ready') return answer(apiOf(node).naming.problem() === undefined ? 200 : 503, {}, '');
+    if (pathname === '/ready')
+      return answer(apiOf(node).naming.unhealthyReason() === undefined ? 200 : 503, {}, '');
     if (pathname === '/ring') {
       const { record, settings } = apiOf(node).members;
       const { partitioner } = apiOf(node);

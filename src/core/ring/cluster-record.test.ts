@@ -43,8 +43,8 @@ function member(number: number): ClusterMember {
 
 function founded(nodes: number, partitions = 64): ClusterRecord {
   const members = Array.from({ length: nodes }, (_, index) => member(index + 1));
-  const table = computePlacement({ members, partitions, replicas, epoch: 1 });
-  const owners = Array.from({ length: partitions }, (_, partition) => table.owners(partition));
+  const table = computePlacement({ members, partitions, replicationFactor: replicas, epoch: 1 });
+  const owners = Array.from({ length: partitions }, (_, partition) => table.replicaIds(partition));
   return { version: 1, founding: 7, level: 2, followsFile: true, members, owners };
 }
 
@@ -74,7 +74,7 @@ describe('a member that joins', () => {
     assert.equal(moves?.size, 48);
     for (const [partition, { before, after }] of moves ?? []) {
       assert.equal(after.filter((owner) => !before.includes(owner)).length, 1);
-      assert.deepEqual(placementOfRecord(moving, replicas).owners(partition), [...before, id(4)]);
+      assert.deepEqual(placementOfRecord(moving, replicas).replicaIds(partition), [...before, id(4)]);
     }
     const done = finished(moving);
     assert.deepEqual([done.version, owning(done), done.next], [4, [48, 48, 48, 48], undefined]);

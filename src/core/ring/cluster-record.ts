@@ -20,7 +20,7 @@ import { badRequest, StoreError } from '../errors.ts';
 import { limits } from '../limits.ts';
 import type { Member, NodeConfig, NodeId, QuorumSettings, SharedSettings } from '../config.ts';
 import { firstLevel, levelFor } from './cluster-level.ts';
-import { computePlacement, placementFingerprint, placementOf, type PlacementTable } from './placement.ts';
+import { computePlacement, placementFingerprint, createPlacement, type PlacementTable } from './placement.ts';
 import type { PrefixHome, Regions } from './regions.ts';
 
 /** A staged change to a member. It takes effect when the staged changes are applied and the partitions have moved. */
@@ -123,14 +123,14 @@ export function foundingRecord(
   members: readonly (Member & Pick<ClusterMember, 'address' | 'clients'>)[],
   {
     partitions,
-    replicas,
+    replicas: replicationFactor,
     version = foundingVersion,
     id,
     level = firstLevel,
     settings,
   }: { readonly partitions: number; readonly replicas: number } & Partial<RecordHead>,
 ): ClusterRecord {
-  const table = computePlacement({ members, partitions, replicas, epoch: version });
+  const table = computePlacement({ members, partitions, replicationFactor, epoch: version });
   return {
     version,
     ...(id === undefined ? {} : { id }),
@@ -138,16 +138,24 @@ export function foundingRecord(
     level,
     followsFile: true,
     members: members.map((member) => ({ ...member, disk: '' })),
-    owners: Array.from({ length: partitions }, (_, partition) => table.owners(partition)),
+    owners: Array.from({ length: partitions }, (_, partition) => table.replicaIds(partition)),
     ...(settings === undefined ? {} : { settings }),
   };
 }
 
-export function placementOfRecord(record: ClusterRecord, replicas: number): PlacementTable {
-  const { version, level, members, owners, next } = record;
+export function placementOfRecord(record: ClusterRecord, replicationFactor: number): PlacementTable {
+  const { version, level, members, owners: replicaIds, next } = record;
   const gone = next?.acceptLoss === true ? members.filter(({ wish }) => wish?.go === 'remove') : [];
   const lost = new Set(gone.map(({ id }) => id));
-  return placementOf({ epoch: version, level, replicas, members, owners, nextOwners: next?.owners, lost });
+  return createPlacement({
+    epoch: version,
+    level,
+    replicationFactor,
+    members,
+    replicaIds,
+    nextReplicaIds: next?.owners,
+    lost,
+  });
 }
 
 /** Returns the members that vote on the next version: those that own at least one partition. */
@@ -225,27 +233,27 @@ export function wished(
 
 /** Computes the partition moves that the staged changes require, without changing the record. */
 export function planOf(record: ClusterRecord, rules: WriteRules): Plan {
-  const replicas = rules.quorum.n;
+  const replicationFactor = rules.quorum.n;
   const { version, members, owners: present } = record;
   const successors = new Map(
     members.flatMap(({ id, wish }) => (wish?.replacedBy ? [[id, wish.replacedBy]] : [])),
   );
-  const previous = placementOf({
+  const previous = createPlacement({
     epoch: version,
-    replicas,
+    replicationFactor,
     members,
-    owners: present.map((owners) => owners.map((owner) => successors.get(owner) ?? owner)),
+    replicaIds: present.map((owners) => owners.map((owner) => successors.get(owner) ?? owner)),
   });
   const table = computePlacement({
     members: members.filter((member) => !isGoing(member)).map(withWish),
     partitions: present.length,
-    replicas,
+    replicationFactor,
     epoch: version + 1,
     previous,
   });
   return planned(
     record,
-    present.map((_, partition) => table.owners(partition)),
+    present.map((_, partition) => table.replicaIds(partition)),
     rules,
   );
 }
@@ -342,14 +350,23 @@ export function cancelled(record: ClusterRecord): ClusterRecord {
  * and writes that only the lost members stored are gone. The new version number is far higher than any that the lost members may have
  * chosen.
  */
-export function withoutLost(record: ClusterRecord, lost: readonly NodeId[], replicas: number): ClusterRecord {
+export function withoutLost(
+  record: ClusterRecord,
+  lost: readonly NodeId[],
+  replicationFactor: number,
+): ClusterRecord {
   for (const id of lost) memberOf(record, id);
   const members = record.members.filter(({ id }) => !lost.includes(id)).map(withoutWish);
   const version = record.version + versionsAhead;
   const { length: partitions } = record.owners;
-  const previous = placementOf({ epoch: record.version, replicas, members, owners: record.owners });
-  const table = computePlacement({ members, partitions, replicas, epoch: version, previous });
-  const owners = record.owners.map((_, partition) => table.owners(partition));
+  const previous = createPlacement({
+    epoch: record.version,
+    replicationFactor,
+    members,
+    replicaIds: record.owners,
+  });
+  const table = computePlacement({ members, partitions, replicationFactor, epoch: version, previous });
+  const owners = record.owners.map((_, partition) => table.replicaIds(partition));
   const { next: _, ...others } = record;
   return { ...others, version, followsFile: false, members, owners };
 }

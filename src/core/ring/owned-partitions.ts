@@ -1,7 +1,7 @@
 /** Finds the partitions that a node owns, and the other owners of those partitions. */
 
 import type { NodeId } from '../config.ts';
-import { holdersIn, type PlacementTable } from './placement.ts';
+import { getReplicaSet, type PlacementTable } from './placement.ts';
 
 export interface OwnedPartition {
   readonly partition: number;
@@ -9,9 +9,9 @@ export interface OwnedPartition {
    * The other owners, which may have records that this node lacks. While the partition is moving, these are the owners from before the
    * move.
    */
-  readonly others: readonly NodeId[];
+  readonly peers: readonly NodeId[];
   /** The number of owners. While the partition is moving, this counts the owners from before the move. */
-  readonly owners: number;
+  readonly replicaCount: number;
   readonly isMoving: boolean;
   /** True if the node becomes an owner through the current move. */
   readonly isNew: boolean;
@@ -21,12 +21,12 @@ export interface OwnedPartition {
 export function ownedPartitions(placement: PlacementTable, self: NodeId): OwnedPartition[] {
   const owned: OwnedPartition[] = [];
   for (let partition = 0; partition < placement.partitions; partition++) {
-    const { owners, before, sources, isMoving } = holdersIn(placement, partition);
-    if (!owners.includes(self)) continue;
+    const { replicaIds, before, sources, isMoving } = getReplicaSet(placement, partition);
+    if (!replicaIds.includes(self)) continue;
     owned.push({
       partition,
-      others: sources.filter((owner) => owner !== self),
-      owners: before.length,
+      peers: sources.filter((replica) => replica !== self),
+      replicaCount: before.length,
       isMoving,
       isNew: !before.includes(self),
     });
@@ -41,10 +41,10 @@ export function ownedPartitions(placement: PlacementTable, self: NodeId): OwnedP
 export function sharedPartitions(placement: PlacementTable, self: NodeId): Map<NodeId, number[]> {
   const shared = new Map<NodeId, number[]>();
   for (const { partition } of ownedPartitions(placement, self)) {
-    for (const owner of placement.owners(partition)) {
-      if (owner === self) continue;
-      const partitions = shared.get(owner);
-      if (partitions === undefined) shared.set(owner, [partition]);
+    for (const replica of placement.replicaIds(partition)) {
+      if (replica === self) continue;
+      const partitions = shared.get(replica);
+      if (partitions === undefined) shared.set(replica, [partition]);
       else partitions.push(partition);
     }
   }

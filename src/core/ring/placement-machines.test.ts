@@ -25,7 +25,7 @@ function membersOf(machines: readonly { readonly workers: number; readonly zone:
 test('the replicas of a partition are on different machines, whatever the zones, also after a machine has left', () => {
   fc.assert(
     fc.property(fc.array(machine, { minLength: 4, maxLength: 7 }), (machines) => {
-      const options = { partitions: 64, replicas: 3, epoch: 1 };
+      const options = { partitions: 64, replicationFactor: 3, epoch: 1 };
       const before = computePlacement({ ...options, members: membersOf(machines) });
       const after = computePlacement({
         ...options,
@@ -34,7 +34,7 @@ test('the replicas of a partition are on different machines, whatever the zones,
       });
       for (const table of [before, after]) {
         for (let partition = 0; partition < options.partitions; partition++) {
-          assert.equal(new Set(table.owners(partition).map((id) => id.split('-')[0])).size, 3);
+          assert.equal(new Set(table.replicaIds(partition).map((id) => id.split('-')[0])).size, 3);
         }
       }
     }),

@@ -9,7 +9,7 @@ export type Machines = ReadonlyMap<NodeId, NodeId>;
  * Returns the machine of each member; undefined if each member counts as a copy of its own. That is so without workers, and also on a single
  * machine or on fewer machines than replicas, where copies must share machines anyway.
  */
-export function machinesOf(members: readonly Member[], replicas: number): Machines | undefined {
+export function mapMachines(members: readonly Member[], replicas: number): Machines | undefined {
   const machines = new Map(members.map(({ id, node = id }) => [id, node]));
   const { size } = new Set(machines.values());
   return size < members.length && size >= Math.max(2, replicas) ? machines : undefined;
@@ -23,7 +23,7 @@ export function machinesOf(members: readonly Member[], replicas: number): Machin
  * partitions for its weight.
  */
 export function spreadOverMachines(
-  owners: readonly (readonly number[])[],
+  replicaSets: readonly (readonly number[])[],
   options: {
     readonly members: readonly Member[];
     readonly replicas: number;
@@ -31,30 +31,30 @@ export function spreadOverMachines(
   },
 ): readonly (readonly number[])[] {
   const { members, replicas, previous } = options;
-  if (machinesOf(members, replicas) === undefined) return owners;
-  const all = members.map(({ id, node = id, zone, weight }, index) => ({
+  if (mapMachines(members, replicas) === undefined) return replicaSets;
+  const candidates = members.map(({ id, node = id, zone, weight }, index) => ({
     index,
     node,
     zone,
     weight,
     owned: 0,
   }));
-  const owning = owners.map((indexes) => indexes.flatMap((index) => all[index] ?? []));
-  for (const member of owning.flat()) member.owned++;
-  return owning.map((chosen, partition) => {
-    const wasOwner = ({ index }: (typeof all)[number]): number =>
+  const assignments = replicaSets.map((indexes) => indexes.flatMap((index) => candidates[index] ?? []));
+  for (const member of assignments.flat()) member.owned++;
+  return assignments.map((chosen, partition) => {
+    const wasReplica = ({ index }: (typeof candidates)[number]): number =>
       Number(previous[partition]?.includes(index));
-    for (const [at, owner] of chosen.entries()) {
-      if (chosen.findIndex(({ node }) => node === owner.node) === at) continue;
-      const [best = owner] = all
+    for (const [at, replica] of chosen.entries()) {
+      if (chosen.findIndex(({ node }) => node === replica.node) === at) continue;
+      const [best = replica] = candidates
         .filter(({ node }) => !chosen.some((other) => other.node === node))
         .toSorted(
           (left, right) =>
-            Number(right.zone === owner.zone) - Number(left.zone === owner.zone) ||
-            wasOwner(right) - wasOwner(left) ||
+            Number(right.zone === replica.zone) - Number(left.zone === replica.zone) ||
+            wasReplica(right) - wasReplica(left) ||
             left.owned / left.weight - right.owned / right.weight,
         );
-      owner.owned--;
+      replica.owned--;
       best.owned++;
       chosen[at] = best;
     }

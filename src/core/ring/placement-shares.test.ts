@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
 import type { Member, NodeId } from '../config.ts';
-import { fairShares, wholeShares, zonesOf } from './placement-shares.ts';
+import { fairShares, roundShares, computeZones } from './placement-shares.ts';
 
 function member(id: string, weight = 1, zone = ''): Member {
   return { id: id as NodeId, weight, zone };
@@ -43,11 +43,13 @@ test('fair shares give out all slots, no member more than all partitions, no zon
   fc.assert(
     fc.property(cluster, ({ members, partitions, replicas }) => {
       const shares = fairShares({ members, partitions, replicas });
-      const zones = zonesOf(members, replicas);
+      const zones = computeZones(members, replicas);
       assert.ok(Math.abs(sumWhere(shares, () => true) - partitions * replicas) < tolerance);
       for (const share of shares) assert.ok(share > 0 && share <= partitions + tolerance);
       zones.replicasMax.forEach((limit, zone) => {
-        assert.ok(sumWhere(shares, (index) => zones.of[index] === zone) <= limit * partitions + tolerance);
+        assert.ok(
+          sumWhere(shares, (index) => zones.zoneByMember[index] === zone) <= limit * partitions + tolerance,
+        );
       });
     }),
     { numRuns: 300 },
@@ -58,15 +60,15 @@ test('a member gets less than its weighted share only because of a limit', () =>
   fc.assert(
     fc.property(cluster, ({ members, partitions, replicas }) => {
       const shares = fairShares({ members, partitions, replicas });
-      const zones = zonesOf(members, replicas);
+      const zones = computeZones(members, replicas);
       const forWeight = members.map(({ weight }, index) => (shares[index] ?? 0) / weight);
       members.forEach((_, index) => {
         if ((shares[index] ?? 0) >= partitions - tolerance) return;
-        const zone = zones.of[index] ?? 0;
-        const inZone = sumWhere(shares, (other) => zones.of[other] === zone);
+        const zone = zones.zoneByMember[index] ?? 0;
+        const inZone = sumWhere(shares, (other) => zones.zoneByMember[other] === zone);
         const isZoneFull = inZone >= (zones.replicasMax[zone] ?? 0) * partitions - tolerance;
         members.forEach((_other, other) => {
-          if (isZoneFull && zones.of[other] !== zone) return;
+          if (isZoneFull && zones.zoneByMember[other] !== zone) return;
           const own = forWeight[index] ?? 0;
           assert.ok(own >= (forWeight[other] ?? 0) * (1 - tolerance), `n${index} has less than n${other}`);
         });
@@ -81,8 +83,8 @@ test('integer shares are the fair shares rounded down or up, and respect the lim
     fc.property(cluster, ({ members, partitions, replicas, held }) => {
       const options = { members, partitions, replicas };
       const shares = fairShares(options);
-      const slots = wholeShares(options, held);
-      const zones = zonesOf(members, replicas);
+      const slots = roundShares(options, held);
+      const zones = computeZones(members, replicas);
       assert.equal(
         sumWhere(slots, () => true),
         partitions * replicas,
@@ -92,8 +94,8 @@ test('integer shares are the fair shares rounded down or up, and respect the lim
         assert.ok(count === Math.floor(share) || count === Math.ceil(share), `${count} slots for ${share}`);
       });
       zones.replicasMax.forEach((limit, zone) => {
-        const inZone = sumWhere(slots, (index) => zones.of[index] === zone);
-        const share = sumWhere(shares, (index) => zones.of[index] === zone);
+        const inZone = sumWhere(slots, (index) => zones.zoneByMember[index] === zone);
+        const share = sumWhere(shares, (index) => zones.zoneByMember[index] === zone);
         assert.ok(inZone <= limit * partitions);
         assert.ok(Math.abs(inZone - share) < 1 + tolerance);
       });
@@ -105,8 +107,8 @@ test('integer shares are the fair shares rounded down or up, and respect the lim
 test('a member that holds more than its share is rounded up', () => {
   const members = ['a', 'b', 'c'].map((id) => member(id));
   const options = { members, partitions: 4, replicas: 1 };
-  assert.deepEqual(wholeShares(options, [1, 2, 1]), [1, 2, 1]);
-  assert.deepEqual(wholeShares(options, [1, 1, 2]), [1, 1, 2]);
+  assert.deepEqual(roundShares(options, [1, 2, 1]), [1, 2, 1]);
+  assert.deepEqual(roundShares(options, [1, 1, 2]), [1, 1, 2]);
 });
 
 test('weights are shares of the slots', () => {
@@ -126,7 +128,7 @@ test('with as many zones as replicas every zone owns each partition once, whatev
 
 test('with fewer zones than replicas no zone owns more of a partition than it must', () => {
   const members = ['a', 'b', 'c', 'd'].map((id) => member(id, 1, id === 'a' ? 'x' : 'y'));
-  assert.deepEqual(zonesOf(members, 3).replicasMax, [1, 2]);
+  assert.deepEqual(computeZones(members, 3).replicasMax, [1, 2]);
   assert.deepEqual(
     fairShares({ members, partitions: 6, replicas: 3 }).map((share) => Math.round(share * 100) / 100),
     [6, 4, 4, 4],

@@ -24,7 +24,7 @@ export interface ShareOptions {
 /** The zones of a list of members, numbered in order of first appearance. */
 export interface Zones {
   /** The zone number of each member. */
-  readonly of: readonly number[];
+  readonly zoneByMember: readonly number[];
   /** For each zone, the maximum number of replicas of one partition that it may own. */
   readonly replicasMax: readonly number[];
 }
@@ -32,120 +32,135 @@ export interface Zones {
 /** A share within this distance of an integer is treated as that integer, since floating-point sums are inexact. */
 const precision = 1e-6;
 
-export function zonesOf(members: readonly Member[], replicas: number): Zones {
+export function computeZones(members: readonly Member[], replicas: number): Zones {
   const names: string[] = [];
-  const of = members.map((member) => {
-    const known = names.indexOf(member.zone);
-    return known >= 0 ? known : names.push(member.zone) - 1;
+  const zoneByMember = members.map((member) => {
+    const index = names.indexOf(member.zone);
+    return index >= 0 ? index : names.push(member.zone) - 1;
   });
-  const sizes = names.map((_, zone) => of.filter((other) => other === zone).length);
-  const limited = (limit: number): number[] => sizes.map((size) => Math.min(size, limit));
+  const sizes = names.map((_, zone) => zoneByMember.filter((other) => other === zone).length);
+  const capSizes = (limit: number): number[] => sizes.map((size) => Math.min(size, limit));
   let limit = 1;
-  while (sum(limited(limit)) < replicas) limit++;
-  return { of, replicasMax: limited(limit) };
+  while (sum(capSizes(limit)) < replicas) limit++;
+  return { zoneByMember, replicasMax: capSizes(limit) };
 }
 
 /** The fair share of each member in slots, before rounding. */
 export function fairShares(options: ShareOptions): number[] {
   const { members, partitions, replicas } = options;
-  const zones = zonesOf(members, replicas);
+  const zones = computeZones(members, replicas);
   const weights = members.map((member) => member.weight);
   const shares = members.map(() => 0);
   let slotsLeft = partitions * replicas;
-  let open = zones.replicasMax.map((_, zone) => zone);
+  let uncapped = zones.replicasMax.map((_, zone) => zone);
   // Cap each zone that exceeds its limit, and redistribute the remaining slots. Redistribution can only raise the other zones' shares.
   for (;;) {
-    const inOpen = indexesWhere(zones.of, (zone) => open.includes(zone));
-    fill({ chosen: inOpen, weights, each: partitions, total: slotsLeft, into: shares });
-    const over = open.filter((zone) => {
+    const uncappedMembers = indexesWhere(zones.zoneByMember, (zone) => uncapped.includes(zone));
+    distribute({
+      recipients: uncappedMembers,
+      weights,
+      shareMax: partitions,
+      total: slotsLeft,
+      target: shares,
+    });
+    const overLimit = uncapped.filter((zone) => {
       const limit = (zones.replicasMax[zone] ?? outOfRange()) * partitions;
       return (
-        sum(indexesWhere(zones.of, (other) => other === zone).map((index) => shares[index] ?? outOfRange())) >
+        sum(
+          indexesWhere(zones.zoneByMember, (other) => other === zone).map(
+            (index) => shares[index] ?? outOfRange(),
+          ),
+        ) >
         limit + precision
       );
     });
-    if (over.length === 0) return shares.map(snap);
-    for (const zone of over) {
+    if (overLimit.length === 0) return shares.map(snap);
+    for (const zone of overLimit) {
       const total = (zones.replicasMax[zone] ?? outOfRange()) * partitions;
-      const chosen = indexesWhere(zones.of, (other) => other === zone);
-      fill({ chosen, weights, each: partitions, total, into: shares });
+      const recipients = indexesWhere(zones.zoneByMember, (other) => other === zone);
+      distribute({ recipients, weights, shareMax: partitions, total, target: shares });
       slotsLeft -= total;
     }
-    open = open.filter((zone) => !over.includes(zone));
+    uncapped = uncapped.filter((zone) => !overLimit.includes(zone));
   }
 }
 
-/** Rounds the fair share of each member down or up. `held` is the number of slots that each member has now. */
-export function wholeShares(options: ShareOptions, held: readonly number[]): number[] {
-  const zones = zonesOf(options.members, options.replicas);
+/** Rounds the fair share of each member down or up. `currentSlots` is the number of slots that each member has now. */
+export function roundShares(options: ShareOptions, currentSlots: readonly number[]): number[] {
+  const zones = computeZones(options.members, options.replicas);
   const shares = fairShares(options);
-  const membersOf = zones.replicasMax.map((_, zone) => indexesWhere(zones.of, (other) => other === zone));
-  const zoneShares = membersOf.map((members) =>
+  const zoneMembers = zones.replicasMax.map((_, zone) =>
+    indexesWhere(zones.zoneByMember, (other) => other === zone),
+  );
+  const zoneShares = zoneMembers.map((members) =>
     snap(sum(members.map((index) => shares[index] ?? outOfRange()))),
   );
   /** For each zone, whether rounding its share up would let one more of its members keep a slot. */
-  const gains = membersOf.map((members, zone) => {
-    const wanting = members.filter(
+  const shouldRoundUp = zoneMembers.map((members, zone) => {
+    const overShare = members.filter(
       (index) =>
         isFraction(shares[index] ?? outOfRange()) &&
-        (held[index] ?? outOfRange()) > (shares[index] ?? outOfRange()),
+        (currentSlots[index] ?? outOfRange()) > (shares[index] ?? outOfRange()),
     );
     const roundedDown = sum(members.map((index) => Math.floor(shares[index] ?? outOfRange())));
-    return wanting.length > Math.floor(zoneShares[zone] ?? outOfRange()) - roundedDown;
+    return overShare.length > Math.floor(zoneShares[zone] ?? outOfRange()) - roundedDown;
   });
-  const zoneSlots = round({
+  const zoneSlots = roundToTotal({
     shares: zoneShares,
     total: options.partitions * options.replicas,
-    prefers: gains,
+    roundUpFirst: shouldRoundUp,
   });
   const slots = shares.map(() => 0);
-  membersOf.forEach((members, zone) => {
-    const rounded = round({
+  zoneMembers.forEach((members, zone) => {
+    const rounded = roundToTotal({
       shares: members.map((index) => shares[index] ?? outOfRange()),
       total: zoneSlots[zone] ?? outOfRange(),
-      prefers: members.map((index) => (held[index] ?? outOfRange()) > (shares[index] ?? outOfRange())),
+      roundUpFirst: members.map(
+        (index) => (currentSlots[index] ?? outOfRange()) > (shares[index] ?? outOfRange()),
+      ),
     });
     members.forEach((index, position) => (slots[index] = rounded[position] ?? outOfRange()));
   });
   return slots;
 }
 
-/** Divides `total` among the chosen members by weight. No member gets more than `each`. */
-function fill(options: {
-  readonly chosen: readonly number[];
+/** Divides `total` among the chosen members by weight. No member gets more than `shareMax`. */
+function distribute(options: {
+  readonly recipients: readonly number[];
   readonly weights: readonly number[];
-  readonly each: number;
+  readonly shareMax: number;
   readonly total: number;
-  readonly into: number[];
+  readonly target: number[];
 }): void {
-  const { weights, each, into } = options;
-  let open = options.chosen;
-  let left = options.total;
-  while (open.length > 0) {
-    const perWeight = left / sum(open.map((index) => weights[index] ?? outOfRange()));
-    const isOver = (index: number): boolean => perWeight * (weights[index] ?? outOfRange()) >= each;
-    for (const index of open) into[index] = Math.min(each, perWeight * (weights[index] ?? outOfRange()));
-    const rest = open.filter((index) => !isOver(index));
-    if (rest.length === open.length) return;
-    left -= each * (open.length - rest.length);
-    open = rest;
+  const { weights, shareMax, target } = options;
+  let uncapped = options.recipients;
+  let remaining = options.total;
+  while (uncapped.length > 0) {
+    const perWeight = remaining / sum(uncapped.map((index) => weights[index] ?? outOfRange()));
+    const isCapped = (index: number): boolean => perWeight * (weights[index] ?? outOfRange()) >= shareMax;
+    for (const index of uncapped)
+      target[index] = Math.min(shareMax, perWeight * (weights[index] ?? outOfRange()));
+    const rest = uncapped.filter((index) => !isCapped(index));
+    if (rest.length === uncapped.length) return;
+    remaining -= shareMax * (uncapped.length - rest.length);
+    uncapped = rest;
   }
 }
 
 /**
- * Rounds each share down or up, so that the results add up to `total`. Shares marked in `prefers` are rounded up first, then those with the
+ * Rounds each share down or up, so that the results add up to `total`. Shares marked in `roundUpFirst` are rounded up first, then those with the
  * largest fractional parts.
  */
-function round(options: {
+function roundToTotal(options: {
   readonly shares: readonly number[];
   readonly total: number;
-  readonly prefers: readonly boolean[];
+  readonly roundUpFirst: readonly boolean[];
 }): number[] {
-  const { shares, prefers } = options;
+  const { shares, roundUpFirst } = options;
   const rounded = shares.map(Math.floor);
   const candidates = indexesWhere(shares, isFraction).sort(
     (left, right) =>
-      Number(prefers[right]) - Number(prefers[left]) ||
+      Number(roundUpFirst[right]) - Number(roundUpFirst[left]) ||
       ((shares[right] ?? outOfRange()) % 1) - ((shares[left] ?? outOfRange()) % 1) ||
       left - right,
   );
@@ -155,8 +170,8 @@ function round(options: {
 }
 
 function snap(share: number): number {
-  const whole = Math.round(share);
-  return Math.abs(share - whole) < precision ? whole : share;
+  const nearest = Math.round(share);
+  return Math.abs(share - nearest) < precision ? nearest : share;
 }
 
 function isFraction(share: number): boolean {

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
 import { partitionsFor, type Member, type NodeId } from '../config.ts';
-import { fairShares, zonesOf } from './placement-shares.ts';
+import { fairShares, computeZones } from './placement-shares.ts';
 import { computePlacement, placementFingerprint, type PlacementTable } from './placement.ts';
 import { murmurHash, partitionOf } from './token.ts';
 
@@ -25,7 +25,7 @@ function countBy(ids: Iterable<NodeId>): Map<NodeId, number> {
 }
 
 function ownersOf(table: PlacementTable): NodeId[][] {
-  return Array.from({ length: table.partitions }, (_, partition) => [...table.owners(partition)]);
+  return Array.from({ length: table.partitions }, (_, partition) => [...table.replicaIds(partition)]);
 }
 
 function slotCounts(table: PlacementTable): Map<NodeId, number> {
@@ -36,7 +36,7 @@ function slotCounts(table: PlacementTable): Map<NodeId, number> {
 function movesBetween(before: PlacementTable, after: PlacementTable): number {
   let moves = 0;
   ownersOf(after).forEach((owners, partition) => {
-    for (const owner of owners) if (!before.owners(partition).includes(owner)) moves++;
+    for (const owner of owners) if (!before.replicaIds(partition).includes(owner)) moves++;
   });
   return moves;
 }
@@ -44,11 +44,11 @@ function movesBetween(before: PlacementTable, after: PlacementTable): number {
 /** Checks all guarantees that hold for a single table. */
 function checkTable(table: PlacementTable, members: readonly Member[]): void {
   const { partitions } = table;
-  const replicas = Math.min(table.replicas, members.length);
+  const replicas = Math.min(table.replicationFactor, members.length);
   const sorted = members.toSorted((left, right) => (left.id < right.id ? -1 : 1));
   const shares = fairShares({ members: sorted, partitions, replicas });
-  const zones = zonesOf(sorted, replicas);
-  const zoneOf = new Map(sorted.map((member, index) => [member.id, zones.of[index] ?? -1]));
+  const zones = computeZones(sorted, replicas);
+  const zoneOf = new Map(sorted.map((member, index) => [member.id, zones.zoneByMember[index] ?? -1]));
   const ids = new Set(sorted.map((member) => member.id));
 
   ownersOf(table).forEach((owners, partition) => {
@@ -63,7 +63,8 @@ function checkTable(table: PlacementTable, members: readonly Member[]): void {
     }
     for (const [zone, count] of inZone)
       assert.ok(count <= (zones.replicasMax[zone] ?? 0), 'a zone owns too much');
-    if (new Set(zones.of).size >= replicas) assert.equal(inZone.size, replicas, 'two owners in one zone');
+    if (new Set(zones.zoneByMember).size >= replicas)
+      assert.equal(inZone.size, replicas, 'two owners in one zone');
   });
 
   const slots = slotCounts(table);
@@ -154,9 +155,9 @@ test('every table in any sequence of membership changes keeps all guarantees', (
     changes: fc.array(changesOf(['z0', 'z1', 'z2', 'z3'], someWeight), { maxLength: 10 }),
   });
   fc.assert(
-    fc.property(start, ({ count, zones, replicas, partitions, changes }) => {
-      const cluster = new Cluster(equalMembers(count, zones), replicas);
-      let table = computePlacement({ members: cluster.members, partitions, replicas, epoch: 0 });
+    fc.property(start, ({ count, zones, replicas: replicationFactor, partitions, changes }) => {
+      const cluster = new Cluster(equalMembers(count, zones), replicationFactor);
+      let table = computePlacement({ members: cluster.members, partitions, replicationFactor, epoch: 0 });
       checkTable(table, cluster.members);
       changes.forEach((change, index) => {
         cluster.change(change);
@@ -164,7 +165,7 @@ test('every table in any sequence of membership changes keeps all guarantees', (
         table = computePlacement({
           members,
           partitions,
-          replicas: cluster.replicas,
+          replicationFactor: cluster.replicas,
           epoch: index,
           previous: table,
         });
@@ -184,12 +185,17 @@ test('no other table with the same shares moves fewer replicas', () => {
     changes: fc.array(changesOf(['z0', 'z1', 'z2'], someWeight), { minLength: 1, maxLength: 6 }),
   });
   fc.assert(
-    fc.property(start, ({ count, zones, replicas, partitions, changes }) => {
-      const cluster = new Cluster(equalMembers(count, zones), replicas);
-      let before = computePlacement({ members: cluster.members, partitions, replicas, epoch: 0 });
+    fc.property(start, ({ count, zones, replicas: replicationFactor, partitions, changes }) => {
+      const cluster = new Cluster(equalMembers(count, zones), replicationFactor);
+      let before = computePlacement({ members: cluster.members, partitions, replicationFactor, epoch: 0 });
       for (const change of changes) {
         cluster.change(change);
-        const options = { members: cluster.members, partitions, replicas: cluster.replicas, epoch: 1 };
+        const options = {
+          members: cluster.members,
+          partitions,
+          replicationFactor: cluster.replicas,
+          epoch: 1,
+        };
         const after = computePlacement({ ...options, previous: before });
         assert.equal(movesBetween(before, after), fewestMoves(before, after, cluster.members));
         before = after;
@@ -214,15 +220,21 @@ test('a joining node takes its share, a leaving node gives up its share, and lit
     areEqual: fc.boolean(),
   });
   fc.assert(
-    fc.property(sizes, ({ count, replicas, partitions, steps, areEqual }) => {
+    fc.property(sizes, ({ count, replicas: replicationFactor, partitions, steps, areEqual }) => {
       let members = equalMembers(count);
-      let before = computePlacement({ members, partitions, replicas, epoch: 0 });
+      let before = computePlacement({ members, partitions, replicationFactor, epoch: 0 });
       steps.forEach(({ isLeaving, choice, weight }, step) => {
-        if (isLeaving && (!areEqual || members.length <= replicas)) return;
+        if (isLeaving && (!areEqual || members.length <= replicationFactor)) return;
         const leaver = members[choice % members.length]?.id ?? nodeId(0);
         const joiner = { id: nodeId(100 + step), weight: areEqual ? 1 : weight, zone: 'z0' };
         members = isLeaving ? members.filter((member) => member.id !== leaver) : [...members, joiner];
-        const after = computePlacement({ members, partitions, replicas, epoch: step, previous: before });
+        const after = computePlacement({
+          members,
+          partitions,
+          replicationFactor,
+          epoch: step,
+          previous: before,
+        });
         const moves = movesBetween(before, after);
         const share = isLeaving
           ? (slotCounts(before).get(leaver) ?? 0)
@@ -251,7 +263,7 @@ test('the table does not depend on the order of the members, and nothing changes
         .map((member) => ({ member, order: Number(numbers.next().value) }))
         .sort((left, right) => left.order - right.order)
         .map(({ member }) => member);
-      const options = { partitions: 64, replicas: 3, epoch: 1 };
+      const options = { partitions: 64, replicationFactor: 3, epoch: 1 };
       const table = computePlacement({ ...options, members });
       const other = computePlacement({ ...options, members: shuffled });
       const again = computePlacement({ ...options, members: shuffled, previous: table, epoch: 2 });
@@ -265,11 +277,11 @@ test('the table does not depend on the order of the members, and nothing changes
 });
 
 test('a first owner that stays an owner mostly stays first', () => {
-  const options = { partitions: 256, replicas: 3, epoch: 1 };
+  const options = { partitions: 256, replicationFactor: 3, epoch: 1 };
   const before = computePlacement({ ...options, members: equalMembers(8) });
   const after = computePlacement({ ...options, members: equalMembers(9), previous: before });
   const passedOn = ownersOf(before).filter(([first], partition) => {
-    const owners = after.owners(partition);
+    const owners = after.replicaIds(partition);
     return first !== undefined && owners.includes(first) && owners[0] !== first;
   });
   assert.ok(
@@ -279,18 +291,18 @@ test('a first owner that stays an owner mostly stays first', () => {
 });
 
 test('with fewer members than N every member owns everything', () => {
-  const table = computePlacement({ members: equalMembers(2), partitions: 8, replicas: 3, epoch: 1 });
+  const table = computePlacement({ members: equalMembers(2), partitions: 8, replicationFactor: 3, epoch: 1 });
   for (let partition = 0; partition < 8; partition++) {
-    assert.deepEqual([...table.owners(partition)].sort(), ['n0', 'n1']);
+    assert.deepEqual([...table.replicaIds(partition)].sort(), ['n0', 'n1']);
     assert.deepEqual(table.fallbacks(partition), []);
   }
-  assert.equal(table.replicas, 3);
+  assert.equal(table.replicationFactor, 3);
 });
 
 test('three nodes with 64 vnodes each own equal shares, and so do sequential keys', () => {
   const partitions = partitionsFor(3, 64);
   assert.equal(partitions, 256);
-  const table = computePlacement({ members: equalMembers(3), partitions, replicas: 1, epoch: 1 });
+  const table = computePlacement({ members: equalMembers(3), partitions, replicationFactor: 1, epoch: 1 });
   for (const count of slotCounts(table).values()) assert.ok(Math.abs(count - 256 / 3) < 1);
 
   const keys = 100_000;
@@ -299,7 +311,7 @@ test('three nodes with 64 vnodes each own equal shares, and so do sequential key
   for (let number = 0; number < keys; number++) {
     const partition = partitionOf(murmurHash(new TextEncoder().encode(`key:${number}`)), partitions);
     perPartition[partition] = (perPartition[partition] ?? 0) + 1;
-    const owner = table.owners(partition)[0] ?? nodeId(0);
+    const owner = table.replicaIds(partition)[0] ?? nodeId(0);
     perNode.set(owner, (perNode.get(owner) ?? 0) + 1);
   }
   const expected = keys / partitions;
@@ -312,7 +324,7 @@ test('three nodes with 64 vnodes each own equal shares, and so do sequential key
 
 test('the load of a node that is down spreads evenly over the other nodes', () => {
   const members = equalMembers(9);
-  const table = computePlacement({ members, partitions: 4_096, replicas: 3, epoch: 1 });
+  const table = computePlacement({ members, partitions: 4_096, replicationFactor: 3, epoch: 1 });
   for (const { id } of members) {
     const owned = ownersOf(table).flatMap((owners, partition) => (owners.includes(id) ? [partition] : []));
     const standIns = countBy(owned.flatMap((partition) => table.fallbacks(partition).slice(0, 1)));
@@ -330,13 +342,18 @@ test('the load of a node that is down spreads evenly over the other nodes', () =
 });
 
 test('fallbacks are the same however often they are asked for', () => {
-  const table = computePlacement({ members: equalMembers(7), partitions: 16, replicas: 3, epoch: 1 });
+  const table = computePlacement({
+    members: equalMembers(7),
+    partitions: 16,
+    replicationFactor: 3,
+    epoch: 1,
+  });
   assert.deepEqual(table.fallbacks(5), table.fallbacks(5));
   assert.equal(table.fallbacks(5).length, 4);
 });
 
 test('the fingerprint differs when anything but the epoch does', () => {
-  const options = { members: equalMembers(4), partitions: 16, replicas: 2, epoch: 1 };
+  const options = { members: equalMembers(4), partitions: 16, replicationFactor: 2, epoch: 1 };
   const table = computePlacement(options);
   const same = computePlacement({ ...options, epoch: 9 });
   assert.equal(placementFingerprint(table), placementFingerprint(same));
@@ -344,17 +361,17 @@ test('the fingerprint differs when anything but the epoch does', () => {
     epoch: table.epoch,
     level: table.level,
     partitions: table.partitions,
-    replicas: table.replicas,
-    owners: (partition) => table.owners(partition),
+    replicationFactor: table.replicationFactor,
+    replicaIds: (partition) => table.replicaIds(partition),
     fallbacks: (partition) => table.fallbacks(partition),
     ...part,
   });
-  const reversedAt = (list: 'owners' | 'fallbacks', at: number) => (partition: number) =>
+  const reversedAt = (list: 'replicaIds' | 'fallbacks', at: number) => (partition: number) =>
     partition === at ? table[list](partition).toReversed() : table[list](partition);
   const different = [
     changed({ partitions: 8 }),
-    changed({ replicas: 3 }),
-    changed({ owners: reversedAt('owners', 15) }),
+    changed({ replicationFactor: 3 }),
+    changed({ replicaIds: reversedAt('replicaIds', 15) }),
     changed({ fallbacks: reversedAt('fallbacks', 0) }),
     computePlacement({ ...options, members: equalMembers(5) }),
     computePlacement({
@@ -370,13 +387,19 @@ test('invalid members are refused by name', () => {
   const [first, second] = equalMembers(2);
   assert.ok(first !== undefined && second !== undefined);
   const place = (members: readonly Member[], previous?: PlacementTable): PlacementTable =>
-    computePlacement({ members, partitions: 8, replicas: 2, epoch: 1, ...(previous && { previous }) });
+    computePlacement({
+      members,
+      partitions: 8,
+      replicationFactor: 2,
+      epoch: 1,
+      ...(previous && { previous }),
+    });
   assert.throws(() => place([]), { code: 'CONFIG_INVALID' });
   assert.throws(() => place([first, second, first]), /n0 is listed twice/);
   for (const weight of [0, -1, Number.NaN, Number.POSITIVE_INFINITY]) {
     assert.throws(() => place([first, { ...second, weight }]), /the weight of n1/);
   }
-  const other = computePlacement({ members: [first], partitions: 4, replicas: 2, epoch: 1 });
+  const other = computePlacement({ members: [first], partitions: 4, replicationFactor: 2, epoch: 1 });
   assert.throws(() => place([first], other), /number of partitions is 4/);
 });
 
@@ -385,17 +408,17 @@ test('invalid members are refused by name', () => {
  * min-cost flow there is: source → partition → partition's zone → member → sink, Bellman-Ford.
  */
 function fewestMoves(before: PlacementTable, after: PlacementTable, members: readonly Member[]): number {
-  const replicas = Math.min(after.replicas, members.length);
+  const replicas = Math.min(after.replicationFactor, members.length);
   const sorted = members.toSorted((left, right) => (left.id < right.id ? -1 : 1));
-  const zones = zonesOf(sorted, replicas);
+  const zones = computeZones(sorted, replicas);
   const slots = slotCounts(after);
   const flow = new PlainFlow();
   for (let partition = 0; partition < after.partitions; partition++) {
     flow.arc('source', `p${partition}`, replicas, 0);
     zones.replicasMax.forEach((limit, zone) => flow.arc(`p${partition}`, `p${partition}z${zone}`, limit, 0));
     sorted.forEach(({ id }, index) => {
-      const cost = before.owners(partition).includes(id) ? 0 : 1;
-      flow.arc(`p${partition}z${zones.of[index] ?? 0}`, id, 1, cost);
+      const cost = before.replicaIds(partition).includes(id) ? 0 : 1;
+      flow.arc(`p${partition}z${zones.zoneByMember[index] ?? 0}`, id, 1, cost);
     });
   }
   for (const { id } of sorted) flow.arc(id, 'sink', slots.get(id) ?? 0, 0);
@@ -449,7 +472,7 @@ class PlainFlow {
 
 test('a table has zones only if some members share a zone and others do not', () => {
   const place = (zones: number): PlacementTable =>
-    computePlacement({ members: equalMembers(4, zones), partitions: 8, replicas: 2, epoch: 1 });
+    computePlacement({ members: equalMembers(4, zones), partitions: 8, replicationFactor: 2, epoch: 1 });
   assert.deepEqual(
     [...(place(2).zones ?? [])],
     [
@@ -464,7 +487,7 @@ test('a table has zones only if some members share a zone and others do not', ()
 });
 
 test('after members join together, losing any two members leaves most partitions with a majority', () => {
-  const shape = { partitions: 256, replicas: 3 };
+  const shape = { partitions: 256, replicationFactor: 3 };
   for (const [before, after] of [
     [3, 5],
     [3, 6],

@@ -17,12 +17,12 @@
 
 import type { Member, NodeId } from '../config.ts';
 import { StoreError } from '../errors.ts';
-import { jointOwners, type Holders } from './quorum.ts';
+import { jointReplicaSet, type ReplicaSet } from './quorum.ts';
 import { firstLevel } from './cluster-level.ts';
-import { assignLeads } from './placement-leads.ts';
-import { assignOwners } from './placement-owners.ts';
-import { machinesOf, spreadOverMachines, type Machines } from './placement-machines.ts';
-import { wholeShares, zonesOf } from './placement-shares.ts';
+import { assignLeaders } from './placement-leaders.ts';
+import { assignReplicas } from './placement-replicas.ts';
+import { mapMachines, spreadOverMachines, type Machines } from './placement-machines.ts';
+import { roundShares, computeZones } from './placement-shares.ts';
 import { murmurHash } from './token.ts';
 
 export interface PlacementTable {
@@ -31,14 +31,14 @@ export interface PlacementTable {
   readonly level: number;
   readonly partitions: number;
   /** The configured replication factor N, even if there are fewer members. */
-  readonly replicas: number;
+  readonly replicationFactor: number;
   /**
    * Returns the partition's N owners in preference order, or all members if there are fewer than N. While the partition is moving, its
    * future owners are listed after the current owners.
    */
-  owners(partition: number): readonly NodeId[];
+  replicaIds(partition: number): readonly NodeId[];
   /** The partitions that are moving; undefined if there are none. */
-  readonly moves?: ReadonlyMap<number, PartitionOwners> | undefined;
+  readonly moves?: ReadonlyMap<number, PartitionReplicas> | undefined;
   /** Returns the members that do not own the partition, in the order in which they stand in for owners. */
   fallbacks(partition: number): readonly NodeId[];
   /** The zone of each member; undefined if all members share one zone, or if every member has its own zone. */
@@ -47,31 +47,33 @@ export interface PlacementTable {
   readonly machines?: Machines | undefined;
 }
 
-export interface PartitionOwners extends Holders {
+export interface PartitionReplicas extends ReplicaSet {
   /** The nodes from which the new owners fetch data: the previous owners (`before`), except those that are permanently lost. */
   readonly sources: readonly NodeId[];
 }
 
 /** The nodes that must hold the records of a partition. */
-export function holdersIn(placement: PlacementTable, partition: number): PartitionOwners {
-  const owners = placement.owners(partition);
-  const standing = { owners, before: owners, after: owners, sources: owners, isMoving: false };
-  return placement.moves?.get(partition) ?? standing;
+export function getReplicaSet(placement: PlacementTable, partition: number): PartitionReplicas {
+  const replicaIds = placement.replicaIds(partition);
+  const stable = { replicaIds, before: replicaIds, after: replicaIds, sources: replicaIds, isMoving: false };
+  return placement.moves?.get(partition) ?? stable;
 }
 
 /** Returns the owners that have all records of a partition. While the partition is moving, these are the owners from before the move. */
-export function presentOwners(placement: PlacementTable, partition: number): readonly NodeId[] {
-  return holdersIn(placement, partition).before;
+export function currentReplicas(placement: PlacementTable, partition: number): readonly NodeId[] {
+  return getReplicaSet(placement, partition).before;
 }
 
 /** The members that are current owners of any partition. */
 export function owningMembers(placement: PlacementTable): readonly NodeId[] {
-  const ofPartitions = Array.from({ length: placement.partitions }, (_, at) => presentOwners(placement, at));
-  return [...new Set(ofPartitions.flat())];
+  const perPartition = Array.from({ length: placement.partitions }, (_, at) =>
+    currentReplicas(placement, at),
+  );
+  return [...new Set(perPartition.flat())];
 }
 
 /** Fallback lists are cached only if partitions × members is at most this number, to save memory. */
-const fallbacksKeptMax = 1 << 20;
+const fallbackCacheMax = 1 << 20;
 /**
  * A member's rank in a partition is `hash * ranksPerHash + member index`, so ranks are distinct.
  * `ranksPerHash` must exceed every member index.
@@ -86,70 +88,93 @@ const ranksPerHash = 1 << 16;
 export function computePlacement(options: {
   readonly members: readonly Member[];
   readonly partitions: number;
-  readonly replicas: number;
+  readonly replicationFactor: number;
   readonly epoch: number;
   readonly previous?: PlacementTable;
 }): PlacementTable {
   const { partitions, previous, epoch } = options;
   const members = options.members.toSorted((left, right) => (left.id < right.id ? -1 : 1));
-  check(members, partitions, previous);
-  const replicas = Math.min(options.replicas, members.length);
-  const numbers = new Map(members.map((member, index) => [member.id, index]));
+  validateMembers(members, partitions, previous);
+  const replicationFactor = Math.min(options.replicationFactor, members.length);
+  const indexes = new Map(members.map((member, index) => [member.id, index]));
   const before = Array.from({ length: partitions }, (_, partition) =>
-    (previous?.owners(partition) ?? []).flatMap((owner) => numbers.get(owner) ?? []),
+    (previous?.replicaIds(partition) ?? []).flatMap((replica) => indexes.get(replica) ?? []),
   );
-  const held = members.map(() => 0);
-  for (const owners of before) for (const owner of owners) held[owner] = (held[owner] ?? 0) + 1;
+  const currentSlots = members.map(() => 0);
+  for (const replicaIds of before)
+    for (const replica of replicaIds) currentSlots[replica] = (currentSlots[replica] ?? 0) + 1;
 
-  const rank = ranking(members);
-  const slots = wholeShares({ members, partitions, replicas }, held);
-  const zones = zonesOf(members, replicas);
+  const rank = createRanking(members);
+  const slots = roundShares({ members, partitions, replicas: replicationFactor }, currentSlots);
+  const zones = computeZones(members, replicationFactor);
   const order = Array.from({ length: partitions }, (_, partition) => partition);
   order.sort((left, right) => mix(left) - mix(right));
-  const assigned = assignOwners({ replicas, slots, zones, previous: before, rank, order });
-  const owners = spreadOverMachines(assigned, { members, replicas: options.replicas, previous: before });
-  const firsts = before.map((_, partition) => {
-    const [first] = previous?.owners(partition) ?? [];
-    return (first === undefined ? undefined : numbers.get(first)) ?? -1;
+  const assigned = assignReplicas({
+    replicas: replicationFactor,
+    slots,
+    zones,
+    previous: before,
+    rank,
+    order,
   });
-  const leads = assignLeads({ owners, replicas, slots, previous: firsts, rank });
-  const preference = owners.map((unordered, partition) => {
-    const others = unordered.filter((owner) => owner !== leads[partition]);
+  const replicaIds = spreadOverMachines(assigned, {
+    members,
+    replicas: options.replicationFactor,
+    previous: before,
+  });
+  const previousLeaders = before.map((_, partition) => {
+    const [first] = previous?.replicaIds(partition) ?? [];
+    return (first === undefined ? undefined : indexes.get(first)) ?? -1;
+  });
+  const leaders = assignLeaders({
+    replicaSets: replicaIds,
+    replicas: replicationFactor,
+    slots,
+    previous: previousLeaders,
+    rank,
+  });
+  const preference = replicaIds.map((unordered, partition) => {
+    const others = unordered.filter((replica) => replica !== leaders[partition]);
     others.sort((left, right) => rank(partition, left) - rank(partition, right));
-    return [leads[partition] ?? 0, ...others];
+    return [leaders[partition] ?? 0, ...others];
   });
   const ids = members.map((member) => member.id);
-  return new MemberTable({
+  return new StaticPlacementTable({
     epoch,
-    replicas: options.replicas,
+    replicationFactor: options.replicationFactor,
     members,
-    owners: preference.map((numbered) => numbered.flatMap((owner) => ids[owner] ?? [])),
+    replicaIds: preference.map((memberIndexes) => memberIndexes.flatMap((replica) => ids[replica] ?? [])),
   });
 }
 
 /** Builds the table for known owners, such as those in the cluster record. */
-export function placementOf(parts: {
+export function createPlacement(options: {
   readonly epoch: number;
   /** The compatibility level; `firstLevel` by default. */
   readonly level?: number;
-  readonly replicas: number;
+  readonly replicationFactor: number;
   readonly members: readonly Member[];
   /** The owners of each partition, in preference order. */
-  readonly owners: readonly (readonly NodeId[])[];
+  readonly replicaIds: readonly (readonly NodeId[])[];
   /** The future owners of each partition, while a membership change is in progress. */
-  readonly nextOwners?: readonly (readonly NodeId[])[] | undefined;
+  readonly nextReplicaIds?: readonly (readonly NodeId[])[] | undefined;
   /** Members that are permanently lost, along with their data. */
   readonly lost?: ReadonlySet<NodeId> | undefined;
 }): PlacementTable {
-  const members = parts.members.toSorted((left, right) => (left.id < right.id ? -1 : 1));
-  const moves = new Map<number, PartitionOwners>();
-  const owners = parts.owners.map((before, partition) => {
-    const holders = jointOwners(before, parts.nextOwners?.[partition]);
-    const sources = before.filter((owner) => parts.lost?.has(owner) !== true);
-    if (holders.isMoving) moves.set(partition, { ...holders, sources });
-    return holders.owners;
+  const members = options.members.toSorted((left, right) => (left.id < right.id ? -1 : 1));
+  const moves = new Map<number, PartitionReplicas>();
+  const replicaIds = options.replicaIds.map((before, partition) => {
+    const replicaSet = jointReplicaSet(before, options.nextReplicaIds?.[partition]);
+    const sources = before.filter((replica) => options.lost?.has(replica) !== true);
+    if (replicaSet.isMoving) moves.set(partition, { ...replicaSet, sources });
+    return replicaSet.replicaIds;
   });
-  return new MemberTable({ ...parts, members, owners, moves: moves.size === 0 ? undefined : moves });
+  return new StaticPlacementTable({
+    ...options,
+    members,
+    replicaIds,
+    moves: moves.size === 0 ? undefined : moves,
+  });
 }
 
 /**
@@ -158,104 +183,110 @@ export function placementOf(parts: {
  */
 export function placementFingerprint(table: PlacementTable): number {
   const hashes = new Map<NodeId, number>();
-  const hashOf = (id: NodeId): number => {
+  const cachedHash = (id: NodeId): number => {
     let hash = hashes.get(id);
-    if (hash === undefined) hashes.set(id, (hash = hashOfId(id)));
+    if (hash === undefined) hashes.set(id, (hash = hashNodeId(id)));
     return hash;
   };
-  let fingerprint = mix(table.partitions) ^ table.replicas;
+  let fingerprint = mix(table.partitions) ^ table.replicationFactor;
   for (let partition = 0; partition < table.partitions; partition++) {
-    const owners = table.owners(partition);
-    fingerprint = mix(fingerprint ^ owners.length);
-    for (const id of owners) fingerprint = mix(fingerprint ^ hashOf(id));
-    for (const id of table.fallbacks(partition)) fingerprint = mix(fingerprint ^ hashOf(id));
+    const replicaIds = table.replicaIds(partition);
+    fingerprint = mix(fingerprint ^ replicaIds.length);
+    for (const id of replicaIds) fingerprint = mix(fingerprint ^ cachedHash(id));
+    for (const id of table.fallbacks(partition)) fingerprint = mix(fingerprint ^ cachedHash(id));
   }
   return fingerprint >>> 0;
 }
 
 type Ranking = (partition: number, member: number) => number;
 
-class MemberTable implements PlacementTable {
+class StaticPlacementTable implements PlacementTable {
   readonly epoch: number;
   readonly level: number;
   readonly partitions: number;
-  readonly replicas: number;
+  readonly replicationFactor: number;
   readonly zones: ReadonlyMap<NodeId, string> | undefined;
   readonly machines: Machines | undefined;
-  readonly moves: ReadonlyMap<number, PartitionOwners> | undefined;
+  readonly moves: ReadonlyMap<number, PartitionReplicas> | undefined;
   readonly #ids: readonly NodeId[];
-  readonly #owners: readonly (readonly NodeId[])[];
+  readonly #replicaIds: readonly (readonly NodeId[])[];
   readonly #fallbacks = new Map<number, readonly NodeId[]>();
   readonly #rank: Ranking;
 
   /** `members` must be sorted by id. */
-  constructor(parts: {
+  constructor(options: {
     readonly epoch: number;
     readonly level?: number;
-    readonly replicas: number;
+    readonly replicationFactor: number;
     readonly members: readonly Member[];
-    readonly owners: readonly (readonly NodeId[])[];
-    readonly moves?: ReadonlyMap<number, PartitionOwners> | undefined;
+    readonly replicaIds: readonly (readonly NodeId[])[];
+    readonly moves?: ReadonlyMap<number, PartitionReplicas> | undefined;
   }) {
-    this.epoch = parts.epoch;
-    this.level = parts.level ?? firstLevel;
-    this.partitions = parts.owners.length;
-    this.replicas = parts.replicas;
-    const zones = new Set(parts.members.map((member) => member.zone)).size;
-    const isTold = zones > 1 && zones < parts.members.length;
-    this.zones = isTold ? new Map(parts.members.map(({ id, zone }) => [id, zone])) : undefined;
-    this.machines = machinesOf(parts.members, parts.replicas);
-    this.moves = parts.moves;
-    this.#ids = parts.members.map((member) => member.id);
-    this.#rank = ranking(parts.members);
-    this.#owners = parts.owners;
+    this.epoch = options.epoch;
+    this.level = options.level ?? firstLevel;
+    this.partitions = options.replicaIds.length;
+    this.replicationFactor = options.replicationFactor;
+    const zones = new Set(options.members.map((member) => member.zone)).size;
+    const hasSharedZones = zones > 1 && zones < options.members.length;
+    this.zones = hasSharedZones ? new Map(options.members.map(({ id, zone }) => [id, zone])) : undefined;
+    this.machines = mapMachines(options.members, options.replicationFactor);
+    this.moves = options.moves;
+    this.#ids = options.members.map((member) => member.id);
+    this.#rank = createRanking(options.members);
+    this.#replicaIds = options.replicaIds;
   }
 
-  owners(partition: number): readonly NodeId[] {
-    return this.#owners[partition] ?? [];
+  replicaIds(partition: number): readonly NodeId[] {
+    return this.#replicaIds[partition] ?? [];
   }
 
   fallbacks(partition: number): readonly NodeId[] {
-    const kept = this.#fallbacks.get(partition);
-    if (kept !== undefined) return kept;
-    const owners = this.owners(partition);
+    const cached = this.#fallbacks.get(partition);
+    if (cached !== undefined) return cached;
+    const replicaIds = this.replicaIds(partition);
     const ranks: number[] = [];
     this.#ids.forEach((id, member) => {
-      if (!owners.includes(id)) ranks.push(this.#rank(partition, member));
+      if (!replicaIds.includes(id)) ranks.push(this.#rank(partition, member));
     });
-    const fallbacks = [...Float64Array.from(ranks).sort()].flatMap((rank) => this.#ids[memberOf(rank)] ?? []);
-    if (this.partitions * this.#ids.length <= fallbacksKeptMax) this.#fallbacks.set(partition, fallbacks);
+    const fallbacks = [...Float64Array.from(ranks).sort()].flatMap(
+      (rank) => this.#ids[memberIndexOf(rank)] ?? [],
+    );
+    if (this.partitions * this.#ids.length <= fallbackCacheMax) this.#fallbacks.set(partition, fallbacks);
     return fallbacks;
   }
 }
 
-function check(members: readonly Member[], partitions: number, previous: PlacementTable | undefined): void {
-  const refuse = (what: string): never => {
-    throw new StoreError('CONFIG_INVALID', `cannot place partitions: ${what}`);
+function validateMembers(
+  members: readonly Member[],
+  partitions: number,
+  previous: PlacementTable | undefined,
+): void {
+  const fail = (problem: string): never => {
+    throw new StoreError('CONFIG_INVALID', `cannot place partitions: ${problem}`);
   };
-  if (members.length === 0) refuse('the cluster has no members');
+  if (members.length === 0) fail('the cluster has no members');
   members.forEach(({ id, weight }, index) => {
-    if (id === members[index + 1]?.id) refuse(`node ${id} is listed twice`);
+    if (id === members[index + 1]?.id) fail(`node ${id} is listed twice`);
     if (!(weight > 0 && weight < Number.POSITIVE_INFINITY))
-      refuse(`the weight of ${id} must be a positive number, got ${weight}`);
+      fail(`the weight of ${id} must be a positive number, got ${weight}`);
   });
   if (previous !== undefined && previous.partitions !== partitions) {
-    refuse(`the number of partitions is ${previous.partitions}, and cannot be changed to ${partitions}`);
+    fail(`the number of partitions is ${previous.partitions}, and cannot be changed to ${partitions}`);
   }
 }
 
 /** Gives the members a random but reproducible order in each partition. */
-function ranking(members: readonly Member[]): Ranking {
-  const hashes = members.map((member) => hashOfId(member.id));
+function createRanking(members: readonly Member[]): Ranking {
+  const hashes = members.map((member) => hashNodeId(member.id));
   return (partition, member) => mix((hashes[member] ?? 0) ^ mix(partition)) * ranksPerHash + member;
 }
 
 /** Extracts the member index from a rank. */
-function memberOf(rank: number): number {
+function memberIndexOf(rank: number): number {
   return rank % ranksPerHash;
 }
 
-function hashOfId(id: NodeId): number {
+function hashNodeId(id: NodeId): number {
   return murmurHash(Uint8Array.from(id, (character) => character.charCodeAt(0))).high;
 }
 

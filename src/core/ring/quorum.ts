@@ -18,9 +18,9 @@ import { compareVersions } from '../record/merge.ts';
 import type { VersionDigest } from '../record/record.ts';
 
 /** The nodes that must store a key or partition. */
-export interface Holders {
+export interface ReplicaSet {
   /** The union of `before` and `after`. */
-  readonly owners: readonly NodeId[];
+  readonly replicaIds: readonly NodeId[];
   readonly before: readonly NodeId[];
   readonly after: readonly NodeId[];
   /** Whether `before` and `after` differ. */
@@ -28,85 +28,89 @@ export interface Holders {
 }
 
 /** Combines the owners `before` and `after` a partition move. Omit `after` if the partition is not moving. */
-export function jointOwners(before: readonly NodeId[], after = before): Holders {
-  const added = after.filter((owner) => !before.includes(owner));
+export function jointReplicaSet(before: readonly NodeId[], after = before): ReplicaSet {
+  const added = after.filter((replica) => !before.includes(replica));
   const isMoving = added.length > 0 || after.length < before.length;
-  return { owners: [...before, ...added], before, after, isMoving };
+  return { replicaIds: [...before, ...added], before, after, isMoving };
 }
 
 /**
  * Two node counts packed into one number: the count for `before` in the low 16 bits, and the count for `after` in the high 16. Adding or
  * subtracting such numbers updates both counts without allocating. This matters because replies are counted for every write.
  */
-export type BothCounts = number;
+export type JointCount = number;
 
-export const [inBefore, inAfter, inBoth] = [1, 0x1_0000, 0x1_0001];
+export const [oneBefore, oneAfter, oneInBoth] = [1, 0x1_0000, 0x1_0001];
 
-function countBefore(counts: BothCounts): number {
+function countBefore(counts: JointCount): number {
   return counts & 0xffff;
 }
 
 /** The smaller of the two counts. If it reaches the quorum, both sets have a quorum. */
-function fewest(counts: BothCounts): number {
+function minCount(counts: JointCount): number {
   return Math.min(counts & 0xffff, counts >>> 16);
 }
 
 /** A node's contribution to the counts: 1 for each set that contains it. If `strict` is false, a fallback counts in both sets. */
-export function countsOf({ owners, before, after }: Holders, node: NodeId, strict = true): BothCounts {
-  if (!strict && !owners.includes(node)) return inBoth;
-  return (before.includes(node) ? inBefore : 0) + (after.includes(node) ? inAfter : 0);
+export function voteWeight(
+  { replicaIds, before, after }: ReplicaSet,
+  node: NodeId,
+  strict = true,
+): JointCount {
+  if (!strict && !replicaIds.includes(node)) return oneInBoth;
+  return (before.includes(node) ? oneBefore : 0) + (after.includes(node) ? oneAfter : 0);
 }
 
 /** Counts the owners that satisfy a predicate in each set, and returns the smaller count. */
-export function fewestOwners({ before, after }: Holders, areSo: (owner: NodeId) => boolean): number {
-  return Math.min(before.filter(areSo).length, after.filter(areSo).length);
+export function countJointly({ before, after }: ReplicaSet, predicate: (replica: NodeId) => boolean): number {
+  return Math.min(before.filter(predicate).length, after.filter(predicate).length);
 }
 
 /** Counts the replies to a batch of requests that are sent to the same owners. `index` is a request's position in the batch. */
-export class OwnerTallies {
+export class AckTallies {
   readonly #required: number;
   /**
    * Acknowledgements per request. This is a plain array because allocating a typed array costs more than tallying a typical small batch.
    */
-  readonly #agreed: BothCounts[];
+  readonly #acks: JointCount[];
   /** Outstanding replies per request. */
-  readonly #open: BothCounts[];
+  readonly #pending: JointCount[];
 
   /** Assumes that each request is sent to all owners. A quorum is `required` acknowledgements from each set. */
-  constructor({ before, after }: Holders, required: number, requests = 1) {
+  constructor({ before, after }: ReplicaSet, required: number, requests = 1) {
     this.#required = required;
-    this.#agreed = new Array<number>(requests).fill(0);
-    this.#open = new Array<number>(requests).fill(before.length * inBefore + after.length * inAfter);
+    this.#acks = new Array<number>(requests).fill(0);
+    this.#pending = new Array<number>(requests).fill(before.length * oneBefore + after.length * oneAfter);
   }
 
   /** The number of acknowledgements from `before` or from `after`, whichever is smaller. */
-  agreed(index = 0): number {
-    return fewest(this.#agreed[index] ?? 0);
+  acks(index = 0): number {
+    return minCount(this.#acks[index] ?? 0);
   }
 
-  /** Records that the request was sent to an additional node. `counts` is the node's result from `countsOf`. */
-  ask(counts: BothCounts, index = 0): void {
-    this.#open[index] = (this.#open[index] ?? 0) + counts;
+  /** Records that the request was sent to an additional node. `counts` is the node's result from `voteWeight`. */
+  addPending(counts: JointCount, index = 0): void {
+    this.#pending[index] = (this.#pending[index] ?? 0) + counts;
   }
 
-  /** Records a node's reply, or that the node will never reply. `counts` is the node's result from `countsOf`. */
-  add(counts: BothCounts, isYes: boolean, index = 0): void {
-    const [open = -1, agreed = 0] = [this.#open[index], this.#agreed[index]];
+  /** Records a node's reply, or that the node will never reply. `counts` is the node's result from `voteWeight`. */
+  add(counts: JointCount, isAck: boolean, index = 0): void {
+    const [pending = -1, acks = 0] = [this.#pending[index], this.#acks[index]];
     assert(
-      open >= counts && countBefore(open) >= countBefore(counts),
+      pending >= counts && countBefore(pending) >= countBefore(counts),
       'a reply must belong to an outstanding request',
     );
-    this.#open[index] = open - counts;
-    if (isYes) this.#agreed[index] = agreed + counts;
+    this.#pending[index] = pending - counts;
+    if (isAck) this.#acks[index] = acks + counts;
   }
 
   isMet(index = 0): boolean {
-    return this.agreed(index) >= this.#required;
+    return this.acks(index) >= this.#required;
   }
 
   /** Whether the missing replies could still complete the quorum. */
   canBeMet(index = 0): boolean {
-    return fewest((this.#agreed[index] ?? 0) + (this.#open[index] ?? 0)) >= this.#required;
+    return minCount((this.#acks[index] ?? 0) + (this.#pending[index] ?? 0)) >= this.#required;
   }
 
   /** Whether the outcome is decided: the quorum has been met, or can no longer be met. */
@@ -114,18 +118,18 @@ export class OwnerTallies {
     return this.isMet(index) || !this.canBeMet(index);
   }
 
-  /** Whether no replies are outstanding, so that `agreed` can no longer change. */
-  isOver(index = 0): boolean {
-    return this.#open[index] === 0;
+  /** Whether no replies are outstanding, so that `acks` can no longer change. */
+  isFinished(index = 0): boolean {
+    return this.#pending[index] === 0;
   }
 }
 
 /**
- * One node's reply to a read. `isSure` is true if the reply is authoritative. `digest` is undefined if the node has no version of the key.
+ * One node's reply to a read. `isAuthoritative` is true if the reply is authoritative. `digest` is undefined if the node has no version of the key.
  */
-export interface ReadAnswer {
+export interface ReadReply {
   readonly from: NodeId;
-  readonly isSure: boolean;
+  readonly isAuthoritative: boolean;
   readonly digest: VersionDigest | undefined;
 }
 
@@ -137,21 +141,21 @@ export interface ReadAnswer {
  */
 export class ReadTally {
   readonly required: number;
-  readonly #holders: Holders;
+  readonly #replicaSet: ReplicaSet;
   readonly #strict: boolean;
-  readonly #answers = new Map<NodeId, ReadAnswer>();
+  readonly #replies = new Map<NodeId, ReadReply>();
   #newest: VersionDigest | undefined;
 
   /** If `strict` is true, replies from fallbacks do not count. */
-  constructor(required: number, holders: Holders, strict: boolean) {
+  constructor(required: number, replicaSet: ReplicaSet, strict: boolean) {
     this.required = required;
-    this.#holders = holders;
+    this.#replicaSet = replicaSet;
     this.#strict = strict;
   }
 
   /** Number of authoritative replies. */
-  get answered(): number {
-    return countBefore(this.#count([...this.#answers.values()]));
+  get authoritativeCount(): number {
+    return countBefore(this.#count([...this.#replies.values()]));
   }
 
   get newest(): VersionDigest | undefined {
@@ -159,27 +163,27 @@ export class ReadTally {
   }
 
   /** Adds a reply, replacing any earlier reply from the same node. Returns whether the reply counts as authoritative. */
-  add(answer: ReadAnswer): boolean {
-    this.#answers.set(answer.from, answer);
-    if (answer.digest !== undefined) this.expect(answer.digest);
-    return countBefore(this.#count([answer])) > 0;
+  add(reply: ReadReply): boolean {
+    this.#replies.set(reply.from, reply);
+    if (reply.digest !== undefined) this.observe(reply.digest);
+    return countBefore(this.#count([reply])) > 0;
   }
 
   /**
    * Records a version as the newest if it is newer than all seen so far. The version may be the result of merging several replies, so it is
    * possible that no node stores it yet.
    */
-  expect(joined: VersionDigest): void {
-    if (this.#newest === undefined || compareVersions(joined, this.#newest) > 0) this.#newest = joined;
+  observe(version: VersionDigest): void {
+    if (this.#newest === undefined || compareVersions(version, this.#newest) > 0) this.#newest = version;
   }
 
   /**
    * Records that a replica has acknowledged a version. The replica now counts as holding that version, unless it had reported a newer one.
    */
   confirm(from: NodeId, version: VersionDigest): void {
-    const held = this.#answers.get(from)?.digest;
-    const isNewer = held !== undefined && compareVersions(held, version) > 0;
-    this.add({ from, isSure: true, digest: isNewer ? held : version });
+    const reported = this.#replies.get(from)?.digest;
+    const isNewer = reported !== undefined && compareVersions(reported, version) > 0;
+    this.add({ from, isAuthoritative: true, digest: isNewer ? reported : version });
   }
 
   /**
@@ -188,39 +192,39 @@ export class ReadTally {
    */
   discard(version: VersionDigest): void {
     this.#newest = undefined;
-    for (const answer of this.#answers.values()) {
-      const isPast = answer.digest !== undefined && compareVersions(answer.digest, version) === 0;
-      this.add(isPast ? { from: answer.from, isSure: false, digest: undefined } : answer);
+    for (const reply of this.#replies.values()) {
+      const isDiscarded = reply.digest !== undefined && compareVersions(reply.digest, version) === 0;
+      this.add(isDiscarded ? { from: reply.from, isAuthoritative: false, digest: undefined } : reply);
     }
   }
 
-  get enough(): boolean {
-    return this.answered >= this.required;
+  get hasQuorum(): boolean {
+    return this.authoritativeCount >= this.required;
   }
 
   /** Number of authoritative replies with the newest version. If no node holds a version, all authoritative replies count. */
-  get agreeing(): number {
-    if (this.#newest === undefined) return this.answered;
-    return fewest(this.#count([...this.#answers.values()].filter((answer) => this.#isNewest(answer))));
+  get upToDateCount(): number {
+    if (this.#newest === undefined) return this.authoritativeCount;
+    return minCount(this.#count([...this.#replies.values()].filter((reply) => this.#isNewest(reply))));
   }
 
   /** Nodes that replied with an older version, or with none. */
-  laggards(): NodeId[] {
-    return [...this.#answers.values()].filter((answer) => !this.#isNewest(answer)).map(({ from }) => from);
+  staleReplicas(): NodeId[] {
+    return [...this.#replies.values()].filter((reply) => !this.#isNewest(reply)).map(({ from }) => from);
   }
 
   /** Counts replies per set. A non-authoritative reply still counts in `after`, because it shows which version the node holds. */
-  #count(answers: readonly ReadAnswer[]): BothCounts {
+  #count(replies: readonly ReadReply[]): JointCount {
     let sum = 0;
-    for (const { from, isSure } of answers) {
-      const counts = countsOf(this.#holders, from, this.#strict);
-      sum += isSure ? counts : counts & inAfter;
+    for (const { from, isAuthoritative } of replies) {
+      const counts = voteWeight(this.#replicaSet, from, this.#strict);
+      sum += isAuthoritative ? counts : counts & oneAfter;
     }
     return sum;
   }
 
-  #isNewest(answer: ReadAnswer): boolean {
+  #isNewest(reply: ReadReply): boolean {
     if (this.#newest === undefined) return true;
-    return answer.digest !== undefined && compareVersions(answer.digest, this.#newest) === 0;
+    return reply.digest !== undefined && compareVersions(reply.digest, this.#newest) === 0;
   }
 }

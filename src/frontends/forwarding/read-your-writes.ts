@@ -7,7 +7,7 @@
 
 import { compareDots, type Dot } from '../../core/record/dot.ts';
 import { keyBytes, keyText } from '../../core/record/key-bytes.ts';
-import { newestOf, type ReadOutcome } from '../../replica/requests/api/request-outcomes.ts';
+import { newestVersionOf, type ReadOutcome } from '../../replica/requests/api/request-outcomes.ts';
 import type { Store } from '../operations/execute-operation.ts';
 import { clientLimits } from '../client-limits.ts';
 
@@ -48,7 +48,7 @@ export async function untilShownHere(
         if (missing.size === 0) resolve();
         if (isOver || isWatched || !missing.has(change)) return;
         isWatched = true;
-        ends.push(node.watch(change.key, newestOf(read), () => void look().catch(() => resolve())));
+        ends.push(node.watch(change.key, newestVersionOf(read), () => void look().catch(() => resolve())));
       };
       look().catch(() => resolve());
     }
@@ -59,6 +59,6 @@ export async function untilShownHere(
 
 function isShown(read: ReadOutcome, { dot, isGone }: ChangedKey): boolean {
   if (isGone && read.kind === 'missing') return true;
-  const shown = newestOf(read)?.dot;
+  const shown = newestVersionOf(read)?.dot;
   return shown !== undefined && dot !== undefined && compareDots(shown, dot) >= 0;
 }

@@ -3,13 +3,13 @@
 import { errorCodeOf, errorMessageOf, StoreError } from '../../core/errors.ts';
 import type { Token } from '../../core/ring/token.ts';
 import { PagesBehind, type LoadedPages } from '../../replica/pages/tree-pages.ts';
-import type { ReadMemory } from '../../replica/requests/api/request-outcomes.ts';
+import type { ReadMemoryBudget } from '../../replica/requests/api/request-outcomes.ts';
 import type { Reservation } from './reservation.ts';
 
 const deferred = { code: 'OVERLOADED', message: 'the read has to wait for memory' } as const;
 
 /** The memory of one attempt. */
-export class ReadMeter implements ReadMemory {
+export class ReadMeter implements ReadMemoryBudget {
   /** If the attempt is void, the memory that the next attempt needs; otherwise 0. */
   wantedBytes = 0;
   readonly #reservation: Reservation;
@@ -20,7 +20,7 @@ export class ReadMeter implements ReadMemory {
     this.#reservation = reservation;
   }
 
-  admit(_subject: Token | 'pages', bytes: number): ReturnType<ReadMemory['admit']> {
+  admit(_subject: Token | 'pages', bytes: number): ReturnType<ReadMemoryBudget['admit']> {
     this.#readBytes = Math.max(this.#readBytes, bytes);
     try {
       return this.#cover(1) ? undefined : deferred;
@@ -88,7 +88,7 @@ async function attemptWith<Result>(
 export async function readSummaries<Key, Summary>(
   reservation: Reservation,
   keys: readonly Key[],
-  read: (key: Key, memory: ReadMemory) => Promise<Summary>,
+  read: (key: Key, memory: ReadMemoryBudget) => Promise<Summary>,
 ): Promise<Summary[]> {
   const readSmall = async (key: Key): Promise<{ readonly summary: Summary } | undefined> => {
     let isLarge = false;

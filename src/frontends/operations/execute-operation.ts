@@ -31,12 +31,12 @@ import {
   type WriteRequest,
 } from '../../replica/requests/api/client-request.ts';
 import {
-  newestOf,
+  newestVersionOf,
   type ReadOutcome,
   type RequestOptions,
   type WriteOutcome,
 } from '../../replica/requests/api/request-outcomes.ts';
-import { refusalOf } from '../../replica/requests/api/write-validation.ts';
+import { toRefusal } from '../../replica/requests/api/write-validation.ts';
 import { RequestGathering } from './request-batcher.ts';
 import { nextSlice } from './time-slices.ts';
 
@@ -206,7 +206,7 @@ function writeEach(
   return new Promise((resolve) => {
     // The write had already been passed to the node when the exception was thrown, so its outcome is unknown.
     const onThrown = (error: unknown): void =>
-      resolve({ kind: 'unknown', ...refusalOf(error), attempts: [] });
+      resolve({ kind: 'unknown', ...toRefusal(error), attempts: [] });
     for (const [at, changed] of changes.entries()) {
       const onOutcome = (outcome: WriteOutcome): void => {
         work.onWritten?.(outcome, at);
@@ -228,7 +228,7 @@ function plainWriteOf(
   onOutcome: (outcome: WriteOutcome) => void,
 ): WriteRequest {
   // The context makes the write supersede the version that was read, even if the clocks are skewed.
-  const context = options?.context ?? (read && newestOf(read)?.dot);
+  const context = options?.context ?? (read && newestVersionOf(read)?.dot);
   if (change.kind === 'delete') return deleteFor(partitioner, { key, client, context }, onOutcome);
   // Only a `touch` writes a value after a read, and it rewrites the value that it read.
   const version = read?.kind === 'found' ? read.version : undefined;

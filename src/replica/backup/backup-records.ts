@@ -37,7 +37,7 @@ import { PagesOfStores } from '../pages/pages-of-stores.ts';
 import { refuseNewerFormats } from '../../storage/recovery/format-check.ts';
 import type { Store } from '../../storage/store.ts';
 
-const pageBytes = 4 * 1024 * 1024;
+const batchBytes = 4 * 1024 * 1024;
 
 export interface BackupOptions {
   readonly partitions: number;
@@ -81,27 +81,27 @@ export class BackupRecords implements AsyncDisposable {
   }
 
   /** Yields the records of a partition in batches, including tombstones. */
-  async *pagesOf(partition: number): AsyncGenerator<readonly StoredRecord[]> {
+  async *readBatches(partition: number): AsyncGenerator<readonly StoredRecord[]> {
     const range = treeRange(treeRoot(partition), this.partitions);
     for (let from: Token | undefined = range.first; from !== undefined;) {
-      const page = await this.#page({ first: from, last: range.last });
-      const decided = await Promise.all(
-        page.records.map(async (record) => {
-          const [base, write] = [await this.#decided(record), page.writes.get(keyText(record))];
+      const batch = await this.#readBatch({ first: from, last: range.last });
+      const resolved = await Promise.all(
+        batch.records.map(async (record) => {
+          const [base, write] = [await this.#resolveIntent(record), batch.writes.get(keyText(record))];
           return base === undefined && write !== undefined && this.#isEvicted(write)
             ? undefined
-            : orLateWrite(base, write);
+            : applyLateWrite(base, write);
         }),
       );
       // A key group is a set of keys stored in one record, and one of those keys may have the same name as the group. A blind write under
       // that name changes only that key, so yield the write in addition to the group's record.
-      yield decided
+      yield resolved
         .flatMap((record) => record ?? [])
         .flatMap((record) => {
-          const write = holdsGroup(record) ? page.writes.get(keyText(record)) : undefined;
+          const write = holdsGroup(record) ? batch.writes.get(keyText(record)) : undefined;
           return write === undefined || this.#isEvicted(write) ? [record] : [record, write];
         });
-      from = page.next;
+      from = batch.next;
     }
   }
 
@@ -110,15 +110,17 @@ export class BackupRecords implements AsyncDisposable {
    * unchanged. Returns undefined if the chosen image does not exist, or if the record is a ledger (an internal key that holds transaction
    * outcomes).
    */
-  async #decided(record: StoredRecord): Promise<StoredRecord | undefined> {
+  async #resolveIntent(record: StoredRecord): Promise<StoredRecord | undefined> {
     if (isLedger(record)) return undefined;
     if (!record.isIntent) return record;
     const { ledger, before, after } = decodeIntent(record);
-    const held = await Promise.all(
+    const stored = await Promise.all(
       this.#stores.map(async (store) => await store.get(ledger, store.partitioner.tokenOf(ledger))),
     );
-    const steps = held.flatMap((each) => decodeLedger(each?.version.value));
-    const isCommitted = steps.some((step) => step.isCommitted && compareDots(step.dot, record) === 0);
+    const transactions = stored.flatMap((entry) => decodeLedger(entry?.version.value));
+    const isCommitted = transactions.some(
+      (transaction) => transaction.isCommitted && compareDots(transaction.dot, record) === 0,
+    );
     return isCommitted ? after : before;
   }
 
@@ -126,7 +128,7 @@ export class BackupRecords implements AsyncDisposable {
    * Reads the first batch of records in a token range from every store, and merges the batches. Each store's batch may end at a different
    * token, so the result stops at the lowest of those tokens.
    */
-  async #page(range: TokenRange): Promise<{
+  async #readBatch(range: TokenRange): Promise<{
     readonly records: readonly StoredRecord[];
     /**
      * The latest blind (non-Paxos) write of each key. These writes are tracked separately because they can be hidden: while a write exists
@@ -136,18 +138,20 @@ export class BackupRecords implements AsyncDisposable {
     readonly next: Token | undefined;
   }> {
     const pages = [
-      ...this.#stores.map((store) => store.readRange(range, pageBytes)),
-      ...this.#stores.flatMap((store) => store.hints().map(({ target }) => hintPage(store, target, range))),
+      ...this.#stores.map((store) => store.readRange(range, batchBytes)),
+      ...this.#stores.flatMap((store) =>
+        store.hints().map(({ target }) => readHintBatch(store, target, range)),
+      ),
     ];
-    const read = await Promise.all(pages);
-    const [next] = read.flatMap((page) => page.next ?? []).toSorted(compareTokens);
+    const batches = await Promise.all(pages);
+    const [next] = batches.flatMap((batch) => batch.next ?? []).toSorted(compareTokens);
     const newest = new Map<string, StoredRecord>();
     const writes = new Map<string, StoredRecord>();
-    for (const record of read.flatMap(({ records }) => records)) {
+    for (const record of batches.flatMap(({ records }) => records)) {
       if (next !== undefined && compareTokens(record.token, next) >= 0) continue;
       const name = keyText(record);
-      const held = newest.get(name);
-      newest.set(name, held === undefined ? record : newerOf(held, record, this.#checksum));
+      const stored = newest.get(name);
+      newest.set(name, stored === undefined ? record : mergeNewest(stored, record, this.#checksum));
       if (!record.agreed) writes.set(name, mergeRecords(writes.get(name) ?? record, record));
     }
     return { records: [...newest.values()].filter((record) => !this.#isEvicted(record)), writes, next };
@@ -164,18 +168,18 @@ export class BackupRecords implements AsyncDisposable {
     return pages !== undefined && holdsGroup(record) ? keysOfGroup(record, pages) : [{ key, version, pages }];
   }
 
-  /** Whether a key was written or deleted after it joined `group`. `outside` is the key's own record, from before it joined. */
-  async isSupersededIn(group: Uint8Array, outside: StoredRecord): Promise<boolean> {
-    const held = await Promise.all(
+  /** Whether a key was written or deleted after it joined `group`. `ungrouped` is the key's own record, from before it joined. */
+  async isSupersededIn(group: Uint8Array, ungrouped: StoredRecord): Promise<boolean> {
+    const stored = await Promise.all(
       this.#stores.map(async (store) => await store.get(group, store.partitioner.tokenOf(group))),
     );
-    const newest = held
-      .flatMap((each) => (each?.agreed === true ? each : []))
+    const newest = stored
+      .flatMap((entry) => (entry?.agreed === true ? entry : []))
       .toSorted(compareDots)
       .at(-1);
-    const record = newest && (await this.#decided(newest));
+    const record = newest && (await this.#resolveIntent(newest));
     const pages = record && holdsGroup(record) ? this.#pages.pagesOf(record) : undefined;
-    return record !== undefined && pages !== undefined && (await supersedesOutside(record, pages, outside));
+    return record !== undefined && pages !== undefined && (await supersedesOutside(record, pages, ungrouped));
   }
 
   /**
@@ -183,7 +187,7 @@ export class BackupRecords implements AsyncDisposable {
    */
   async hasPendingDelete(record: StoredRecord, key: Uint8Array): Promise<boolean> {
     const token = this.#partitioner.tokenOf(key);
-    const write = (await this.#page({ first: token, last: token })).writes.get(keyText(keyBytes(key)));
+    const write = (await this.#readBatch({ first: token, last: token })).writes.get(keyText(keyBytes(key)));
     const pages = this.#pages.pagesOf(record);
     return write?.tombstone === true && pages !== undefined && (await adoptsLateWrite(record, pages, write));
   }
@@ -196,14 +200,14 @@ export class BackupRecords implements AsyncDisposable {
 /**
  * Merges two records of one key. As in a Paxos round, a blind write never replaces a key group that has the same name as the written key.
  */
-function newerOf(held: StoredRecord, record: StoredRecord, checksum: Checksum): StoredRecord {
-  const [agreed, other] = held.agreed ? [held, record] : [record, held];
-  if (!other.agreed && holdsGroup(agreed)) return agreed;
-  return mergeHeld(held, record, checksum);
+function mergeNewest(stored: StoredRecord, record: StoredRecord, checksum: Checksum): StoredRecord {
+  const [consensusRecord, other] = stored.agreed ? [stored, record] : [record, stored];
+  if (!other.agreed && holdsGroup(consensusRecord)) return consensusRecord;
+  return mergeHeld(stored, record, checksum);
 }
 
 /** Chooses between a Paxos-committed record and a blind write of the same key, as the cluster would once the write is delivered. */
-function orLateWrite(
+function applyLateWrite(
   record: StoredRecord | undefined,
   write: StoredRecord | undefined,
 ): StoredRecord | undefined {
@@ -216,7 +220,7 @@ function orLateWrite(
 /**
  * Reads a batch of hints. The store may return only some of the hints in the range, so the next batch starts after the last hint returned.
  */
-async function hintPage(
+async function readHintBatch(
   store: Store,
   target: NodeId,
   range: TokenRange,

@@ -114,7 +114,7 @@ export class CacheTrimmer implements CachesApi {
     this.#options = options;
     const { clock, observer } = options;
     const iterate = (): Promise<number> => this.#iterate();
-    this.#task = new BackgroundTask({ name: 'caches', clock, observer, iterate, pauseAfterErrorMs: idleMs });
+    this.#task = new BackgroundTask({ name: 'caches', clock, observer, iterate, errorBackoffMs: idleMs });
   }
 
   /** Starts eviction. `founding` lists the caches in the nodes file, which apply until an operator changes the cache settings. */
@@ -158,7 +158,7 @@ export class CacheTrimmer implements CachesApi {
     const setAtMs = Math.max(Math.ceil(node.timestampNow()), caches.settings.setAtMs + 1);
     await caches.follow({ caches: limits, setAtMs });
     await this.#publish({});
-    this.#task.nudge();
+    this.#task.wake();
   }
 
   status(): CachesStatus {
@@ -329,7 +329,7 @@ export class CacheTrimmer implements CachesApi {
     const isNews = caches.cuts.higher(cuts).some(({ cutMs }) => cutMs > 0);
     Promise.all([caches.follow(report.settings), caches.raise(cuts)]).then(
       // Run the next iteration immediately, so that all replicas evict the keys at the same time.
-      () => isNews && this.#task.nudge(),
+      () => isNews && this.#task.wake(),
       (error: unknown) => {
         const message = `the cache settings and eviction cutoffs can't be saved: ${errorMessageOf(error)}`;
         observer.log('warn', 'caches.not-saved', message);

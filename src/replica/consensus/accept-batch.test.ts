@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 
 import type { NodeId } from '../../core/config.ts';
-import { jointOwners } from '../../core/ring/quorum.ts';
+import { jointReplicaSet } from '../../core/ring/quorum.ts';
 import { latestLevel, levelFor } from '../../core/ring/cluster-level.ts';
 import type { NodeContext } from '../node-context.ts';
 import { canUseFastPath } from './accept-batch.ts';
@@ -30,7 +30,7 @@ function canAgree({
     placement: { level },
     isUp: (node: NodeId) => up.includes(node),
   } as unknown as NodeContext;
-  return canUseFastPath({ nodeContext, needed: quorumSizes(quorum) }, jointOwners(owners, ownersToBe));
+  return canUseFastPath({ nodeContext, needed: quorumSizes(quorum) }, jointReplicaSet(owners, ownersToBe));
 }
 
 test('the fast path is used where two replicas are a majority and the proposer is a replica', () => {

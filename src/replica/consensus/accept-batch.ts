@@ -14,7 +14,7 @@
 
 import type { NodeId } from '../../core/config.ts';
 import { assert } from '../../core/errors.ts';
-import { countsOf, OwnerTallies, type Holders } from '../../core/ring/quorum.ts';
+import { voteWeight, AckTallies, type ReplicaSet } from '../../core/ring/quorum.ts';
 import { runOf, type EntryRun, type RunPage } from '../../core/record/entry-run.ts';
 import type { StoredRecord } from '../../core/record/record.ts';
 import { levelFor } from '../../core/ring/cluster-level.ts';
@@ -30,15 +30,15 @@ const fastPathQuorumMax = 2;
 /** Whether this node can use the fast path for keys with these replicas. */
 export function canUseFastPath(
   { nodeContext, needed }: { readonly nodeContext: NodeContext; readonly needed: QuorumSizes },
-  { owners, isMoving }: Holders,
+  { replicaIds, isMoving }: ReplicaSet,
 ): boolean {
   const { config, placement, isUp } = nodeContext;
   let up = 0;
-  for (const owner of owners) if (owner === config.id || isUp(owner)) up++;
+  for (const replicaId of replicaIds) if (replicaId === config.id || isUp(replicaId)) up++;
   return (
     needed.toPrepare <= fastPathQuorumMax &&
     !isMoving &&
-    owners.includes(config.id) &&
+    replicaIds.includes(config.id) &&
     up >= Math.max(needed.toPrepare, needed.toAccept) &&
     placement.level >= levelFor.fastPath
   );
@@ -60,7 +60,7 @@ export interface ProposedVersion {
 
 export interface AcceptBatchOptions {
   readonly nodeContext: NodeContext;
-  readonly holders: Holders;
+  readonly replicaSet: ReplicaSet;
   /** The size of the accept quorum. */
   readonly needed: number;
   readonly path: 'write' | 'change';
@@ -72,7 +72,7 @@ export class AcceptBatch {
   readonly #run: EntryRun;
   readonly #timestampMs: number;
   readonly #sentAtMs: number;
-  readonly #tallies: OwnerTallies;
+  readonly #tallies: AckTallies;
   /** For each version, the number of replicas that refused the accept request. On the fast path, this excludes the local replica. */
   readonly #refused: number[];
   /** For each version, whether this node has started to store its own copy. */
@@ -87,7 +87,7 @@ export class AcceptBatch {
   #waiting = 0;
 
   constructor(options: AcceptBatchOptions) {
-    const { changes, holders, needed, path } = options;
+    const { changes, replicaSet, needed, path } = options;
     const nodeContext = contextFor(options.nodeContext, changes.find(({ span }) => span !== undefined)?.span);
     this.#options = nodeContext === options.nodeContext ? options : { ...options, nodeContext };
     const pages: RunPage[] = [];
@@ -96,9 +96,11 @@ export class AcceptBatch {
     this.#run = runOf(records, nodeContext.checksum, pages);
     this.#timestampMs = records.reduce((earliest, { wallMs }) => Math.min(earliest, wallMs), Infinity);
     this.#sentAtMs = nodeContext.clock.monotonicNow();
-    this.#asked = holders.owners.filter((owner) => path === 'write' || owner !== nodeContext.config.id);
+    this.#asked = replicaSet.replicaIds.filter(
+      (replicaId) => path === 'write' || replicaId !== nodeContext.config.id,
+    );
     this.#awaited = new Set(this.#asked);
-    this.#tallies = new OwnerTallies(holders, needed, changes.length);
+    this.#tallies = new AckTallies(replicaSet, needed, changes.length);
     this.#refused = new Array<number>(changes.length).fill(0);
     this.#isOwn = new Array<boolean>(changes.length).fill(false);
     this.#isSettled = new Array<boolean>(changes.length).fill(false);
@@ -115,14 +117,15 @@ export class AcceptBatch {
     // The prepare phase may already have taken up to one request timeout since the ballots were generated.
     const ageMsMax = path === 'write' ? 2 * timeoutMs : timeoutMs;
     const peers: NodeId[] = [];
-    for (const owner of this.#asked) {
-      if (owner === config.id) continue;
-      if (isUp(owner)) peers.push(owner);
-      else this.#onResult(owner, { kind: 'unreachable' });
+    for (const replicaId of this.#asked) {
+      if (replicaId === config.id) continue;
+      if (isUp(replicaId)) peers.push(replicaId);
+      else this.#onResult(replicaId, { kind: 'unreachable' });
     }
     if (this.#asked.length === 0) this.#storeOwn([...this.#isOwn.keys()]);
     const put = { kind: 'put', hintFor: undefined, path, ageMsMax, run } as const;
-    if (peers.length > 0) calls.ask(peers, put, timeoutMs, (owner, result) => this.#onResult(owner, result));
+    if (peers.length > 0)
+      calls.ask(peers, put, timeoutMs, (replicaId, result) => this.#onResult(replicaId, result));
     if (this.#asked.includes(config.id)) {
       void this.#putHere(run).then((refusals) =>
         this.#onResult(config.id, { kind: 'stored', count: run.records.length, refusals }),
@@ -136,15 +139,15 @@ export class AcceptBatch {
    * needed for safety: a replica that has lost its disk assumes that, after one request timeout, no proposer still relies on its lost
    * promises.
    */
-  #onResult(owner: NodeId, result: CallResult): void {
-    const { nodeContext, holders, changes, path } = this.#options;
+  #onResult(replicaId: NodeId, result: CallResult): void {
+    const { nodeContext, replicaSet, changes, path } = this.#options;
     const { calls, clock, config } = nodeContext;
-    assert(this.#awaited.delete(owner), 'each acceptor must reply only once');
+    assert(this.#awaited.delete(replicaId), 'each acceptor must reply only once');
     const isLate = calls.isOver || clock.monotonicNow() - this.#sentAtMs > config.timing.requestTimeoutMs;
     const isStored = !isLate && result.kind === 'stored' && result.count === changes.length;
-    if (!isStored && owner !== config.id) this.#silent.push(owner);
+    if (!isStored && replicaId !== config.id) this.#silent.push(replicaId);
     const refused = isStored ? indexesOf(result.refusals) : undefined;
-    const counts = countsOf(holders, owner);
+    const counts = voteWeight(replicaSet, replicaId);
     const toStore: number[] = [];
     for (let at = 0; at < changes.length; at++) {
       const isHeld = isStored && refused?.has(at) !== true;
@@ -161,17 +164,17 @@ export class AcceptBatch {
 
   /** Stores this node's own copies of the versions, once another replica has accepted them (F4). */
   #storeOwn(indexes: readonly number[]): void {
-    const { nodeContext, holders } = this.#options;
+    const { nodeContext, replicaSet } = this.#options;
     const { config } = nodeContext;
     this.#waiting++;
     for (const at of indexes) {
-      const isAccepted = this.#asked.length === 0 || this.#tallies.agreed(at) > 0;
+      const isAccepted = this.#asked.length === 0 || this.#tallies.acks(at) > 0;
       assert(isAccepted, 'on the fast path, another acceptor must accept before the proposer does');
       this.#isOwn[at] = true;
     }
     void this.#putHere(this.#partOf(indexes)).then((refusals) => {
       const refused = indexesOf(refusals);
-      const counts = nodeContext.calls.isOver ? 0 : countsOf(holders, config.id);
+      const counts = nodeContext.calls.isOver ? 0 : voteWeight(replicaSet, config.id);
       let place = 0;
       for (const at of indexes) {
         const isHeld = refused?.has(place++) !== true;
@@ -187,7 +190,7 @@ export class AcceptBatch {
   #putHere(run: EntryRun): Promise<readonly RefusedRecord[]> {
     const { nodeContext, path } = this.#options;
     const { replica, config } = nodeContext;
-    const origin = replica.arrivals.originOf(path, config.id);
+    const origin = replica.arrivals.encodeOrigin(path, config.id);
     // The prepare phase, or the wait for another replica's reply, may already have taken up to one request timeout.
     return replica.put(run, { origin, ageMsMax: 2 * config.timing.requestTimeoutMs, path });
   }
@@ -257,17 +260,17 @@ export class AcceptBatch {
     if (this.#silent.length === 0) return end();
     const held = [...this.#isOwn.keys()].filter((at) => this.#tallies.isMet(at));
     if (held.length === 0) return end();
-    void Promise.all(this.#silent.map((owner) => this.#keepHints(owner, held))).then(end);
+    void Promise.all(this.#silent.map((replicaId) => this.#keepHints(replicaId, held))).then(end);
   }
 
-  async #keepHints(owner: NodeId, indexes: readonly number[]): Promise<void> {
+  async #keepHints(replicaId: NodeId, indexes: readonly number[]): Promise<void> {
     const { config, replica, isUp, hintAdmission, clock } = this.#options.nodeContext;
     if (config.hintedHandoff === false) return;
     const nowMs = clock.monotonicNow();
-    const admitted = indexes.filter(() => !isUp(owner) || hintAdmission.admit(owner, nowMs));
+    const admitted = indexes.filter(() => !isUp(replicaId) || hintAdmission.admit(replicaId, nowMs));
     if (admitted.length === 0) return;
-    const origin = replica.arrivals.originOf(this.#options.path, config.id);
-    await replica.store(this.#partOf(admitted), { hintFor: owner, origin });
+    const origin = replica.arrivals.encodeOrigin(this.#options.path, config.id);
+    await replica.store(this.#partOf(admitted), { hintFor: replicaId, origin });
   }
 }
 

@@ -36,12 +36,12 @@ import { readFor, readOnce, type ReadRequest, type WriteRequest } from '../reque
 import type { Agreement, NodeContext } from '../node-context.ts';
 import type { Coordinator } from '../requests/coordinator/coordinator.ts';
 import {
-  keepsSiblings,
-  problemWithDeciding,
-  problemWithKey,
+  siblingsRefusal,
+  validateUpdateHome,
+  validateKey,
   type Refusal,
 } from '../requests/api/write-validation.ts';
-import type { Holders } from '../../core/ring/quorum.ts';
+import type { ReplicaSet } from '../../core/ring/quorum.ts';
 import type { ReadOutcome, WriteOutcome } from '../requests/api/request-outcomes.ts';
 import { TransactionLedgers } from '../transactions/transaction-ledgers.ts';
 import { KeyQueues } from './key-queues.ts';
@@ -70,10 +70,10 @@ export class AtomicUpdates implements Agreement {
   #phases: PaxosPhases;
   readonly #queues: KeyQueues<PendingUpdate>;
   readonly #ground: PendingGround;
-  readonly #holdersOf = (token: Token): Holders => this.#coordinator.holdersOf(token);
+  readonly #replicaSetOf = (token: Token): ReplicaSet => this.#coordinator.holdersOf(token);
   readonly #ledgers = new TransactionLedgers({
     nodeContext: () => this.#nodeContext,
-    holdersOf: this.#holdersOf,
+    replicaSetOf: this.#replicaSetOf,
     change: (key, decide, graceMs) => this.#agree(ofOneKey({ key, decide, graceMs }), 'ledger'),
     replaceIntent: (key) => this.#replaceIntent(key),
   });
@@ -99,13 +99,13 @@ export class AtomicUpdates implements Agreement {
     };
     const rounds: RoundOptions = {
       phases: () => this.#phases,
-      holdersOf: this.#holdersOf,
+      replicaSetOf: this.#replicaSetOf,
       ownersOf: this.#ground.ownersOf,
       actor,
       ledgers: this.#ledgers,
-      leases: new KeyLeases(() => this.#nodeContext, this.#holdersOf),
+      leases: new KeyLeases(() => this.#nodeContext, this.#replicaSetOf),
       read: (key) => this.#read(key),
-      problemWithHome: (key) => problemWithDeciding(homes.of(key)),
+      problemWithHome: (key) => validateUpdateHome(homes.of(key)),
     };
     this.#queues = new KeyQueues(nodeContext.clock, (batch) => new BatchRounds(batch, rounds).start());
   }
@@ -127,65 +127,65 @@ export class AtomicUpdates implements Agreement {
   change<Answer>(request: ChangeTogetherRequest<Answer>): Promise<ChangeOutcome<Answer>> {
     const { config, clock, nodeClock } = this.#nodeContext;
     const { client, timeoutMs = config.timing.requestTimeoutMs } = request;
-    const beganAtMs = clock.monotonicNow();
+    const startedAtMs = clock.monotonicNow();
     // An earlier attempt may be a plain write that is still stored as a hint. The retry's ballot must be higher than that write's
     // timestamp, so that the hint can't overwrite the retry later.
     for (const attempt of request.retryOf ?? none) nodeClock.observe(attempt);
     let problem = this.#problemWith(request.key);
     for (const key of request.keys ?? none) problem ??= this.#problemWith(key);
     const admission = problem ?? this.#coordinator.enter(client, waitShare * timeoutMs);
-    if (!(admission instanceof Promise)) return this.#onAdmission(request, admission, beganAtMs, timeoutMs);
-    return this.#awaitAdmission(request, admission, beganAtMs, timeoutMs);
+    if (!(admission instanceof Promise)) return this.#onAdmission(request, admission, startedAtMs, timeoutMs);
+    return this.#awaitAdmission(request, admission, startedAtMs, timeoutMs);
   }
 
   async #awaitAdmission<Answer>(
     request: ChangeTogetherRequest<Answer>,
     admission: Promise<Refusal | undefined>,
-    beganAtMs: number,
+    startedAtMs: number,
     timeoutMs: number,
   ): Promise<ChangeOutcome<Answer>> {
     const refusal = await admission;
-    const waitedMs = this.#nodeContext.clock.monotonicNow() - beganAtMs;
+    const waitedMs = this.#nodeContext.clock.monotonicNow() - startedAtMs;
     const leftMs = Math.max((1 - waitShare) * timeoutMs, timeoutMs - waitedMs);
-    return await this.#onAdmission(request, refusal, beganAtMs, leftMs);
+    return await this.#onAdmission(request, refusal, startedAtMs, leftMs);
   }
 
   #onAdmission<Answer>(
     request: ChangeTogetherRequest<Answer>,
     refusal: Refusal | undefined,
-    beganAtMs: number,
+    startedAtMs: number,
     timeoutMs: number,
   ): Promise<ChangeOutcome<Answer>> {
     return new Promise((resolve) => {
-      if (refusal !== undefined) return resolve(this.#measure({ kind: 'refused', ...refusal }, beganAtMs));
+      if (refusal !== undefined) return resolve(this.#measure({ kind: 'refused', ...refusal }, startedAtMs));
       this.#enqueue(request, 'request', timeoutMs, (outcome) => {
         this.#coordinator.gate.leave(notMeasured, false);
-        resolve(this.#measure(outcome, beganAtMs));
+        resolve(this.#measure(outcome, startedAtMs));
       });
     });
   }
 
-  #measure<Answer>(outcome: ChangeOutcome<Answer>, beganAtMs: number): ChangeOutcome<Answer> {
+  #measure<Answer>(outcome: ChangeOutcome<Answer>, startedAtMs: number): ChangeOutcome<Answer> {
     const { clock, observer } = this.#nodeContext;
-    this.#coordinator.durations.ofChange(outcome).add(clock.monotonicNow() - beganAtMs);
+    this.#coordinator.durations.forUpdate(outcome).add(clock.monotonicNow() - startedAtMs);
     if ('code' in outcome && outcome.code === 'QUORUM_NOT_MET') observer.count('changes.unavailable');
     return outcome;
   }
 
   #silentOwners({ token }: TokenKey, forMs: number): readonly NodeId[] {
     const { config, isUp, silentMs } = this.#nodeContext;
-    const isSilent = (owner: NodeId): boolean =>
-      owner !== config.id && (!isUp(owner) || silentMs(owner) >= forMs);
-    return this.#holdersOf(token).owners.filter(isSilent);
+    const isSilent = (replicaId: NodeId): boolean =>
+      replicaId !== config.id && (!isUp(replicaId) || silentMs(replicaId) >= forMs);
+    return this.#replicaSetOf(token).replicaIds.filter(isSilent);
   }
 
   #problemWith(key: Uint8Array): Refusal | undefined {
     const { config, siblingKeys } = this.#nodeContext;
     const place = keyBytes(key);
-    if (siblingKeys.has(place)) return keepsSiblings;
+    if (siblingKeys.has(place)) return siblingsRefusal;
     const quorum = Math.min(config.quorum.n, this.#phases.needed.toPrepare);
-    const problem = problemWithDeciding(this.#homes.of(place));
-    return problem ?? this.#coordinator.problemWith(place, quorum) ?? problemWithKey(place);
+    const problem = validateUpdateHome(this.#homes.of(place));
+    return problem ?? this.#coordinator.problemWith(place, quorum) ?? validateKey(place);
   }
 
   async finish(
@@ -338,9 +338,9 @@ export class AtomicUpdates implements Agreement {
   }
 
   #ownersAndState({ token }: TokenKey): string {
-    const { owners } = this.#holdersOf(token);
-    const down = owners.filter((owner) => !this.#nodeContext.isUp(owner));
-    return owners.join(', ') + (down.length === 0 ? '' : `; down: ${down.join(', ')}`);
+    const { replicaIds } = this.#replicaSetOf(token);
+    const down = replicaIds.filter((replicaId) => !this.#nodeContext.isUp(replicaId));
+    return replicaIds.join(', ') + (down.length === 0 ? '' : `; down: ${down.join(', ')}`);
   }
 }
 

@@ -264,7 +264,7 @@ test('updates continue during a membership change, and use the fast path again a
 test('a replica that falls silent while it grants leases delays the other nodes once, and briefly', () =>
   playOnStage({}, async (stage) => {
     const { world, cluster } = stage;
-    const [keeper] = preferenceOf(cluster.placement, murmurHash(key)).owners;
+    const [keeper] = preferenceOf(cluster.placement, murmurHash(key)).replicaIds;
     const others = [1, 2, 3].filter((number) => stage.machine(number).id !== keeper);
     const slow: number[] = [];
     let isOver = false;

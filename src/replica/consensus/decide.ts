@@ -21,7 +21,12 @@ import type { NodeContext } from '../node-context.ts';
 import { PagesBehind, withPages, type LoadedPages, type TreePages } from '../pages/tree-pages.ts';
 import { replicaLimits } from '../replica-limits.ts';
 import type { HeldValue, KeyChange, KeysToChange } from '../requests/api/update-request.ts';
-import { problemWithChange, refusalOf, tooLate, type Refusal } from '../requests/api/write-validation.ts';
+import {
+  validateMutation,
+  toRefusal,
+  deadlineRefusal,
+  type Refusal,
+} from '../requests/api/write-validation.ts';
 import { KeyState, unreadable } from './key-state.ts';
 import { lengthOf, type Promised } from './paxos-phases.ts';
 import { isRewrite, type NamedKey, type Outcome, type PendingUpdate } from './pending-update.ts';
@@ -97,7 +102,7 @@ const valuesPerRound = 4;
 export function decide(changes: readonly PendingUpdate[], deciding: Deciding): MaybePromise<DecideResult> {
   const { parts } = deciding;
   // Each update copies the value, so with large values fewer updates share a round.
-  const count = Math.ceil(replicaLimits.changedBytesPerRound / longestOf(parts));
+  const count = Math.ceil(replicaLimits.updatedBytesPerRound / longestOf(parts));
   const decider = new Decider(deciding, trackPages(changes, pagesOf(parts)));
   return decider.run(count < changes.length ? changes.slice(0, count) : changes);
 }
@@ -106,16 +111,16 @@ export function decide(changes: readonly PendingUpdate[], deciding: Deciding): M
 class Decider {
   readonly #deciding: Deciding;
   readonly #pages: LoadedPages | undefined;
-  readonly #beganAtMs: number;
+  readonly #startedAtMs: number;
 
   constructor(deciding: Deciding, pages: LoadedPages | undefined) {
     this.#deciding = deciding;
     this.#pages = pages;
-    this.#beganAtMs = deciding.nodeContext.clock.monotonicNow();
+    this.#startedAtMs = deciding.nodeContext.clock.monotonicNow();
   }
 
   get #tookMs(): number {
-    return this.#deciding.nodeContext.clock.monotonicNow() - this.#beganAtMs;
+    return this.#deciding.nodeContext.clock.monotonicNow() - this.#startedAtMs;
   }
 
   run(changes: readonly PendingUpdate[]): MaybePromise<DecideResult> {
@@ -155,7 +160,7 @@ class Decider {
     if (error instanceof MissingPages) return undefined;
     // The updates write more B+tree pages than a single version may add.
     if (errorCodeOf(error) !== 'VALUE_TOO_LARGE') throw error;
-    return this.#runHalf(changes, refusalOf(error));
+    return this.#runHalf(changes, toRefusal(error));
   }
 
   #runHalf(changes: readonly PendingUpdate[], problem: Refusal | undefined): MaybePromise<DecideResult> {
@@ -213,7 +218,7 @@ function decideOnce(changes: readonly PendingUpdate[], deciding: Deciding): Deci
     } catch (error) {
       // Continue, so that the pages of all updates are fetched at once.
       if (error instanceof MissingPages) missing ??= error;
-      outcome = { kind: 'refused', ...refusalOf(error) };
+      outcome = { kind: 'refused', ...toRefusal(error) };
     }
     if (outcome === undefined || change.wanted.length > 0) continue;
     if (outcome === 'unfinished') {
@@ -297,7 +302,7 @@ function apply(
   const { states, time, dot } = applying;
   if (nodeContext.nodeClock.nextMs > (request.client?.waitsUntilMs ?? Infinity)) {
     change.wanted = [];
-    return { kind: 'refused', ...tooLate };
+    return { kind: 'refused', ...deadlineRefusal };
   }
   const held = valuesFor(change, applying);
   const only = records.length === 1 && records[0] !== undefined ? states.get(records[0]) : undefined;
@@ -310,7 +315,7 @@ function apply(
   for (const { key } of changes) change.recordOf(key);
   if (change.wanted.length > 0) return undefined;
   for (const each of changes) {
-    const problem = problemWithChange(nodeContext.config, each.change);
+    const problem = validateMutation(nodeContext.config, each.change);
     if (problem !== undefined) return { kind: 'refused', ...problem };
   }
   for (const { key, change: made } of changes) {

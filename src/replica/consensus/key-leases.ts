@@ -4,7 +4,7 @@
  */
 
 import type { NodeId } from '../../core/config.ts';
-import type { Holders } from '../../core/ring/quorum.ts';
+import type { ReplicaSet } from '../../core/ring/quorum.ts';
 import type { Token } from '../../core/ring/token.ts';
 import { sleep } from '../../ports/clock.ts';
 import type { NodeContext } from '../node-context.ts';
@@ -18,13 +18,13 @@ export type Leases = Map<string, () => void>;
 
 export class KeyLeases {
   readonly #nodeContext: () => NodeContext;
-  readonly #holdersOf: (token: Token) => Holders;
+  readonly #replicaSetOf: (token: Token) => ReplicaSet;
   /** Maps a record name to the monotonic time until which the record is considered contended. Entries are in ascending order of time. */
   readonly #contended = new Map<string, number>();
 
-  constructor(nodeContext: () => NodeContext, holdersOf: (token: Token) => Holders) {
+  constructor(nodeContext: () => NodeContext, replicaSetOf: (token: Token) => ReplicaSet) {
     this.#nodeContext = nodeContext;
-    this.#holdersOf = holdersOf;
+    this.#replicaSetOf = replicaSetOf;
   }
 
   /** Marks a record as contended. */
@@ -52,8 +52,11 @@ export class KeyLeases {
       const nodeContext = this.#nodeContext();
       const { calls, config, isUp, clock } = nodeContext;
       const nowMs = clock.monotonicNow();
-      const isSilent = (owner: NodeId): boolean => (nodeContext.leases.silentPeers.get(owner) ?? 0) > nowMs;
-      const keeper = this.#holdersOf(key.token).owners.find((owner) => isUp(owner) && !isSilent(owner));
+      const isSilent = (replicaId: NodeId): boolean =>
+        (nodeContext.leases.silentPeers.get(replicaId) ?? 0) > nowMs;
+      const keeper = this.#replicaSetOf(key.token).replicaIds.find(
+        (replicaId) => isUp(replicaId) && !isSilent(replicaId),
+      );
       if (keeper === undefined) continue;
       const timeoutMs = Math.min(config.timing.requestTimeoutMs / 2, replicaLimits.leaseWaitMsMax);
       let given: LeaseGiven;

@@ -115,7 +115,7 @@ test('a solitary update shares its round only with updates of its one record', (
 
 test('a round takes a limited number of updates', () => {
   const played = new Played();
-  played.add(...Array.from({ length: replicaLimits.changesPerRound + 1 }, () => 'a'));
+  played.add(...Array.from({ length: replicaLimits.updatesPerRound + 1 }, () => 'a'));
   played.look();
   played.finish(0);
   assert.deepEqual(played.look(), ['a']);

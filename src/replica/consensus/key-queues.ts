@@ -166,7 +166,7 @@ export class Batch<Change extends QueuedUpdate> {
   #changes: Change[] = [];
   #queues: Queue<Change>[] = [];
   /** When the batch started, in monotonic time. */
-  #beganAtMs: number | undefined;
+  #startedAtMs: number | undefined;
   #cancelTimer: CancelTimer | undefined;
 
   constructor(all: LockedQueues<Change>) {
@@ -180,7 +180,7 @@ export class Batch<Change extends QueuedUpdate> {
   }
 
   get hasBegun(): boolean {
-    return this.#beganAtMs !== undefined;
+    return this.#startedAtMs !== undefined;
   }
 
   get isFree(): boolean {
@@ -188,7 +188,7 @@ export class Batch<Change extends QueuedUpdate> {
   }
 
   isSlow(nowMs: number): boolean {
-    return nowMs - (this.#beganAtMs ?? nowMs) >= replicaLimits.keyLeaseMsMax;
+    return nowMs - (this.#startedAtMs ?? nowMs) >= replicaLimits.keyLeaseMsMax;
   }
 
   /**
@@ -208,7 +208,7 @@ export class Batch<Change extends QueuedUpdate> {
       }
     }
     if (changes > 1) {
-      if (changes > replicaLimits.changesPerRound || records > replicaLimits.recordsPerTransaction)
+      if (changes > replicaLimits.updatesPerRound || records > replicaLimits.recordsPerTransaction)
         return false;
       const hasSolitary = (batch: Batch<Change>): boolean => batch.#changes.some(isSolitary);
       if (records > 1 && (change.isSolitary || [this, ...others].some(hasSolitary))) return false;
@@ -234,7 +234,7 @@ export class Batch<Change extends QueuedUpdate> {
   /** Marks the batch as started. Returns false if it is empty because it was merged into another batch. */
   begin(nowMs: number): boolean {
     if (this.#changes.length === 0) return false;
-    this.#beganAtMs = nowMs;
+    this.#startedAtMs = nowMs;
     this.#freeLater();
     return true;
   }

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
 
-import { jointOwners } from '../../core/ring/quorum.ts';
+import { jointReplicaSet } from '../../core/ring/quorum.ts';
 import { defaultTiming, type NodeId } from '../../core/config.ts';
 import { crc32 } from '../../core/bytes/crc32.ts';
 import { encodeIntent } from '../../core/record/write-intent.ts';
@@ -53,12 +53,12 @@ async function write(
     hintAdmission: { admit: () => true },
     isUp: (node: NodeId) => answerOf(node) !== 'is down',
     silentMs: () => 0,
-    replica: { store, arrivals: { originOf: () => 0 } },
+    replica: { store, arrivals: { encodeOrigin: () => 0 } },
   } as unknown as NodeContext;
   let result = '';
   const onResult = (told: string): void => void (result = told);
   const rounds = new PaxosPhases(nodeContext, () => Promise.resolve(undefined));
-  rounds.accept({ record, pages: [], holders: jointOwners(owners), onResult }, 'write');
+  rounds.accept({ record, pages: [], replicaSet: jointReplicaSet(owners), onResult }, 'write');
   for (let turn = 0; turn < 20; turn++) {
     await Promise.resolve();
     clock.advance(defaultTiming.requestTimeoutMs / 10);
@@ -137,7 +137,7 @@ test('a proposer resolves an intent first, even below a later plain version', as
       return Promise.resolve('after');
     });
     const prepare = encodeRecord({ key, dot: { ...dot, wallMs: 9 } }, crc32, murmur3);
-    const preparing = rounds.prepare(prepare, jointOwners(owners));
+    const preparing = rounds.prepare(prepare, jointReplicaSet(owners));
     clock.advance(1);
     const promised = await preparing;
     return { held: promised?.newest?.wallMs, isIntent: promised?.newest?.isIntent, ended: ended.length };

@@ -10,7 +10,7 @@
 import { countWithin } from '../../core/bytes/bytes.ts';
 import type { NodeId } from '../../core/config.ts';
 import { holdsGroup } from '../../core/groups/group-record.ts';
-import { countsOf, OwnerTallies, type Holders } from '../../core/ring/quorum.ts';
+import { voteWeight, AckTallies, type ReplicaSet } from '../../core/ring/quorum.ts';
 import { compareDots } from '../../core/record/dot.ts';
 import { runOf, type EntryRun, type RunPage } from '../../core/record/entry-run.ts';
 import { decodeIntent, type Resolution } from '../../core/record/write-intent.ts';
@@ -20,7 +20,7 @@ import type { Span } from '../../ports/tracing.ts';
 import type { PromiseReply, HeldRecords } from '../../protocol/messages.ts';
 import type { CallResult } from '../peers/rpc/remote-calls.ts';
 import { contextFor, type NodeContext } from '../node-context.ts';
-import { RequestGroups } from '../requests/coordinator/request-routes.ts';
+import { RouteBatches } from '../requests/coordinator/request-routes.ts';
 import { isIntact } from '../requests/coordinator/reconcile-read.ts';
 import { AcceptBatch, type AcceptBatchOptions, type ProposedVersion } from './accept-batch.ts';
 import { quorumSizes, graceAfterRefusal, type QuorumSizes } from './quorum-sizes.ts';
@@ -54,14 +54,14 @@ interface Prepare {
   readonly record: StoredRecord;
   /** The tracing span of a request that is waiting for this prepare. */
   readonly span: Span | undefined;
-  readonly owners: readonly NodeId[];
+  readonly replicaIds: readonly NodeId[];
   /** Called once for each replica. `promised` is undefined if the replica did not promise. */
-  readonly onAnswer: (owner: NodeId, promised: Promised | undefined, isRefused: boolean) => void;
+  readonly onAnswer: (replicaId: NodeId, promised: Promised | undefined, isRefused: boolean) => void;
 }
 
 /** A proposed version, with the replicas of its key. */
 export interface Accept extends ProposedVersion {
-  readonly holders: Holders;
+  readonly replicaSet: ReplicaSet;
 }
 
 type Path = AcceptBatchOptions['path'];
@@ -73,7 +73,7 @@ export class PaxosPhases {
   readonly needed: QuorumSizes;
   /** The prepares and accepts that are queued to be sent in a batch. */
   readonly #prepares: Prepare[] = [];
-  readonly #accepts: Record<Path, RequestGroups<Holders, ProposedVersion> | undefined> = {
+  readonly #accepts: Record<Path, RouteBatches<ReplicaSet, ProposedVersion> | undefined> = {
     write: undefined,
     change: undefined,
   };
@@ -90,22 +90,22 @@ export class PaxosPhases {
    * if the key is configured to keep siblings (concurrent values). If siblings remain from an earlier configuration, the newest sibling is
    * used as the value.
    */
-  prepare(prepare: StoredRecord, holders: Holders, span?: Span): Promise<Promised | undefined> {
+  prepare(prepare: StoredRecord, replicaSet: ReplicaSet, span?: Span): Promise<Promised | undefined> {
     const { checksum, siblingKeys, clock } = this.nodeContext;
     if (siblingKeys.has(prepare)) return Promise.resolve(undefined);
-    const awaited = new Set(holders.owners);
+    const awaited = new Set(replicaSet.replicaIds);
     let wasRefused = false;
-    const promises = new OwnerTallies(holders, this.needed.toPrepare);
-    const readable = new OwnerTallies(holders, this.needed.toPrepare);
+    const promises = new AckTallies(replicaSet, this.needed.toPrepare);
+    const readable = new AckTallies(replicaSet, this.needed.toPrepare);
     let newest: StoredRecord | undefined;
     let agreed: StoredRecord | undefined;
     let intent: StoredRecord | undefined;
     let floorMs = 0;
     let cutoffMs = 0;
     return new Promise((resolve) => {
-      const onAnswer = (owner: NodeId, held: Promised | undefined, isRefused: boolean): void => {
+      const onAnswer = (replicaId: NodeId, held: Promised | undefined, isRefused: boolean): void => {
         if (readable.isSettled() && promises.isSettled()) return;
-        awaited.delete(owner);
+        awaited.delete(replicaId);
         wasRefused ||= isRefused;
         if (wasRefused)
           clock.startTimer(graceAfterRefusal(this.nodeContext, awaited), () => resolve(undefined));
@@ -122,7 +122,7 @@ export class PaxosPhases {
         }
         floorMs = Math.max(floorMs, held?.floorMs ?? 0);
         cutoffMs = Math.max(cutoffMs, held?.cutoffMs ?? 0);
-        const counts = countsOf(holders, owner);
+        const counts = voteWeight(replicaSet, replicaId);
         promises.add(counts, held !== undefined);
         readable.add(counts, held !== undefined && held.isUnreadable !== true);
         if (!readable.isMet() && !(readable.isSettled() && promises.isSettled())) return;
@@ -140,7 +140,7 @@ export class PaxosPhases {
         if (!readable.isMet() && !promises.isMet()) resolve(undefined);
         else resolve(intent === undefined ? promised : this.#withoutIntents(promised));
       };
-      if (this.#prepares.push({ record: prepare, owners: holders.owners, span, onAnswer }) === 1)
+      if (this.#prepares.push({ record: prepare, replicaIds: replicaSet.replicaIds, span, onAnswer }) === 1)
         clock.nextTurn(() => this.nodeContext.calls.together(() => this.#sendPrepares()));
     });
   }
@@ -164,15 +164,15 @@ export class PaxosPhases {
    */
   accept(accept: Accept, path: Path): void {
     const groups = this.#accepts[path] ?? this.#beginAccepts(path);
-    groups.add(accept.holders, accept, accept.record.length + lengthOf(accept.pages));
+    groups.add(accept.replicaSet, accept, accept.record.length + lengthOf(accept.pages));
   }
 
-  #beginAccepts(path: Path): RequestGroups<Holders, ProposedVersion> {
+  #beginAccepts(path: Path): RouteBatches<ReplicaSet, ProposedVersion> {
     const { nodeContext } = this;
     const needed = this.needed.toAccept;
     const { calls } = nodeContext;
-    const groups = new RequestGroups<Holders, ProposedVersion>((holders, changes) =>
-      new AcceptBatch({ nodeContext, holders, needed, path, changes }).start(),
+    const groups = new RouteBatches<ReplicaSet, ProposedVersion>((replicaSet, changes) =>
+      new AcceptBatch({ nodeContext, replicaSet, needed, path, changes }).start(),
     );
     void Promise.resolve().then(() => {
       this.#accepts[path] = undefined;
@@ -185,41 +185,45 @@ export class PaxosPhases {
    * Sends B+tree pages before the accept, until the remaining pages fit in one RPC. Returns the remaining pages. If a replica misses any
    * pages, it fetches them from other replicas.
    */
-  async sendAhead(pages: readonly RunPage[], { owners }: Holders): Promise<readonly RunPage[]> {
+  async sendAhead(pages: readonly RunPage[], { replicaIds }: ReplicaSet): Promise<readonly RunPage[]> {
     const { config, isUp } = this.nodeContext;
-    const up = owners.filter((owner) => owner === config.id || isUp(owner));
+    const up = replicaIds.filter((replicaId) => replicaId === config.id || isUp(replicaId));
     let rest = pages;
     while (lengthOf(rest) > config.valueBytesMax) {
       const count = countWithin(rest, config.valueBytesMax, ({ record }) => record.length);
       const run = runOf([], this.nodeContext.checksum, rest.slice(0, count));
-      await Promise.all(up.map((owner) => this.#sendPages(owner, run)));
+      await Promise.all(up.map((replicaId) => this.#sendPages(replicaId, run)));
       rest = rest.slice(count);
     }
     return rest;
   }
 
-  async #sendPages(owner: NodeId, run: EntryRun): Promise<void> {
+  async #sendPages(replicaId: NodeId, run: EntryRun): Promise<void> {
     const { config, calls, replica } = this.nodeContext;
     const { requestTimeoutMs: timeoutMs } = config.timing;
     const ageMsMax = 2 * timeoutMs;
-    if (owner === config.id) {
-      await replica.put(run, { origin: replica.arrivals.originOf('write', owner), ageMsMax, path: 'write' });
+    if (replicaId === config.id) {
+      await replica.put(run, {
+        origin: replica.arrivals.encodeOrigin('write', replicaId),
+        ageMsMax,
+        path: 'write',
+      });
     } else {
       const put = { kind: 'put', hintFor: undefined, path: 'write', ageMsMax, run } as const;
-      await calls.askOne(owner, put, timeoutMs);
+      await calls.askOne(replicaId, put, timeoutMs);
     }
   }
 
   #sendPrepares(): void {
-    const groups = new RequestGroups<readonly NodeId[], Prepare>((owners, prepares) =>
-      this.#askForPromises(owners, prepares),
+    const groups = new RouteBatches<readonly NodeId[], Prepare>((replicaIds, prepares) =>
+      this.#askForPromises(replicaIds, prepares),
     );
     for (const prepare of this.#prepares.splice(0))
-      groups.add(prepare.owners, prepare, prepare.record.length);
+      groups.add(prepare.replicaIds, prepare, prepare.record.length);
     groups.finish();
   }
 
-  #askForPromises(owners: readonly NodeId[], prepares: readonly Prepare[]): void {
+  #askForPromises(replicaIds: readonly NodeId[], prepares: readonly Prepare[]): void {
     const traced = prepares.find(({ span }) => span !== undefined)?.span;
     const { config, calls, replica, checksum, isUp } = contextFor(this.nodeContext, traced);
     const { requestTimeoutMs: timeoutMs } = config.timing;
@@ -227,28 +231,29 @@ export class PaxosPhases {
       prepares.map(({ record }) => record),
       checksum,
     );
-    const onResult = (owner: NodeId, result: CallResult | PromiseReply): void => {
+    const onResult = (replicaId: NodeId, result: CallResult | PromiseReply): void => {
       const reply =
         result.kind === 'claimed' && result.records.length === prepares.length ? result : undefined;
       const refused = new Set(reply?.refusals.map(({ index }) => index));
       for (const [index, prepare] of prepares.entries()) {
-        if (reply === undefined || refused.has(index)) prepare.onAnswer(owner, undefined, refused.has(index));
-        else this.#onPromise(owner, prepare, reply, index);
+        if (reply === undefined || refused.has(index))
+          prepare.onAnswer(replicaId, undefined, refused.has(index));
+        else this.#onPromise(replicaId, prepare, reply, index);
       }
     };
-    for (const owner of owners) if (!isUp(owner)) onResult(owner, unreachable);
-    const peers = owners.filter((owner) => owner !== config.id && isUp(owner));
+    for (const replicaId of replicaIds) if (!isUp(replicaId)) onResult(replicaId, unreachable);
+    const peers = replicaIds.filter((replicaId) => replicaId !== config.id && isUp(replicaId));
     if (peers.length > 0) calls.ask(peers, { kind: 'claim', timeoutMs, run }, timeoutMs, onResult);
-    if (!owners.includes(config.id)) return;
+    if (!replicaIds.includes(config.id)) return;
     const onOwn = (reply: PromiseReply): void => onResult(config.id, calls.isOver ? unreachable : reply);
     void replica.prepare(run, { ageMsMax: timeoutMs }).then(onOwn);
   }
 
-  #onPromise(owner: NodeId, prepare: Prepare, reply: PromiseReply, index: number): void {
+  #onPromise(replicaId: NodeId, prepare: Prepare, reply: PromiseReply, index: number): void {
     const bounds = { floorMs: reply.floorsMs[index] ?? 0, cutoffMs: reply.cutoffsMs?.[index] ?? 0 };
     const newest = reply.records[index];
     if (newest !== undefined || !reply.unsure.has(index)) {
-      this.#answer(owner, prepare, { newest, ...bounds });
+      this.#answer(replicaId, prepare, { newest, ...bounds });
       return;
     }
     // The replica promised but did not include its record. Fetching the record now is safe, because it can only have become newer since the
@@ -256,20 +261,20 @@ export class PaxosPhases {
     const { calls, config, replica } = this.nodeContext;
     const { requestTimeoutMs: timeoutMs } = config.timing;
     const onHeld = (held: HeldRecords | undefined): void => {
-      if (held?.records.length !== 1) prepare.onAnswer(owner, undefined, false);
+      if (held?.records.length !== 1) prepare.onAnswer(replicaId, undefined, false);
       else
-        this.#answer(owner, prepare, {
+        this.#answer(replicaId, prepare, {
           newest: held.records[0],
           ...bounds,
           isUnreadable: held.unsure.has(0),
         });
     };
     const keys = [prepare.record];
-    if (owner === config.id) {
+    if (replicaId === config.id) {
       void Promise.resolve(replica.reads.records(keys)).then(onHeld);
       return;
     }
-    calls.ask([owner], { kind: 'get', timeoutMs, keys }, timeoutMs, (_, result) => {
+    calls.ask([replicaId], { kind: 'get', timeoutMs, keys }, timeoutMs, (_, result) => {
       onHeld(result.kind === 'got' ? result : undefined);
     });
   }
@@ -278,11 +283,11 @@ export class PaxosPhases {
    * Reports a replica's promise. The promise counts as a refusal if the returned record was corrupted in transit, or if that record's
    * version is not below the ballot.
    */
-  #answer(owner: NodeId, { record: prepare, onAnswer }: Prepare, held: Promised): void {
+  #answer(replicaId: NodeId, { record: prepare, onAnswer }: Prepare, held: Promised): void {
     const { newest } = held;
     const isGood =
       newest === undefined ||
       (isIntact(this.nodeContext, newest, prepare) && compareDots(newest, prepare) < 0);
-    onAnswer(owner, isGood ? held : undefined, !isGood);
+    onAnswer(replicaId, isGood ? held : undefined, !isGood);
   }
 }

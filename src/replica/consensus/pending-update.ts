@@ -17,7 +17,7 @@ import type { CancelTimer, Clock } from '../../ports/clock.ts';
 import type { LoadedPages } from '../pages/tree-pages.ts';
 import { replicaLimits } from '../replica-limits.ts';
 import type { ChangeOutcome, ChangeTogetherRequest } from '../requests/api/update-request.ts';
-import type { Silence } from '../requests/api/request-outcomes.ts';
+import type { QuorumFailure } from '../requests/api/request-outcomes.ts';
 import type { Refusal } from '../requests/api/write-validation.ts';
 
 export type Outcome = ChangeOutcome<unknown>;
@@ -113,7 +113,7 @@ export class PendingUpdate {
   readonly #ground: PendingGround;
   #byName: ReadonlyMap<string, NamedKey> | undefined;
   /** When the update was created, in monotonic time. */
-  readonly #beganAtMs: number;
+  readonly #startedAtMs: number;
   #deadlineMs: number;
   #hasWaitedForAnswer = false;
   /** True if the update has reached the limit on queueing time, so that its timeout is no longer extended. */
@@ -132,8 +132,8 @@ export class PendingUpdate {
     if (request.keys !== undefined && request.keys.length > 0) this.want(request.keys);
     this.isSolitary = purpose === 'settling' || request.isLatest === true;
     this.needsPrepare = this.isSolitary || this.retryOf.length > 0;
-    this.#beganAtMs = ground.clock.monotonicNow();
-    this.#deadlineMs = this.#beganAtMs + timeoutMs;
+    this.#startedAtMs = ground.clock.monotonicNow();
+    this.#deadlineMs = this.#startedAtMs + timeoutMs;
     this.#cancelTimer = ground.clock.startTimer(timeoutMs / 2, this.#onHalfTime.bind(this));
   }
 
@@ -184,7 +184,7 @@ export class PendingUpdate {
   /**
    * Returns the outcome of a failed update: `refused` if no proposal was sent, otherwise `unknown`, since the proposal may still be chosen.
    */
-  outcomeWithout({ code, message }: Refusal, silence?: Silence): Outcome {
+  outcomeWithout({ code, message }: Refusal, silence?: QuorumFailure): Outcome {
     const attempts = [...this.retryOf, ...this.attempts.map(({ dot }) => dot), ...this.committing];
     const cause = { code, ...(silence && { silence }) };
     if (attempts.length === 0)
@@ -215,7 +215,7 @@ export class PendingUpdate {
       long: limits.queueWaitMsMax - timeoutMs,
       own: Infinity,
     }[behind];
-    const fromMs = Math.min(nowMs, this.#beganAtMs + waitMsMax);
+    const fromMs = Math.min(nowMs, this.#startedAtMs + waitMsMax);
     this.#hasWaitedTooLong = fromMs < nowMs;
     this.#deadlineMs = Math.max(this.#deadlineMs, fromMs + timeoutMs);
   }
@@ -248,7 +248,7 @@ export class PendingUpdate {
       return;
     }
     const owners = [...new Set(this.records.map(ownersOf))].join(' and ');
-    const tookMs = nowMs - this.#beganAtMs;
+    const tookMs = nowMs - this.#startedAtMs;
     if (this.#hasWaitedTooLong) this.#ground.onQueueTimeout?.();
     const replicas = [...new Set(this.records.flatMap((key) => silentOwners(key, tookMs)))].toSorted();
     const silent = replicas.length === 0 ? '' : `no answer from ${replicas.join(', ')}; `;

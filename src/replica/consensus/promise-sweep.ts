@@ -40,7 +40,7 @@ export class PromiseSweep {
     const { requestTimeoutMs, heartbeatMs } = config.timing;
     const firstAfterMs = homes?.mustClearPromises === true ? heartbeatMs : requestTimeoutMs;
     const iterate = (signal: AbortSignal): Promise<number> => this.#sweep(signal);
-    const timing = { pauseAfterErrorMs: requestTimeoutMs, firstAfterMs };
+    const timing = { errorBackoffMs: requestTimeoutMs, initialDelayMs: firstAfterMs };
     this.#task = new BackgroundTask({ name: 'claims', clock, observer, iterate, ...timing });
   }
 
@@ -87,8 +87,8 @@ export class PromiseSweep {
    */
   #isDue(promise: StoredRecord, knownMs: number): boolean {
     const { placement, isUp, config, homes } = this.#nodeContext;
-    const owners = placement.owners(partitionOf(promise.token, placement.partitions)).filter(isUp);
-    const rank = owners.indexOf(config.id);
+    const replicaIds = placement.replicaIds(partitionOf(promise.token, placement.partitions)).filter(isUp);
+    const rank = replicaIds.indexOf(config.id);
     // No node starts updates of a key that is moving to another home region, so the first replica need not wait.
     const waits = homes?.of(promise).kind === 'moving' ? rank : rank + 1;
     return rank >= 0 && knownMs >= 2 * waits * config.timing.requestTimeoutMs;

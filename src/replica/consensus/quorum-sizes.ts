@@ -37,13 +37,13 @@ function majorityOf(owners: number): number {
  */
 export function agreedRead({ quorum: { n, r }, members }: Pick<NodeConfig, 'quorum' | 'members'>): {
   readonly copies: number;
-  readonly options: Pick<RequestOptions, 'r' | 'quorumMode' | 'ofRecord'>;
+  readonly options: Pick<RequestOptions, 'r' | 'quorumMode' | 'isRawRecord'>;
 } {
   const copies = Math.max(r, majorityOf(n));
   return {
     copies,
     options: {
-      ofRecord: true,
+      isRawRecord: true,
       ...(copies === r ? {} : { r: copies }),
       ...(members.length > n ? { quorumMode: 'strict' as const } : {}),
     },
@@ -73,5 +73,5 @@ export function graceAfterRefusal(
   { silentMs }: Pick<NodeContext, 'silentMs'>,
   awaited: Iterable<NodeId>,
 ): number {
-  return Math.max(replicaLimits.silentAnswerMs, graceMs - Math.min(...Array.from(awaited, silentMs)));
+  return Math.max(replicaLimits.silentPeerTimeoutMs, graceMs - Math.min(...Array.from(awaited, silentMs)));
 }

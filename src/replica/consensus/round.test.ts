@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
 
-import { jointOwners } from '../../core/ring/quorum.ts';
+import { jointReplicaSet } from '../../core/ring/quorum.ts';
 import { SiblingKeys } from '../../core/siblings/sibling-keys.ts';
 import { defaultTiming, type NodeId } from '../../core/config.ts';
 import { crc32 } from '../../core/bytes/crc32.ts';
@@ -111,10 +111,10 @@ class ScriptedOwners {
         onResult(fate === 'chosen' ? 'chosen' : 'missed');
       },
     } as unknown as PaxosPhases;
-    const holders = jointOwners(owners);
+    const holders = jointReplicaSet(owners);
     const options: RoundOptions = {
       phases: () => rounds,
-      holdersOf: () => holders,
+      replicaSetOf: () => holders,
       ownersOf,
       actor: 'n1.a',
       ledgers: {} as TransactionLedgers,

@@ -27,7 +27,7 @@
 import { append } from '../../core/append.ts';
 import { assert, errorCodeOf, errorMessageOf, StoreError } from '../../core/errors.ts';
 import type { MaybePromise } from '../../core/async/maybe-promise.ts';
-import { fewestOwners, type Holders } from '../../core/ring/quorum.ts';
+import { countJointly, type ReplicaSet } from '../../core/ring/quorum.ts';
 import { compareDots, type Dot } from '../../core/record/dot.ts';
 import type { RunPage } from '../../core/record/entry-run.ts';
 import { encodeIntent } from '../../core/record/write-intent.ts';
@@ -39,7 +39,12 @@ import type { HeldRecords } from '../../protocol/messages.ts';
 import type { NodeContext } from '../node-context.ts';
 import { replicaLimits } from '../replica-limits.ts';
 import type { ReadOutcome } from '../requests/api/request-outcomes.ts';
-import { clockIsAhead, keepsSiblings, refusalOf, type Refusal } from '../requests/api/write-validation.ts';
+import {
+  createClockAheadRefusal,
+  siblingsRefusal,
+  toRefusal,
+  type Refusal,
+} from '../requests/api/write-validation.ts';
 import type { TransactionLedgers } from '../transactions/transaction-ledgers.ts';
 import { canUseFastPath } from './accept-batch.ts';
 import {
@@ -69,7 +74,7 @@ import {
 export interface RoundOptions extends Pick<PendingGround, 'ownersOf'> {
   /** Returns the Paxos RPCs for the current replica placement. A round keeps using the placement that it started with. */
   readonly phases: () => PaxosPhases;
-  readonly holdersOf: (token: Token) => Holders;
+  readonly replicaSetOf: (token: Token) => ReplicaSet;
   readonly actor: string;
   readonly ledgers: TransactionLedgers;
   readonly leases: KeyLeases;
@@ -157,7 +162,7 @@ export class Round {
 
   #fail(error: unknown): RoundEnd {
     if (errorCodeOf(error) === 'INTERNAL') this.#onBug(error);
-    for (const change of this.#batch.pending) change.fail(refusalOf(error));
+    for (const change of this.#batch.pending) change.fail(toRefusal(error));
     return 'done';
   }
 
@@ -194,7 +199,7 @@ export class Round {
     const { length } = this.#batch.pending;
     if (length === 0) return 'done';
     // If there is a prepare phase, reserve dots for a full batch, since more updates may join during that phase.
-    const ballot = this.#mint(copies === undefined ? replicaLimits.changesPerRound : length, mode);
+    const ballot = this.#mint(copies === undefined ? replicaLimits.updatesPerRound : length, mode);
     // The tombstone GC watermark must stay below the timestamps of writes that are still in flight.
     this.#nodeContext.writesUnderWay.begin(ballot.dot.wallMs);
     this.#ballot = ballot;
@@ -221,14 +226,14 @@ export class Round {
       change.fail({ code: 'LIMIT_EXCEEDED', message });
     }
     for (const key of records) {
-      if (this.#nodeContext.siblingKeys.has(key)) change.fail(keepsSiblings);
+      if (this.#nodeContext.siblingKeys.has(key)) change.fail(siblingsRefusal);
       const problem = purpose === 'request' ? this.#options.problemWithHome(key) : undefined;
       if (problem !== undefined) change.fail(problem);
     }
   }
 
   #chooseMode(changes: readonly PendingUpdate[], records: Records): Ballot['mode'] {
-    const { holdersOf, leases } = this.#options;
+    const { replicaSetOf, leases } = this.#options;
     let mustWrite = records.length > 1;
     for (const change of changes) {
       if (change.needsPrepare) return 'prepared';
@@ -238,9 +243,9 @@ export class Round {
     if (mustWrite && records.some(leases.isContended)) return 'prepared';
     let mode: Ballot['mode'] = 'fast';
     for (const { token } of records) {
-      const holders = holdersOf(token);
-      if (canUseFastPath(this.#phases, holders)) continue;
-      if (mustWrite || !holders.owners.includes(this.#nodeContext.config.id)) return 'prepared';
+      const replicaSet = replicaSetOf(token);
+      if (canUseFastPath(this.#phases, replicaSet)) continue;
+      if (mustWrite || !replicaSet.replicaIds.includes(this.#nodeContext.config.id)) return 'prepared';
       mode = 'read-only';
     }
     return mode;
@@ -311,7 +316,7 @@ export class Round {
     const { nodeClock, config, clock } = this.#nodeContext;
     const time = nodeClock.mint(count);
     if (time === undefined) {
-      const { code, message } = clockIsAhead(config.id);
+      const { code, message } = createClockAheadRefusal(config.id);
       throw new StoreError(code, message);
     }
     const dot = { wallMs: time.wallMs, counter: time.counter + count - 1, actor: this.#options.actor };
@@ -339,12 +344,12 @@ export class Round {
   /** Runs the prepare phase. Resolves to the records for which a quorum promised. */
   async #prepare(records: Records, dot: Dot): Promise<readonly Part[]> {
     const { checksum, clock, observer } = this.#nodeContext;
-    const { holdersOf, leases } = this.#options;
+    const { replicaSetOf, leases } = this.#options;
     observer.count('agreement.rounds');
     const span = this.#span;
     const prepares = records.map(async (key): Promise<readonly Part[]> => {
       const prepare = encodeRecord({ key: key.source, dot }, checksum, key.token);
-      const promised = await this.#phases.prepare(prepare, holdersOf(key.token), span);
+      const promised = await this.#phases.prepare(prepare, replicaSetOf(key.token), span);
       if (promised === undefined) {
         this.#onRefused(key);
         return [];
@@ -367,10 +372,10 @@ export class Round {
    * updates that have not been proposed yet.
    */
   #onRefused(key: NamedKey): void {
-    const { holdersOf, leases, ownersOf } = this.#options;
+    const { replicaSetOf, leases, ownersOf } = this.#options;
     leases.note(key);
     const needed = Math.max(this.#phases.needed.toPrepare, this.#phases.needed.toAccept);
-    if (fewestOwners(holdersOf(key.token), this.#nodeContext.isUp) >= needed) return;
+    if (countJointly(replicaSetOf(key.token), this.#nodeContext.isUp) >= needed) return;
     const message = `no quorum: ${needed} replicas of the key must be up (${ownersOf(key)})`;
     for (const change of this.#batch.pending) {
       if (change.attempts.length === 0 && change.records.some(({ name }) => name === key.name))
@@ -527,7 +532,7 @@ export class Round {
   /** Sends the B+tree pages that do not fit in the accept RPCs. Resolves to the proposal with the remaining pages. */
   async #sendAhead(proposal: Proposal): Promise<Proposal> {
     const sent = proposal.decided.parts.map(({ part, added }) =>
-      this.#phases.sendAhead(added, this.#options.holdersOf(part.key.token)),
+      this.#phases.sendAhead(added, this.#options.replicaSetOf(part.key.token)),
     );
     return { ...proposal, pages: await Promise.all(sent) };
   }
@@ -648,8 +653,8 @@ export class Round {
         }
         if (--awaited === 0) onAll(worst);
       };
-      const holders = this.#options.holdersOf(key.token);
-      const accept = { record: intent ?? record, pages: pages?.[at++] ?? added, holders, span, onResult };
+      const replicaSet = this.#options.replicaSetOf(key.token);
+      const accept = { record: intent ?? record, pages: pages?.[at++] ?? added, replicaSet, span, onResult };
       this.#phases.accept(accept, mode === 'prepared' ? 'write' : 'change');
     }
   }

@@ -78,7 +78,7 @@ export class StabilityFloor {
     const { config, placement, clock, observer } = options.nodeContext;
     this.#members = [...config.members.map(({ id }) => id), ...options.removed];
     this.#owned = ownedPartitions(placement, config.id).map(({ partition }) => partition);
-    this.#led = this.#owned.filter((partition) => placement.owners(partition)[0] === config.id);
+    this.#led = this.#owned.filter((partition) => placement.replicaIds(partition)[0] === config.id);
     const owned = new Set(this.#owned);
     this.#foreign = Array.from({ length: placement.partitions }, (_, partition) => partition).filter(
       (partition) => !owned.has(partition),
@@ -89,10 +89,10 @@ export class StabilityFloor {
       clock,
       observer,
       iterate: (signal) => this.#iterate(signal),
-      pauseAfterErrorMs: floorMs,
+      errorBackoffMs: floorMs,
       // Just after startup, the other members may not have connected yet. An immediate attempt would report the floor as blocked, and the
       // next attempt would come a full interval later.
-      firstAfterMs: Math.min(floorMs, 2 * peerDownAfterMs),
+      initialDelayMs: Math.min(floorMs, 2 * peerDownAfterMs),
     });
   }
 
@@ -113,7 +113,7 @@ export class StabilityFloor {
     const partitions = this.#owned.map((partition) => ({
       partition,
       floorMs: store.floorOf(partition),
-      leader: nodeContext.placement.owners(partition)[0],
+      leader: nodeContext.placement.replicaIds(partition)[0],
       reason: this.#reasonOf(partition),
     }));
     return {
@@ -134,7 +134,7 @@ export class StabilityFloor {
    */
   #reasonOf(partition: number): string {
     const { nodeContext, silentMs } = this.#options;
-    const [leader = nodeContext.config.id] = nodeContext.placement.owners(partition);
+    const [leader = nodeContext.config.id] = nodeContext.placement.replicaIds(partition);
     if (leader === nodeContext.config.id) return this.task.lastError || (this.#reasons.get(partition) ?? '');
     if (nodeContext.isUp(leader)) return '';
     const target = floorTarget([{ node: leader, promiseMs: undefined, silentMs: silentMs(leader) }]);
@@ -183,9 +183,12 @@ export class StabilityFloor {
   }
 
   /** The replicas of a partition in all regions, starting with this region. */
-  #ownersOf(partition: number): readonly NodeId[] {
+  #replicasOf(partition: number): readonly NodeId[] {
     const { placement } = this.#options.nodeContext;
-    return [...placement.owners(partition), ...this.#regions.flatMap(({ ownersOf }) => ownersOf(partition))];
+    return [
+      ...placement.replicaIds(partition),
+      ...this.#regions.flatMap(({ replicasOf }) => replicasOf(partition)),
+    ];
   }
 
   #ask(id: NodeId, request: Parameters<typeof askUntilAborted>[2], signal: AbortSignal): Promise<CallResult> {
@@ -211,7 +214,7 @@ export class StabilityFloor {
       const some = higher.slice(from, from + replicaLimits.floorPartitionsPerRequest);
       const owners = await this.#askOwners(some, floorMs, signal);
       for (const partition of some) {
-        const answers = this.#ownersOf(partition).map((node) => ({
+        const answers = this.#replicasOf(partition).map((node) => ({
           node,
           state: ownerState(owners.get(node)?.get(partition)),
         }));
@@ -249,17 +252,17 @@ export class StabilityFloor {
     const { nodeContext, store, trees } = this.#options;
     const { config } = nodeContext;
     const timeoutMs = config.timing.requestTimeoutMs;
-    const ownersOf = new Map(partitions.map((partition) => [partition, this.#ownersOf(partition)]));
-    const owners = new Set([...ownersOf.values()].flat());
+    const ownersOf = new Map(partitions.map((partition) => [partition, this.#replicasOf(partition)]));
+    const replicaIds = new Set([...ownersOf.values()].flat());
     const states = new Map<NodeId, StatesOfOwner>();
-    const asked = [...owners].map(async (owner) => {
-      const shared = partitions.filter((partition) => ownersOf.get(partition)?.includes(owner));
+    const asked = [...replicaIds].map(async (replicaId) => {
+      const shared = partitions.filter((partition) => ownersOf.get(partition)?.includes(replicaId));
       const floors = shared.map((partition) => ({ partition, floorMs: store.floorOf(partition) }));
       const request = { kind: 'partition-sums', timeoutMs, upToMs, partitions: floors } as const;
       const reply: CallResult | HealingReply =
-        owner === config.id ? await trees.answer(request) : await this.#ask(owner, request, signal);
+        replicaId === config.id ? await trees.answer(request) : await this.#ask(replicaId, request, signal);
       if (reply.kind !== 'partition-sums' || reply.states.length !== shared.length) return;
-      states.set(owner, new Map(reply.states.map((state, index) => [shared[index] ?? -1, state])));
+      states.set(replicaId, new Map(reply.states.map((state, index) => [shared[index] ?? -1, state])));
     });
     await Promise.all(asked);
     return states;

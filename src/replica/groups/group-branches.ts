@@ -10,7 +10,7 @@ import { equalBytes } from '../../core/bytes/bytes.ts';
 import { allTokens } from '../../core/ring/token.ts';
 import { withPages } from '../pages/tree-pages.ts';
 import { replicaLimits } from '../replica-limits.ts';
-import { sumOfBranches } from '../requests/coordinator/coordinate-branches.ts';
+import { mergeBranches } from '../requests/coordinator/coordinate-branches.ts';
 import type { GroupRead, GroupScanOptions } from './group-scan.ts';
 import type { GroupTree } from './group-tree.ts';
 
@@ -37,13 +37,13 @@ export async function branchesInGroups(
     lists.push({ branches: [], isComplete: page.kind === 'page' && page.next === undefined });
   }
   const budget = { lookUps: lookUpsMax };
-  for (let at = 0; at < groups.length; at += replicaLimits.groupsReadAtOnce) {
-    const some = groups.slice(at, at + replicaLimits.groupsReadAtOnce);
+  for (let at = 0; at < groups.length; at += replicaLimits.groupsPerBatch) {
+    const some = groups.slice(at, at + replicaLimits.groupsPerBatch);
     for (const group of await Promise.all(some.map((key) => read(key, {})))) {
       lists.push(await branchesOf(group, nowMs, budget));
     }
   }
-  return sumOfBranches(lists);
+  return mergeBranches(lists);
 }
 
 async function branchesOf(group: GroupRead, nowMs: number, budget: { lookUps: number }): Promise<BranchList> {

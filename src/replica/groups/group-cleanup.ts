@@ -12,7 +12,7 @@ import { keyBytes } from '../../core/record/key-bytes.ts';
 import type { Partitioner } from '../../core/ring/partitioner.ts';
 import { replicaLimits } from '../replica-limits.ts';
 import { ofOneKey, type Change } from '../requests/api/update-request.ts';
-import type { KeyEntry, ScanPlace } from '../requests/api/request-outcomes.ts';
+import type { KeyEntry, ScanPosition } from '../requests/api/request-outcomes.ts';
 import { GroupTree } from './group-tree.ts';
 import type { RecordRequests } from './outside-keys.ts';
 
@@ -56,8 +56,8 @@ async function cleanUpAll(options: GroupCleanupOptions): Promise<boolean> {
   const tokens = keys.namedRecords.map((record) => partitioner.tokenOf(record));
   const filter = { prefixes: [], hasTags: keys.hasTags, tokens };
   let isDone = true;
-  for (let from: ScanPlace | undefined = { high: 0, low: 0 }; from !== undefined;) {
-    const page = await records.scan({ from, limit: replicaLimits.groupsReadAtOnce, filter });
+  for (let from: ScanPosition | undefined = { high: 0, low: 0 }; from !== undefined;) {
+    const page = await records.scan({ from, limit: replicaLimits.groupsPerBatch, filter });
     if (page.kind !== 'page') return false;
     const cleaned = await Promise.all(page.entries.filter(isKept).map(({ key }) => cleanUp(options, key)));
     isDone &&= !cleaned.includes(false);

@@ -54,7 +54,7 @@ export async function* keysOfGroup(record: StoredRecord, pages: TreePages): Asyn
   for (let after: Uint8Array | undefined; ;) {
     const read = await withPages(pages, () => {
       const tree = treeIn(record, pages);
-      const listed = tree.keysAfter(after, replicaLimits.groupsReadAtOnce);
+      const listed = tree.keysAfter(after, replicaLimits.groupsPerBatch);
       const contents = listed.flatMap(({ key }): KeyContent[] => {
         const held = tree.held(key, 0);
         if (held === undefined) return [];

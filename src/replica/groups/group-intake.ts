@@ -25,7 +25,7 @@ import type { ClusterRecord } from '../../core/ring/cluster-record.ts';
 import { allTokens } from '../../core/ring/token.ts';
 import type { Observer } from '../../ports/observer.ts';
 import type { MembersApi, NodeApi } from '../node-api.ts';
-import type { KeyEntry, ScanPlace } from '../requests/api/request-outcomes.ts';
+import type { KeyEntry, ScanPosition } from '../requests/api/request-outcomes.ts';
 import { replicaLimits } from '../replica-limits.ts';
 import type { OutsideKeys } from './outside-keys.ts';
 
@@ -58,7 +58,7 @@ interface Pass {
   readonly isSettled: boolean;
   /** The filter of each remaining scan; undefined for a full scan. `from` is the position in the current scan. */
   readonly scans: (KeyFilter | undefined)[];
-  from: ScanPlace;
+  from: ScanPosition;
   found: number;
   /** Keys that failed to migrate and will be retried. */
   failed: readonly OutsideKey[];
@@ -87,11 +87,11 @@ export class GroupIntake {
     const isDone = groups === undefined || keys.isWhole;
     if (record.next !== undefined || !isFirst() || (isDone && !mayBegin)) {
       // Poll more often while the configured groups are not enabled yet, because clients of a new cluster are waiting for them.
-      return isWanted ? replicaLimits.intakePauseMs : replicaLimits.intakeRestMs;
+      return isWanted ? replicaLimits.migrationPauseMs : replicaLimits.migrationIdleMs;
     }
     if (mayBegin) {
       await this.#set({ groups: wanted });
-      return replicaLimits.intakePauseMs;
+      return replicaLimits.migrationPauseMs;
     }
     // More keys to migrate can appear while writes from before the groups were enabled are in flight. They can also appear if a removed
     // member returns to hand over its data.
@@ -100,21 +100,21 @@ export class GroupIntake {
     // While old writes may still arrive or a record is corrupt, no pass can be the final one. Scans are slow, so do not repeat a successful
     // pass in that state.
     const isClean = this.#cleanUnder === settings;
-    if (isClean && ((await hasUnreadable()) || !wasSettled)) return replicaLimits.intakeRestMs;
+    if (isClean && ((await hasUnreadable()) || !wasSettled)) return replicaLimits.migrationIdleMs;
     const pass =
       this.#pass?.version === record.version ? this.#pass : newPass(record, { isSettled: wasSettled });
     this.#pass = pass;
     const isFinished = await this.#advance(pass, { isSettled: pass.isSettled && wasSettled });
     const hasMetUnreadable = pass.hasMetUnreadable || (await hasUnreadable());
     pass.hasMetUnreadable = hasMetUnreadable;
-    if (!isFinished) return replicaLimits.intakeRestMs;
+    if (!isFinished) return replicaLimits.migrationIdleMs;
     this.#cleanUnder = settings;
     const isFinal = pass.found === 0 && pass.isSettled && wasSettled && !hasMetUnreadable;
     // Mark the groups as complete only if the settings are unchanged, since new settings may require more keys to be migrated. Keep the
     // final pass, so that a failed update of the cluster record can be retried without another scan.
     if (isFinal && groups !== undefined) await this.#set({ wholeGroups: groups }, record);
     else this.#pass = undefined;
-    return replicaLimits.intakePauseMs;
+    return replicaLimits.migrationPauseMs;
   }
 
   async #set(settings: SharedSettings, from?: ClusterRecord): Promise<void> {
@@ -129,7 +129,7 @@ export class GroupIntake {
   /** Continues a pass. Resolves to true if all its scans have finished and every key that they found has been migrated. */
   async #advance(pass: Pass, { isSettled }: { readonly isSettled: boolean }): Promise<boolean> {
     const { records, outside, observer } = this.#options;
-    const limit = replicaLimits.groupsReadAtOnce;
+    const limit = replicaLimits.groupsPerBatch;
     const migrate = async (keys: readonly OutsideKey[]): Promise<readonly OutsideKey[]> => {
       const problems = await Promise.all(keys.map(({ group, key }) => outside.takeIn(group, key, isSettled)));
       return keys.filter((_, at) => problems[at] !== undefined);

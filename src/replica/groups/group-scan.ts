@@ -19,7 +19,7 @@ import type {
   ReadOutcome,
   RequestOptions,
   ScanOutcome,
-  ScanPlace,
+  ScanPosition,
   ScanRequest,
 } from '../requests/api/request-outcomes.ts';
 import { restIsAway, withPages, type TreePages } from '../pages/tree-pages.ts';
@@ -58,7 +58,7 @@ export class GroupScan {
   }
 
   async page(request: ScanRequest): Promise<ScanOutcome> {
-    const { from, limit, cutsGroups = false, countsGroupsAbove = Infinity, startInGroup } = request;
+    const { from, limit, splitsGroups = false, summarizesGroupsAbove = Infinity, startInGroup } = request;
     const { expiringFromMs } = request;
     const { records, keys, partitioner } = this.#options;
     const prefix = request.prefix?.length === 0 ? undefined : request.prefix?.subarray(0, limits.keyBytesMax);
@@ -72,33 +72,33 @@ export class GroupScan {
     if (page.kind !== 'page' || !keys.isAny) return page;
     if (!hasSameGroups(filter, filterNow())) return await this.page(request);
     const entries: KeyEntry[] = [];
-    for (let at = 0; at < page.entries.length; at += replicaLimits.groupsReadAtOnce) {
-      const some = page.entries.slice(at, at + replicaLimits.groupsReadAtOnce);
+    for (let at = 0; at < page.entries.length; at += replicaLimits.groupsPerBatch) {
+      const some = page.entries.slice(at, at + replicaLimits.groupsPerBatch);
       for (const { entry, group } of await this.#readEach(some, request)) {
         const place = partitioner.tokenOf(entry.key);
-        if (cutsGroups && entries.length >= limit) return { kind: 'page', entries, next: place };
+        if (splitsGroups && entries.length >= limit) return { kind: 'page', entries, next: place };
         if (group === undefined) {
           entries.push(entry);
           continue;
         }
         if (group.kind !== 'read')
           return entries.length === 0 ? group : { kind: 'page', entries, next: place };
-        if (group.tree.length > countsGroupsAbove) {
-          entries.push({ ...entry, keysOfGroup: group.tree.length });
+        if (group.tree.length > summarizesGroupsAbove) {
+          entries.push({ ...entry, groupKeyCount: group.tree.length });
           continue;
         }
         // The group has become empty since the scan listed it.
         if (group.tree.length === 0) continue;
-        const behind = compareTokens(from, place) === 0 ? from.behind : undefined;
+        const behind = compareTokens(from, place) === 0 ? from.afterKey : undefined;
         const start = behind ?? startInGroup?.(group.tree.length);
-        const left = cutsGroups ? limit - entries.length : Infinity;
+        const left = splitsGroups ? limit - entries.length : Infinity;
         const listed = await listKeys(group, { start, prefix }, left);
         if (listed === undefined)
           return { kind: 'unavailable', ...restIsAway, answered: group.answered, required: group.required };
         entries.push(...listed.keys.map((key) => entryOf(key, entry, place)));
         const last = listed.keys.at(-1);
         if (listed.isCut && last !== undefined) {
-          return { kind: 'page', entries, next: { ...place, behind: last.key } };
+          return { kind: 'page', entries, next: { ...place, afterKey: last.key } };
         }
       }
     }
@@ -141,7 +141,7 @@ async function listKeys(
 ): Promise<{ readonly keys: readonly ListedKey[]; readonly isCut: boolean } | undefined> {
   const keys: ListedKey[] = [];
   for (;;) {
-    const count = Math.min(limit - keys.length, replicaLimits.keysListedAtOnce);
+    const count = Math.min(limit - keys.length, replicaLimits.keysPerListBatch);
     const last = keys.at(-1)?.key ?? start;
     const found = await withPages(pages, () => {
       if (prefix === undefined) return tree.keysAfter(last, count + 1);
@@ -157,10 +157,10 @@ async function listKeys(
 }
 
 function entryOf({ key, expiresAtMs }: ListedKey, { digest }: KeyEntry, place: Token): KeyEntry {
-  return { key, digest: { ...digest, tombstone: false, expiresAtMs }, place };
+  return { key, digest: { ...digest, tombstone: false, expiresAtMs }, groupToken: place };
 }
 
 /** The position of a key in a scan: the token of its group if it has one, otherwise its own token. */
-export function placeOfEntry({ key, place }: KeyEntry, partitioner: Partitioner): ScanPlace {
-  return place ?? partitioner.tokenOf(key);
+export function placeOfEntry({ key, groupToken }: KeyEntry, partitioner: Partitioner): ScanPosition {
+  return groupToken ?? partitioner.tokenOf(key);
 }

@@ -226,7 +226,7 @@ export class GroupTree {
     const edits = new Map<string, KeyEdit>();
     // Remove expired entries only after the migration, because keys that are being migrated also look expired.
     const isWhole = mayBeOutside === undefined;
-    const expiredMax = changes.length + replicaLimits.expiredPerChange;
+    const expiredMax = changes.length + replicaLimits.expiredPerUpdate;
     for (const { key } of isWhole ? this.#tree.expired(nowMs, expiredMax) : []) {
       edits.set(keyText(keyBytes(key)), { key });
     }
@@ -249,7 +249,7 @@ export class GroupTree {
    * argument is the record's current value.
    */
   cleaned({ expiresAtMs }: HeldValue, nowMs: number): Change {
-    const expired = this.#tree.expired(nowMs, replicaLimits.expiredPerChange);
+    const expired = this.#tree.expired(nowMs, replicaLimits.expiredPerUpdate);
     if (expired.length === 0 && expiresAtMs === this.#tree.endsAtMs) return { kind: 'keep' };
     return this.#changeTo(this.#tree.edit(expired.map(({ key }) => ({ key }))));
   }

@@ -23,7 +23,7 @@ import {
   type KeyChange,
 } from '../requests/api/update-request.ts';
 import { writeToldTo, type WriteRequest } from '../requests/api/client-request.ts';
-import { problemWithVersion, refusalOf } from '../requests/api/write-validation.ts';
+import { validateVersion, toRefusal } from '../requests/api/write-validation.ts';
 
 /** Measures how long writes are queued, and counts the writes that time out in the queue. */
 export interface QueueClock {
@@ -59,7 +59,7 @@ export class GroupWrites {
     const queues = this.#queues.get(name) ?? new Map<object, QueuedWrite[]>();
     const queuedAtMs = this.#options.clock.nowMs();
     for (const write of writes) {
-      const problem = problemWithVersion({ valueBytesMax: this.#options.valueBytesMax() }, write);
+      const problem = validateVersion({ valueBytesMax: this.#options.valueBytesMax() }, write);
       if (problem !== undefined) {
         write.onOutcome({ kind: 'refused', ...problem });
         continue;
@@ -110,7 +110,7 @@ export class GroupWrites {
         client,
         timeoutMs: first.options?.timeoutMs,
       })
-      .catch((error: unknown) => ({ kind: 'refused', ...refusalOf(error) }) as const);
+      .catch((error: unknown) => ({ kind: 'refused', ...toRefusal(error) }) as const);
     for (const [index, write] of writes.entries()) write.onOutcome(outcomeOf(outcome, index));
   }
 }

@@ -67,7 +67,7 @@ async function keysAt(node: NodeApi, limit: number): Promise<string[]> {
     const page: Awaited<ReturnType<NodeApi['scan']>> = await node.scan({
       from: pages === 0 ? { high: 0, low: 0 } : from,
       limit,
-      cutsGroups: true,
+      splitsGroups: true,
     });
     assert.ok(page.kind === 'page');
     assert.ok(page.entries.length <= limit);
@@ -466,10 +466,10 @@ test(
   'a scan that only counts gets one entry for a large group',
   playedAfterMigration(async ({ node }) => {
     for (const name of ['{a}1', '{a}2', '{a}3', '{b}1']) await put(node(1), name, 'x');
-    const page = await node(2).scan({ from: { high: 0, low: 0 }, limit: 100, countsGroupsAbove: 2 });
+    const page = await node(2).scan({ from: { high: 0, low: 0 }, limit: 100, summarizesGroupsAbove: 2 });
     assert.ok(page.kind === 'page');
     const found = new Map(
-      page.entries.map(({ key, keysOfGroup }) => [decoder.decode(key), keysOfGroup ?? 'a key']),
+      page.entries.map(({ key, groupKeyCount }) => [decoder.decode(key), groupKeyCount ?? 'a key']),
     );
     assert.deepEqual(
       found,

@@ -14,8 +14,8 @@ import type {
   ReadRequest,
   WriteRequest,
 } from '../requests/api/client-request.ts';
-import type { ReadMemory, ReadOutcome, RequestOptions } from '../requests/api/request-outcomes.ts';
-import { refusalOf } from '../requests/api/write-validation.ts';
+import type { ReadMemoryBudget, ReadOutcome, RequestOptions } from '../requests/api/request-outcomes.ts';
+import { toRefusal } from '../requests/api/write-validation.ts';
 import type { GroupWrites } from './group-writes.ts';
 import type { KeysRead, readTogether } from './snapshot-read.ts';
 
@@ -85,7 +85,7 @@ export class GroupedRequests implements ClientRequests {
     try {
       outcomes = await this.#readAll(reads);
     } catch (error) {
-      const problem = { kind: 'unavailable', ...refusalOf(error), answered: 0, required: 0 } as const;
+      const problem = { kind: 'unavailable', ...toRefusal(error), answered: 0, required: 0 } as const;
       outcomes = reads.map(() => problem);
     }
     for (const [index, request] of reads.entries()) {
@@ -106,7 +106,7 @@ export class GroupedRequests implements ClientRequests {
     });
     if (view.kind === 'unavailable') return reads.map(() => view);
     const { pages, answered, required } = view;
-    let refusal: ReturnType<ReadMemory['admit']>;
+    let refusal: ReturnType<ReadMemoryBudget['admit']>;
     let isLarge = false;
     const load = async (): Promise<boolean> => {
       const bytes = pages?.bytes ?? 0;
@@ -150,6 +150,6 @@ function keyIn({ held: valueOf, pagesOf, answered, required }: KeysRead, key: Ui
   } catch (error) {
     if (error instanceof MissingPages)
       return { kind: 'unavailable' as const, ...restIsAway, answered, required };
-    return { kind: 'unavailable', ...refusalOf(error), answered, required };
+    return { kind: 'unavailable', ...toRefusal(error), answered, required };
   }
 }

@@ -17,7 +17,7 @@ import {
   type KeyChange,
   type KeysToChange,
 } from '../requests/api/update-request.ts';
-import { problemWithChange, type Refusal } from '../requests/api/write-validation.ts';
+import { validateMutation, type Refusal } from '../requests/api/write-validation.ts';
 import type { GroupTree } from './group-tree.ts';
 import { OutsideDoubts, type OutsideKeys } from './outside-keys.ts';
 
@@ -191,7 +191,7 @@ export class KeysInRecords {
       const each = request.hasOthers ? this.#atHome(moved, group?.record ?? moved.key) : moved;
       if (group === undefined) ofRecords.push(each);
       else if (ofGroups.get(group)?.push(each) === undefined) ofGroups.set(group, [each]);
-      const problem = problemWithChange(request.groups.config(), each.change);
+      const problem = validateMutation(request.groups.config(), each.change);
       if (problem !== undefined) throw new StoreError(problem.code, problem.message);
     }
     for (const [group, own] of ofGroups) {

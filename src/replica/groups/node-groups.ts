@@ -81,8 +81,8 @@ export class NodeGroups extends GroupedKeys {
       clock,
       observer,
       iterate: () => cleanup.iterate().then(() => intake.iterate()),
-      pauseAfterErrorMs: replicaLimits.intakeRestMs,
-      firstAfterMs: replicaLimits.intakePauseMs,
+      errorBackoffMs: replicaLimits.migrationIdleMs,
+      initialDelayMs: replicaLimits.migrationPauseMs,
     });
   }
 

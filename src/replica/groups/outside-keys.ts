@@ -310,7 +310,7 @@ export function valueRead(
  * larger.
  */
 function entriesFrom(tree: PageTree, start: number, bytesMax: number): readonly Entry[] {
-  const entries = tree.slice(start, start + replicaLimits.entriesCopiedAtOnce);
+  const entries = tree.slice(start, start + replicaLimits.entriesPerCopyBatch);
   const bytesOf = ({ key, value }: (typeof entries)[number]): number =>
     key.length + ('length' in value ? value.length : 0);
   const copied = entries.slice(0, countWithin(entries, bytesMax, bytesOf));

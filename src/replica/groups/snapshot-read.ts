@@ -40,7 +40,7 @@ const tooMany: Unavailable = {
   code: 'LIMIT_EXCEEDED',
   answered: 0,
   required: 0,
-  message: `too many keys in an atomic read: the limit is ${replicaLimits.recordsReadTogetherMax}, and all keys in the same key group count as one`,
+  message: `too many keys in an atomic read: the limit is ${replicaLimits.snapshotRecordsMax}, and all keys in the same key group count as one`,
 };
 
 export async function readTogether(
@@ -54,7 +54,7 @@ export async function readTogether(
     lookTwice([...wanted.values()], { read, pause }, () => records.wallNow() < untilMs);
   for (const record of known) {
     want(record);
-    if (wanted.size > replicaLimits.recordsReadTogetherMax) return tooMany;
+    if (wanted.size > replicaLimits.snapshotRecordsMax) return tooMany;
   }
   const first = await look();
   if ('kind' in first) return first;
@@ -114,12 +114,12 @@ async function lookTwice(
   { read, pause }: Pick<ReadingOptions, 'read' | 'pause'>,
   hasTime: () => boolean,
 ): Promise<readonly Found[] | Unavailable> {
-  if (keys.length > replicaLimits.recordsReadTogetherMax) return tooMany;
+  if (keys.length > replicaLimits.snapshotRecordsMax) return tooMany;
   const look = async (): Promise<readonly ReadOutcome[]> => {
     const outcomes: ReadOutcome[] = [];
     while (outcomes.length < keys.length) {
       if (outcomes.length > 0) await pause?.();
-      const next = keys.slice(outcomes.length, outcomes.length + replicaLimits.recordsReadAtOnce);
+      const next = keys.slice(outcomes.length, outcomes.length + replicaLimits.snapshotBatchRecords);
       const part = await Promise.all(next.map(read));
       outcomes.push(...part);
       if (part.some(({ kind }) => kind === 'unavailable')) break;

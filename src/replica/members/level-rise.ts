@@ -53,13 +53,13 @@ const foundersWaitMs = 1_000;
 
 export class LevelRise {
   readonly #options: LevelRiseOptions;
-  readonly #beganAtMs: number;
+  readonly #startedAtMs: number;
   /** The earliest time for the next attempt to raise the level, in monotonic time. */
   #triesAgainAtMs = Number.NEGATIVE_INFINITY;
 
   constructor(options: LevelRiseOptions) {
     this.#options = options;
-    this.#beganAtMs = options.clock.monotonicNow();
+    this.#startedAtMs = options.clock.monotonicNow();
   }
 
   /** True if it is time to try raising the level. */
@@ -127,7 +127,7 @@ export class LevelRise {
   #membersBehind(record: ClusterRecord): readonly NodeId[] {
     const { clock, spokenBy } = this.#options;
     const { members, level } = record;
-    const hasWaited = clock.monotonicNow() - this.#beganAtMs >= foundersWaitMs;
+    const hasWaited = clock.monotonicNow() - this.#startedAtMs >= foundersWaitMs;
     const unheard = hasWaited && this.#isFounding(record) ? latestLevel : 0;
     return members.map(({ id }) => id).filter((id) => (spokenBy(id) ?? unheard) <= level);
   }

@@ -174,8 +174,8 @@ test('a write in flight during a placement change is stored first, and sent agai
     // n2 has acknowledged the write when the owners change, and n1 itself does so later.
     for (const [index, node] of nodes.entries()) node.ms = index === 1 ? 0 : 150;
     const stamps: Dot[] = [];
-    const onStamped = (dot: Dot): void => void stamps.push(dot);
-    const writing = stage.node(1).put({ key: keyOf(1), value: someValue, onStamped });
+    const onDotAssigned = (dot: Dot): void => void stamps.push(dot);
+    const writing = stage.node(1).put({ key: keyOf(1), value: someValue, onDotAssigned });
     await stage.world.sleep(second / 100);
     assert.deepEqual(
       nodes.map(({ begun, finished }) => begun - finished),

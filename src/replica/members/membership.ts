@@ -209,7 +209,7 @@ export class Membership {
     if (this.#stopping.signal.aborted || this.#hasMajority()) return;
     const nowMs = clock.monotonicNow();
     this.#strangerSinceMs ??= nowMs;
-    if (nowMs - this.#strangerSinceMs < replicaLimits.strangerGraceMs) return;
+    if (nowMs - this.#strangerSinceMs < replicaLimits.rejectionGraceMs) return;
     this.#stopping.abort();
     onGone(reason);
   }
@@ -227,17 +227,17 @@ export class Membership {
    */
   async change(edit: RecordEdit): Promise<ClusterRecord> {
     const { config, clock, random } = this.#options;
-    const beganMs = clock.monotonicNow();
+    const startedAtMs = clock.monotonicNow();
     const isLate = (): boolean => {
       const { recordRoundsMsMax } = replicaLimits;
       // A successful competing change shows that a majority is available, so it restarts the timeout.
-      const aliveMs = Math.max(beganMs, this.#servedSinceMs);
-      return clock.monotonicNow() >= Math.min(aliveMs + recordRoundsMsMax, beganMs + changeMsMax);
+      const aliveMs = Math.max(startedAtMs, this.#servedSinceMs);
+      return clock.monotonicNow() >= Math.min(aliveMs + recordRoundsMsMax, startedAtMs + changeMsMax);
     };
     // The records proposed so far. A proposal with an unknown outcome may still be chosen in a later round, by any member.
     const tried = new Set<string>();
     for (let failures = 0; ; failures++) {
-      let [startMs, { signal }] = [beganMs, this.#superseded];
+      let [startMs, { signal }] = [startedAtMs, this.#superseded];
       const attempt = this.#proposing.then(async () => {
         [startMs, { signal }] = [clock.monotonicNow(), this.#superseded];
         return isLate() ? undefined : await this.#propose(edit, tried);
@@ -462,7 +462,7 @@ export class Membership {
     ids.delete(this.#options.voter.id);
     const told = [...ids].map((id) => this.#ask(id, { step: 'tell', record }));
     // Switching cancels this node's in-flight RPCs, so notify the other members first.
-    await Promise.race([Promise.all(told), sleep(this.#options.clock, replicaLimits.recordToldMs)]);
+    await Promise.race([Promise.all(told), sleep(this.#options.clock, replicaLimits.recordBroadcastWaitMs)]);
     await this.#learn(record);
   }
 

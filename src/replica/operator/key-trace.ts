@@ -82,10 +82,10 @@ export class KeyTracer {
     const { placement, clock } = this.#nodeContext;
     const token = this.#nodeContext.partitioner.tokenOf(key);
     const partition = partitionOf(token, placement.partitions);
-    const owners = placement.owners(partition);
+    const replicaIds = placement.replicaIds(partition);
     const wallMs = clock.wallNow();
     const nodes = await Promise.all([
-      ...owners.map((id) => this.#ask(id, 'owner', key)),
+      ...replicaIds.map((id) => this.#ask(id, 'owner', key)),
       ...placement.fallbacks(partition).map((id) => this.#ask(id, 'fallback', key)),
     ]);
     const newest = newestOf(nodes);

@@ -55,7 +55,7 @@ export class NodeInspection implements LocalInspection {
       return { changed: true };
     }
     const { changed } = await this.#store.merge(record);
-    if (changed) replica.noteArrival(record, replica.arrivals.originOf('inspection', config.id));
+    if (changed) replica.recordArrival(record, replica.arrivals.encodeOrigin('inspection', config.id));
     return { changed };
   }
 

@@ -3,7 +3,7 @@
 import { durationText } from '../../core/text/format-duration.ts';
 import type { NodeConfig, NodeId } from '../../core/config.ts';
 import { isGoing, type ClusterRecord } from '../../core/ring/cluster-record.ts';
-import { presentOwners, type PlacementTable } from '../../core/ring/placement.ts';
+import { currentReplicas, type PlacementTable } from '../../core/ring/placement.ts';
 import { partitionOf, textOfToken, type Token } from '../../core/ring/token.ts';
 import type { NodeCondition } from '../../protocol/messages.ts';
 import type { Store, StoreStatus } from '../../storage/store.ts';
@@ -22,8 +22,8 @@ export function ringStatusOf({ config, placement }: Terms): RingStatus {
   const counts = new Map<NodeId, number>(config.members.map((member) => [member.id, 0]));
   const firstOwners: NodeId[] = [];
   for (let partition = 0; partition < partitions; partition++) {
-    const owners = presentOwners(placement, partition);
-    for (const owner of owners) counts.set(owner, (counts.get(owner) ?? 0) + 1);
+    const owners = currentReplicas(placement, partition);
+    for (const replicaId of owners) counts.set(replicaId, (counts.get(replicaId) ?? 0) + 1);
     firstOwners.push(...owners.slice(0, 1));
   }
   const partitionsPerNode = [...counts].map(([id, owned]) => ({ id, partitions: owned }));
@@ -35,7 +35,7 @@ export function keyPlacementOf(token: Token, placement: PlacementTable): KeyPlac
   return {
     token: textOfToken(token),
     partition,
-    owners: placement.owners(partition),
+    owners: placement.replicaIds(partition),
     fallbacks: placement.fallbacks(partition),
   };
 }

@@ -7,8 +7,8 @@
  */
 
 import type { NodeConfig, NodeId } from '../../core/config.ts';
-import { fewestOwners } from '../../core/ring/quorum.ts';
-import { holdersIn, type PlacementTable } from '../../core/ring/placement.ts';
+import { countJointly } from '../../core/ring/quorum.ts';
+import { getReplicaSet, type PlacementTable } from '../../core/ring/placement.ts';
 
 export interface Readiness {
   /** True if clients should use this node. Stays true when disks are full, because writes would then fail through any other node too. */
@@ -42,13 +42,13 @@ export function readinessOf(options: ReadinessOptions): Readiness {
   const takers = new Set(up.filter(takesRecords));
   let [vouchingMin, ownersUpMin, takingOwnersMin] = [config.quorum.n, config.quorum.n, config.quorum.n];
   for (let partition = 0; partition < placement.partitions; partition++) {
-    const holders = holdersIn(placement, partition);
-    const vouching = holders.before.filter((owner) => isUp(owner) && vouches(owner, partition));
+    const holders = getReplicaSet(placement, partition);
+    const vouching = holders.before.filter((replicaId) => isUp(replicaId) && vouches(replicaId, partition));
     vouchingMin = Math.min(vouchingMin, vouching.length);
-    ownersUpMin = Math.min(ownersUpMin, fewestOwners(holders, isUp));
+    ownersUpMin = Math.min(ownersUpMin, countJointly(holders, isUp));
     takingOwnersMin = Math.min(
       takingOwnersMin,
-      fewestOwners(holders, (owner) => takers.has(owner)),
+      countJointly(holders, (replicaId) => takers.has(replicaId)),
     );
   }
   const { n, r, w } = config.quorum;

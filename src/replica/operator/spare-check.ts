@@ -115,8 +115,8 @@ export class SpareCheck {
       .then((reply) => ({ reply, tookMs: clock.monotonicNow() - askedAtMs }));
     const owned = ownedPartitions(placement, peer).map(({ partition }) => ({ partition, floorMs: 0 }));
     let doubted = 0;
-    for (let from = 0; from < owned.length; from += replicaLimits.treePartitionsPerRequest) {
-      const partitions = owned.slice(from, from + replicaLimits.treePartitionsPerRequest);
+    for (let from = 0; from < owned.length; from += replicaLimits.merklePartitionsPerRequest) {
+      const partitions = owned.slice(from, from + replicaLimits.merklePartitionsPerRequest);
       const request = { kind: 'partition-sums', timeoutMs, upToMs: undefined, partitions } as const;
       const reply = await calls.askOne(peer, request, timeoutMs);
       if (reply.kind !== 'partition-sums') return [`${peer} is not responding`];

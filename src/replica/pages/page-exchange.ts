@@ -108,12 +108,14 @@ export class PageExchange implements PageSources {
   #sources(tree: TreeName): readonly Source[] {
     const { config, placement, isUp, removed, calls, beyond } = this.#options;
     const partition = partitionOf(tokenOfTree(tree), placement.partitions);
-    const owners = placement.owners(partition);
-    const others = [...config.members.map(({ id }) => id), ...removed].filter((id) => !owners.includes(id));
-    const here = [...owners, ...others].filter((id) => id !== config.id && isUp(id));
+    const replicaIds = placement.replicaIds(partition);
+    const others = [...config.members.map(({ id }) => id), ...removed].filter(
+      (id) => !replicaIds.includes(id),
+    );
+    const here = [...replicaIds, ...others].filter((id) => id !== config.id && isUp(id));
     const far = (beyond?.heard ?? []).flatMap((region) =>
       region
-        .ownersOf(partition)
+        .replicasOf(partition)
         .filter((id) => beyond?.isUp(id) === true)
         .map((peer) => ({ peer, calls: region.calls })),
     );

@@ -54,7 +54,7 @@ function recordAt({ version }: StoredRecord, wallMs: number): StoredRecord {
   return encodeRecord({ key, dot, value: version.value, history, isTree: true }, crc32, murmur3);
 }
 
-const owner = { owns: () => true, isArriving: () => false };
+const owner = { owns: () => true, isReceivingTree: () => false };
 
 async function sweep(
   store: LogStore,
@@ -73,7 +73,7 @@ function sweepOf(
     replica = owner,
   }: {
     readonly meanwhile?: () => Promise<unknown>;
-    readonly replica?: Pick<Replica, 'owns' | 'isArriving'>;
+    readonly replica?: Pick<Replica, 'owns' | 'isReceivingTree'>;
   } = {},
 ): PageSweep {
   const clock = {
@@ -160,7 +160,7 @@ test('pages from below the stability floor are kept while their version comes', 
     checksum: crc32,
   });
   const replica: Replica = replicaOn(store, { trees });
-  assert.deepEqual(await replica.takeOver(runOf([root], crc32), { origin: 0, path: 'return' }), []);
+  assert.deepEqual(await replica.putDurably(runOf([root], crc32), { origin: 0, path: 'return' }), []);
   assert.ok(sweeps > 0);
   assert.deepEqual(store.pages.held(), giver.pages.held());
 });

@@ -84,8 +84,8 @@ export class PageSweep {
       clock,
       observer,
       iterate,
-      pauseAfterErrorMs: lookMs,
-      firstAfterMs: lookMs,
+      errorBackoffMs: lookMs,
+      initialDelayMs: lookMs,
     });
   }
 
@@ -132,13 +132,13 @@ export class PageSweep {
     const token = tokenOfTree(tree);
     const partition = partitionOf(token, placement.partitions);
     if (replica.owns(token) && !this.#vouchesFor(partition)) return 'next-sweep';
-    const { records } = await this.#store.readTokens([token], replicaLimits.treeRecordsBytesPerReply);
+    const { records } = await this.#store.readTokens([token], replicaLimits.recordBytesPerReply);
     // Keep all pages if a record is unreadable, since it may refer to any of them.
     if ((await this.#store.listDamaged({ first: token, last: token }, 1)).length > 0) return 'next-sweep';
     const root = records.find((record) => isRootOf(record, tree));
     // Keep the pages of a tree that is still being received. They arrive before the root record, and may be older than the tombstone GC
     // watermark.
-    if (root === undefined && replica.isArriving(tree)) return 'next-sweep';
+    if (root === undefined && replica.isReceivingTree(tree)) return 'next-sweep';
     if (!replica.owns(token)) {
       // This node is no longer a replica of the key. Once the record has been handed over, the new replicas have the pages.
       if (records.length === 0) await this.#store.pages.forget(tree, { live: [], until: endOf(Infinity) });
@@ -198,7 +198,7 @@ export class PageSweep {
   }
 
   async #holds(written: StoredRecord): Promise<boolean> {
-    const { records } = await this.#store.readTokens([written.token], replicaLimits.treeRecordsBytesPerReply);
+    const { records } = await this.#store.readTokens([written.token], replicaLimits.recordBytesPerReply);
     return records.some((record) => record.hasKey(written.key) && compareDots(record, written) >= 0);
   }
 }

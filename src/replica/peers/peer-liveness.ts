@@ -8,7 +8,7 @@ import type { Observer } from '../../ports/observer.ts';
 import type { PeerIdentity, Transport } from '../../ports/transport.ts';
 import type { NodeCondition } from '../../protocol/messages.ts';
 import type { Membership } from '../members/membership.ts';
-import type { NodeNaming } from '../naming/node-naming.ts';
+import type { MasterTracker } from '../advertised-node/master-tracker.ts';
 import type { NodeOptions } from '../node-options.ts';
 import { peersOf, type LastingParts, type Tenure, type Terms } from '../tenure.ts';
 import { Heartbeat, type Pong } from './liveness/heartbeat.ts';
@@ -18,7 +18,7 @@ import { PeerSuspicion } from './liveness/peer-suspicion.ts';
 interface LivenessParts {
   readonly clock: Clock;
   readonly observer: Observer;
-  readonly naming: Pick<NodeNaming, 'review'>;
+  readonly naming: Pick<MasterTracker, 'recompute'>;
   readonly lasting: () => LastingParts;
   readonly tenure: () => Tenure;
   readonly membership: () => Membership;
@@ -156,7 +156,7 @@ export class PeerLiveness {
     messages.onDisconnected(peer);
     keyWatch.onDisconnected(peer);
     workers?.onDisconnected(peer);
-    this.#parts.naming.review();
+    this.#parts.naming.recompute();
   }
 
   #onSuspicion(peer: NodeId, isSuspect: boolean): void {
@@ -179,7 +179,7 @@ export class PeerLiveness {
       this.health.told(peer, condition);
       this.#checkWhetherNew(condition);
       keyWatch.onPeerUp(peer);
-      naming.review();
+      naming.recompute();
       if (this.isBehind(peer)) membership().hearOfLater(peer);
     }
     serving.heard(peer);

@@ -143,7 +143,7 @@ test('clients poll the key while a replica does not support watches, like nodes 
     clock,
     clockReading: () => ({ wallMs: 0, counter: 0 }),
     peerIncarnation: () => 1,
-    ownersOf: () => [id(2), id(3)],
+    replicasOf: () => [id(2), id(3)],
     takesQuestions: (peer) => takes.get(peer),
     fingerprints: () => assert.fail('this node owns nothing'),
   });

@@ -30,7 +30,7 @@ export interface KeyWatchOptions {
   readonly partitioner: Partitioner;
   readonly clockReading: () => HlcTime;
   readonly peerIncarnation: (peer: NodeId) => number | undefined;
-  readonly ownersOf: (token: Token) => readonly NodeId[];
+  readonly replicasOf: (token: Token) => readonly NodeId[];
   /**
    * Whether a peer supports watch requests; nodes at compatibility level 1 don't. Returns undefined until the peer's first heartbeat
    * arrives.
@@ -160,9 +160,9 @@ export class KeyWatch {
   }
 
   #askOwners(watched: Watched, known: Fingerprints): void {
-    for (const owner of this.#options.ownersOf(watched.token)) {
+    for (const replicaId of this.#options.replicasOf(watched.token)) {
       // A pending poll already reports the replica's next change, so no second poll is needed.
-      if (!watched.asked.has(owner)) this.#ask(watched, owner, known);
+      if (!watched.asked.has(replicaId)) this.#ask(watched, replicaId, known);
     }
   }
 
@@ -174,46 +174,46 @@ export class KeyWatch {
    */
   #ask(
     watched: Watched,
-    owner: NodeId,
+    replicaId: NodeId,
     known: Fingerprints,
     timeoutMs: number = replicaLimits.watchMsMin,
   ): void {
-    const { id, ownersOf, takesQuestions } = this.#options;
+    const { id, replicasOf, takesQuestions } = this.#options;
     const { token, asked, listeners } = watched;
     const onResult = (result: CallResult): void => {
-      asked.delete(owner);
-      if (listeners.size === 0 || !ownersOf(token).includes(owner)) return this.#dropIfUnused(watched);
+      asked.delete(replicaId);
+      if (listeners.size === 0 || !replicasOf(token).includes(replicaId)) return this.#dropIfUnused(watched);
       switch (result.kind) {
         case 'fingerprints':
           this.#ask(
             watched,
-            owner,
+            replicaId,
             result.fingerprints,
             result.fingerprints.isSame(0, known) ? this.#longPollMs : undefined,
           );
           if (!result.fingerprints.isSame(0, known)) for (const onNews of [...listeners]) onNews();
           return;
         case 'timeout':
-          return this.#ask(watched, owner, known, this.#longPollMs);
+          return this.#ask(watched, replicaId, known, this.#longPollMs);
         default: {
-          const missed = this.#missed.get(owner) ?? new Map<Watched, Fingerprints>();
-          this.#missed.set(owner, missed.set(watched, known));
+          const missed = this.#missed.get(replicaId) ?? new Map<Watched, Fingerprints>();
+          this.#missed.set(replicaId, missed.set(watched, known));
         }
       }
     };
-    this.#missed.get(owner)?.delete(watched);
-    asked.set(owner, known);
+    this.#missed.get(replicaId)?.delete(watched);
+    asked.set(replicaId, known);
     const request = { kind: 'watch', timeoutMs, token, known } as const;
-    if (owner === id) void this.answer(request).then(onResult);
-    else if (takesQuestions(owner) === undefined) onResult({ kind: 'unreachable' });
-    else if (takesQuestions(owner) === false) {
-      this.#options.clock.startTimer(replicaLimits.watchLookMs, () => {
+    if (replicaId === id) void this.answer(request).then(onResult);
+    else if (takesQuestions(replicaId) === undefined) onResult({ kind: 'unreachable' });
+    else if (takesQuestions(replicaId) === false) {
+      this.#options.clock.startTimer(replicaLimits.watchPollMs, () => {
         for (const onNews of [...listeners]) onNews();
         onResult({ kind: 'timeout' });
       });
     } else {
-      const waitMs = timeoutMs + replicaLimits.watchAnswerMs;
-      this.#calls.ask([owner], request, waitMs, (_, result) => onResult(result));
+      const waitMs = timeoutMs + replicaLimits.watchReplyTimeoutMs;
+      this.#calls.ask([replicaId], request, waitMs, (_, result) => onResult(result));
     }
   }
 

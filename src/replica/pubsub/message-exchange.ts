@@ -234,7 +234,7 @@ export class MessageExchange implements MessagesApi {
     const send = async (content: Uint8Array): Promise<boolean> => {
       const message = { channel: filterChannel, content, isSharded: false, isForNodes: true };
       const answer = await new Promise((resolve) => this.#send(peer.id, sent, message, resolve));
-      if (answer === undefined) await sleep(this.#clock, replicaLimits.messageAnswerMs);
+      if (answer === undefined) await sleep(this.#clock, replicaLimits.publishTimeoutMs);
       return answer !== undefined;
     };
     const updates = new FilterUpdates({ filter: () => this.#subscriptions.toFilter(), send });
@@ -265,7 +265,7 @@ export class MessageExchange implements MessagesApi {
   ): void {
     const request = { kind: 'publish', stream: sent.stream, number: sent.number + 1, message } as const;
     let hasLeft = true;
-    this.#calls.ask([peer], request, replicaLimits.messageAnswerMs, (_, result) => {
+    this.#calls.ask([peer], request, replicaLimits.publishTimeoutMs, (_, result) => {
       if (result.kind === 'unreachable') hasLeft = false;
       else sent.isSilent = result.kind === 'timeout';
       onEnd(result.kind === 'published' ? result.deliveries : undefined);
@@ -285,7 +285,7 @@ export class MessageExchange implements MessagesApi {
     // Acknowledge a filter immediately, without waiting for earlier messages. The sender cannot confirm a subscription until then.
     if (isFilter) deliver();
     for (const next of arrivals.order.take(place, isFilter ? () => undefined : deliver)) next();
-    if (arrivals.order.waiting > replicaLimits.messagesHeldMax) this.#giveUp(arrivals);
+    if (arrivals.order.waiting > replicaLimits.messagesBufferedMax) this.#giveUp(arrivals);
     else if (arrivals.order.waiting === 0) this.#stopTimer(arrivals);
     else {
       arrivals.cancelTimer ??= this.#clock.startTimer(replicaLimits.messageGapMsMax, () =>

@@ -19,12 +19,12 @@ interface MessagingParts {
   readonly suspicion: PeerSuspicion;
   /** Returns the other current members of the cluster. */
   readonly peers: () => readonly NodeId[];
-  readonly ownersOf: (token: Token) => readonly NodeId[];
+  readonly replicasOf: (token: Token) => readonly NodeId[];
 }
 
 export function createMessaging(
   { config, identity, transport, store, serialStart = 0 }: NodeOptions,
-  { clock, observer, nodeClock, health, suspicion, peers, ownersOf }: MessagingParts,
+  { clock, observer, nodeClock, health, suspicion, peers, replicasOf }: MessagingParts,
 ): { readonly messages: MessageExchange; readonly keyWatch: KeyWatch } {
   const shared = {
     id: config.id,
@@ -56,7 +56,7 @@ export function createMessaging(
   const keyWatch = new KeyWatch({
     ...shared,
     partitioner: store.partitioner,
-    ownersOf,
+    replicasOf,
     takesQuestions: takesMessages,
     fingerprints: (tokens) => store.fingerprints(tokens),
   });

@@ -33,7 +33,7 @@ export class SubscriberCensus {
 
   /** Returns the number of subscribers for each name in the query, or for all names if the query lists none. */
   async take({ at, ...asked }: CensusQuestion): Promise<ReadonlyMap<string, number>> {
-    const timeoutMs = replicaLimits.messageAnswerMs;
+    const timeoutMs = replicaLimits.publishTimeoutMs;
     const request = { kind: 'subscriptions', timeoutMs, ...asked } as const;
     const isAsked = (id: string): boolean => at === undefined || at.includes(id);
     const ofPeers = await Promise.all(

@@ -18,15 +18,15 @@ export class FormerOwners {
     this.#compared = new Map(partitions.map((partition) => [partition, new Set()]));
   }
 
-  compared(partition: number, owner: NodeId): void {
-    this.#compared.get(partition)?.add(owner);
+  compared(partition: number, replicaId: NodeId): void {
+    this.#compared.get(partition)?.add(replicaId);
   }
 
   /** The next replica to sync a partition with; undefined if enough replicas have been synced, or if no further replica is up. */
   next(partition: number, up: readonly NodeId[]): NodeId | undefined {
     const compared = this.#compared.get(partition);
     if (compared === undefined || compared.size >= this.#needed) return undefined;
-    return up.find((owner) => !compared.has(owner));
+    return up.find((replicaId) => !compared.has(replicaId));
   }
 
   /** Whether every partition has been synced with a prepare quorum, so that this node has all versions chosen by Paxos. */

@@ -14,7 +14,7 @@
 
 import type { NodeId } from '../../core/config.ts';
 import { errorMessageOf } from '../../core/errors.ts';
-import { presentOwners } from '../../core/ring/placement.ts';
+import { currentReplicas } from '../../core/ring/placement.ts';
 import { ownedPartitions } from '../../core/ring/owned-partitions.ts';
 import type { Store } from '../../storage/store.ts';
 import type { NodeCondition, RegionLag } from '../../protocol/messages.ts';
@@ -75,7 +75,7 @@ export class RegionHealing {
         for (const region of options.regions.heard) await this.#follow(region, signal);
         return this.#homes?.hasToFetch === true ? Math.min(pauseMs, regionLimits.homePauseMs) : pauseMs;
       },
-      pauseAfterErrorMs: pauseMs,
+      errorBackoffMs: pauseMs,
     });
   }
 
@@ -125,11 +125,11 @@ export class RegionHealing {
     const lookedFor = this.#lookedFor();
     const comesHere = this.#homes?.hasToFetch === true && this.#lastWriteMsOf(region) < Infinity;
     for (const partition of this.#owned) {
-      const up = region.ownersOf(partition).filter((owner) => regions.isUp(owner));
+      const up = region.replicasOf(partition).filter((replicaId) => regions.isUp(replicaId));
       const former = comesHere ? this.#formerOwners.next(partition, up) : undefined;
       if (former === undefined && !lookedFor.has(partition)) continue;
       // To become authoritative again, this node must sync with several replicas. So prefer one of those that it has not yet synced with.
-      const peer = former ?? up.find((owner) => vouching.needs(partition, owner)) ?? up[0];
+      const peer = former ?? up.find((replicaId) => vouching.needs(partition, replicaId)) ?? up[0];
       if (peer !== undefined) byPeer.set(peer, [...(byPeer.get(peer) ?? []), partition]);
     }
     return byPeer;
@@ -140,21 +140,24 @@ export class RegionHealing {
     const { nodeContext, vouching, health, condition } = this.#options;
     const { config, placement, isUp } = nodeContext;
     const own = condition();
-    const conditionOf = (owner: NodeId): NodeCondition | undefined =>
-      owner === config.id ? own : health.conditionOf(owner);
-    const takesRecords = (owner: NodeId): boolean =>
-      isUp(owner) && conditionOf(owner)?.takesRecords !== false;
-    const reachesRegion = (owner: NodeId): boolean => conditionOf(owner)?.lacksRegion !== true;
+    const conditionOf = (replicaId: NodeId): NodeCondition | undefined =>
+      replicaId === config.id ? own : health.conditionOf(replicaId);
+    const takesRecords = (replicaId: NodeId): boolean =>
+      isUp(replicaId) && conditionOf(replicaId)?.takesRecords !== false;
+    const reachesRegion = (replicaId: NodeId): boolean => conditionOf(replicaId)?.lacksRegion !== true;
     const looksFor = (partition: number): boolean => {
-      const isWhole = (owner: NodeId): boolean =>
-        owner === config.id ? vouching.vouchesFor(partition) : health.conditionOf(owner)?.vouches !== false;
-      const takers = presentOwners(placement, partition).filter(takesRecords);
+      const isWhole = (replicaId: NodeId): boolean =>
+        replicaId === config.id
+          ? vouching.vouchesFor(partition)
+          : health.conditionOf(replicaId)?.vouches !== false;
+      const takers = currentReplicas(placement, partition).filter(takesRecords);
       // If no replica can reach the other region, choose a replica anyway, so that the lag is still reported.
       const able = takers.some(reachesRegion) ? takers.filter(reachesRegion) : takers;
-      const order = [...able.filter(isWhole), ...able.filter((owner) => !isWhole(owner))];
+      const order = [...able.filter(isWhole), ...able.filter((replicaId) => !isWhole(replicaId))];
       const place = order.indexOf(config.id);
       const isNext =
-        !isWhole(config.id) && order.slice(0, place).every((owner) => !vouching.needs(partition, owner));
+        !isWhole(config.id) &&
+        order.slice(0, place).every((replicaId) => !vouching.needs(partition, replicaId));
       return place === 0 || (place > 0 && isNext);
     };
     return new Set(this.#owned.filter(looksFor));
@@ -169,7 +172,7 @@ export class RegionHealing {
     const { nodeContext, regions, arrivals } = this.#options;
     const { config, clock, nodeClock, observer } = nodeContext;
     const incarnation = regions.incarnationOf(peer);
-    const beganAtMs = clock.monotonicNow();
+    const startedAtMs = clock.monotonicNow();
     // A comparison skips versions younger than `settleMs`. So it counts towards moving keys here only if the former home region's last
     // versions are at least that old.
     const latestMs = Math.max(clock.wallNow(), nodeClock.last.wallMs) - settleMs;
@@ -197,7 +200,7 @@ export class RegionHealing {
           if (isForHome && theirs === 'yes' && arrivals.unsettled === unsettled)
             this.#formerOwners.compared(partition, peer);
           // The comparison excluded versions younger than `settleMs`.
-          this.#comparedAtMs.set(partition, beganAtMs - settleMs);
+          this.#comparedAtMs.set(partition, startedAtMs - settleMs);
         },
         onFetched: (records) => observer.count('regions.fetched', records),
         onRefused: (records) => observer.count('regions.refused', records),

@@ -95,8 +95,8 @@ export class RegionArrivals {
     for (const [index, each] of arrived.entries()) {
       const record = each.isIntent ? decodeIntent(each).before : each;
       if (record === undefined) continue;
-      for (const owner of placement.owners(partitionOf(record.token, placement.partitions))) {
-        if (isUp(owner)) shares.set(owner, [...(shares.get(owner) ?? []), { index, record }]);
+      for (const replicaId of placement.replicaIds(partitionOf(record.token, placement.partitions))) {
+        if (isUp(replicaId)) shares.set(replicaId, [...(shares.get(replicaId) ?? []), { index, record }]);
       }
     }
     const holders = arrived.map(() => 0);
@@ -112,7 +112,7 @@ export class RegionArrivals {
     count(own, refusals);
     shares.delete(config.id);
     await Promise.all(
-      [...shares].map(async ([owner, share]) => count(share, await this.#sendTo(owner, share))),
+      [...shares].map(async ([replicaId, share]) => count(share, await this.#sendTo(replicaId, share))),
     );
     this.#onStored(arrived);
     const inAll = (refusal: RefusedRecord): RefusedRecord => {
@@ -127,24 +127,24 @@ export class RegionArrivals {
     pages: readonly RunPage[] | undefined,
   ): Promise<readonly RefusedRecord[]> {
     const { replica, checksum } = this.#nodeContext;
-    const origin = replica.arrivals.originOf('anti-entropy', from);
+    const origin = replica.arrivals.encodeOrigin('anti-entropy', from);
     return await replica.put(runOf(recordsOf(share), checksum, pages), { origin });
   }
 
   /** Sends records to a replica in this region. Resolves to the records that it refused. */
-  #sendTo(owner: NodeId, share: readonly Share[]): Promise<readonly RefusedRecord[]> {
+  #sendTo(replicaId: NodeId, share: readonly Share[]): Promise<readonly RefusedRecord[]> {
     const { checksum, config } = this.#nodeContext;
     return new Promise((resolve) => {
       sendRecords(this.#nodeContext, {
         run: runOf(recordsOf(share), checksum),
-        holders: [owner],
+        holders: [replicaId],
         hintFor: undefined,
         path: 'handoff',
         ageMsMax: undefined,
         timeoutMs: config.timing.requestTimeoutMs,
         onResult: (_, result) => {
           if (result.kind === 'stored') return resolve(result.refusals);
-          const message = `${owner} did not confirm that it stored the record`;
+          const message = `${replicaId} did not confirm that it stored the record`;
           resolve(share.map((_share, index) => ({ index, code: 'QUORUM_NOT_MET', message })));
         },
       });

@@ -88,7 +88,7 @@ export interface HeardRegion {
   readonly name: string;
   /** All nodes that may write records in that region: its current and removed members. */
   readonly nodes: readonly NodeId[];
-  readonly ownersOf: (partition: number) => readonly NodeId[];
+  readonly replicasOf: (partition: number) => readonly NodeId[];
   readonly calls: RemoteCalls;
 }
 
@@ -106,7 +106,7 @@ interface KnownRegion {
 
 export class RegionPeers {
   readonly #options: RegionPeersOptions;
-  readonly #beganAtMs: number;
+  readonly #startedAtMs: number;
   /** Forwards client requests to a key's home region, and serves the requests that other regions forward. */
   readonly homeRequests: HomeRequests;
   readonly #health: PeerHealth;
@@ -131,7 +131,7 @@ export class RegionPeers {
 
   constructor(options: RegionPeersOptions) {
     this.#options = options;
-    this.#beganAtMs = options.clock.monotonicNow();
+    this.#startedAtMs = options.clock.monotonicNow();
     this.#health = new PeerHealth({ peers: [], ...options.config.timing });
     this.#talk = this.#callsWith(everyEpoch);
     this.#heartbeat = new Heartbeat({
@@ -147,7 +147,7 @@ export class RegionPeers {
     });
     const ways = {
       nodesFor: async (region: string, key: Uint8Array) => {
-        const endMs = this.#beganAtMs + replicaLimits.firstContactMsMax;
+        const endMs = this.#startedAtMs + replicaLimits.firstContactMsMax;
         for (;;) {
           const nodes = this.#nodesFor(region, key);
           if (nodes.length > 0 || options.clock.monotonicNow() > endMs) return nodes;
@@ -247,7 +247,7 @@ export class RegionPeers {
     const ids = (record?.members ?? region.nodes).map(({ id }) => id);
     const up = ids.filter((id) => this.isUp(id));
     if (up.length > 0) return lagOf(up.map((id) => this.conditionOf(id)));
-    const sinceStartMs = this.#options.clock.monotonicNow() - this.#beganAtMs;
+    const sinceStartMs = this.#options.clock.monotonicNow() - this.#startedAtMs;
     const silentMs = Math.min(...ids.map((id) => this.silentMs(id) ?? sinceStartMs));
     const toldMs = lagOf(ids.map((id) => this.conditionOf(id)))?.ms ?? 0;
     return { ms: toldMs + silentMs, partitions: this.#own?.owners.length ?? 0 };
@@ -332,13 +332,17 @@ export class RegionPeers {
     const known = this.#known.find(({ region }) => region.name === name);
     const { record, heard } = known ?? {};
     const up = (record?.members ?? []).map(({ id }) => id).filter((id) => this.isUp(id));
-    const owners =
-      heard?.ownersOf(partitionOf(this.#options.partitioner.tokenOf(key), record?.owners.length ?? 1)) ?? [];
-    const nodes = [...owners.filter((id) => up.includes(id)), ...up.filter((id) => !owners.includes(id))];
+    const replicaIds =
+      heard?.replicasOf(partitionOf(this.#options.partitioner.tokenOf(key), record?.owners.length ?? 1)) ??
+      [];
+    const nodes = [
+      ...replicaIds.filter((id) => up.includes(id)),
+      ...up.filter((id) => !replicaIds.includes(id)),
+    ];
     const unfit = nodes.filter((id) => this.conditionOf(id)?.naming?.isFit === false);
     if (unfit.length === 0) return nodes;
     const fit = nodes.filter((id) => !unfit.includes(id));
-    const areMostUnfit = 2 * owners.filter((id) => unfit.includes(id)).length > owners.length;
+    const areMostUnfit = 2 * replicaIds.filter((id) => unfit.includes(id)).length > replicaIds.length;
     return areMostUnfit ? [...unfit, ...fit] : [...fit, ...unfit];
   }
 
@@ -551,7 +555,7 @@ export class RegionPeers {
     known.heard = {
       name: region.name,
       nodes: nodesOf(record).map(({ id }) => id),
-      ownersOf: (partition) => placement.owners(partition),
+      replicasOf: (partition) => placement.replicaIds(partition),
       calls: this.#callsWith(exchangeMark(record), (peer) => void this.#askRecord(peer, known)),
     };
   }

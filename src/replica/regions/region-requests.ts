@@ -34,7 +34,7 @@ import {
 import type { NodeCondition } from '../../protocol/messages.ts';
 import type { Membership } from '../members/membership.ts';
 import type { MembersApi } from '../node-api.ts';
-import type { ScanOutcome, ScanPlace } from '../requests/api/request-outcomes.ts';
+import type { ScanOutcome, ScanPosition } from '../requests/api/request-outcomes.ts';
 import type { HomeApi } from './home-requests.ts';
 import { idOfRegion, nodesOf, type RegionPeers } from './region-peers.ts';
 import { lagOf } from './region-lag.ts';
@@ -48,7 +48,7 @@ export interface RegionRequestsOptions {
   readonly peers: Pick<RegionPeers, 'status' | 'homeRequests' | 'wallNow'>;
   readonly isUp: (node: NodeId) => boolean;
   readonly conditionOf: (node: NodeId) => NodeCondition | undefined;
-  readonly scan: (from: ScanPlace) => Promise<ScanOutcome>;
+  readonly scan: (from: ScanPosition) => Promise<ScanOutcome>;
 }
 
 export class RegionRequests implements RegionsApi {
@@ -238,7 +238,7 @@ export class RegionRequests implements RegionsApi {
   }
 
   async #checkEmpty(here: string): Promise<void> {
-    let from: ScanPlace | undefined = { high: 0, low: 0 };
+    let from: ScanPosition | undefined = { high: 0, low: 0 };
     while (from !== undefined) {
       const found = await this.#options.scan(from);
       if (found.kind === 'unavailable') throw new StoreError(found.code, found.message, { retryable: true });

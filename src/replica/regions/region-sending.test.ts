@@ -34,7 +34,7 @@ function sendingToOne(): {
       asked.push({ records: request.run.records.length, end: (result) => onResult(peer, result) });
     },
   } as Pick<HeardRegion['calls'], 'ask'> as HeardRegion['calls'];
-  const region = { name: 'us', nodes: [u1], ownersOf: () => [u1], calls };
+  const region = { name: 'us', nodes: [u1], replicasOf: () => [u1], calls };
   const config = { timing: defaultTiming, valueBytesMax: 200_000 } as NodeConfig;
   const placement = { partitions: 1 } as NodeContext['placement'];
   const sending = new RegionSending({

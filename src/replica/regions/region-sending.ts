@@ -83,7 +83,7 @@ export class RegionSending {
   ): Promise<Refusal | undefined> {
     const { clock, config, partitioner } = this.#options.nodeContext;
     const untilMs = clock.monotonicNow() + (timeoutMs ?? config.timing.requestTimeoutMs);
-    const read = await readOnce(partitioner, reads, { key, ofRecord: true });
+    const read = await readOnce(partitioner, reads, { key, isRawRecord: true });
     if (read.kind === 'unavailable') return read;
     // A tombstone is purged only once all regions have it, so an absent key needs no confirmation.
     if (read.record === undefined || (await this.#confirm(read.record, untilMs))) return undefined;
@@ -99,10 +99,10 @@ export class RegionSending {
     const { clock, checksum } = nodeContext;
     const run = runOf([record], checksum);
     const confirmIn = async (region: HeardRegion): Promise<boolean> => {
-      for (const owner of this.#ownersUp(region, record)) {
+      for (const replicaId of this.#ownersUp(region, record)) {
         const leftMs = untilMs - clock.monotonicNow();
         if (leftMs <= 0) return false;
-        const reply = await region.calls.askOne(owner, putOf(run), Math.ceil(leftMs));
+        const reply = await region.calls.askOne(replicaId, putOf(run), Math.ceil(leftMs));
         if (reply.kind === 'stored' && reply.refusals.length === 0) return true;
       }
       return false;
@@ -116,10 +116,10 @@ export class RegionSending {
     while (way !== undefined && way.waiting.length > 0 && way.messages < regionLimits.sendingMessagesMax) {
       const shares = new Map<NodeId | undefined, Sent[]>();
       for (const sent of way.waiting.splice(0, this.#countTogether(way.waiting))) {
-        const [owner] = this.#ownersUp(region, sent.record);
-        shares.set(owner, [...(shares.get(owner) ?? []), sent]);
+        const [replicaId] = this.#ownersUp(region, sent.record);
+        shares.set(replicaId, [...(shares.get(replicaId) ?? []), sent]);
       }
-      for (const [owner, share] of shares) this.#sendTo(region, owner, way, share);
+      for (const [replicaId, share] of shares) this.#sendTo(region, replicaId, way, share);
     }
   }
 
@@ -130,31 +130,31 @@ export class RegionSending {
     return countWithin(waiting.slice(0, limits.hintReplayBatchMax), bytesMax, ({ bytes }) => bytes);
   }
 
-  #sendTo(region: HeardRegion, owner: NodeId | undefined, way: Way, share: readonly Sent[]): void {
+  #sendTo(region: HeardRegion, replicaId: NodeId | undefined, way: Way, share: readonly Sent[]): void {
     const { observer, checksum, config } = this.#options.nodeContext;
     const onEnd = (taken: number): void => {
       way.bytes -= share.reduce((sum, { bytes }) => sum + bytes, 0);
       if (taken > 0) observer.count('regions.sent', taken);
       if (taken < share.length) observer.count('regions.left-out', share.length - taken);
     };
-    if (owner === undefined) return onEnd(0);
+    if (replicaId === undefined) return onEnd(0);
     way.messages++;
     const run = runOf(
       share.map(({ record }) => record),
       checksum,
       share.flatMap(({ pages }) => pages),
     );
-    region.calls.ask([owner], putOf(run), config.timing.requestTimeoutMs, (_, result) => {
+    region.calls.ask([replicaId], putOf(run), config.timing.requestTimeoutMs, (_, result) => {
       way.messages--;
       onEnd(result.kind === 'stored' ? share.length - result.refusals.length : 0);
       this.#flush(region);
     });
   }
 
-  #ownersUp({ ownersOf }: HeardRegion, { token }: StoredRecord): readonly NodeId[] {
+  #ownersUp({ replicasOf }: HeardRegion, { token }: StoredRecord): readonly NodeId[] {
     const { placement } = this.#options.nodeContext;
-    return ownersOf(partitionOf(token, placement.partitions)).filter((owner) =>
-      this.#options.regions.isUp(owner),
+    return replicasOf(partitionOf(token, placement.partitions)).filter((replicaId) =>
+      this.#options.regions.isUp(replicaId),
     );
   }
 }

@@ -23,11 +23,13 @@ export interface HealingWork {
 
 /** How long to pause after a piece of work. `turnMs` is the average length of an event-loop tick. */
 export function healingPauseMs(work: HealingWork, turnMs: number): number {
-  const byteRateMs = (work.bytes * 1_000) / replicaLimits.healingBytesPerSecond - work.workMs;
-  const isBusy = turnMs >= replicaLimits.healingBusyTurnMs;
-  const share = work.urgent ? replicaLimits.healingShareUrgent : replicaLimits.healingShare;
+  const byteRateMs = (work.bytes * 1_000) / replicaLimits.antiEntropyBytesPerSecond - work.workMs;
+  const isBusy = turnMs >= replicaLimits.antiEntropyBusyTickMs;
+  const share = work.urgent
+    ? replicaLimits.antiEntropyUrgentTimeFraction
+    : replicaLimits.antiEntropyTimeFraction;
   const shareMs = isBusy ? (work.workMs * (1 - share)) / share : 0;
-  const restMs = work.isComparison && !work.urgent ? replicaLimits.healingComparisonRestMs : 0;
+  const restMs = work.isComparison && !work.urgent ? replicaLimits.antiEntropyComparisonPauseMs : 0;
   return Math.max(restMs, byteRateMs, shareMs);
 }
 

@@ -55,7 +55,10 @@ test('all versions of some ranges are listed in slices, yielding to the event lo
     versions,
     held.filter(({ token }) => ranges.some((each) => isInRange(token, each))),
   );
-  assert.ok(shelf.listedMost <= replicaLimits.treeVersionsPerTurn, `${shelf.listedMost} versions in a turn`);
+  assert.ok(
+    shelf.listedMost <= replicaLimits.merkleVersionsPerTick,
+    `${shelf.listedMost} versions in a turn`,
+  );
 });
 
 test('each token is looked up once, in slices, yielding to the event loop', async () => {
@@ -69,5 +72,5 @@ test('each token is looked up once, in slices, yielding to the event loop', asyn
     versions,
     held.filter(({ token }) => wanted.has(token.low)),
   );
-  assert.ok(shelf.asksMost <= replicaLimits.treeLookUpsPerTurn, `${shelf.asksMost} look-ups in a turn`);
+  assert.ok(shelf.asksMost <= replicaLimits.merkleLookupsPerTick, `${shelf.asksMost} look-ups in a turn`);
 });

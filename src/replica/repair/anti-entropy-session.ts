@@ -106,14 +106,14 @@ export class AntiEntropySession {
    * before the error remain finished.
    */
   async run(partitions: readonly number[]): Promise<void> {
-    for (let from = 0; from < partitions.length; from += replicaLimits.treePartitionsPerRequest) {
+    for (let from = 0; from < partitions.length; from += replicaLimits.merklePartitionsPerRequest) {
       if (this.#signal.aborted) return;
-      await this.#compare(partitions.slice(from, from + replicaLimits.treePartitionsPerRequest));
+      await this.#compare(partitions.slice(from, from + replicaLimits.merklePartitionsPerRequest));
     }
   }
 
   async #compare(partitions: readonly number[]): Promise<void> {
-    const beganAtMs = this.#parts.nodeContext.clock.monotonicNow();
+    const startedAtMs = this.#parts.nodeContext.clock.monotonicNow();
     const { store } = this.#parts;
     const asked = partitions.map((partition) => ({ partition, floorMs: store.floorOf(partition) }));
     const states = await this.#exchange.partitionSums(asked, undefined);
@@ -130,17 +130,17 @@ export class AntiEntropySession {
       else equal.push({ partition, theirs: state.vouched });
     });
     for (const { partition, theirs } of equal) {
-      await this.#finish(partition, { theirs, beganAtMs, isOwnerBehind: false });
+      await this.#finish(partition, { theirs, startedAtMs, isOwnerBehind: false });
     }
-    for (let from = 0; from < different.length; from += replicaLimits.treePartitionsPerWalk) {
+    for (let from = 0; from < different.length; from += replicaLimits.merklePartitionsPerWalk) {
       if (this.#signal.aborted) return;
-      const group = different.slice(from, from + replicaLimits.treePartitionsPerWalk);
+      const group = different.slice(from, from + replicaLimits.merklePartitionsPerWalk);
       const behind = await this.#walk(group);
       if (behind === undefined) return;
       for (const partition of group) {
         const theirs = vouched.get(partition) ?? 'no';
         await this.#dropStrays(partition, theirs);
-        await this.#finish(partition, { theirs, beganAtMs, isOwnerBehind: behind.includes(partition) });
+        await this.#finish(partition, { theirs, startedAtMs, isOwnerBehind: behind.includes(partition) });
       }
     }
   }
@@ -172,13 +172,13 @@ export class AntiEntropySession {
     partition: number,
     comparison: {
       readonly theirs: Vouched;
-      readonly beganAtMs: number;
+      readonly startedAtMs: number;
       readonly isOwnerBehind: boolean | undefined;
     },
   ): Promise<void> {
-    const { theirs, beganAtMs, isOwnerBehind = false } = comparison;
+    const { theirs, startedAtMs, isOwnerBehind = false } = comparison;
     const { vouching, wholeTrees, nodeContext } = this.#parts;
-    const arrived = (): Promise<void> => nodeContext.replica.treesArrived();
+    const arrived = (): Promise<void> => nodeContext.replica.flushIncomingTrees();
     // Large values are stored as B+tree pages. A node may vouch for a partition only if it has every page of every value in that partition.
     const isWhole =
       vouching.vouchesFor(partition) || (await wholeTrees.fillPartition(partition, this.#signal, arrived));
@@ -187,7 +187,7 @@ export class AntiEntropySession {
       this.#progress.onPartition({ partition, kind: 'failed', theirs, isOwnerBehind: false });
       return;
     }
-    vouching.compared(partition, { peer: this.#exchange.peer, theirs, beganAtMs });
+    vouching.compared(partition, { peer: this.#exchange.peer, theirs, startedAtMs });
     const kind = isOwnerBehind ? 'pulled' : 'equal';
     this.#progress.onPartition({ partition, kind, theirs, isOwnerBehind });
   }
@@ -307,7 +307,7 @@ export class AntiEntropySession {
     const { replica, checksum, placement, blockingKeys } = this.#parts.nodeContext;
     const transfer = { kind: 'repair', peer: this.#exchange.peer } as const;
     const { vouching } = this.#parts;
-    const origin = replica.arrivals.originOf('anti-entropy', this.#exchange.peer);
+    const origin = replica.arrivals.encodeOrigin('anti-entropy', this.#exchange.peer);
     const merges: Promise<void>[] = [];
     let fetched = 0;
     let refused = 0;
@@ -340,10 +340,10 @@ export class AntiEntropySession {
       fetched += slice.length - refusals.length;
       refused += refusals.length;
     };
-    for (let from = 0; from < records.length; from += replicaLimits.healingMergesPerTurn) {
+    for (let from = 0; from < records.length; from += replicaLimits.antiEntropyMergesPerTick) {
       if (from > 0) await this.#parts.pace.turn();
       if (this.#signal.aborted) break;
-      merges.push(merge(records.slice(from, from + replicaLimits.healingMergesPerTurn)));
+      merges.push(merge(records.slice(from, from + replicaLimits.antiEntropyMergesPerTick)));
     }
     await Promise.all(merges);
     this.#progress.onFetched(fetched);
@@ -362,7 +362,7 @@ export class AntiEntropySession {
     const { replica, groupKeys } = this.#parts.nodeContext;
     if (!groupKeys.isGroupName(fetched)) return false;
     if (!fetched.agreed) return refusal?.code === 'NOT_READY';
-    return refusal === undefined && holdsGroup(fetched) && !replica.holdsAgreed(fetched.token);
+    return refusal === undefined && holdsGroup(fetched) && !replica.hasConsensusVersion(fetched.token);
   }
 
   /**
@@ -399,7 +399,7 @@ export async function heldInRanges(
   const held: SummedVersion[] = [];
   let left = ranges;
   for (;;) {
-    const { versions, next } = await listVersions(store, left, replicaLimits.treeVersionsPerTurn);
+    const { versions, next } = await listVersions(store, left, replicaLimits.merkleVersionsPerTick);
     held.push(...versions);
     if (next === undefined) return held;
     left = splitRanges(left, next).from;
@@ -419,7 +419,7 @@ export async function heldUnderTokens(
   for (const token of tokens) {
     if (before !== undefined && compareTokens(before, token) === 0) continue;
     before = token;
-    if (lookedUp++ === replicaLimits.treeLookUpsPerTurn) {
+    if (lookedUp++ === replicaLimits.merkleLookupsPerTick) {
       await giveWay();
       lookedUp = 1;
     }

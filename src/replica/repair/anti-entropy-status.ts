@@ -71,7 +71,7 @@ export interface AntiEntropyStatus {
     | {
         readonly peer: NodeId;
         readonly atWallMs: number;
-        readonly tookMs: number;
+        readonly elapsedMs: number;
         /** The number of partitions compared. */
         readonly compared: number;
         readonly fetched: number;

@@ -29,7 +29,7 @@ import { OwnerExchange } from './owner-exchange.ts';
 import { sharedPartitions } from '../../core/ring/owned-partitions.ts';
 import type { Vouching } from '../vouching.ts';
 
-/** How long the task sleeps when it is idle, unless `nudge` wakes it earlier. */
+/** How long the task sleeps when it is idle, unless `wake` wakes it earlier. */
 const idleMs = 1_000;
 
 /**
@@ -109,7 +109,7 @@ export class AntiEntropy {
       clock: nodeContext.clock,
       observer: nodeContext.observer,
       iterate: (signal) => this.#iterate(signal),
-      pauseAfterErrorMs: nodeContext.config.timing.antiEntropyMs,
+      errorBackoffMs: nodeContext.config.timing.antiEntropyMs,
     });
   }
 
@@ -160,7 +160,7 @@ export class AntiEntropy {
     owner.pace.onDifference(subtractSums(own, theirs));
     if (owner.catchUp.onLead(own.count - theirs.count, this.#nowMs())) this.#defer(owner);
     owner.isDifferent = true;
-    this.#task.nudge();
+    this.#task.wake();
   }
 
   /**
@@ -176,7 +176,7 @@ export class AntiEntropy {
     owner.isDifferent = true;
     owner.pace.restart(this.#nowMs(), hasRestarted ? pausesAfterRestart : 0);
     owner.catchUp.onCompared(this.#nowMs());
-    this.#task.nudge();
+    this.#task.wake();
   }
 
   /**
@@ -219,7 +219,7 @@ export class AntiEntropy {
       error: '',
     };
     this.#forced.set(peer, forced);
-    this.#task.nudge();
+    this.#task.wake();
     return forced;
   }
 
@@ -254,7 +254,7 @@ export class AntiEntropy {
     return due.sort((left, right) => left.pace.dueAtMs - right.pace.dueAtMs)[0];
   }
 
-  /** The number of milliseconds until the next session is due. `nudge` interrupts the wait. */
+  /** The number of milliseconds until the next session is due. `wake` interrupts the wait. */
   #waitMs(): number {
     const nowMs = this.#nowMs();
     let waitMs = idleMs;
@@ -341,7 +341,7 @@ export class AntiEntropy {
     this.#lastSession = {
       peer: owner.peer,
       atWallMs: nodeContext.clock.wallNow(),
-      tookMs: this.#nowMs() - startMs,
+      elapsedMs: this.#nowMs() - startMs,
       compared,
       fetched,
       error,

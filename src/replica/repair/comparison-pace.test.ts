@@ -24,7 +24,7 @@ test('while comparisons find nothing to fetch they become rare, up to a limit', 
     return (pace.dueAtMs - nowMs) / pauseMs;
   });
   assert.deepEqual(pauses, [2, 4, 8, 16, 32, 32, 32]);
-  assert.equal(replicaLimits.comparisonPausesMax, 32);
+  assert.equal(replicaLimits.comparisonBackoffMax, 32);
 });
 
 test('after a fetch the next comparison comes at the normal interval', () => {

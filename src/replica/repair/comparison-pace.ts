@@ -18,7 +18,10 @@ export type ComparisonOutcome =
   /** Either the comparison failed, or only the peer lacks versions. The peer fetches those versions in its own session. */
   | 'fruitless';
 
-const pausesMax = { level: replicaLimits.comparisonPausesMax, fruitless: replicaLimits.healingBackoffMax };
+const pausesMax = {
+  level: replicaLimits.comparisonBackoffMax,
+  fruitless: replicaLimits.antiEntropyBackoffMax,
+};
 
 export class ComparisonPace {
   readonly #pauseMs: number;

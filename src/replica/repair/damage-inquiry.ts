@@ -84,7 +84,7 @@ export class DamageInquiry {
       clock,
       observer,
       iterate: (signal) => this.#iterate(signal),
-      pauseAfterErrorMs: config.timing.antiEntropyMs,
+      errorBackoffMs: config.timing.antiEntropyMs,
     });
   }
 
@@ -110,7 +110,7 @@ export class DamageInquiry {
     }
     await this.#readAgain(found);
     this.#unreadable = await this.#leftOf(found);
-    this.#fruitless = replaced > 0 ? 0 : Math.min(this.#fruitless + 1, replicaLimits.healingBackoffMax);
+    this.#fruitless = replaced > 0 ? 0 : Math.min(this.#fruitless + 1, replicaLimits.antiEntropyBackoffMax);
     return Math.max(1, this.#fruitless) * config.timing.antiEntropyMs;
   }
 
@@ -120,7 +120,7 @@ export class DamageInquiry {
     const found: FoundDamage[] = [];
     for (const owned of this.#owned) {
       const range = treeRange(treeRoot(owned.partition), partitions);
-      const damaged = await store.listDamaged(range, replicaLimits.damagedPerInquiry);
+      const damaged = await store.listDamaged(range, replicaLimits.corruptVersionsPerRequest);
       if (damaged.length > 0) found.push({ owned, damaged });
     }
     return found;
@@ -140,8 +140,8 @@ export class DamageInquiry {
   async #leftOf(inquired: readonly FoundDamage[]): Promise<readonly UnreadableKey[]> {
     const { isUp } = this.#options.nodeContext;
     const known = new Set(inquired.flatMap(({ damaged }) => damaged.map(versionName)));
-    return (await this.#find()).flatMap(({ owned: { partition, others }, damaged }) => {
-      const down = others.filter((owner) => !isUp(owner));
+    return (await this.#find()).flatMap(({ owned: { partition, peers }, damaged }) => {
+      const down = peers.filter((replicaId) => !isUp(replicaId));
       const reason =
         down.length > 0 ? `${down.join(', ')} can't be reached` : 'no other replica has an intact copy';
       const left = damaged.filter((version) => known.has(versionName(version)));
@@ -151,17 +151,17 @@ export class DamageInquiry {
 
   /** Runs the inquiry for one partition. Returns the number of versions replaced. */
   async #inquire(
-    { others }: OwnedPartition,
+    { peers }: OwnedPartition,
     damaged: readonly DamagedVersion[],
     signal: AbortSignal,
   ): Promise<number> {
     const { store, nodeContext } = this.#options;
     const { isUp, observer, config } = nodeContext;
-    if (!others.every(isUp)) return 0;
+    if (!peers.every(isUp)) return 0;
     const tokens = distinct(damaged.map(({ token }) => token));
     observer.count('damage.inquiries');
     // The inquiry fails unless every replica replies.
-    const statements = await Promise.all(others.map((owner) => this.#ask(owner, tokens, signal)));
+    const statements = await Promise.all(peers.map((replicaId) => this.#ask(replicaId, tokens, signal)));
     let replaced = 0;
     for (const version of damaged) {
       if (signal.aborted) break;
@@ -182,8 +182,8 @@ export class DamageInquiry {
     return replaced;
   }
 
-  async #ask(owner: NodeId, tokens: readonly Token[], signal: AbortSignal): Promise<Statement> {
-    const exchange = this.#options.exchangeWith(owner, signal);
+  async #ask(replicaId: NodeId, tokens: readonly Token[], signal: AbortSignal): Promise<Statement> {
+    const exchange = this.#options.exchangeWith(replicaId, signal);
     const { replica } = this.#options.nodeContext;
     const testimonies = await exchange.testify(tokens);
     const records: StoredRecord[] = [];

@@ -31,7 +31,10 @@ export async function handOver(
 ): Promise<HandOver> {
   const run = runOf(records, checksum);
   if (receiver === config.id) {
-    const refusals = await replica.takeOver(run, { origin: replica.arrivals.originOf(path, receiver), path });
+    const refusals = await replica.putDurably(run, {
+      origin: replica.arrivals.encodeOrigin(path, receiver),
+      path,
+    });
     return { kind: 'answered', refusals: codesOf(refusals, records.length) };
   }
   const request = { kind: 'put', hintFor: undefined, path, ageMsMax: undefined, run } as const;

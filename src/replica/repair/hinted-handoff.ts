@@ -27,7 +27,7 @@ import { HandoffPace } from './handoff-pace.ts';
 import { cutIntoBatches, isSettled } from './hand-over.ts';
 import { deliverHints } from './replay-writes.ts';
 
-/** How long an idle task sleeps, unless `nudge` wakes it earlier. */
+/** How long an idle task sleeps, unless `wake` wakes it earlier. */
 const idleMs = 1_000;
 
 interface Pass {
@@ -65,7 +65,7 @@ export class HintedHandoff {
           clock,
           observer,
           iterate: (signal) => this.#deliver(id, signal),
-          pauseAfterErrorMs: hintRetryMsMax,
+          errorBackoffMs: hintRetryMsMax,
         }),
       );
     }
@@ -96,7 +96,7 @@ export class HintedHandoff {
     for (const { target } of this.#store.hints()) {
       this.#passes.delete(target);
       this.#paces.get(target)?.targetUp();
-      this.#tasks.get(target)?.nudge();
+      this.#tasks.get(target)?.wake();
     }
   }
 

@@ -35,7 +35,7 @@ function play(
     store?.merge(record),
 ): Promise<void> {
   return playOnStage({ nodes: 5 }, async ({ world, cluster }) => {
-    const ids = cluster.placement.owners(partition);
+    const ids = cluster.placement.replicaIds(partition);
     const owners = cluster.nodes.filter(({ id }) => ids.includes(id));
     const stranger = cluster.nodes.find(({ id }) => !ids.includes(id));
     assert.ok(stranger?.store !== undefined);

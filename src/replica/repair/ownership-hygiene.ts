@@ -64,9 +64,9 @@ export class OwnershipHygiene {
       clock,
       observer,
       iterate: (signal) => this.#iterate(signal),
-      pauseAfterErrorMs: lookMs,
+      errorBackoffMs: lookMs,
       // Delay the first check until the replicas have had time to connect. Otherwise they would appear to be down.
-      firstAfterMs: config.timing.peerDownAfterMs,
+      initialDelayMs: config.timing.peerDownAfterMs,
     });
   }
 
@@ -97,7 +97,7 @@ export class OwnershipHygiene {
     let left = 0;
     for (const { target } of this.#store.hints()) {
       for (let partition = 0; partition < placement.partitions && !signal.aborted; partition++) {
-        if (placement.owners(partition).includes(target)) continue;
+        if (placement.replicaIds(partition).includes(target)) continue;
         left += await this.#readdressPartition(target, partition, signal);
       }
     }
@@ -137,16 +137,16 @@ export class OwnershipHygiene {
     const replayed = await replayWrites(this.#nodeContext, { signal }, writes);
     // Handle the replicas that are down first. If there is no room to store hints for them, the records are skipped. Otherwise the records
     // would be resent to the live replicas at every check.
-    const owners = placement
-      .owners(partition)
+    const replicaIds = placement
+      .replicaIds(partition)
       .toSorted((one, other) => Number(isUp(one)) - Number(isUp(other)));
     let placed = records;
-    for (const owner of owners) {
-      const refused = isUp(owner) ? await this.#refusedBy(owner, placed) : new Set(placed);
+    for (const replicaId of replicaIds) {
+      const refused = isUp(replicaId) ? await this.#refusedBy(replicaId, placed) : new Set(placed);
       const hinted = await Promise.all(
         placed.map(async (record) => {
           const isDone = !refused.has(record) && isSettled(replayed.get(record));
-          return isDone || (await this.#keepHint(owner, record, isSettled(replayed.get(record))));
+          return isDone || (await this.#keepHint(replicaId, record, isSettled(replayed.get(record))));
         }),
       );
       placed = placed.filter((_, index) => hinted[index] === true);
@@ -154,14 +154,14 @@ export class OwnershipHygiene {
     return placed;
   }
 
-  async #keepHint(owner: NodeId, record: StoredRecord, isReplayed: boolean): Promise<boolean> {
+  async #keepHint(replicaId: NodeId, record: StoredRecord, isReplayed: boolean): Promise<boolean> {
     try {
-      await this.#store.putHint(owner, record);
+      await this.#store.putHint(replicaId, record);
       return true;
     } catch (error) {
       const code = errorCodeOf(error);
       if (isSettled(code) || (code === 'AGREED' && isReplayed)) return true;
-      this.#lastError = `could not store a hint for ${owner}: ${errorMessageOf(error)}`;
+      this.#lastError = `could not store a hint for ${replicaId}: ${errorMessageOf(error)}`;
       return false;
     }
   }
@@ -171,13 +171,13 @@ export class OwnershipHygiene {
    * undefined if the whole transfer failed.
    */
   async #refusedBy(
-    owner: NodeId,
+    replicaId: NodeId,
     records: readonly StoredRecord[],
   ): Promise<ReadonlyMap<StoredRecord, ErrorCode | undefined>> {
     if (records.length === 0) return new Map();
-    const outcome = await handOver(this.#nodeContext, owner, records);
+    const outcome = await handOver(this.#nodeContext, replicaId, records);
     const { blockingKeys } = this.#nodeContext;
-    const transfer = { kind: 'handover', peer: owner } as const;
+    const transfer = { kind: 'handover', peer: replicaId } as const;
     for (const [index, code] of outcome.kind === 'failed' ? [] : outcome.refusals.entries()) {
       const record = records[index];
       if (record === undefined) continue;
@@ -192,7 +192,7 @@ export class OwnershipHygiene {
     if (refused.length > 0) {
       const reason =
         outcome.kind === 'failed' ? outcome.reason : outcome.refusals.find((code) => !isSettled(code));
-      this.#lastError = `${owner} did not accept a record: ${reason}`;
+      this.#lastError = `${replicaId} did not accept a record: ${reason}`;
     }
     return new Map(refused);
   }
@@ -202,7 +202,7 @@ export class OwnershipHygiene {
     const foreign: number[] = [];
     for (let partition = 0; partition < placement.partitions; partition++) {
       if (this.#store.partitionSum(partition).count === 0) continue;
-      if (!placement.owners(partition).includes(config.id)) foreign.push(partition);
+      if (!placement.replicaIds(partition).includes(config.id)) foreign.push(partition);
     }
     return foreign;
   }
@@ -213,18 +213,18 @@ export class OwnershipHygiene {
    */
   async #handOverPartition(partition: number, signal: AbortSignal): Promise<void> {
     const { placement, clock, isUp } = this.#nodeContext;
-    const owners = placement.owners(partition);
-    if (!owners.every((owner) => isUp(owner))) {
-      this.#lastError = `can't hand over partition ${partition}: at least one of its replicas (${owners.join(', ')}) is down`;
+    const replicaIds = placement.replicaIds(partition);
+    if (!replicaIds.every((replicaId) => isUp(replicaId))) {
+      this.#lastError = `can't hand over partition ${partition}: at least one of its replicas (${replicaIds.join(', ')}) is down`;
       return;
     }
     let range: TokenRange | undefined = treeRange(treeRoot(partition), placement.partitions);
     while (range !== undefined && !signal.aborted) {
       const startMs = clock.monotonicNow();
-      const page = await this.#store.readRange(range, replicaLimits.treeRecordsBytesPerReply);
+      const page = await this.#store.readRange(range, replicaLimits.recordBytesPerReply);
       for (const batch of this.#batchesOf(page.records)) {
         if (signal.aborted) return;
-        const given = await this.#giveToOwners(owners, batch);
+        const given = await this.#giveToOwners(replicaIds, batch);
         await Promise.all(given.map((record) => this.#store.removeRecord(record)));
         this.#noteHandedOver(given.length);
       }
@@ -234,14 +234,17 @@ export class OwnershipHygiene {
   }
 
   /** Sends misplaced records to all their replicas. Returns the records that this node may now delete. */
-  async #giveToOwners(owners: readonly NodeId[], batch: readonly StoredRecord[]): Promise<StoredRecord[]> {
-    const refused = await Promise.all(owners.map((owner) => this.#refusedBy(owner, batch)));
+  async #giveToOwners(
+    replicaIds: readonly NodeId[],
+    batch: readonly StoredRecord[],
+  ): Promise<StoredRecord[]> {
+    const refused = await Promise.all(replicaIds.map((replicaId) => this.#refusedBy(replicaId, batch)));
     const isGiven = async (record: StoredRecord): Promise<boolean> => {
-      const lacking = owners.filter((_, at) => refused[at]?.has(record));
+      const lacking = replicaIds.filter((_, at) => refused[at]?.has(record));
       if (lacking.length === 0) return true;
       if (refused.some((codes) => codes.has(record) && codes.get(record) !== 'CLAIMED')) return false;
-      if (owners.length - lacking.length < this.#nodeContext.config.quorum.w) return false;
-      const hinted = await Promise.all(lacking.map((owner) => this.#keepHint(owner, record, false)));
+      if (replicaIds.length - lacking.length < this.#nodeContext.config.quorum.w) return false;
+      const hinted = await Promise.all(lacking.map((replicaId) => this.#keepHint(replicaId, record, false)));
       return !hinted.includes(false);
     };
     const given = await Promise.all(batch.map(isGiven));
@@ -250,7 +253,7 @@ export class OwnershipHygiene {
 
   #batchesOf(records: readonly StoredRecord[]): StoredRecord[][] {
     const bytesMax = Math.min(replicaLimits.hintReplayFrameBytes, this.#nodeContext.config.valueBytesMax);
-    return cutIntoBatches(records, { recordsMax: replicaLimits.healingMergesPerTurn, bytesMax });
+    return cutIntoBatches(records, { recordsMax: replicaLimits.antiEntropyMergesPerTick, bytesMax });
   }
 
   #noteHandedOver(records: number): void {

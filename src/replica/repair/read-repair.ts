@@ -19,18 +19,18 @@ export class ReadRepair {
   }
 
   /** Sends the record to lagging replicas, without waiting for their replies. */
-  repair(record: StoredRecord, laggards: readonly NodeId[]): void {
+  repair(record: StoredRecord, staleReplicas: readonly NodeId[]): void {
     const { observer, config, replica, checksum } = this.#nodeContext;
-    const owners = laggards.filter((node) => replica.owns(record.token, node));
-    if (owners.length === 0) return;
-    if (this.#inFlight + owners.length > replicaLimits.readRepairsInFlightMax) {
-      observer.count('read-repairs.skipped', owners.length);
+    const replicaIds = staleReplicas.filter((node) => replica.owns(record.token, node));
+    if (replicaIds.length === 0) return;
+    if (this.#inFlight + replicaIds.length > replicaLimits.readRepairsInFlightMax) {
+      observer.count('read-repairs.skipped', replicaIds.length);
       return;
     }
-    this.#inFlight += owners.length;
+    this.#inFlight += replicaIds.length;
     sendRecords(this.#nodeContext, {
       run: runOf([record], checksum),
-      holders: owners,
+      holders: replicaIds,
       hintFor: undefined,
       path: 'read',
       ageMsMax: undefined,

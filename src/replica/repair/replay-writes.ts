@@ -10,10 +10,10 @@
 
 import type { NodeId } from '../../core/config.ts';
 import type { ErrorCode } from '../../core/errors.ts';
-import { fewestOwners, type Holders } from '../../core/ring/quorum.ts';
+import { countJointly, type ReplicaSet } from '../../core/ring/quorum.ts';
 import type { StoredRecord } from '../../core/record/record.ts';
 import { levelFor } from '../../core/ring/cluster-level.ts';
-import { holdersIn } from '../../core/ring/placement.ts';
+import { getReplicaSet } from '../../core/ring/placement.ts';
 import { partitionOf } from '../../core/ring/token.ts';
 import { holdsSiblings } from '../../core/siblings/sibling-record.ts';
 import { plainWriteQuorum } from '../consensus/quorum-sizes.ts';
@@ -76,11 +76,11 @@ export async function replayWrites(
   writes: readonly StoredRecord[],
 ): Promise<Answers> {
   const { config, placement, agreement, groupKeys, calls } = nodeContext;
-  const holdersOf = ({ token }: StoredRecord): Holders =>
-    holdersIn(placement, partitionOf(token, placement.partitions));
-  const answers = await askReplicas(nodeContext, writes, holdersOf);
+  const replicaSetOf = ({ token }: StoredRecord): ReplicaSet =>
+    getReplicaSet(placement, partitionOf(token, placement.partitions));
+  const answers = await askReplicas(nodeContext, writes, replicaSetOf);
   const settle = async (write: StoredRecord): Promise<ErrorCode | undefined> => {
-    const holders = holdersOf(write);
+    const replicaSet = replicaSetOf(write);
     const refusalOf = (replica: NodeId): ErrorCode | undefined => {
       const ofReplica = answers.get(replica);
       return ofReplica?.has(write) === true ? ofReplica.get(write) : unanswered;
@@ -88,12 +88,13 @@ export async function replayWrites(
     const ofTarget = target === undefined ? undefined : refusalOf(target);
     // The replies are valid only while the placement is unchanged.
     if (calls.isOver) return 'PLACEMENT_MISMATCH';
-    const refusals = holders.owners.map(refusalOf);
+    const refusals = replicaSet.replicaIds.map(refusalOf);
     // Unless every replica has stored the write or refused it as stale, a quorum must have stored it. A "stale" refusal does not count
     // toward the quorum: a replica that has evicted the key may also have evicted a Paxos rewrite that the other replicas still hold.
     const isTaken =
       refusals.every(isSettled) ||
-      fewestOwners(holders, (replica) => refusalOf(replica) === undefined) >= plainWriteQuorum(config.quorum);
+      countJointly(replicaSet, (replica) => refusalOf(replica) === undefined) >=
+        plainWriteQuorum(config.quorum);
     // If the key has joined a key group (a set of keys stored in one record), clients read the key from the group's record. The write must
     // then always go through `agreement.replay`.
     if (!groupKeys.has(write) && ofTarget !== 'AGREED') {
@@ -109,11 +110,11 @@ export async function replayWrites(
 async function askReplicas(
   nodeContext: NodeContext,
   writes: readonly StoredRecord[],
-  holdersOf: (write: StoredRecord) => Holders,
+  replicaSetOf: (write: StoredRecord) => ReplicaSet,
 ): Promise<ReadonlyMap<NodeId, Answers>> {
   const shares = new Map<NodeId, StoredRecord[]>();
   for (const write of writes) {
-    for (const replica of holdersOf(write).owners.filter(nodeContext.isUp)) {
+    for (const replica of replicaSetOf(write).replicaIds.filter(nodeContext.isUp)) {
       if (shares.get(replica)?.push(write) === undefined) shares.set(replica, [write]);
     }
   }

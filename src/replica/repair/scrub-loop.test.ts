@@ -90,7 +90,7 @@ test('with a period of 0 a node scrubs only when it is asked to', async () => {
   await pass(clock, 5 * hour);
   assert.equal(scrubs.length, 0);
   const asked = loop.runNow();
-  assert.equal(scrubs[0]?.bytesPerSecond, replicaLimits.scrubNowBytesPerSecond);
+  assert.equal(scrubs[0]?.bytesPerSecond, replicaLimits.manualScrubBytesPerSecond);
   scrubs[0]?.resolve(clean);
   assert.deepEqual(await asked, clean);
   assert.equal(loop.status().newest?.asked, true);

@@ -20,7 +20,7 @@ export interface ScrubRun {
   readonly asked: boolean;
   readonly state: 'running' | 'done' | 'failed' | 'stopped';
   readonly startedAtWallMs: number;
-  readonly tookMs: number;
+  readonly elapsedMs: number;
   readonly report: ScrubReport;
   /** The error message if the scrub failed; empty otherwise. */
   readonly error: string;
@@ -69,7 +69,7 @@ export class ScrubLoop {
       clock: options.clock,
       observer: options.observer,
       iterate: () => this.#iterate(),
-      pauseAfterErrorMs: idleMs,
+      errorBackoffMs: idleMs,
     });
   }
 
@@ -87,7 +87,11 @@ export class ScrubLoop {
 
   /** Starts a scrub immediately. Rejects with `OVERLOADED` if a scrub is already running. */
   async runNow(onProgress?: (report: ScrubReport) => void): Promise<ScrubReport> {
-    return await this.#run({ asked: true, bytesPerSecond: replicaLimits.scrubNowBytesPerSecond, onProgress });
+    return await this.#run({
+      asked: true,
+      bytesPerSecond: replicaLimits.manualScrubBytesPerSecond,
+      onProgress,
+    });
   }
 
   status(): ScrubStatus {
@@ -123,8 +127,8 @@ export class ScrubLoop {
     const startedAtWallMs = this.#clock.wallNow();
     const startMs = this.#clock.monotonicNow();
     const note = (state: ScrubRun['state'], report: ScrubReport, error: string): void => {
-      const tookMs = this.#clock.monotonicNow() - startMs;
-      this.#newest = { asked, state, startedAtWallMs, tookMs, report, error };
+      const elapsedMs = this.#clock.monotonicNow() - startMs;
+      this.#newest = { asked, state, startedAtWallMs, elapsedMs, report, error };
     };
     let latest = nothingYet;
     note('running', latest, '');

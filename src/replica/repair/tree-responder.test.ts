@@ -21,9 +21,9 @@ import { listVersions, TreeResponder } from './tree-responder.ts';
 const self = 'n1' as NodeId;
 const members = ['n1', 'n2', 'n3', 'n4'].map((id) => ({ id: id as NodeId, weight: 1, zone: '' }));
 const partitions = 4;
-const placement = computePlacement({ members, partitions, replicas: 2, epoch: 1 });
+const placement = computePlacement({ members, partitions, replicationFactor: 2, epoch: 1 });
 const owned = ownedPartitions(placement, self);
-const foreign = [0, 1, 2, 3].find((partition) => !placement.owners(partition).includes(self)) ?? 0;
+const foreign = [0, 1, 2, 3].find((partition) => !placement.replicaIds(partition).includes(self)) ?? 0;
 const own = owned[0]?.partition ?? 0;
 const rangeOf = (partition: number): TokenRange => treeRange(treeRoot(partition), partitions);
 
@@ -173,9 +173,9 @@ test('an unreadable version blocks the floor of its partition, but not compariso
 
 test('shared partitions are those that both nodes own', () => {
   const shared = sharedPartitions(placement, self);
-  for (const { partition, others } of owned) {
-    assert.equal(others.length, 1);
-    for (const other of others) assert.ok(shared.get(other)?.includes(partition));
+  for (const { partition, peers } of owned) {
+    assert.equal(peers.length, 1);
+    for (const other of peers) assert.ok(shared.get(other)?.includes(partition));
   }
   const pairs = [...shared.values()].reduce((sum, list) => sum + list.length, 0);
   assert.equal(pairs, owned.length);

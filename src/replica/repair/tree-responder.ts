@@ -65,7 +65,7 @@ export class TreeResponder {
     this.#observer = options.observer;
     this.#frameBytesMax = options.frameBytesMax;
     this.#recordsBytesMax = Math.min(
-      replicaLimits.treeRecordsBytesPerReply,
+      replicaLimits.recordBytesPerReply,
       options.valueBytesMax + limits.frameOverheadBytes / 2,
     );
   }
@@ -84,13 +84,13 @@ export class TreeResponder {
       }
       case 'list-versions':
         this.#checkRanges(request.ranges);
-        return await listVersions(this.#store, request.ranges, replicaLimits.treeVersionsListed);
+        return await listVersions(this.#store, request.ranges, replicaLimits.merkleVersionsPerReply);
       case 'list-filtered': {
         this.#checkRanges(request.ranges);
         const { ranges, filter } = request;
         return {
           kind: 'versions',
-          ...(await this.#store.listFiltered(ranges, filter, replicaLimits.treeVersionsListed)),
+          ...(await this.#store.listFiltered(ranges, filter, replicaLimits.merkleVersionsPerReply)),
         };
       }
       case 'list-branches':
@@ -137,7 +137,7 @@ export class TreeResponder {
       const page = await this.#store.listFiltered(
         ranges,
         filter,
-        Math.max(limit, replicaLimits.treeVersionsListed),
+        Math.max(limit, replicaLimits.merkleVersionsPerReply),
       );
       return { tokens, next: take(page) ?? page.next };
     }
@@ -147,7 +147,7 @@ export class TreeResponder {
         if (tokens.length >= limit || looked >= limits.treeSlotsPerTurn) return { tokens, next: first };
         const page: VersionPage = await this.#store.listVersions(
           { first, last: range.last },
-          Math.max(limit - tokens.length, replicaLimits.treeVersionsListed),
+          Math.max(limit - tokens.length, replicaLimits.merkleVersionsPerReply),
         );
         looked += page.versions.length;
         const next = take(page);
@@ -166,7 +166,7 @@ export class TreeResponder {
     const range = { first: token, last: token };
     const vouched = this.#vouching.answerFor(partitionOf(token, this.#placement.partitions));
     const damaged = [...(await this.#store.listDamaged(range, 1))];
-    const { versions } = await this.#store.listVersions(range, replicaLimits.treeVersionsListed);
+    const { versions } = await this.#store.listVersions(range, replicaLimits.merkleVersionsPerReply);
     damaged.push(...(await this.#store.listDamaged(range, 1)));
     const sum = new RunningSum();
     for (const version of versions) sum.add(version);
@@ -202,7 +202,7 @@ export class TreeResponder {
    */
   async #unreadableIn(partitions: readonly number[], upToMs: number | undefined): Promise<readonly number[]> {
     if (upToMs === undefined) return [];
-    const shared = partitions.filter((partition) => this.#placement.owners(partition).length > 1);
+    const shared = partitions.filter((partition) => this.#placement.replicaIds(partition).length > 1);
     const found = await Promise.all(
       shared.map((partition) =>
         this.#store.listDamaged(treeRange(treeRoot(partition), this.#placement.partitions), 1),
@@ -228,7 +228,7 @@ export class TreeResponder {
   }
 
   #checkOwner(partition: number): void {
-    if (this.#placement.owners(partition).includes(this.#self)) return;
+    if (this.#placement.replicaIds(partition).includes(this.#self)) return;
     throw new StoreError('NOT_OWNER', `${this.#self} does not own partition ${partition}`);
   }
 

@@ -16,7 +16,7 @@ test('contexts of keys that are written alternately grow by about one span for e
   for (let round = 0; round < rounds; round++) {
     for (const key of keys) {
       const dot = { wallMs: ++wallMs, counter: 0, actor: 'n1.a' };
-      const written = seenOne(dot, lastWrites.note(key, dot));
+      const written = seenOne(dot, lastWrites.record(key, dot));
       contexts.set(key, joinSeen(contexts.get(key) ?? nothingSeen, written));
     }
   }
@@ -30,7 +30,7 @@ test('a time after which a key was not written is never before its last write', 
   const written = new Map<string, number>();
   for (let wallMs = 1; wallMs < 1_000; wallMs++) {
     const name = `cart/${(wallMs * wallMs) % 13}`;
-    const after = lastWrites.note(encoder.encode(name), { wallMs, counter: 0 });
+    const after = lastWrites.record(encoder.encode(name), { wallMs, counter: 0 });
     const before = written.get(name);
     if (before !== undefined) assert.ok(after !== undefined && after.wallMs >= before);
     written.set(name, wallMs);

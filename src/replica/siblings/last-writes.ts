@@ -26,7 +26,7 @@ export class LastWrites {
     this.#slots = slots;
   }
 
-  forget(): void {
+  clear(): void {
     this.#times = undefined;
   }
 
@@ -34,12 +34,12 @@ export class LastWrites {
    * Records a write. Returns a time since which this node has made no other write to the key, or undefined if no such time is known. The
    * timestamps of successive calls must increase.
    */
-  note(key: Uint8Array, { wallMs, counter }: HlcTime): HlcTime | undefined {
+  record(key: Uint8Array, { wallMs, counter }: HlcTime): HlcTime | undefined {
     const times = (this.#times ??= new Uint8Array(this.#slots * slotBytes));
-    const at = (murmurHash(key).low & (this.#slots - 1)) * slotBytes;
-    const before = { wallMs: readUint48(times, at), counter: readUint16(times, at + 6) };
-    writeUint48(times, at, wallMs);
-    writeUint16(times, at + 6, counter);
-    return before.wallMs === 0 ? undefined : before;
+    const offset = (murmurHash(key).low & (this.#slots - 1)) * slotBytes;
+    const previous = { wallMs: readUint48(times, offset), counter: readUint16(times, offset + 6) };
+    writeUint48(times, offset, wallMs);
+    writeUint16(times, offset + 6, counter);
+    return previous.wallMs === 0 ? undefined : previous;
   }
 }

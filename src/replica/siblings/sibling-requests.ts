@@ -32,7 +32,7 @@ import type { SiblingsApi, SiblingsOutcome, SiblingWriteOutcome } from './siblin
 type WriteRequest = Parameters<SiblingsApi['write']>[0];
 
 /** A placeholder for the version id ("dot") of a sibling that is being written. The real id is in the enclosing record. */
-const dotOfRecord = { wallMs: 0, counter: 0, actor: '' };
+const placeholderDot = { wallMs: 0, counter: 0, actor: '' };
 
 export class SiblingRequests implements SiblingsApi {
   readonly keys: SiblingKeys;
@@ -43,7 +43,7 @@ export class SiblingRequests implements SiblingsApi {
   /**
    * The value of the invalidation counter `SiblingKeys.plainTimes` at the last write. `#lastWrites` is cleared when the counter changes.
    */
-  #plainTimes = 0;
+  #plainWriteCount = 0;
 
   constructor(options: {
     readonly node: Pick<NodeApi, 'partitioner' | 'get' | 'requests' | 'wallNow'>;
@@ -65,74 +65,75 @@ export class SiblingRequests implements SiblingsApi {
     if (record === undefined) return { kind: 'missing', answered, required };
     const nowMs = this.#node.wallNow();
     const { siblings, seen } = siblingsOf(record);
-    const present = siblings.filter(({ expiresAtMs }) => expiresAtMs === 0 || expiresAtMs > nowMs);
-    if (present.length === 0) return { kind: 'missing', answered, required };
-    const context = contextOf(request.key, seen, this.#checksum, present);
-    return { kind: 'found', siblings: present, context, isLong: record.isTree, answered, required };
+    const unexpired = siblings.filter(({ expiresAtMs }) => expiresAtMs === 0 || expiresAtMs > nowMs);
+    if (unexpired.length === 0) return { kind: 'missing', answered, required };
+    const context = contextOf(request.key, seen, this.#checksum, unexpired);
+    return { kind: 'found', siblings: unexpired, context, isLarge: record.isTree, answered, required };
   }
 
   async write(request: WriteRequest): Promise<SiblingWriteOutcome> {
-    const seen = this.#seenOf(request);
-    if ('kind' in seen) return seen;
+    const causalContext = this.#parseContext(request);
+    if ('kind' in causalContext) return causalContext;
     if (request.value.length > this.#valueBytesMax) {
       const message = `the value is too large: for a key that keeps siblings, the limit is ${sizeText(this.#valueBytesMax)}`;
       return { kind: 'refused', code: 'VALUE_TOO_LARGE', message };
     }
-    return await this.#write(request, seen, false);
+    return await this.#write(request, causalContext, false);
   }
 
   async delete({ context, ...request }: Parameters<SiblingsApi['delete']>[0]): Promise<SiblingWriteOutcome> {
-    let known = context;
-    if (known === undefined) {
-      const held = await this.read(request);
-      if (held.kind === 'unavailable') return { kind: 'refused', code: held.code, message: held.message };
-      if (held.kind === 'found') known = held.context;
+    let contextText = context;
+    if (contextText === undefined) {
+      const current = await this.read(request);
+      if (current.kind === 'unavailable')
+        return { kind: 'refused', code: current.code, message: current.message };
+      if (current.kind === 'found') contextText = current.context;
     }
-    const write = { ...request, value: new Uint8Array(0), context: known };
-    const seen = this.#seenOf(write);
-    return 'kind' in seen ? seen : await this.#write(write, seen, true);
+    const write = { ...request, value: new Uint8Array(0), context: contextText };
+    const causalContext = this.#parseContext(write);
+    return 'kind' in causalContext ? causalContext : await this.#write(write, causalContext, true);
   }
 
-  #seenOf({ key, context }: WriteRequest): Seen | Extract<WriteOutcome, { readonly kind: 'refused' }> {
+  #parseContext({ key, context }: WriteRequest): Seen | Extract<WriteOutcome, { readonly kind: 'refused' }> {
     if (context === undefined || context.trim() === '') return nothingSeen;
-    const seen = seenOf(key, context.trim(), this.#checksum) ?? this.#seenByTags(key, context);
+    const causalContext = seenOf(key, context.trim(), this.#checksum) ?? this.#parseEtags(key, context);
     const message =
       'this is not a causal context of this key: send the context from your last read of the key, unchanged';
-    return seen ?? { kind: 'refused', code: 'BAD_REQUEST', message };
+    return causalContext ?? { kind: 'refused', code: 'BAD_REQUEST', message };
   }
 
   /** Records a write. Returns a time since which this node has made no other write to the key, or undefined if no such time is known. */
-  #noteWrite(key: Uint8Array, time: HlcTime): HlcTime | undefined {
+  #recordWrite(key: Uint8Array, time: HlcTime): HlcTime | undefined {
     const { plainTimes } = this.keys;
-    if (this.#plainTimes !== plainTimes) this.#lastWrites.forget();
-    this.#plainTimes = plainTimes;
-    return this.#lastWrites.note(key, time);
+    if (this.#plainWriteCount !== plainTimes) this.#lastWrites.clear();
+    this.#plainWriteCount = plainTimes;
+    return this.#lastWrites.record(key, time);
   }
 
   /**
    * Interprets a list of ETags as a causal context. Clients may still have the ETag of the single value that the key had before siblings
    * were enabled for it. A write with that ETag replaces all values from before siblings were enabled.
    */
-  #seenByTags(key: Uint8Array, tags: string): Seen | undefined {
+  #parseEtags(key: Uint8Array, tags: string): Seen | undefined {
     const sinceMs = this.keys.sinceMs(keyBytes(key));
-    const seen = tags.split(',').map((tag) => {
+    const causalContext = tags.split(',').map((tag) => {
       const dot = parseDot(tag.trim().replace(/^(W\/)?"|"$/g, ''));
       return dot && (dot.wallMs < sinceMs ? seenPlain(dot) : seenOne(dot));
     });
-    return seen.reduce((joined, each) => joined && each && joinSeen(joined, each));
+    return causalContext.reduce((joined, next) => joined && next && joinSeen(joined, next));
   }
 
-  async #write(request: WriteRequest, seen: Seen, isDelete: boolean): Promise<SiblingWriteOutcome> {
+  async #write(request: WriteRequest, causalContext: Seen, isDelete: boolean): Promise<SiblingWriteOutcome> {
     const { key, value, contentType = '', expiresAtMs = 0, context: _, ...options } = request;
-    const sibling = { dot: dotOfRecord, contentType, expiresAtMs, value };
-    const encoded = encodeSiblings({ siblings: isDelete ? [] : [sibling], seen }, true);
+    const sibling = { dot: placeholderDot, contentType, expiresAtMs, value };
+    const encoded = encodeSiblings({ siblings: isDelete ? [] : [sibling], seen: causalContext }, true);
     // The write's timestamp must be later than the time at which siblings were enabled for its key. Otherwise it could lose to a
     // last-write-wins write from before that time.
-    const began = { wallMs: this.keys.sinceMs(keyBytes(key)), counter: 0 };
-    const latest = [latestSeen(seen) ?? began, began].reduce((one, other) =>
-      compareTimes(one, other) > 0 ? one : other,
+    const enabledAt = { wallMs: this.keys.sinceMs(keyBytes(key)), counter: 0 };
+    const latest = [latestSeen(causalContext) ?? enabledAt, enabledAt].reduce((left, right) =>
+      compareTimes(left, right) > 0 ? left : right,
     );
-    let after: HlcTime | undefined;
+    let previousWrite: HlcTime | undefined;
     const outcome = await new Promise<WriteOutcome>((resolve) => {
       const write = writeFor(
         this.#node.partitioner,
@@ -143,9 +144,9 @@ export class SiblingRequests implements SiblingsApi {
           contentType: siblingsType,
           expiresAtMs,
           ...(latest.wallMs === 0 ? {} : { context: { ...latest, actor: '' } }),
-          onStamped: (dot) => {
-            after = this.#noteWrite(key, dot);
-            if (after !== undefined) writeAfter(encoded, after);
+          onDotAssigned: (dot) => {
+            previousWrite = this.#recordWrite(key, dot);
+            if (previousWrite !== undefined) writeAfter(encoded, previousWrite);
           },
         },
         resolve,
@@ -153,7 +154,11 @@ export class SiblingRequests implements SiblingsApi {
       this.#node.requests.put([{ ...write, tombstone: isDelete }]);
     });
     if (outcome.kind === 'refused') return outcome;
-    const context = contextOf(key, joinSeen(seen, seenOne(outcome.dot, after)), this.#checksum);
+    const context = contextOf(
+      key,
+      joinSeen(causalContext, seenOne(outcome.dot, previousWrite)),
+      this.#checksum,
+    );
     return { ...outcome, context };
   }
 }

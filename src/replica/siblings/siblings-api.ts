@@ -20,7 +20,7 @@ export type SiblingsOutcome =
        * True if the only sibling is a large collection that was written before siblings were enabled for the key. Only an ordinary read
        * returns its full contents.
        */
-      readonly isLong: boolean;
+      readonly isLarge: boolean;
       readonly answered: number;
       readonly required: number;
     }
@@ -30,7 +30,7 @@ export type SiblingsOutcome =
 /** The outcome of a sibling write, with the causal context for the same client's next write. */
 export type SiblingWriteOutcome = WriteOutcome & { readonly context?: string };
 
-type Options = Omit<RequestOptions, 'context' | 'writtenAs' | 'onStamped'>;
+type Options = Omit<RequestOptions, 'context' | 'writtenAs' | 'onDotAssigned'>;
 
 export interface SiblingsApi {
   /** The keys that keep siblings. Use this interface for these keys, and ordinary reads and writes for all other keys. */

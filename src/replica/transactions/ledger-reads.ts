@@ -30,12 +30,12 @@ type Answered = Extract<ReadOutcome, { readonly kind: 'found' | 'missing' }>;
 function readMajority(nodeContext: NodeContext, key: TokenKey, deadlineMs: number): Promise<ReadOutcome> {
   const { config, clock } = nodeContext;
   const routes = new RequestRoutes(nodeContext);
-  routes.look();
+  routes.refresh();
   const route = routes.routeOf(key.token);
   return reconcileRead(nodeContext, new ReadRepair(nodeContext), {
     key,
-    nodes: routes.takeOrder(route),
-    holders: route.holders,
+    nodes: routes.nextOrder(route),
+    replicaSet: route.replicaSet,
     r: agreedRead(config).copies,
     strict: true,
     timeoutMs: Math.max(1, deadlineMs - clock.monotonicNow()),

@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 
-import { jointOwners } from '../../core/ring/quorum.ts';
+import { jointReplicaSet } from '../../core/ring/quorum.ts';
 import { defaultTiming } from '../../core/config.ts';
 import type { Dot } from '../../core/record/dot.ts';
 import { decodeLedger, encodeLedger, ledgerKey, type LedgerEntry } from '../../core/transactions/ledger.ts';
@@ -35,7 +35,7 @@ class OneLedger {
     } as unknown as NodeContext;
     return new TransactionLedgers({
       nodeContext: () => nodeContext,
-      holdersOf: () => jointOwners([]),
+      replicaSetOf: () => jointReplicaSet([]),
       replaceIntent: () => Promise.resolve(this.canReplace),
       change: (_, decide) => {
         this.changes++;
@@ -60,7 +60,7 @@ class OneLedger {
 
   async rest(): Promise<void> {
     for (let turn = 0; turn < 20; turn++) await Promise.resolve();
-    this.clock.advance(replicaLimits.ledgerRestMs);
+    this.clock.advance(replicaLimits.ledgerIdleMs);
     for (let turn = 0; turn < 20; turn++) await Promise.resolve();
   }
 }

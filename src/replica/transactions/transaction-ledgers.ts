@@ -31,7 +31,7 @@ import { KeyState } from '../consensus/key-state.ts';
 import type { NodeContext } from '../node-context.ts';
 import { replicaLimits } from '../replica-limits.ts';
 import type { ChangeOutcome, Decision, HeldValue } from '../requests/api/update-request.ts';
-import { fewestOwners, type Holders } from '../../core/ring/quorum.ts';
+import { countJointly, type ReplicaSet } from '../../core/ring/quorum.ts';
 import { quorumSizes } from '../consensus/quorum-sizes.ts';
 import { readLedger } from './ledger-reads.ts';
 
@@ -49,7 +49,7 @@ type TransactionState = 'pending' | 'aborting' | 'aborted' | 'committed' | 'reso
 export interface TransactionLedgersOptions {
   /** Returns the current node context. The context is replaced when replica placement changes. */
   readonly nodeContext: () => NodeContext;
-  readonly holdersOf: (token: Token) => Holders;
+  readonly replicaSetOf: (token: Token) => ReplicaSet;
   /** Runs an atomic update of a key, bypassing admission control. */
   readonly change: <Answer>(
     key: Uint8Array,
@@ -79,7 +79,7 @@ type Edit = (entries: readonly LedgerEntry[]) => { readonly added?: LedgerEntry;
 
 interface PlacedLedger {
   readonly key: Uint8Array;
-  readonly holders: Holders;
+  readonly replicaSet: ReplicaSet;
 }
 
 interface SharedChange {
@@ -101,7 +101,7 @@ export class TransactionLedgers {
   /** Pending ledger updates that still accept more edits, by ledger name. */
   readonly #shared = new Map<string, SharedChange>();
   #keys: readonly Uint8Array[] | undefined;
-  readonly #ledgersByHolders = new WeakMap<Holders, readonly PlacedLedger[]>();
+  readonly #ledgersByHolders = new WeakMap<ReplicaSet, readonly PlacedLedger[]>();
 
   constructor(options: TransactionLedgersOptions) {
     this.#options = options;
@@ -114,24 +114,26 @@ export class TransactionLedgers {
   ledgerFor(token: Token): Uint8Array | undefined {
     const { config, isUp } = this.#options.nodeContext();
     const { toPrepare, toAccept } = quorumSizes(config.quorum);
-    const ledgers = this.#ledgersNear(this.#options.holdersOf(token));
-    const hasQuorum = ({ holders }: PlacedLedger): boolean =>
-      fewestOwners(holders, isUp) >= Math.max(toPrepare, toAccept);
+    const ledgers = this.#ledgersNear(this.#options.replicaSetOf(token));
+    const hasQuorum = ({ replicaSet }: PlacedLedger): boolean =>
+      countJointly(replicaSet, isUp) >= Math.max(toPrepare, toAccept);
     return ledgers.find(hasQuorum)?.key;
   }
 
   /** This node's ledgers, ordered by the number of replicas that they share with `near`. */
-  #ledgersNear(near: Holders): readonly PlacedLedger[] {
+  #ledgersNear(near: ReplicaSet): readonly PlacedLedger[] {
     let ledgers = this.#ledgersByHolders.get(near);
     if (ledgers === undefined) {
-      const { holdersOf, nodeContext } = this.#options;
-      const shared = ({ holders }: PlacedLedger): number =>
-        holders === near ? Infinity : holders.owners.filter((owner) => near.owners.includes(owner)).length;
+      const { replicaSetOf, nodeContext } = this.#options;
+      const shared = ({ replicaSet }: PlacedLedger): number =>
+        replicaSet === near
+          ? Infinity
+          : replicaSet.replicaIds.filter((replicaId) => near.replicaIds.includes(replicaId)).length;
       this.#keys ??= Array.from({ length: replicaLimits.ledgersPerNode }, (_, number) =>
         ledgerKey(nodeContext().config.id, number),
       );
       ledgers = this.#keys
-        .map((key) => ({ key, holders: holdersOf(nodeContext().partitioner.tokenOf(key)) }))
+        .map((key) => ({ key, replicaSet: replicaSetOf(nodeContext().partitioner.tokenOf(key)) }))
         .toSorted((left, right) => shared(right) - shared(left) || 0);
       this.#ledgersByHolders.set(near, ledgers);
     }
@@ -151,7 +153,7 @@ export class TransactionLedgers {
     assert(state !== 'committed' && state !== 'resolved', 'a committed transaction must not be aborted');
     this.#states.delete(formatDot(dot));
     this.#states.set(formatDot(dot), 'aborted');
-    if (this.#states.size <= replicaLimits.abortsRemembered) return;
+    if (this.#states.size <= replicaLimits.abortCacheSize) return;
     for (const [name, state] of this.#states) {
       if (state !== 'aborted') continue;
       this.#states.delete(name);
@@ -252,8 +254,8 @@ export class TransactionLedgers {
     if (state === 'aborting' || state === 'aborted') return 'before';
     if (state === 'committed' || state === 'resolved') return 'after';
     const { clock, config, observer, silentMs } = this.#options.nodeContext();
-    const beganAtMs = clock.monotonicNow();
-    const deadlineMs = beganAtMs + config.timing.requestTimeoutMs;
+    const startedAtMs = clock.monotonicNow();
+    const deadlineMs = startedAtMs + config.timing.requestTimeoutMs;
     const graceMs = Math.min(replicaLimits.transactionGraceMs, config.timing.requestTimeoutMs / 4);
     const name = ledgerNodeOf(keyBytes(ledger));
     const coordinator = config.members.find(({ id }) => id === name)?.id;
@@ -261,10 +263,10 @@ export class TransactionLedgers {
       const read = await readLedger(this.#options.nodeContext(), { ledger, dot }, deadlineMs);
       if (read === undefined) return undefined;
       if (read.entry !== undefined) return read.entry.isCommitted ? 'after' : 'before';
-      const waitedMs = clock.monotonicNow() - beganAtMs;
+      const waitedMs = clock.monotonicNow() - startedAtMs;
       // An unresponsive coordinator gets a shorter grace period, because it may have left many intents and each would cause this wait.
       const isSilent = coordinator !== undefined && silentMs(coordinator) >= graceMs;
-      if (waitedMs >= (isSilent ? replicaLimits.silentAnswerMs : graceMs)) break;
+      if (waitedMs >= (isSilent ? replicaLimits.silentPeerTimeoutMs : graceMs)) break;
       await sleep(clock, replicaLimits.transactionPollMs);
     }
     observer.count('steps.ended');
@@ -362,7 +364,7 @@ export class TransactionLedgers {
     if (this.#cleaning.has(name)) return;
     this.#cleaning.add(name);
     const { clock } = this.#options.nodeContext();
-    await sleep(clock, replicaLimits.ledgerRestMs);
+    await sleep(clock, replicaLimits.ledgerIdleMs);
     this.#cleaning.delete(name);
     await this.#change(ledger, () => ({ answer: undefined }));
   }

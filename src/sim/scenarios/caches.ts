@@ -218,7 +218,7 @@ class CutWatch {
 async function bytesHeld(cluster: SimCluster, { partitions }: SwarmPlan): Promise<number> {
   let bytes = 0;
   for (let partition = 0; partition < partitions; partition++) {
-    const [first] = cluster.placement.owners(partition);
+    const [first] = cluster.placement.replicaIds(partition);
     const store = cluster.nodes.find(({ id }) => id === first)?.store;
     const page = await store?.scan({ partition, limit: 1_000 });
     for (const { key, digest } of page?.entries ?? []) {

@@ -55,7 +55,7 @@ test('a backup has all of a multi-key transaction or none of it, as its transact
   await using records = await openBackup([root], 1);
   const found: string[] = [];
   const decoder = new TextDecoder();
-  for await (const page of records.pagesOf(0)) {
+  for await (const page of records.readBatches(0)) {
     for (const { key, version } of page)
       found.push(`${decoder.decode(key)}: ${decoder.decode(version.value)}`);
   }

@@ -133,7 +133,7 @@ async function* batchesOf(
   let batch: StoredRecord[] = [];
   let bytes = 0;
   for (let partition = from; partition < records.partitions; partition++) {
-    for await (const page of records.pagesOf(partition)) {
+    for await (const page of records.readBatches(partition)) {
       batch.push(...page);
       bytes += page.reduce((sum, record) => sum + record.length, 0);
       if (batch.length < batchRecords && bytes < batchBytes) continue;

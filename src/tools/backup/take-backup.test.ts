@@ -47,7 +47,7 @@ test('files are linked from a node on this machine, and fetched from one elsewhe
   await using records = await openBackup([join(backup, 'n2')], 16);
   let found = 0;
   for (let partition = 0; partition < 16; partition++) {
-    for await (const page of records.pagesOf(partition)) found += page.length;
+    for await (const page of records.readBatches(partition)) found += page.length;
   }
   assert.equal(found, 5);
   for (const { store } of nodes) await store.close();

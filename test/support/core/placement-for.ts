@@ -5,5 +5,5 @@ import { foundingVersion } from '../../../src/core/ring/cluster-record.ts';
 import { computePlacement, type PlacementTable } from '../../../src/core/ring/placement.ts';
 
 export function placementFor({ members, partitions, quorum }: NodeConfig): PlacementTable {
-  return computePlacement({ members, partitions, replicas: quorum.n, epoch: foundingVersion });
+  return computePlacement({ members, partitions, replicationFactor: quorum.n, epoch: foundingVersion });
 }

@@ -66,10 +66,10 @@ import type { ClientRequests, KeyRequest } from '../../../src/replica/requests/a
 import { GroupKeys } from '../../../src/core/groups/group-keys.ts';
 import { exactTime, type TimeBounds } from '../../../src/core/clock/time-bounds.ts';
 import { branchLength } from '../../../src/core/keys/key-branch.ts';
-import { sumOfBranches } from '../../../src/replica/requests/coordinator/coordinate-branches.ts';
+import { mergeBranches } from '../../../src/replica/requests/coordinator/coordinate-branches.ts';
 import { GroupedKeys } from '../../../src/replica/groups/grouped-keys.ts';
 import { RequestDurations } from '../../../src/replica/requests/coordinator/request-durations.ts';
-import { refusalOf } from '../../../src/replica/requests/api/write-validation.ts';
+import { toRefusal } from '../../../src/replica/requests/api/write-validation.ts';
 import { MessageExchange } from '../../../src/replica/pubsub/message-exchange.ts';
 import type { Transport } from '../../../src/ports/transport.ts';
 import { ManualClock } from '../sim/manual-clock.ts';
@@ -110,13 +110,13 @@ export class MemoryNode implements NodeApi {
   });
   readonly naming: NodeApi['naming'] = {
     clusterName: 'shop',
-    ask: () => this.id,
-    follow: (listener) => listener.onNamed(this.id),
+    getMaster: () => this.id,
+    follow: (listener) => listener.onMasterChange(this.id),
     term: 1,
-    healthy: [],
-    problem: () => undefined,
+    healthyNodes: [],
+    unhealthyReason: () => undefined,
     failOver: () => 'no-successor',
-    advertise: () => {},
+    advertiseSentinelPort: () => {},
     sentinelPortOf: () => undefined,
   };
   caches: CachesApi | undefined;
@@ -171,7 +171,7 @@ export class MemoryNode implements NodeApi {
     if (this.write !== undefined) return this.write(request);
     const { key, value, contentType, expiresAtMs } = request;
     const dot = this.#mintDot(request);
-    request.onStamped?.(dot);
+    request.onDotAssigned?.(dot);
     const fields = {
       key,
       // Copy the value, as a real coordinator does, because the frontend owns the request's buffer.
@@ -263,7 +263,7 @@ export class MemoryNode implements NodeApi {
       }
       return { kind: 'done', answer, dot, acknowledged: 2, required: 2 };
     } catch (error) {
-      return { kind: 'refused', ...refusalOf(error) };
+      return { kind: 'refused', ...toRefusal(error) };
     }
   }
 
@@ -390,7 +390,7 @@ export class MemoryNode implements NodeApi {
       const name = record.key.subarray(0, branchLength(record));
       return name.length === 0 || record.tombstone ? [] : [{ name, keys: 1 }];
     });
-    return Promise.resolve(sumOfBranches([{ branches, isComplete: true }]));
+    return Promise.resolve(mergeBranches([{ branches, isComplete: true }]));
   };
 
   readonly local: LocalInspection = {
@@ -466,7 +466,7 @@ export class MemoryNode implements NodeApi {
       lastSession: {
         peer: 'n2' as NodeId,
         atWallMs: 1_700_000_000_500,
-        tookMs: 3.4,
+        elapsedMs: 3.4,
         compared: 86,
         fetched: 5,
         error: '',

@@ -16,7 +16,7 @@ import { Counters } from '../../../src/replica/operator/counters.ts';
 import { NodeClock } from '../../../src/replica/peers/clock/node-clock.ts';
 import { placementFor } from '../core/placement-for.ts';
 import { Replica } from '../../../src/replica/replica.ts';
-import { ArrivalMemory } from '../../../src/replica/arrival-memory.ts';
+import { ArrivalLog } from '../../../src/replica/arrival-log.ts';
 import type { PageSources } from '../../../src/replica/pages/tree-pages.ts';
 import { WholeTrees } from '../../../src/replica/pages/whole-trees.ts';
 import type { ClosedTimestamp } from '../../../src/replica/floor/floor-promise.ts';
@@ -94,9 +94,9 @@ export function replicaOn(
     clock,
     checksum: crc32,
     observer,
-    vouchesFor,
+    isAuthoritative: vouchesFor,
     closedTimestamp,
-    arrivals: new ArrivalMemory(config.members.map(({ id }) => id)),
+    arrivals: new ArrivalLog(config.members.map(({ id }) => id)),
     keyWatch: { onVersion: () => undefined },
     groupKeys: new GroupKeys(store.siblingKeys, groups),
     trees,

@@ -136,7 +136,7 @@ export function kill(node: SimNode | undefined): void {
 /** Whether all replicas of each partition are in sync. */
 export function areInSync({ cluster: { placement, nodes } }: Pick<Stage, 'cluster'>): boolean {
   return Array.from({ length: placement.partitions }).every((_, partition) => {
-    const owners = nodes.filter(({ id }) => placement.owners(partition).includes(id));
+    const owners = nodes.filter(({ id }) => placement.replicaIds(partition).includes(id));
     const [first, ...others] = owners.map(({ store }) => store?.partitionSum(partition));
     return first !== undefined && others.every((sum) => sum !== undefined && equalSums(sum, first));
   });

@@ -105,7 +105,7 @@ export function areInSync({ eu, us }: TwoRegions): boolean {
   return Array.from({ length: eu.placement.partitions }).every((_, partition) => {
     const sums = [eu, us].flatMap(({ nodes, placement }) =>
       nodes
-        .filter(({ id }) => placement.owners(partition).includes(id))
+        .filter(({ id }) => placement.replicaIds(partition).includes(id))
         .map(({ store }) => store?.partitionSum(partition)),
     );
     const [one] = sums;

@@ -101,7 +101,7 @@ export function scrubJson({ periodMs, newest, completed }: ScrubStatus): Record<
     state: newest.state,
     asked: newest.asked,
     started_ms: newest.startedAtWallMs,
-    took_ms: Math.round(newest.tookMs),
+    took_ms: Math.round(newest.elapsedMs),
     error: newest.error,
     ...scrubReportJson(newest.report),
   };

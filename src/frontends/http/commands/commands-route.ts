@@ -6,7 +6,7 @@
 
 import * as z from 'zod';
 import { badRequest, StoreError } from '../../../core/errors.ts';
-import { tooLate } from '../../../replica/requests/api/write-validation.ts';
+import { deadlineRefusal } from '../../../replica/requests/api/write-validation.ts';
 import type { CommandsByHttp } from '../../operations/redis-gateway.ts';
 import { decodeBase64 } from '../../values/json-key.ts';
 import { checkedInput } from '../checked-input.ts';
@@ -55,7 +55,8 @@ export function commandsRoutes(
       return command;
     });
     // Do not run the commands after the client's deadline, since it may already have retried through another node.
-    if (wallNow() > (reply.waitsUntilMs ?? Infinity)) throw new StoreError(tooLate.code, tooLate.message);
+    if (wallNow() > (reply.waitsUntilMs ?? Infinity))
+      throw new StoreError(deadlineRefusal.code, deadlineRefusal.message);
     const { user, remoteAddress: address, reservation } = reply;
     const replies = await redis.run({ calls, areTogether, user, address, reservation });
     return { type: jsonType, body: await bytesOfJson(fieldJson('replies', arrayJson(eachReply(replies)))) };

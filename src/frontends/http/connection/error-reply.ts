@@ -7,7 +7,7 @@
 
 import type { IncomingHttpHeaders, OutgoingHttpHeader } from 'node:http';
 import { errorCodeOf, errorMessageOf, type ErrorCode } from '../../../core/errors.ts';
-import type { Silence } from '../../../replica/requests/api/request-outcomes.ts';
+import type { QuorumFailure } from '../../../replica/requests/api/request-outcomes.ts';
 
 /** Additional fields of the JSON form of an error. */
 export interface ErrorDetails {
@@ -91,7 +91,7 @@ export function httpStatusOf(code: ErrorCode): HttpStatus {
 }
 
 /** The details that explain why a write missed its quorum. */
-export function silenceDetails(silence: Silence | undefined): ErrorDetails {
+export function silenceDetails(silence: QuorumFailure | undefined): ErrorDetails {
   return silence === undefined ? {} : { timed_out: silence.isTimeout, silent: silence.replicas };
 }
 

@@ -5,7 +5,7 @@ import { StoreError } from '../../../core/errors.ts';
 import { formatDot } from '../../../core/record/dot.ts';
 import { keyBytes } from '../../../core/record/key-bytes.ts';
 import type { NodeApi } from '../../../replica/node-api.ts';
-import type { ReadMemory } from '../../../replica/requests/api/request-outcomes.ts';
+import type { ReadMemoryBudget } from '../../../replica/requests/api/request-outcomes.ts';
 import { clientLimits } from '../../client-limits.ts';
 import { readSummaries } from '../../memory/metered-read.ts';
 import { keyFields, keyFieldsOf, keyOfFields } from '../../values/json-key.ts';
@@ -35,7 +35,10 @@ export function keyAboutRoute(node: NodeApi): Route {
     body,
     async ({ body: { keys }, reply: { user, reservation } }) => {
       const asked = keys.map((fields) => keyOfFields(fields));
-      const describe = async (key: Uint8Array, memory: ReadMemory): Promise<AboutPage['keys'][number]> => {
+      const describe = async (
+        key: Uint8Array,
+        memory: ReadMemoryBudget,
+      ): Promise<AboutPage['keys'][number]> => {
         const found = user?.mayRead(key) === false ? undefined : await typeOfKey(node, key, memory);
         if (found === undefined) return { ...keyFieldsOf(key), type: null };
         const { type, version, expiresAtMs, values, bytes, elements = null } = found;
@@ -57,7 +60,7 @@ export function keyAboutRoute(node: NodeApi): Route {
 export async function typeOfKey(
   node: NodeApi,
   key: Uint8Array,
-  memory: ReadMemory,
+  memory: ReadMemoryBudget,
 ): Promise<AboutKey | undefined> {
   if (node.siblings.keys.has(keyBytes(key))) {
     const read = await node.siblings.read({ key, memory });

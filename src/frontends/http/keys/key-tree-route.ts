@@ -18,11 +18,11 @@ import { segmentEnd, type BranchList } from '../../../core/keys/key-branch.ts';
 import { keyBytes } from '../../../core/record/key-bytes.ts';
 import { readsAsDeleted } from '../../../core/record/record.ts';
 import type { NodeApi } from '../../../replica/node-api.ts';
-import { sumOfBranches } from '../../../replica/requests/coordinator/coordinate-branches.ts';
+import { mergeBranches } from '../../../replica/requests/coordinator/coordinate-branches.ts';
 import type {
   KeyEntry,
   ScanOutcome,
-  ScanPlace,
+  ScanPosition,
   ScanRequest,
 } from '../../../replica/requests/api/request-outcomes.ts';
 import { scanReadable } from '../../access/scan-readable.ts';
@@ -46,7 +46,7 @@ const branchesMax = 1_000;
 const spaceOfTokens = 2 ** 32;
 
 interface TreeQuery {
-  readonly from: ScanPlace;
+  readonly from: ScanPosition;
   readonly isFirst: boolean;
   readonly prefix: Uint8Array;
   readonly pattern: Uint8Array | undefined;
@@ -77,7 +77,7 @@ export function keyTreeRoute(node: NodeApi): Route {
       readSummaries(reservation, keys, (key, memory) => typeOfKey(node, key, memory));
     const page: FoundKeys = { keys: [], branches: new Map() };
     const endMs = performance.now() + pageMs;
-    let next: ScanPlace | undefined = from;
+    let next: ScanPosition | undefined = from;
     for (
       let looked = 0;
       next !== undefined && looked < lookedMax && page.keys.length < namedMax;
@@ -92,7 +92,7 @@ export function keyTreeRoute(node: NodeApi): Route {
       const found: ScanOutcome =
         user?.mayReadAll === false
           ? await scanReadable(node, request)
-          : await node.scan({ from: next, limit: stepMax, prefix: wanted, cutsGroups: true });
+          : await node.scan({ from: next, limit: stepMax, prefix: wanted, splitsGroups: true });
       if (found.kind !== 'page') throw new StoreError(found.code, found.message);
       await addKeys(typesOf, page, found.entries.filter(isShown), asked);
       next = found.next;
@@ -131,7 +131,7 @@ function addFirstLevel(
   const readable = branches
     .filter(({ name }) => mayRead(name))
     .map(({ name, keys }) => ({ name: name.subarray(0, segmentEnd(keyBytes(name), 0)), keys }));
-  const all = sumOfBranches([{ branches: readable, isComplete }]).branches;
+  const all = mergeBranches([{ branches: readable, isComplete }]).branches;
   for (const { name: branch, keys } of all
     .toSorted((left, right) => right.keys - left.keys)
     .slice(0, branchesMax)) {

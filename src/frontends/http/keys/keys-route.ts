@@ -16,13 +16,13 @@ import { scanReadable } from '../../access/scan-readable.ts';
 import { readsAsDeleted } from '../../../core/record/record.ts';
 import { textOfToken } from '../../../core/ring/token.ts';
 import type { NodeApi } from '../../../replica/node-api.ts';
-import type { KeyEntry, ScanPlace } from '../../../replica/requests/api/request-outcomes.ts';
+import type { KeyEntry, ScanPosition } from '../../../replica/requests/api/request-outcomes.ts';
 import { keyFieldsOf } from '../../values/json-key.ts';
 import { percentDecode } from '../kv/key-path.ts';
 import { json, route, type Route } from '../route.ts';
 
 interface KeysQuery {
-  readonly from: ScanPlace;
+  readonly from: ScanPosition;
   readonly limit: number;
   readonly prefix: Uint8Array;
 }
@@ -38,7 +38,7 @@ export function keysRoute(node: NodeApi): Route {
     const page =
       user?.mayReadAll === false
         ? await scanReadable(node, { from, limit, prefix, isShown })
-        : await node.scan({ from, limit, prefix, cutsGroups: true });
+        : await node.scan({ from, limit, prefix, splitsGroups: true });
     if (page.kind !== 'page') throw new StoreError(page.code, page.message);
     return json({
       keys: page.entries.filter(isShown).map(({ key }) => keyFieldsOf(key)),
@@ -50,22 +50,22 @@ export function keysRoute(node: NodeApi): Route {
   });
 }
 
-export function cursorOf(place: ScanPlace): string {
-  const { behind } = place;
-  return textOfToken(place) + (behind === undefined ? '' : `.${Buffer.from(behind).toString('hex')}`);
+export function cursorOf(place: ScanPosition): string {
+  const { afterKey } = place;
+  return textOfToken(place) + (afterKey === undefined ? '' : `.${Buffer.from(afterKey).toString('hex')}`);
 }
 
 /** Parses a cursor into a scan position; undefined if the cursor is invalid. */
-export function placeOfCursor(cursor: string): ScanPlace | undefined {
+export function placeOfCursor(cursor: string): ScanPosition | undefined {
   if (!/^[0-9a-f]{16}(?:\.(?:[0-9a-f]{2})+)?$/i.test(cursor)) return undefined;
   const [token = '', key] = cursor.split('.');
   const place = { high: Number.parseInt(token.slice(0, 8), 16), low: Number.parseInt(token.slice(8), 16) };
-  return key === undefined ? place : { ...place, behind: Buffer.from(key, 'hex') };
+  return key === undefined ? place : { ...place, afterKey: Buffer.from(key, 'hex') };
 }
 
 /** Parses the raw query string, because a prefix may be binary. Throws `BAD_REQUEST` with the invalid parameter in the message. */
 function keysQueryOf(query: string): KeysQuery {
-  let from: ScanPlace = { high: 0, low: 0 };
+  let from: ScanPosition = { high: 0, low: 0 };
   let limit: number = clientLimits.keysPageMax;
   let prefix: Uint8Array = new Uint8Array(0);
   for (const part of query.split('&')) {

@@ -2,7 +2,7 @@
 
 import type { OutgoingHttpHeader } from 'node:http';
 import type { NodeApi } from '../../../replica/node-api.ts';
-import { refusalOf } from '../../../replica/requests/api/write-validation.ts';
+import { toRefusal } from '../../../replica/requests/api/write-validation.ts';
 import { refuseUndone } from '../connection/error-reply.ts';
 import type { KeyExchange } from './key-exchange.ts';
 import { keyIn, type RequestTarget } from './key-path.ts';
@@ -27,7 +27,7 @@ export function reachingExchange(
   const sendWhenReached = async (
     ...[status, headers, body]: Parameters<KeyExchange['send']>
   ): Promise<void> => {
-    const problem = await node.reachRegion({ key }).catch(refusalOf);
+    const problem = await node.reachRegion({ key }).catch(toRefusal);
     if (problem === undefined) return exchange.send(status, headers, body);
     const message = `the write is stored in this region, but may not have reached the other region: ${problem.message}`;
     exchange.sendError(

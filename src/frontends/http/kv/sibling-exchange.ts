@@ -89,7 +89,7 @@ export class SiblingExchange {
       const options = this.#optionsOf(reply, target.query);
       const request = { ...options, key, client: reply };
       const outcome = (await this.#waitForNews(reply, request)) ?? (await this.#read(reply, request));
-      if (outcome.kind === 'found' && outcome.isLong) this.#options.readPlain(reply, target);
+      if (outcome.kind === 'found' && outcome.isLarge) this.#options.readPlain(reply, target);
       else sendRead(reply, outcome);
     } catch (error) {
       reply.refuse(errorReplyOf(error));
@@ -122,7 +122,7 @@ export class SiblingExchange {
       const [only, ...others] = outcome.siblings;
       const isKnown = only !== undefined && known !== undefined && namesVersion(known, only.dot);
       // Return a large collection immediately: `#get` passes it to `readPlain`, which runs its own long poll.
-      const isNews = !isKnown || others.length > 0 || outcome.isLong;
+      const isNews = !isKnown || others.length > 0 || outcome.isLarge;
       return {
         outcome: isNews ? outcome : keptWhileWaiting(reply, outcome),
         isNews,

@@ -17,7 +17,7 @@ import { badRequest } from '../../../core/errors.ts';
 import type { StoredRecord } from '../../../core/record/record.ts';
 import type { KeyValueApi } from '../../../replica/node-api.ts';
 import {
-  newestOf,
+  newestVersionOf,
   type PutRequest,
   type ReadOutcome,
   type WriteOutcome,
@@ -56,7 +56,7 @@ export async function writeFormer(
   const read = await node.get({ key, client, timeoutMs });
   const { answered, required } = read;
   if (read.kind === 'unavailable') return { kind: 'refused', code: read.code, message: read.message };
-  const dot = newestOf(read)?.dot;
+  const dot = newestVersionOf(read)?.dot;
   if (dot !== undefined) {
     if (compareDots(dot, writtenAs) === 0) return { kind: 'same', dot, answered, required };
     const isKnown = read.record && node.isKnownTo?.(read.record);

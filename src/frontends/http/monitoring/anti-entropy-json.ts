@@ -24,7 +24,7 @@ export function antiEntropyJson(status: AntiEntropyStatus, user?: User): Record<
     interval_ms: intervalMs,
     // This counts partitions, not keys, because keys are compared individually only in partitions that differ.
     last_compared: lastSession?.compared ?? 0,
-    last_dur_ms: Math.round(lastSession?.tookMs ?? 0),
+    last_dur_ms: Math.round(lastSession?.elapsedMs ?? 0),
     last_error: lastSession?.error ?? '',
     last_peer: lastSession?.peer ?? '',
     last_pulled: lastSession?.fetched ?? 0,

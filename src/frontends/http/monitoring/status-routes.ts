@@ -109,7 +109,7 @@ export function statusRoutes(options: StatusOptions): readonly Route[] {
 
 /** Readiness by Sentinel's rule of health. `read` and `write` still refer to all keys. */
 function readinessForMostKeys(node: NodeApi): ReturnType<NodeApi['readiness']> {
-  const [readiness, problem] = [node.readiness(), node.naming.problem()];
+  const [readiness, problem] = [node.readiness(), node.naming.unhealthyReason()];
   return { ...readiness, ready: problem === undefined, message: problem ?? readiness.message };
 }
 

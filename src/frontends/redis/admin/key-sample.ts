@@ -58,10 +58,10 @@ export class KeySample {
     const counts = new Map<number, LivingKeys>();
     const nowMs = wallNow();
     for (const entry of entries.filter(({ key }) => isShown(key))) {
-      const { keysOfGroup = 1 } = entry;
-      const once = Math.max(0, keysOfGroup - typicalGroupKeysMax);
+      const { groupKeyCount = 1 } = entry;
+      const once = Math.max(0, groupKeyCount - typicalGroupKeysMax);
       livingIn(counts, entry.key)?.add(
-        { ...entry, keysOfGroup: keysOfGroup - once + once / weight },
+        { ...entry, groupKeyCount: groupKeyCount - once + once / weight },
         nowMs,
         weight,
       );
@@ -80,7 +80,7 @@ export class KeySample {
     return sample;
   }
 
-  /** Returns the entry with `keysOfGroup` set to the number of keys in its record: the size of the key group, or 1 for an ordinary key. */
+  /** Returns the entry with `groupKeyCount` set to the number of keys in its record: the size of the key group, or 1 for an ordinary key. */
   async #withGroupKeys(entry: KeyEntry): Promise<KeyEntry> {
     const { node } = this.#store;
     const group = node.groupOf(entry.key);
@@ -88,6 +88,6 @@ export class KeySample {
       group !== undefined && equalBytes(group, entry.key) ? await node.local.get(group) : undefined;
     const pages =
       record && node.pagesOf({ kind: 'found', record, version: record.version, answered: 1, required: 1 });
-    return { ...entry, keysOfGroup: pages?.trees[0]?.length ?? 1 };
+    return { ...entry, groupKeyCount: pages?.trees[0]?.length ?? 1 };
   }
 }

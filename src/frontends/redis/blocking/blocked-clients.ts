@@ -22,7 +22,7 @@ import type { ServerView, Session, SessionWaiter } from '../session.ts';
 import { runOperation, type WantedOperation } from '../engine/operation.ts';
 import { isTemporary, replyOfThrown } from '../engine/store-replies.ts';
 import { nothingTaken, WaitIsOver, type Taken, type Want } from './take-request.ts';
-import { newestOf } from '../../../replica/requests/api/request-outcomes.ts';
+import { newestVersionOf } from '../../../replica/requests/api/request-outcomes.ts';
 
 /**
  * An empty (zero-byte) reply for a client that half-closed its connection while blocked. If the client is still reading, it sees the
@@ -198,7 +198,7 @@ class Queue {
       keys: [this.key],
       options: { quorumMode: 'strict' },
       onRead: (read) => {
-        known = newestOf(read);
+        known = newestVersionOf(read);
         const version = `${read.kind} ${known === undefined ? '' : formatDot(known.dot)}`;
         if (version !== this.#seen) asking = this.#waiters;
         this.#seen = version;

@@ -9,9 +9,9 @@ test(
   async (context) => {
     const { node, connect } = await startRedisHarness(context);
     const change = node.changeRecords.bind(node);
-    let sentAfterStalls: number | undefined;
+    let stallCountAtSend: number | undefined;
     node.changeRecords = (request) => {
-      sentAfterStalls = request.client?.sentAfterStalls;
+      stallCountAtSend = request.client?.sentAfterStalls;
       return change(request);
     };
     const client = await connect();
@@ -20,8 +20,8 @@ test(
     const waiting = ask(client, 'INCR n');
     node.onStall(1);
     await waiting;
-    assert.equal(sentAfterStalls, 0);
-    while (sentAfterStalls === 0) await ask(client, 'INCR n');
-    assert.equal(sentAfterStalls, 1);
+    assert.equal(stallCountAtSend, 0);
+    while (stallCountAtSend === 0) await ask(client, 'INCR n');
+    assert.equal(stallCountAtSend, 1);
   },
 );

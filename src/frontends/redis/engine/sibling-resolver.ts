@@ -18,7 +18,7 @@ import type {
   ReadRequest,
   WriteRequest,
 } from '../../../replica/requests/api/client-request.ts';
-import { refusalOf } from '../../../replica/requests/api/write-validation.ts';
+import { toRefusal } from '../../../replica/requests/api/write-validation.ts';
 import type { SiblingsApi } from '../../../replica/siblings/siblings-api.ts';
 
 export class SingleValues implements ClientRequests {
@@ -35,7 +35,7 @@ export class SingleValues implements ClientRequests {
   get(reads: readonly ReadRequest[]): void {
     const plain = this.#plainOf(reads, (read, prefix) => {
       const failed = (error: unknown): void =>
-        read.onOutcome({ kind: 'unavailable', ...refusalOf(error), answered: 0, required: 0 });
+        read.onOutcome({ kind: 'unavailable', ...toRefusal(error), answered: 0, required: 0 });
       void this.#read({ ...requestOf(read), memory: read.memory }, prefix).then(
         (outcome) => read.onOutcome(outcome),
         failed,
@@ -74,7 +74,7 @@ export class SingleValues implements ClientRequests {
     if (outcome.kind === 'missing') return { ...outcome, digest: undefined };
     if (outcome.kind === 'unavailable') return outcome;
     // A large collection can only have been written before siblings were enabled for the key, so it is the key's only value.
-    if (outcome.isLong) return await this.#node.get(request);
+    if (outcome.isLarge) return await this.#node.get(request);
     const { siblings, answered, required } = outcome;
     const newest = siblings.at(-1);
     if (newest === undefined) return { kind: 'missing', digest: undefined, answered, required };
@@ -115,13 +115,13 @@ export class SingleValues implements ClientRequests {
 }
 
 /** A request without the options that refer to a dot (version id). One dot is not enough to describe a key with several siblings. */
-type WithoutDots = Omit<KeyRequest, 'context' | 'writtenAs' | 'onStamped'>;
+type WithoutDots = Omit<KeyRequest, 'context' | 'writtenAs' | 'onDotAssigned'>;
 
 function requestOf(request: ReadRequest | WriteRequest): WithoutDots {
   const {
     context: _context,
     writtenAs: _writtenAs,
-    onStamped: _onStamped,
+    onDotAssigned: _onStamped,
     ...options
   } = request.options ?? {};
   return { ...options, key: keyOf(request), client: request.client };

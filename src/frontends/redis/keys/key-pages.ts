@@ -7,7 +7,7 @@ import { slotOf } from '../../../core/ring/partitioner.ts';
 import type {
   KeyEntry,
   ScanOutcome,
-  ScanPlace,
+  ScanPosition,
   ScanRequest,
 } from '../../../replica/requests/api/request-outcomes.ts';
 import { clientLimits } from '../../client-limits.ts';
@@ -30,16 +30,16 @@ export async function listKeys(session: Session, { cursor, pattern, count }: Key
   const start = scanPlaces.placeOf(cursor);
   const keys: Uint8Array[] = [];
   const prefix = prefixOf(session, pattern);
-  let { cutsGroups } = start;
-  let from: ScanPlace | undefined = start.from;
+  let { splitsGroups } = start;
+  let from: ScanPosition | undefined = start.from;
   for (let wanted = count; from !== undefined && keys.length < count; wanted *= 2) {
     const limit = Math.min(wanted, clientLimits.keysPageMax);
     const page: KeyPage = pageOf(
-      await session.node.scan({ from, limit, prefix, client: session, cutsGroups }),
+      await session.node.scan({ from, limit, prefix, client: session, splitsGroups }),
     );
     for (const key of liveKeys(session, ownOf(session, page.entries), pattern))
       if (session.mayRead(key)) keys.push(key);
-    [from, cutsGroups] = [page.next, true];
+    [from, splitsGroups] = [page.next, true];
     if (from !== undefined) await nextSlice();
   }
   return { keys, cursor: scanPlaces.cursorOf(from) };
@@ -77,21 +77,21 @@ function ownOf({ server }: Session, entries: readonly KeyEntry[]): readonly KeyE
  */
 export async function* pagesOf(
   session: Session,
-  options: Pick<ScanRequest, 'countsGroupsAbove' | 'startInGroup' | 'prefix'> & {
+  options: Pick<ScanRequest, 'summarizesGroupsAbove' | 'startInGroup' | 'prefix'> & {
     readonly of?: 'share' | 'database' | 'all';
     readonly from?: Token;
   } = {},
 ): AsyncGenerator<readonly KeyEntry[]> {
-  const { of = 'share', countsGroupsAbove = Infinity, startInGroup, prefix } = options;
-  let from: ScanPlace | undefined = options.from ?? firstToken;
+  const { of = 'share', summarizesGroupsAbove = Infinity, startInGroup, prefix } = options;
+  let from: ScanPosition | undefined = options.from ?? firstToken;
   while (from !== undefined) {
     const page = pageOf(
       await session.node.scan({
         from,
         limit: clientLimits.keysPageMax,
         prefix,
-        cutsGroups: true,
-        countsGroupsAbove,
+        splitsGroups: true,
+        summarizesGroupsAbove,
         ...(startInGroup === undefined ? {} : { startInGroup }),
       }),
     );

@@ -22,9 +22,9 @@ export class LivingKeys {
    * Counts an entry unless it is deleted or expired. An entry that stands for a large key group (keys stored as one record) adds the
    * group's key count. When sampling, each entry represents `weight` entries.
    */
-  add({ digest, keysOfGroup = 1 }: KeyEntry, nowMs: number, weight = 1): void {
+  add({ digest, groupKeyCount = 1 }: KeyEntry, nowMs: number, weight = 1): void {
     if (readsAsDeleted(digest, nowMs)) return;
-    this.keys += keysOfGroup * weight;
+    this.keys += groupKeyCount * weight;
     if (digest.expiresAtMs === 0) return;
     this.expires += weight;
     this.#ttlSumMs += (digest.expiresAtMs - nowMs) * weight;

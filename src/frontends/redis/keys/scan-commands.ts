@@ -17,7 +17,7 @@ import { scanReadable } from '../../access/scan-readable.ts';
 import { readsAsDeleted } from '../../../core/record/record.ts';
 import { compareTokens } from '../../../core/ring/token.ts';
 import { placeOfEntry } from '../../../replica/groups/group-scan.ts';
-import type { KeyEntry, ScanPlace, ScanRequest } from '../../../replica/requests/api/request-outcomes.ts';
+import type { KeyEntry, ScanPosition, ScanRequest } from '../../../replica/requests/api/request-outcomes.ts';
 import type { Command } from '../command/command.ts';
 import { optionOf, syntaxError, type Words } from '../command/command-args.ts';
 import { nameIn } from '../databases/database.ts';
@@ -107,11 +107,11 @@ interface ScanOptions {
 
 async function scan(session: Session, words: Words): Promise<Reply> {
   const { scanPlaces } = session.server;
-  const { from, cutsGroups } = scanPlaces.placeOf(words[1]?.toString('latin1') ?? '');
+  const { from, splitsGroups } = scanPlaces.placeOf(words[1]?.toString('latin1') ?? '');
   const { pattern, count, type } = scanOptionsOf(words);
   const prefix = prefixOf(session, pattern);
   const { entries, next } = session.mayReadAll
-    ? await pageOfLiving(session, { from, count, prefix, cutsGroups })
+    ? await pageOfLiving(session, { from, count, prefix, splitsGroups })
     : pageOf(await scanReadable(session.node, readableFrom(session, { from, limit: count, prefix })));
   const found = liveKeys(session, shownOf(session, entries), pattern);
   const ofType = type === undefined ? found : await keysOfType(session, found, type);
@@ -144,13 +144,13 @@ function listedInGroup(
   { server, name, keysAfter }: GroupInOperation,
   { cursor, pattern, count }: KeyQuery,
 ): KeyListing {
-  const { from, cutsGroups } = server.scanPlaces.placeOf(cursor);
-  const { keys, last } = keysAfter(from.behind, cutsGroups ? count : Infinity);
+  const { from, splitsGroups } = server.scanPlaces.placeOf(cursor);
+  const { keys, last } = keysAfter(from.afterKey, splitsGroups ? count : Infinity);
   const found = keys.flatMap((stored) => {
     const key = nameIn(server.database, stored);
     return key === undefined || (pattern !== undefined && !matchesGlob(pattern, key)) ? [] : [key];
   });
-  const next = last && { ...server.node.partitioner.tokenOf(name), behind: last };
+  const next = last && { ...server.node.partitioner.tokenOf(name), afterKey: last };
   return { keys: found, cursor: server.scanPlaces.cursorOf(next) };
 }
 
@@ -175,12 +175,12 @@ function readableFrom(
  */
 async function pageOfLiving(
   session: Session,
-  options: Pick<ScanRequest, 'from' | 'prefix'> & { readonly count: number; readonly cutsGroups: boolean },
+  options: Pick<ScanRequest, 'from' | 'prefix'> & { readonly count: number; readonly splitsGroups: boolean },
 ): Promise<KeyPage> {
   const { from, count, prefix } = options;
-  let { cutsGroups } = options;
+  let { splitsGroups } = options;
   const entries: KeyEntry[] = [];
-  let next: ScanPlace | undefined = from;
+  let next: ScanPosition | undefined = from;
   let living = 0;
   for (
     let pages = 1, limit = count;
@@ -188,8 +188,10 @@ async function pageOfLiving(
     pages++, limit = Math.min(2 * limit, clientLimits.keysPageMax)
   ) {
     if (pages > 1) await nextTurn();
-    const page = pageOf(await session.node.scan({ from: next, limit, prefix, client: session, cutsGroups }));
-    cutsGroups = true;
+    const page = pageOf(
+      await session.node.scan({ from: next, limit, prefix, client: session, splitsGroups }),
+    );
+    splitsGroups = true;
     entries.push(...page.entries);
     next = page.next;
     living += liveKeys(session, shownOf(session, page.entries), undefined).length;
@@ -200,9 +202,9 @@ async function pageOfLiving(
       (prefix !== undefined && limit >= clientLimits.keysPageMax) ||
       entries.length >= clientLimits.keysPageMax ||
       pages >= clientLimits.redisScanPagesMax;
-    if (isLongEnough && next !== undefined && (next.behind !== undefined || isAfter(next, from))) break;
+    if (isLongEnough && next !== undefined && (next.afterKey !== undefined || isAfter(next, from))) break;
   }
-  if (next?.behind !== undefined || next === undefined) return { entries, next };
+  if (next?.afterKey !== undefined || next === undefined) return { entries, next };
   // Keys at the same position as the next cursor belong to the next page.
   const end = tokenOfCursor(cursorOf(next));
   return {
@@ -288,8 +290,8 @@ async function countLiving(session: Session): Promise<LivingKeys> {
   // Listing a large key group takes seconds, and clients often request the key count as they connect. So use the group's stored key count
   // where possible.
   const seesWholeGroups = session.mayReadAll && session.server.database.index === 0;
-  const countsGroupsAbove = seesWholeGroups ? clientLimits.keysPageMax : Infinity;
-  for await (const entries of pagesOf(session, { countsGroupsAbove })) {
+  const summarizesGroupsAbove = seesWholeGroups ? clientLimits.keysPageMax : Infinity;
+  for await (const entries of pagesOf(session, { summarizesGroupsAbove })) {
     const nowMs = session.server.wallNow();
     for (const entry of entries) living.add(entry, nowMs);
   }
@@ -304,8 +306,8 @@ export async function countDatabases(session: Session): Promise<ReadonlyMap<numb
   const isShared = server.clusterClients.shareOf(session) !== undefined;
   if (isShared) return new Map([[0, await countLiving(session)]]);
   const counts = new Map<number, LivingKeys>();
-  const countsGroupsAbove = mayReadAll ? clientLimits.keysPageMax : Infinity;
-  for await (const entries of pagesOf(session, { of: 'all', countsGroupsAbove })) {
+  const summarizesGroupsAbove = mayReadAll ? clientLimits.keysPageMax : Infinity;
+  for await (const entries of pagesOf(session, { of: 'all', summarizesGroupsAbove })) {
     const nowMs = server.wallNow();
     for (const entry of entries) livingIn(counts, entry.key)?.add(entry, nowMs);
   }

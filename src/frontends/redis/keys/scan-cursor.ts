@@ -14,7 +14,7 @@
  */
 
 import type { Token } from '../../../core/ring/token.ts';
-import type { ScanPlace } from '../../../replica/requests/api/request-outcomes.ts';
+import type { ScanPosition } from '../../../replica/requests/api/request-outcomes.ts';
 import { CommandError } from '../protocol/reply.ts';
 
 const places = 2 ** 40;
@@ -41,27 +41,27 @@ export function tokenOfCursor(text: string): Token {
 
 /** Converts between cursors and scan positions, including positions within key groups. */
 export class ScanPlaces {
-  readonly #places = new Map<number, ScanPlace>();
+  readonly #places = new Map<number, ScanPosition>();
   #last = 0;
 
-  cursorOf(next: ScanPlace | undefined): string {
-    if (next?.behind === undefined) return cursorOf(next);
+  cursorOf(next: ScanPosition | undefined): string {
+    if (next?.afterKey === undefined) return cursorOf(next);
     this.#last = (this.#last % remembered) + 1;
     // Copy the key: it may be a view into a larger request or page.
-    this.#places.set(this.#last, { ...next, behind: next.behind.slice() });
+    this.#places.set(this.#last, { ...next, afterKey: next.afterKey.slice() });
     return String(firstPlace - this.#last * places + placeOf(next));
   }
 
   /** Decodes a cursor into a scan position. Throws `CommandError` for an invalid cursor. */
-  placeOf(text: string): { readonly from: ScanPlace; readonly cutsGroups: boolean } {
+  placeOf(text: string): { readonly from: ScanPosition; readonly splitsGroups: boolean } {
     const distance = Number(text) - firstPlace;
     const number = Math.ceil(-distance / places);
     const isWithin = /^\d{1,16}$/.test(text) && number >= 1 && number <= remembered;
-    if (!isWithin) return { from: tokenOfCursor(text), cutsGroups: true };
+    if (!isWithin) return { from: tokenOfCursor(text), splitsGroups: true };
     const place = distance + number * places;
     const known = this.#places.get(number);
-    if (known !== undefined && placeOf(known) === place) return { from: known, cutsGroups: true };
-    return { from: tokenAt(place), cutsGroups: false };
+    if (known !== undefined && placeOf(known) === place) return { from: known, splitsGroups: true };
+    return { from: tokenAt(place), splitsGroups: false };
   }
 }
 

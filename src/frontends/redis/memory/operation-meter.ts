@@ -9,7 +9,7 @@
 import { errorCodeOf, errorMessageOf } from '../../../core/errors.ts';
 import type { MaybeParts } from '../../../core/async/time-slicing.ts';
 import type { Token } from '../../../core/ring/token.ts';
-import type { ReadMemory } from '../../../replica/requests/api/request-outcomes.ts';
+import type { ReadMemoryBudget } from '../../../replica/requests/api/request-outcomes.ts';
 import { clientLimits } from '../../client-limits.ts';
 import type { Reservation } from '../../memory/reservation.ts';
 import {
@@ -52,7 +52,7 @@ const noMemory = { code: 'OVERLOADED', message: deferredReply.text } as const;
 
 let meters = 0;
 
-export class OperationMeter implements ReadMemory {
+export class OperationMeter implements ReadMemoryBudget {
   /** Whether the operation only reads. Such an operation holds no key, so it can pause at no cost to others. */
   isReading = false;
   /** Whether the current attempt is void. */
@@ -185,7 +185,7 @@ export class OperationMeter implements ReadMemory {
     return own === others ? this.#order < other.#order : own < others;
   }
 
-  admit(subject: Token | 'pages', bytes: number): ReturnType<ReadMemory['admit']> {
+  admit(subject: Token | 'pages', bytes: number): ReturnType<ReadMemoryBudget['admit']> {
     const name = subject === 'pages' ? subject : subject.low;
     const loaded = (this.#loaded ??= new Map());
     this.#loadedBytes += bytes - (loaded.get(name) ?? 0);

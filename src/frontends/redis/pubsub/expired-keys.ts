@@ -14,7 +14,7 @@
 import { keyBytes, keyText } from '../../../core/record/key-bytes.ts';
 import type { KeyNewsListener } from '../../../replica/pubsub/key-notifications.ts';
 import type { NodeApi } from '../../../replica/node-api.ts';
-import type { ScanOutcome, ScanPlace } from '../../../replica/requests/api/request-outcomes.ts';
+import type { ScanOutcome, ScanPosition } from '../../../replica/requests/api/request-outcomes.ts';
 import { clientLimits } from '../../client-limits.ts';
 import { KeyDeadlines } from './key-deadlines.ts';
 
@@ -182,8 +182,8 @@ export class ExpiredKeys implements KeyNewsListener {
    * tracked. Yields between pages.
    */
   async #scan(expiringFromMs: number): Promise<void> {
-    const request = { expiringFromMs, limit: clientLimits.keysPageMax, cutsGroups: true };
-    let from: ScanPlace | undefined = { high: 0, low: 0 };
+    const request = { expiringFromMs, limit: clientLimits.keysPageMax, splitsGroups: true };
+    let from: ScanPosition | undefined = { high: 0, low: 0 };
     while (from !== undefined && this.#followsAll && !this.#isFull) {
       const page: ScanOutcome = await this.#server.node.scan({ ...request, from });
       if (page.kind === 'page') {

@@ -8,7 +8,7 @@
 
 import { limits } from '../../../core/limits.ts';
 import type { NodeApi } from '../../../replica/node-api.ts';
-import { newestOf, type WriteOutcome } from '../../../replica/requests/api/request-outcomes.ts';
+import { newestVersionOf, type WriteOutcome } from '../../../replica/requests/api/request-outcomes.ts';
 import { keptPrefix } from '../databases/database.ts';
 
 /** The flags of the event classes, in the order in which Redis' `CONFIG GET` lists them. */
@@ -70,7 +70,7 @@ export class KeyEvents {
     }
     this.flags = read.kind === 'found' ? Buffer.from(read.version.value).toString('latin1') : '';
     let endWait: (() => void) | undefined;
-    const endWatch = node.watch(settingKey, newestOf(read), () => {
+    const endWatch = node.watch(settingKey, newestVersionOf(read), () => {
       endWait ??= after(newsMs, () => void this.follow());
     });
     this.#endWatch = () => {

@@ -161,7 +161,7 @@ function checkQuorum(session: SentinelSession, words: Words): Reply {
   const { node, members } = session.server;
   const named = ask(session, words);
   const usable = members.filter((member) => member.ids.includes(node.id) || isUp(node, member)).length;
-  const problem = node.naming.problem();
+  const problem = node.naming.unhealthyReason();
   if (named === undefined || problem !== undefined) {
     throw new CommandError(
       `NOQUORUM ${usable} usable Sentinels. A failover is not possible: ${problem ?? 'no node is healthy'}`,

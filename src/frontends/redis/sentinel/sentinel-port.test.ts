@@ -9,7 +9,7 @@ import { accessWith, usersWith } from '../../../../test/support/access/known-use
 import { MemoryNode } from '../../../../test/support/frontends/memory-node.ts';
 import { ask, multibulk, next, RawRedisClient } from '../../../../test/support/redis/test-harness.ts';
 import type { NodeId } from '../../../core/config.ts';
-import type { FailoverOutcome, NamingListener } from '../../../replica/naming/node-naming.ts';
+import type { FailoverOutcome, MasterListener } from '../../../replica/advertised-node/master-tracker.ts';
 import { Access } from '../../access/access.ts';
 import { commands } from '../command/command-table.ts';
 import { SentinelPort, type SentinelPortOptions } from './sentinel-port.ts';
@@ -39,16 +39,16 @@ async function start(context: TestContext, options: Partial<SentinelPortOptions>
     outcome: 'started',
     failovers: 0,
   };
-  let listener: NamingListener | undefined;
+  let listener: MasterListener | undefined;
   const naming: typeof memory.naming = {
     ...memory.naming,
     term: 7,
-    get healthy() {
+    get healthyNodes() {
       return state.healthy as NodeId[];
     },
-    ask: () => state.named as NodeId | undefined,
-    follow: (given) => (listener = given).onNamed(naming.ask()),
-    problem: () => state.problem,
+    getMaster: () => state.named as NodeId | undefined,
+    follow: (given) => (listener = given).onMasterChange(naming.getMaster()),
+    unhealthyReason: () => state.problem,
     failOver: () => (state.failovers++, state.outcome),
     sentinelPortOf: (peer) => (peer === 'n2' ? 26_380 : undefined),
   };
@@ -79,9 +79,9 @@ async function start(context: TestContext, options: Partial<SentinelPortOptions>
   };
   let announced = state.named;
   const announce = (): void => {
-    if (announced !== state.named) listener?.onNamed(naming.ask());
+    if (announced !== state.named) listener?.onMasterChange(naming.getMaster());
     announced = state.named;
-    listener?.onHealthy?.();
+    listener?.onHealthChange?.();
   };
   return { state, counts, sockets, announce, connect };
 }

@@ -13,7 +13,7 @@ import {
   type RedisHarness,
 } from '../../../../test/support/redis/test-harness.ts';
 import type { NodeId } from '../../../core/config.ts';
-import type { NamingListener } from '../../../replica/naming/node-naming.ts';
+import type { MasterListener } from '../../../replica/advertised-node/master-tracker.ts';
 import { permissionOf } from '../command/command.ts';
 import { commands } from '../command/command-table.ts';
 import type { RedisFrontendConfig } from '../redis-server.ts';
@@ -25,11 +25,11 @@ type Stage = RedisHarness & { name(id: string | undefined): void };
 async function start(context: TestContext, config: Partial<RedisFrontendConfig> = {}): Promise<Stage> {
   const node = new MemoryNode();
   let named = 'n2' as NodeId | undefined;
-  let listener: NamingListener | undefined;
-  node.naming.ask = () => named;
-  node.naming.follow = (given) => (listener = given).onNamed(named);
+  let listener: MasterListener | undefined;
+  node.naming.getMaster = () => named;
+  node.naming.follow = (given) => (listener = given).onMasterChange(named);
   const harness = await startRedisHarness(context, { node, ...config });
-  return { ...harness, name: (id) => listener?.onNamed((named = id as NodeId | undefined)) };
+  return { ...harness, name: (id) => listener?.onMasterChange((named = id as NodeId | undefined)) };
 }
 
 test('any master name gets the named node, with the fields of Redis in their order', async (context) => {

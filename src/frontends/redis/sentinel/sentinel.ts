@@ -9,7 +9,7 @@
 
 import { matchesGlob } from '../../../core/keys/glob.ts';
 import type { SubscriptionKind } from '../../../protocol/channel-messages.ts';
-import type { NamingApi } from '../../../replica/naming/node-naming.ts';
+import type { MasterApi } from '../../../replica/advertised-node/master-tracker.ts';
 import type { ClusterMember } from '../cluster/cluster-slots.ts';
 import { reachable, type ClientRoute } from '../cluster/member-address.ts';
 import { textReply, type Reply } from '../protocol/reply.ts';
@@ -22,7 +22,7 @@ export interface SentinelClient extends ClientRoute {
 }
 
 interface Server {
-  readonly node: { readonly naming: NamingApi };
+  readonly node: { readonly naming: MasterApi };
   readonly members: readonly ClusterMember[];
   readonly sessions: ReadonlySet<SentinelClient>;
 }
@@ -57,18 +57,18 @@ export class Sentinel {
     this.#server = server;
     this.#port = port;
     server.node.naming.follow({
-      onNamed: (id) => {
+      onMasterChange: (id) => {
         this.#onNamed(id);
         this.#announceReplicas();
       },
-      onHealthy: () => this.#announceReplicas(),
-      ...(port.kind === 'client' && { onUnfit: () => this.#disconnectClients() }),
+      onHealthChange: () => this.#announceReplicas(),
+      ...(port.kind === 'client' && { onStepDown: () => this.#disconnectClients() }),
     });
   }
 
   /** The nodes that are presented as replicas of a master: all other healthy nodes. */
   replicasOf(master: ClusterMember): readonly ClusterMember[] {
-    const healthy = new Set<string>(this.#server.node.naming.healthy);
+    const healthy = new Set<string>(this.#server.node.naming.healthyNodes);
     return this.#server.members.filter(
       (member) => !isSame(member, master) && member.ids.some((id) => healthy.has(id)),
     );
@@ -89,7 +89,7 @@ export class Sentinel {
       const [oldest = ''] = this.#askedNames;
       if (this.#askedNames.size > askedNamesMax) this.#askedNames.delete(oldest);
     }
-    return this.#memberOf(this.#server.node.naming.ask());
+    return this.#memberOf(this.#server.node.naming.getMaster());
   }
 
   #memberOf(id: string | undefined): ClusterMember | undefined {

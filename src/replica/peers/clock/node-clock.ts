@@ -402,7 +402,7 @@ export class NodeClock {
   async #extendOnce(): Promise<void> {
     const nextMs = (): number => Math.max(this.#hybrid.lastMs, this.wallNow);
     do {
-      const beganAtMs = this.monotonicNow;
+      const startedAtMs = this.monotonicNow;
       const bound = nextMs() + this.#aheadMs;
       const promisedUntilMs = this.#isPromising ? bound : this.#promisedUntilMs;
       this.#isPromising = false;
@@ -410,7 +410,7 @@ export class NodeClock {
       this.#boundMs = Math.max(this.#boundMs, bound);
       this.#promisedUntilMs = promisedUntilMs;
       const wantedMs = Math.max(
-        savesAhead * (this.monotonicNow - beganAtMs),
+        savesAhead * (this.monotonicNow - startedAtMs),
         slownessKept * this.#aheadMs,
         boundAheadMs,
       );

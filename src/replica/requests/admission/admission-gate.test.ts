@@ -219,7 +219,7 @@ test('a request beyond the queue limit is refused immediately', async () => {
   fill(gate, 1);
   for (let index = 0; index < replicaLimits.admissionQueueMax; index++) {
     wait(String(index));
-    assert.equal(gate.isCrowded, index + 1 >= replicaLimits.admissionCrowdedFrom);
+    assert.equal(gate.isCrowded, index + 1 >= replicaLimits.admissionSaturatedLength);
   }
   wait('more');
   await settle();
@@ -285,7 +285,7 @@ test('the status reports the queue and the latencies', () => {
 test('large values are written a few at a time, in order, and not for a disconnected client', () => {
   const clock = new ManualClock();
   const longWrites = new LongWrites(clock);
-  const value = new Uint8Array(replicaLimits.longWriteBytesMax / 2);
+  const value = new Uint8Array(replicaLimits.largeWriteBytesMax / 2);
   const told: string[] = [];
   const enter = (name: string, options: { timeoutMs?: number; client?: { isGone: boolean } } = {}): void => {
     const write = writeFor(murmur3, { key: Buffer.from(name), value, ...options }, () => undefined);

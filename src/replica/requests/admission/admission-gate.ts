@@ -85,7 +85,7 @@ interface WaitingRequest {
 }
 
 /** Looked up once here, because the value is needed for every request. */
-const { admissionCrowdedFrom: crowdedFrom } = replicaLimits;
+const { admissionSaturatedLength: crowdedFrom } = replicaLimits;
 /**
  * Latency is measured for one in this many requests, because reading the clock accounts for half of the gate's cost. The number is odd, so
  * that both reads and writes are measured if a client alternates between them.
@@ -212,16 +212,16 @@ export class AdmissionGate {
   }
 
   /** Call when a request finishes. `isTypical` is true if the request's latency reflects the load. */
-  leave(beganAtMs: number, isTypical: boolean): void {
+  leave(startedAtMs: number, isTypical: boolean): void {
     this.#inFlight--;
     if (isTypical) this.#served++;
-    const isMeasured = beganAtMs !== notMeasured;
+    const isMeasured = startedAtMs !== notMeasured;
     if (!isMeasured && this.queued === 0) return;
     const nowMs = this.#clock.monotonicNow();
     if (isMeasured) {
       if (isTypical) {
         this.#measured++;
-        this.#measuredMs += nowMs - beganAtMs;
+        this.#measuredMs += nowMs - startedAtMs;
       }
       if (nowMs >= this.#windowEndsMs) this.#endWindow(nowMs);
     }

@@ -18,8 +18,8 @@ export class HintAdmission {
   readonly #buckets = new Map<NodeId, Bucket>();
 
   /** Returns true if one more hint may be stored now for a replica that is up. */
-  admit(owner: NodeId, nowMs: number): boolean {
-    const bucket = this.#bucketOf(owner, nowMs);
+  admit(replicaId: NodeId, nowMs: number): boolean {
+    const bucket = this.#bucketOf(replicaId, nowMs);
     const refill = ((nowMs - bucket.filledAtMs) * replicaLimits.hintsPerSecondWhileUp) / 1000;
     bucket.tokens = Math.min(replicaLimits.hintsPerSecondWhileUp, bucket.tokens + refill);
     bucket.filledAtMs = nowMs;
@@ -28,11 +28,11 @@ export class HintAdmission {
     return true;
   }
 
-  #bucketOf(owner: NodeId, nowMs: number): Bucket {
-    const known = this.#buckets.get(owner);
+  #bucketOf(replicaId: NodeId, nowMs: number): Bucket {
+    const known = this.#buckets.get(replicaId);
     if (known !== undefined) return known;
     const bucket: Bucket = { tokens: replicaLimits.hintsPerSecondWhileUp, filledAtMs: nowMs };
-    this.#buckets.set(owner, bucket);
+    this.#buckets.set(replicaId, bucket);
     return bucket;
   }
 }

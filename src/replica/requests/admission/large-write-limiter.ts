@@ -43,7 +43,7 @@ export class LongWrites {
 
   /** Queues a write, which may be admitted before this call returns. After `begin` has been called, the caller must call `leave` once. */
   enter({ value, client, options }: WriteRequest, callbacks: AdmissionCallbacks): void {
-    const waitMsMax = options?.timeoutMs ?? replicaLimits.longWriteWaitMsMax;
+    const waitMsMax = options?.timeoutMs ?? replicaLimits.largeWriteWaitMsMax;
     const untilMs = this.#clock.monotonicNow() + waitMsMax;
     this.#queue.push({ ...callbacks, client, untilMs, bytes: value.length });
     if (this.#queue.length === 1) this.#beginNext();
@@ -62,7 +62,7 @@ export class LongWrites {
   #beginNext(): void {
     for (let next = this.#queue[0]; next !== undefined; next = this.#queue[0]) {
       const bytes = this.#bytesUnderWay + next.bytes;
-      if (this.#bytesUnderWay > 0 && bytes > replicaLimits.longWriteBytesMax) return;
+      if (this.#bytesUnderWay > 0 && bytes > replicaLimits.largeWriteBytesMax) return;
       this.#queue.shift();
       if (next.client?.isGone === true) next.refuse('client-gone');
       else if (this.#clock.monotonicNow() >= next.untilMs) next.refuse('too-late');

@@ -12,7 +12,7 @@ import type { Span } from '../../../ports/tracing.ts';
 import type { WaitingClient } from '../admission/admission-gate.ts';
 import type {
   PutRequest,
-  ReadMemory,
+  ReadMemoryBudget,
   ReadOutcome,
   RequestOptions,
   WriteOutcome,
@@ -30,7 +30,7 @@ export interface ClientRequest<Outcome> extends TokenKey {
 
 export interface ReadRequest extends ClientRequest<ReadOutcome> {
   /** Asked before a large record is fetched. If it is absent, every record is fetched. */
-  readonly memory?: ReadMemory | undefined;
+  readonly memory?: ReadMemoryBudget | undefined;
 }
 
 export interface WriteRequest extends ClientRequest<WriteOutcome> {

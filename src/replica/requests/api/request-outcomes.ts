@@ -15,7 +15,7 @@ import type { TreePages } from '../../pages/tree-pages.ts';
 import type { WaitingClient } from '../admission/admission-gate.ts';
 
 /** Decides whether a client's read may bring something large into memory. */
-export interface ReadMemory {
+export interface ReadMemoryBudget {
   /**
    * Reserves `bytes` for a record, or for the B+tree pages that the request has loaded. A second call for the same `subject` replaces the
    * first. Returns the reason if there is no memory; the read then ends as `unavailable`. Must not throw.
@@ -41,16 +41,16 @@ export interface RequestOptions {
    */
   readonly writtenAs?: Dot | undefined;
   /** Called with the dot (version id) of a write before its value is encoded, so the callback may still modify the value. */
-  readonly onStamped?: (dot: Dot) => void;
+  readonly onDotAssigned?: (dot: Dot) => void;
   /** The client that is waiting for the result. If it disconnects while its request is queued, the request is dropped. */
   readonly client?: WaitingClient | undefined;
   /**
    * If set, reads the record stored under this exact key, even if the key's value has moved into a key group (a record that stores several
    * keys).
    */
-  readonly ofRecord?: true;
+  readonly isRawRecord?: true;
   /** Asked before a large record is fetched. If it is absent, every record is fetched. */
-  readonly memory?: ReadMemory | undefined;
+  readonly memory?: ReadMemoryBudget | undefined;
 }
 
 export interface PutRequest extends RequestOptions {
@@ -63,7 +63,7 @@ export interface PutRequest extends RequestOptions {
 }
 
 /** Why a write missed its quorum. */
-export interface Silence {
+export interface QuorumFailure {
   /** True if the write timed out. False if it failed earlier, because too few replicas were left to try. */
   readonly isTimeout: boolean;
   /** The replicas that did not reply. */
@@ -86,7 +86,7 @@ export type WriteOutcome =
       readonly acknowledged: number;
       readonly required: number;
       readonly message: string;
-      readonly silence?: Silence | undefined;
+      readonly silence?: QuorumFailure | undefined;
     }
   | {
       /** No replica applied the write. */
@@ -126,7 +126,7 @@ export type ReadOutcome =
     };
 
 /** The newest version that a read found, even if it is a tombstone or has expired. */
-export function newestOf(read: ReadOutcome): VersionDigest | undefined {
+export function newestVersionOf(read: ReadOutcome): VersionDigest | undefined {
   return read.kind === 'found' ? read.version : read.kind === 'missing' ? read.digest : undefined;
 }
 
@@ -138,19 +138,19 @@ export interface KeyEntry {
    * For a key in a key group: the group's token (key hash), which determines the key's position in a scan. Absent for other keys, which are
    * ordered by their own tokens.
    */
-  readonly place?: Token;
+  readonly groupToken?: Token;
   /** The number of keys in the key group, including expired keys. Present only if the entry stands for a whole group. */
-  readonly keysOfGroup?: number;
+  readonly groupKeyCount?: number;
 }
 
 /** The position at which a page of a scan begins. */
-export interface ScanPlace extends Token {
+export interface ScanPosition extends Token {
   /** Set if the page starts in the middle of the key group at this token. The page then starts after this key. */
-  readonly behind?: Uint8Array;
+  readonly afterKey?: Uint8Array;
 }
 
 export interface ScanRequest extends Pick<RequestOptions, 'r' | 'timeoutMs' | 'client'> {
-  readonly from: ScanPlace;
+  readonly from: ScanPosition;
   readonly limit: number;
   /**
    * Restricts the scan to keys with this prefix. The page may still contain other keys, which the caller must ignore. They may be stale,
@@ -165,9 +165,9 @@ export interface ScanRequest extends Pick<RequestOptions, 'r' | 'timeoutMs' | 'c
   /** Restricts the scan to matching stored records, as `prefix` does for keys. The key group layer derives this filter from `prefix`. */
   readonly filter?: KeyFilter | undefined;
   /** True if a page may end inside a key group; `next.behind` then says where to resume. Otherwise each group is listed in full. */
-  readonly cutsGroups?: boolean;
+  readonly splitsGroups?: boolean;
   /** A key group with more keys than this is returned as one entry with its key count. */
-  readonly countsGroupsAbove?: number;
+  readonly summarizesGroupsAbove?: number;
   /** Given the number of keys in a key group, returns the index of the key at which to start listing. The default is the first key. */
   readonly startInGroup?: (keys: number) => number;
 }
@@ -179,6 +179,6 @@ export type ScanOutcome =
       /** The entries in token order, including tombstones and expired versions. */
       readonly entries: readonly KeyEntry[];
       /** The position at which the next page begins; undefined at the end. */
-      readonly next: ScanPlace | undefined;
+      readonly next: ScanPosition | undefined;
     }
   | Extract<ReadOutcome, { readonly kind: 'unavailable' }>;

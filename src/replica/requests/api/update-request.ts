@@ -11,7 +11,7 @@ import type { PageTree } from '../../../core/pages/page-tree.ts';
 import { compareDots, type Dot } from '../../../core/record/dot.ts';
 import type { WriteTimes } from '../../../core/record/history.ts';
 import type { TimeBounds } from '../../../core/clock/time-bounds.ts';
-import type { RequestOptions, Silence } from './request-outcomes.ts';
+import type { RequestOptions, QuorumFailure } from './request-outcomes.ts';
 import { writtenTime } from '../../../core/record/former-dot.ts';
 import type { WriteRequest } from './client-request.ts';
 
@@ -240,12 +240,12 @@ export type ChangeOutcome<Answer> =
       readonly code: ErrorCode;
       readonly message: string;
       readonly attempts: readonly Dot[];
-      readonly silence?: Silence | undefined;
+      readonly silence?: QuorumFailure | undefined;
     }
   /** The update was not applied, and never will be. */
   | {
       readonly kind: 'refused';
       readonly code: ErrorCode;
       readonly message: string;
-      readonly silence?: Silence | undefined;
+      readonly silence?: QuorumFailure | undefined;
     };

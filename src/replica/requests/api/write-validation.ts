@@ -16,13 +16,13 @@ export interface Refusal {
 }
 
 /** Returns a refusal if the key is reserved for internal use, and undefined otherwise. */
-export function problemWithKey(key: KeyBytes): Refusal | undefined {
+export function validateKey(key: KeyBytes): Refusal | undefined {
   if (!isLedger(key)) return undefined;
   return { code: 'BAD_REQUEST', message: 'keys with the prefix @db0/steps/ are reserved for internal use' };
 }
 
 /** Validates the size of a value, its content type and its expiry. Returns the refusal, or undefined if they are valid. */
-export function problemWithVersion(
+export function validateVersion(
   { valueBytesMax }: { readonly valueBytesMax: number },
   version: {
     readonly value: Uint8Array;
@@ -40,29 +40,29 @@ export function problemWithVersion(
     checkExtras(contentType, expiresAtMs);
     return undefined;
   } catch (error) {
-    return refusalOf(error);
+    return toRefusal(error);
   }
 }
 
-/** Like `problemWithVersion`, for the value that a change would write. */
-export function problemWithChange(
+/** Like `validateVersion`, for the value that a change would write. */
+export function validateMutation(
   config: { readonly valueBytesMax: number },
-  change: Change,
+  mutation: Change,
 ): Refusal | undefined {
-  if (change.kind === 'keep' || change.kind === 'delete') return undefined;
-  return problemWithVersion(config, change.kind === 'put' ? change : { ...change, value: noValue });
+  if (mutation.kind === 'keep' || mutation.kind === 'delete') return undefined;
+  return validateVersion(config, mutation.kind === 'put' ? mutation : { ...mutation, value: noValue });
 }
 
 const noValue = new Uint8Array(0);
 
-export const keepsSiblings: Refusal = {
+export const siblingsRefusal: Refusal = {
   code: 'BAD_REQUEST',
   message:
     'this key keeps siblings, so it has no single value to update atomically: read the siblings, merge them, and write the result',
 };
 
 /** The refusal for a write whose timestamp would be later than its client's deadline. */
-export const tooLate: Refusal = {
+export const deadlineRefusal: Refusal = {
   code: 'REQUEST_TIMEOUT',
   message: 'the X-Counts-Until deadline passed before the request could start; nothing was changed',
 };
@@ -71,7 +71,7 @@ export const tooLate: Refusal = {
  * Checks a write against its key's home region (the region that executes the key's writes). Returns a refusal if the home is another
  * region, or is changing. Returns undefined if the write may run here.
  */
-export function problemWithHome(home: Home | undefined): Refusal | undefined {
+export function validateHome(home: Home | undefined): Refusal | undefined {
   if (home?.kind === 'away') {
     const message = `writes to this key must be executed in its home region, ${home.region}`;
     return { code: 'HOME_AWAY', message };
@@ -80,22 +80,22 @@ export function problemWithHome(home: Home | undefined): Refusal | undefined {
   return { code: 'HOME_AWAY', message: 'this key is moving to another home region; try again' };
 }
 
-/** Like `problemWithHome`, for an atomic update. Also refuses a key that has no home region. */
-export function problemWithDeciding(home: Home | undefined): Refusal | undefined {
-  if (home?.kind !== 'free') return problemWithHome(home);
+/** Like `validateHome`, for an atomic update. Also refuses a key that has no home region. */
+export function validateUpdateHome(home: Home | undefined): Refusal | undefined {
+  if (home?.kind !== 'free') return validateHome(home);
   const message =
     'this key is active-active (it has no home region), so it cannot be updated atomically: only unconditional reads, writes and deletes are supported';
   return { code: 'NO_HOME', message };
 }
 
 /** The refusal from a node that can't issue a timestamp, because it issued earlier timestamps while its clock was far ahead. */
-export function clockIsAhead(node: NodeId): Refusal {
+export function createClockAheadRefusal(node: NodeId): Refusal {
   const message =
     `${node} has issued timestamps far ahead of the clocks of the other members, and cannot issue a timestamp ` +
     'that they would accept. Write through another node, and check the clocks (NTP).';
   return { code: 'CLOCK_AHEAD', message };
 }
 
-export function refusalOf(error: unknown): Refusal {
+export function toRefusal(error: unknown): Refusal {
   return { code: errorCodeOf(error), message: errorMessageOf(error) };
 }

@@ -26,7 +26,7 @@ export async function coordinateBranches(
   const replies = await Promise.all(peers.map(({ id }) => calls.askOne(id, request, request.timeoutMs)));
   const lists = [store.branches(request.atMs), ...replies.filter((reply) => reply.kind === 'branches')];
   const copies = (Math.min(quorum.n, members.length) * lists.length) / members.length;
-  const { branches, isComplete } = sumOfBranches(lists);
+  const { branches, isComplete } = mergeBranches(lists);
   return {
     branches: branches.map(({ name, keys }) => ({ name, keys: Math.max(1, Math.round(keys / copies)) })),
     // An acknowledged write is on W members, so no key is missed if fewer than W members failed to reply.
@@ -35,7 +35,7 @@ export async function coordinateBranches(
 }
 
 /** Merges prefix lists, adding up the key counts of each prefix. */
-export function sumOfBranches(lists: readonly BranchList[]): BranchList {
+export function mergeBranches(lists: readonly BranchList[]): BranchList {
   const sums = new Map<string, { readonly name: Uint8Array; keys: number }>();
   for (const { name, keys } of lists.flatMap(({ branches }) => branches)) {
     const text = keyText(keyBytes(name));

@@ -32,13 +32,13 @@ import type { NodeContext } from '../../node-context.ts';
 import type { ReadOutcome } from '../api/request-outcomes.ts';
 import { BatchedCalls } from '../../peers/rpc/batched-calls.ts';
 import { HedgePacing } from './hedge-policy.ts';
-import type { Want } from './read-fan-out.ts';
+import type { ReadKind } from './read-fan-out.ts';
 import { RequestRoutes } from './request-routes.ts';
 import { HintAdmission } from '../admission/hint-admission.ts';
 import { placementFor } from '../../../../test/support/core/placement-for.ts';
 import { WritesUnderWay } from '../../floor/floor-promise.ts';
 import { PeerSuspicion } from '../../peers/liveness/peer-suspicion.ts';
-import { jointOwners, type Holders } from '../../../core/ring/quorum.ts';
+import { jointReplicaSet, type ReplicaSet } from '../../../core/ring/quorum.ts';
 import { murmur3 } from '../../../core/ring/partitioner.ts';
 import { ReadRepair } from '../../repair/read-repair.ts';
 import { RemoteCalls } from '../../peers/rpc/remote-calls.ts';
@@ -60,7 +60,7 @@ interface Stage {
   readonly suspicion: PeerSuspicion;
   /** True if reads ask all three nodes, as at the start, and false if only as many as they need. */
   ask(whom: 'all' | 'required'): void;
-  read(r: number, holders?: Holders, nodes?: readonly NodeId[]): Promise<ReadOutcome>;
+  read(r: number, holders?: ReplicaSet, nodes?: readonly NodeId[]): Promise<ReadOutcome>;
 }
 
 type MaybeLater<Value> = Value | Promise<Value>;
@@ -70,7 +70,7 @@ type MaybeLater<Value> = Value | Promise<Value>;
  * they refuse to store a record.
  */
 async function startCoordinator(
-  held: (peer: NodeId, want: Want, timeoutMs: number) => MaybeLater<StoredRecord | undefined>,
+  held: (peer: NodeId, want: ReadKind, timeoutMs: number) => MaybeLater<StoredRecord | undefined>,
   refusal: (peer: NodeId) => MaybeLater<ErrorCode | undefined> = () => undefined,
   isUnsure: (peer: NodeId) => boolean = () => false,
 ): Promise<Stage> {
@@ -157,13 +157,13 @@ async function startCoordinator(
     read: (r, holders, nodes) =>
       new Promise((resolve) => {
         const read = readFor(murmur3, { key }, resolve);
-        routes.look();
+        routes.refresh();
         const route = routes.routeOf(read.token);
         coordinateReads(nodeContext, readRepair, {
           reads: [read],
           largeFetches: new LargeFetches(),
-          nodes: nodes ?? routes.takeOrder(route),
-          holders: holders ?? route.holders,
+          nodes: nodes ?? routes.nextOrder(route),
+          replicaSet: holders ?? route.replicaSet,
           r,
           strict: false,
           timeoutMs: 1_000,
@@ -400,7 +400,7 @@ test('a read does not return a version with a timestamp too far ahead', async ()
 
 test('while a key moves, a pending owner cannot prove that it is missing', async () => {
   const stage = await startCoordinator((peer) => (peer === n2 ? never : undefined));
-  const reading = stage.read(2, jointOwners([n1, n2], [n1, n3]));
+  const reading = stage.read(2, jointReplicaSet([n1, n2], [n1, n3]));
   for (let waited = 0; waited < 1_200; waited += 50) {
     await settle();
     stage.clock.advance(50);
@@ -414,7 +414,7 @@ test('while a key moves, a hint for a replica that is down still counts toward t
   const stage = await startCoordinator((peer) => (peer === n2 ? held : never));
   stage.ask('required');
   await stage.store.merge(held);
-  const reading = stage.read(2, jointOwners([n1, leaving], [n1, joining]));
+  const reading = stage.read(2, jointReplicaSet([n1, leaving], [n1, joining]));
   for (let waited = 0; waited < 1_200; waited += 50) {
     await settle();
     stage.clock.advance(50);
@@ -429,6 +429,6 @@ test('an owner that comes up during a read is asked too', async () => {
     undefined,
     (peer) => peer === n2,
   );
-  assert.equal(textOf(await stage.read(2, jointOwners([n1, n2, n3]), [n1, n2])), 'held');
+  assert.equal(textOf(await stage.read(2, jointReplicaSet([n1, n2, n3]), [n1, n2])), 'held');
   await stage.store.close();
 });

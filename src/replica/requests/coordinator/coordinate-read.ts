@@ -15,7 +15,7 @@ import type { NodeId } from '../../../core/config.ts';
 import { Fingerprints } from '../../../core/record/fingerprint.ts';
 import { compareTimes } from '../../../core/clock/hybrid-logical-clock.ts';
 import { limits } from '../../../core/limits.ts';
-import { countsOf, inBoth, type Holders } from '../../../core/ring/quorum.ts';
+import { voteWeight, oneInBoth, type ReplicaSet } from '../../../core/ring/quorum.ts';
 import { readsAsDeleted, type StoredRecord, type Version } from '../../../core/record/record.ts';
 import type { HeldRecords } from '../../../protocol/messages.ts';
 import type { NodeContext } from '../../node-context.ts';
@@ -24,14 +24,14 @@ import type { ReadOutcome } from '../api/request-outcomes.ts';
 import { ReadFanOut } from './read-fan-out.ts';
 import type { ReadRepair } from '../../repair/read-repair.ts';
 import { readIntent } from '../../transactions/ledger-reads.ts';
-import { isIntact, reconcileRead, unavailable } from './reconcile-read.ts';
+import { isIntact, reconcileRead, createUnavailableOutcome } from './reconcile-read.ts';
 import type { ReadRequest } from '../api/client-request.ts';
 
 export interface ReadBatch {
   readonly reads: readonly ReadRequest[];
   /** The nodes to query, in order of preference. */
   readonly nodes: readonly NodeId[];
-  readonly holders: Holders;
+  readonly replicaSet: ReplicaSet;
   readonly r: number;
   /**
    * True for a strict quorum: only replicas count toward R, not fallback nodes. A quorum that includes a fallback might not overlap with
@@ -46,7 +46,7 @@ export interface ReadBatch {
   readonly onOutcome: (read: ReadRequest, outcome: ReadOutcome) => void;
 }
 
-const waitedTooLong = {
+const queueTimeoutRefusal = {
   code: 'OVERLOADED',
   message: 'the read waited too long behind other reads of large values. Try another node, or retry later',
 } as const;
@@ -80,8 +80,8 @@ class CoordinatedReads {
   readonly #deadlineMs: number;
   readonly #fanOut: ReadFanOut;
   /** The fingerprints from the first reply, and the number of nodes that have replied. */
-  #held: Fingerprints | undefined;
-  #answered = 0;
+  #firstFingerprints: Fingerprints | undefined;
+  #replyCount = 0;
   /** The records of all keys in the batch, kept for read repair of replicas that turn out to be stale. */
   #records: HeldRecords['records'] | undefined;
   /** The batch indexes of the reads that have left the batch, to be reconciled or read alone. */
@@ -98,12 +98,12 @@ class CoordinatedReads {
       keys: batch.reads,
       nodes: batch.nodes,
       // Don't query extra nodes during a rebalance: a departing replica's reply would not help, and would force reconciliation.
-      asksFew: batch.holders.isMoving,
+      isMinimal: batch.replicaSet.isMoving,
       records: batch.isLarge === true ? 'large' : 'small',
       deadlineMs: this.#deadlineMs,
       // Keep requesting full records until they arrive, since the overdue node may be the one that was asked for them.
-      nextWant: () => (this.#records === undefined ? 'records' : 'fingerprints'),
-      onAnswer: (from, answer) => this.#onAnswer(from, answer),
+      nextKind: () => (this.#records === undefined ? 'records' : 'fingerprints'),
+      onReply: (from, reply) => this.#onReply(from, reply),
       onDeadline: () => this.#onDeadline(),
     });
   }
@@ -113,16 +113,16 @@ class CoordinatedReads {
     this.#reconcileRestIfStuck();
   }
 
-  #onAnswer(from: NodeId, answer: HeldRecords | Fingerprints | undefined): void {
-    if (answer === undefined) {
-      if (!this.#isDone) this.#fanOut.askNext();
-    } else if (answer instanceof Fingerprints) {
-      this.#onFingerprints(from, answer);
+  #onReply(from: NodeId, reply: HeldRecords | Fingerprints | undefined): void {
+    if (reply === undefined) {
+      if (!this.#isDone) this.#fanOut.queryNext();
+    } else if (reply instanceof Fingerprints) {
+      this.#onFingerprints(from, reply);
     } else {
-      for (const [index, bytes] of answer.oversized ?? []) this.#readLarge(index, bytes);
-      const held = this.#fingerprintsOf(from, answer);
-      this.#records ??= answer.records;
-      this.#onFingerprints(from, held);
+      for (const [index, bytes] of reply.oversized ?? []) this.#readLarge(index, bytes);
+      const fingerprints = this.#toFingerprints(from, reply);
+      this.#records ??= reply.records;
+      this.#onFingerprints(from, fingerprints);
     }
     this.#reconcileRestIfStuck();
   }
@@ -139,67 +139,74 @@ class CoordinatedReads {
       return onOutcome(read, { kind: 'unavailable', ...refusal, answered: 0, required: r });
     const { clock } = this.#nodeContext;
     const { largeFetches } = this.#batch;
-    const end: ReadBatch['onOutcome'] = (_, outcome) => {
+    const onDone: ReadBatch['onOutcome'] = (_, outcome) => {
       onOutcome(read, outcome);
       largeFetches.leave(bytes);
     };
     // A client's own timeout includes the wait.
-    const untilMs = this.#deadlineMs + (read.options?.timeoutMs === undefined ? limits.queueWaitMsMax : 0);
+    const deadlineMs = this.#deadlineMs + (read.options?.timeoutMs === undefined ? limits.queueWaitMsMax : 0);
     largeFetches.enter(bytes, () => {
-      const timeoutMs = Math.min(this.#batch.timeoutMs, untilMs - clock.monotonicNow());
+      const timeoutMs = Math.min(this.#batch.timeoutMs, deadlineMs - clock.monotonicNow());
       if (timeoutMs <= 0)
-        return end(read, { kind: 'unavailable', ...waitedTooLong, answered: 0, required: r });
-      const alone = { ...this.#batch, reads: [read], isLarge: true, timeoutMs, onOutcome: end } as const;
-      coordinateReads(this.#nodeContext, this.#readRepair, alone);
+        return onDone(read, { kind: 'unavailable', ...queueTimeoutRefusal, answered: 0, required: r });
+      const singleBatch = {
+        ...this.#batch,
+        reads: [read],
+        isLarge: true,
+        timeoutMs,
+        onOutcome: onDone,
+      } as const;
+      coordinateReads(this.#nodeContext, this.#readRepair, singleBatch);
     });
   }
 
-  #fingerprintsOf(from: NodeId, { records, unsure }: HeldRecords): Fingerprints {
-    const isOwn = from === this.#nodeContext.config.id;
-    const held = Fingerprints.of(records.length);
+  #toFingerprints(from: NodeId, { records, unsure }: HeldRecords): Fingerprints {
+    const isLocal = from === this.#nodeContext.config.id;
+    const fingerprints = Fingerprints.of(records.length);
     let index = 0;
     for (const read of this.#batch.reads) {
       const record = records[index];
-      if (unsure.size > 0 && unsure.has(index)) held.addUnsure();
-      else if (record === undefined) held.addNothing();
-      else if (isOwn || isIntact(this.#nodeContext, record, read)) held.addVersion(record, record.checksum);
-      else held.addUnsure();
+      if (unsure.size > 0 && unsure.has(index)) fingerprints.addUnsure();
+      else if (record === undefined) fingerprints.addNothing();
+      else if (isLocal || isIntact(this.#nodeContext, record, read))
+        fingerprints.addVersion(record, record.checksum);
+      else fingerprints.addUnsure();
       index++;
     }
-    return held;
+    return fingerprints;
   }
 
-  #onFingerprints(from: NodeId, held: Fingerprints): void {
-    const { strict, holders, reads, r } = this.#batch;
-    const counts = countsOf(holders, from, strict) === inBoth;
-    const others = (this.#held ??= held);
+  #onFingerprints(from: NodeId, fingerprints: Fingerprints): void {
+    const { strict, replicaSet, reads, r } = this.#batch;
+    const isCounted = voteWeight(replicaSet, from, strict) === oneInBoth;
+    const expected = (this.#firstFingerprints ??= fingerprints);
     for (let index = 0; index < reads.length; index++) {
-      if (held.isSure(index) && held.isSame(index, others)) {
-        if (!counts && !this.#isAnswered) this.#reconcile(index);
+      if (fingerprints.isSure(index) && fingerprints.isSame(index, expected)) {
+        if (!isCounted && !this.#isAnswered) this.#reconcile(index);
       } else if (this.#isAnswered) {
-        this.#repairIfBehind(from, held, index);
+        this.#repairIfBehind(from, fingerprints, index);
       } else {
         this.#reconcile(index);
       }
     }
-    this.#answered++;
-    if (!this.#isDone && this.#records !== undefined && this.#answered >= r) {
-      this.#answer(others, this.#records);
+    this.#replyCount++;
+    if (!this.#isDone && this.#records !== undefined && this.#replyCount >= r) {
+      this.#complete(expected, this.#records);
     }
   }
 
   /** Answers all pending reads: R nodes report the same versions, and the records have arrived. */
-  #answer(held: Fingerprints, records: HeldRecords['records']): void {
+  #complete(fingerprints: Fingerprints, records: HeldRecords['records']): void {
     const { nodeClock, observer, clock } = this.#nodeContext;
     const { reads, onOutcome } = this.#batch;
     const nowMs = clock.wallNow();
     // Advance this node's hybrid logical clock, so that its future timestamps are later than those of all versions that the node has
     // returned.
-    const isBelievable = nodeClock.observe(held.newestTime, nowMs);
-    if (!isBelievable) {
+    const isWithinSkew = nodeClock.observe(fingerprints.newestTime, nowMs);
+    if (!isWithinSkew) {
       for (let index = 0; index < reads.length; index++) {
         // Refuse a version whose timestamp is far in the future: if it were adopted, later writes would lose to it.
-        if (this.#isReconciled(index) || nodeClock.observe(held.timeOf(index), nowMs)) continue;
+        if (this.#isReconciled(index) || nodeClock.observe(fingerprints.timeOf(index), nowMs)) continue;
         observer.count('clock.refused');
         this.#reconcile(index);
       }
@@ -213,14 +220,14 @@ class CoordinatedReads {
       index++;
       if (this.#isReconciled(index)) continue;
       const record = records[index];
-      const outcome = this.#outcomeOf(record, nowMs);
-      if (record?.isIntent === true) this.#tell(read, outcome);
+      const outcome = this.#toOutcome(record, nowMs);
+      if (record?.isIntent === true) this.#deliver(read, outcome);
       else onOutcome(read, outcome);
     }
   }
 
   /** Delivers the outcome of a read. If the read found a transaction's write intent, resolves the intent first. */
-  #tell(read: ReadRequest, outcome: ReadOutcome): void {
+  #deliver(read: ReadRequest, outcome: ReadOutcome): void {
     const { onOutcome } = this.#batch;
     if (outcome.kind === 'unavailable' || outcome.record?.isIntent !== true) return onOutcome(read, outcome);
     void readIntent(this.#nodeContext, outcome, outcome.record, this.#deadlineMs).then((found) =>
@@ -228,9 +235,9 @@ class CoordinatedReads {
     );
   }
 
-  #outcomeOf(record: StoredRecord | undefined, nowMs: number): ReadOutcome {
+  #toOutcome(record: StoredRecord | undefined, nowMs: number): ReadOutcome {
     const required = this.#batch.r;
-    const answered = this.#answered;
+    const answered = this.#replyCount;
     if (record === undefined) return { kind: 'missing', digest: undefined, answered, required };
     if (readsAsDeleted(record, nowMs)) {
       return { kind: 'missing', digest: record.version, record, answered, required };
@@ -239,12 +246,12 @@ class CoordinatedReads {
   }
 
   /** Repairs a node that replied late with an older version. If the node replied "unsure", anti-entropy repairs it instead. */
-  #repairIfBehind(node: NodeId, held: Fingerprints, index: number): void {
+  #repairIfBehind(node: NodeId, fingerprints: Fingerprints, index: number): void {
     const record = this.#records?.[index];
     // A reconciled read has no common version to compare a late reply with.
     if (record === undefined || this.#isReconciled(index)) return;
     // Repair on equal timestamps too, since the versions may still differ. The receiving node decides which one wins.
-    if (held.isSure(index) && compareTimes(held.timeOf(index), record) <= 0) {
+    if (fingerprints.isSure(index) && compareTimes(fingerprints.timeOf(index), record) <= 0) {
       this.#readRepair.repair(record, [node]);
     }
   }
@@ -264,9 +271,9 @@ class CoordinatedReads {
     (this.#reconciled ??= new Set()).add(index);
     if (this.#isDone) this.#fanOut.stop();
     this.#nodeContext.observer.count('gets.reconciled');
-    const question = { ...this.#batch, key: read, deadlineMs: this.#deadlineMs };
-    void reconcileRead(this.#nodeContext, this.#readRepair, question).then((outcome) =>
-      this.#tell(read, outcome),
+    const request = { ...this.#batch, key: read, deadlineMs: this.#deadlineMs };
+    void reconcileRead(this.#nodeContext, this.#readRepair, request).then((outcome) =>
+      this.#deliver(read, outcome),
     );
   }
 
@@ -283,7 +290,7 @@ class CoordinatedReads {
       if (this.#isReconciled(index)) continue;
       (this.#reconciled ??= new Set()).add(index);
       this.#nodeContext.observer.count('gets.unavailable');
-      onOutcome(read, unavailable({ answered: this.#answered, required: r, withinMs: timeoutMs }));
+      onOutcome(read, createUnavailableOutcome({ answered: this.#replyCount, required: r, timeoutMs }));
     }
   }
 }

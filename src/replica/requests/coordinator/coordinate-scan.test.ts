@@ -170,7 +170,7 @@ async function writeNamed(node: NodeApi, keys: readonly string[]): Promise<void>
 async function keysUnder(node: NodeApi, prefix: string, limit = 1_000): Promise<string[]> {
   const entries: KeyEntry[] = [];
   for (let from: Token | undefined = begin; from !== undefined;) {
-    const page: ScanOutcome = await node.scan({ from, limit, prefix: bytes(prefix), cutsGroups: true });
+    const page: ScanOutcome = await node.scan({ from, limit, prefix: bytes(prefix), splitsGroups: true });
     assert.ok(page.kind === 'page');
     entries.push(...page.entries.filter(({ digest }) => !digest.tombstone));
     from = page.next;

@@ -24,7 +24,7 @@ import { limits } from '../../../core/limits.ts';
 import { copyOf } from '../../../core/record/key-bytes.ts';
 import { supersedes } from '../../../core/record/merge.ts';
 import { verifyRecord, type StoredRecord } from '../../../core/record/record.ts';
-import { presentOwners } from '../../../core/ring/placement.ts';
+import { currentReplicas } from '../../../core/ring/placement.ts';
 import {
   compareTokens,
   partitionOf,
@@ -50,49 +50,49 @@ export interface ScanPageRequest {
 }
 
 /** A partition for which at least R authoritative replicas have replied. */
-interface AnsweredPartition {
+interface QuoratePartition {
   readonly partition: number;
   /** The authoritative replicas that hold the same versions as this node; undefined if there are fewer than R. */
-  readonly equals: readonly NodeId[] | undefined;
+  readonly inSyncReplicas: readonly NodeId[] | undefined;
 }
 
 /** The versions that one replica lists. */
 interface Listing {
-  readonly owner: NodeId;
+  readonly replicaId: NodeId;
   readonly versions: readonly SummedVersion[];
   readonly next: Token | undefined;
 }
 
 /** A token for which some replica holds a version. */
-interface HeldToken {
+interface ListedToken {
   readonly token: Token;
-  readonly holders: readonly NodeId[];
+  readonly replicaIds: readonly NodeId[];
   /** True if all holders have the same version. */
   readonly isEqual: boolean;
 }
 
-interface HeldTokens {
-  readonly tokens: readonly HeldToken[];
+interface ListedTokens {
+  readonly tokens: readonly ListedToken[];
   /** The first token that the list does not cover; undefined if it covers all requested ranges. */
   readonly next: Token | undefined;
 }
 
-interface ReadRecords {
+interface FetchedRecords {
   readonly records: readonly StoredRecord[];
   readonly next: Token | undefined;
 }
 
-type OwnerStates = ReadonlyMap<NodeId, ReadonlyMap<number, PartitionState>>;
+type ReplicaStates = ReadonlyMap<NodeId, ReadonlyMap<number, PartitionState>>;
 /** Serves the scan requests that are addressed to this node, without an RPC. */
-export type OwnShare = Pick<TreeResponder, 'answer' | 'listLiving'>;
+export type LocalResponder = Pick<TreeResponder, 'answer' | 'listLiving'>;
 
 /** Reads one page of a scan. Never rejects. */
 export async function coordinateScan(
   nodeContext: NodeContext,
-  own: OwnShare,
+  local: LocalResponder,
   request: ScanPageRequest,
 ): Promise<ScanOutcome> {
-  const scan = new PageScan(nodeContext, own, request);
+  const scan = new PageScan(nodeContext, local, request);
   const entries: KeyEntry[] = [];
   let from: Token | undefined = request.from;
   // A small page usually needs only a few partitions. If those do not fill the page, later iterations request the maximum number of
@@ -116,70 +116,73 @@ export async function coordinateScan(
 
 class PageScan {
   readonly #nodeContext: NodeContext;
-  readonly #own: OwnShare;
+  readonly #local: LocalResponder;
   readonly #filter: KeyFilter | undefined;
   readonly #r: number;
   readonly #timeoutMs: number;
   /** Replicas that failed while this page was being read. Their earlier replies are ignored. */
   readonly #failed = new Set<NodeId>();
 
-  constructor(nodeContext: NodeContext, own: OwnShare, request: ScanPageRequest) {
+  constructor(nodeContext: NodeContext, local: LocalResponder, request: ScanPageRequest) {
     this.#nodeContext = nodeContext;
-    this.#own = own;
+    this.#local = local;
     this.#filter = request.filter;
     this.#r = request.r;
     this.#timeoutMs = request.timeoutMs;
   }
 
   /** Reads up to `limit` tokens from at most `partitions` partitions, starting at the token `from`. */
-  async read(wanted: {
+  async read(request: {
     readonly from: Token;
     readonly partitions: number;
     readonly limit: number;
   }): Promise<ScanOutcome> {
-    const { from } = wanted;
+    const { from } = request;
     const { placement } = this.#nodeContext;
     const first = partitionOf(from, placement.partitions);
-    const behind = Math.min(first + wanted.partitions, placement.partitions);
-    const limit = Math.min(wanted.limit, limits.treeTokensPerRequest);
-    const states = await this.#askStates(first, behind);
-    const answered: AnsweredPartition[] = [];
-    let next = tokenAfter(this.#rangeOf(behind - 1).last);
-    for (let partition = first; partition < behind; partition++) {
-      const vouching = this.#vouchingOwners(partition, states);
-      if (vouching.length < this.#r) {
-        if (partition === first) return this.#unavailable(partition, vouching.length);
+    const end = Math.min(first + request.partitions, placement.partitions);
+    const limit = Math.min(request.limit, limits.treeTokensPerRequest);
+    const states = await this.#fetchStates(first, end);
+    const answered: QuoratePartition[] = [];
+    let next = tokenAfter(this.#rangeOf(end - 1).last);
+    for (let partition = first; partition < end; partition++) {
+      const authoritative = this.#authoritativeReplicas(partition, states);
+      if (authoritative.length < this.#r) {
+        if (partition === first) return this.#unavailable(partition, authoritative.length);
         next = this.#rangeOf(partition).first;
         break;
       }
-      answered.push({ partition, equals: this.#equalsOf(partition, vouching, states) });
+      answered.push({
+        partition,
+        inSyncReplicas: this.#findInSyncReplicas(partition, authoritative, states),
+      });
     }
     const failedBefore = this.#failed.size;
-    const own = await this.#listOwn(from, answered, limit);
-    next = earlier(next, own.next);
-    const others = await this.#listOthers(from, answered, next);
-    next = earlier(next, others.next);
-    let listed = [...own.tokens, ...others.tokens]
+    const local = await this.#listLocal(from, answered, limit);
+    next = minToken(next, local.next);
+    const remote = await this.#listDivergent(from, answered, next);
+    next = minToken(next, remote.next);
+    let listed = [...local.tokens, ...remote.tokens]
       .sort((left, right) => compareTokens(left.token, right.token))
       .filter(({ token }) => next === undefined || compareTokens(token, next) < 0);
     next = listed[limit]?.token ?? next;
     listed = listed.slice(0, limit);
     const read = await this.#readAll(listed);
-    if (this.#failed.size > failedBefore) return await this.read(wanted);
-    next = earlier(next, read.next);
-    const held = await this.#withoutIntents(merged(read.records, next));
-    return { kind: 'page', entries: held.map(entryOf), next };
+    if (this.#failed.size > failedBefore) return await this.read(request);
+    next = minToken(next, read.next);
+    const resolved = await this.#resolveIntents(newestPerKey(read.records, next));
+    return { kind: 'page', entries: resolved.map(toKeyEntry), next };
   }
 
   /**
    * Replaces each write intent (the provisional version of a transaction) with the key's actual value: the new value if the transaction
    * committed, and otherwise the old value.
    */
-  async #withoutIntents(records: readonly StoredRecord[]): Promise<readonly StoredRecord[]> {
+  async #resolveIntents(records: readonly StoredRecord[]): Promise<readonly StoredRecord[]> {
     if (!records.some(({ isIntent }) => isIntent)) return records;
     const deadlineMs = this.#nodeContext.clock.monotonicNow() + this.#timeoutMs;
     const answered = { kind: 'missing', digest: undefined, answered: this.#r, required: this.#r } as const;
-    const shown = await Promise.all(
+    const resolved = await Promise.all(
       records.map(async (record) => {
         if (!record.isIntent) return record;
         const read = await readIntent(this.#nodeContext, answered, record, deadlineMs);
@@ -187,7 +190,7 @@ class PageScan {
         return read.kind === 'unavailable' ? record : read.record;
       }),
     );
-    return shown.flatMap((record) => record ?? []);
+    return resolved.flatMap((record) => record ?? []);
   }
 
   #rangeOf(partition: number): TokenRange {
@@ -195,7 +198,7 @@ class PageScan {
   }
 
   /** The token range of a partition, excluding the tokens below `from`. */
-  #restOf(partition: number, from: Token): TokenRange {
+  #remainingRange(partition: number, from: Token): TokenRange {
     const { first, last } = this.#rangeOf(partition);
     return { first: compareTokens(first, from) < 0 ? from : first, last };
   }
@@ -211,182 +214,197 @@ class PageScan {
   }
 
   /** Maps each live replica to the subset of `partitions` that it owns. */
-  #shares(partitions: Iterable<number>): ReadonlyMap<NodeId, readonly number[]> {
+  #groupByReplica(partitions: Iterable<number>): ReadonlyMap<NodeId, readonly number[]> {
     const { placement, isUp } = this.#nodeContext;
-    const shares = new Map<NodeId, number[]>();
+    const partitionsByReplica = new Map<NodeId, number[]>();
     for (const partition of partitions) {
-      for (const owner of presentOwners(placement, partition)) {
-        if (!isUp(owner) || this.#failed.has(owner)) continue;
-        const share = shares.get(owner);
-        if (share === undefined) shares.set(owner, [partition]);
-        else share.push(partition);
+      for (const replicaId of currentReplicas(placement, partition)) {
+        if (!isUp(replicaId) || this.#failed.has(replicaId)) continue;
+        const ownedPartitions = partitionsByReplica.get(replicaId);
+        if (ownedPartitions === undefined) partitionsByReplica.set(replicaId, [partition]);
+        else ownedPartitions.push(partition);
       }
     }
-    return shares;
+    return partitionsByReplica;
   }
 
   /**
-   * Requests the Merkle root hashes of the partitions from `first` (inclusive) to `behind` (exclusive). Omits replicas that don't reply.
+   * Requests the Merkle root hashes of the partitions from `first` (inclusive) to `end` (exclusive). Omits replicas that don't reply.
    */
-  async #askStates(first: number, behind: number): Promise<OwnerStates> {
+  async #fetchStates(first: number, end: number): Promise<ReplicaStates> {
     const timeoutMs = this.#timeoutMs;
-    const partitions = Array.from({ length: behind - first }, (_, index) => first + index);
+    const partitions = Array.from({ length: end - first }, (_, index) => first + index);
     const states = new Map<NodeId, ReadonlyMap<number, PartitionState>>();
-    const ask = async ([owner, share]: readonly [NodeId, readonly number[]]): Promise<void> => {
-      const asked = share.map((partition) => ({ partition, floorMs: 0 }));
-      const reply = await this.#ask(owner, {
+    const queryReplica = async ([replicaId, ownedPartitions]: readonly [
+      NodeId,
+      readonly number[],
+    ]): Promise<void> => {
+      const floors = ownedPartitions.map((partition) => ({ partition, floorMs: 0 }));
+      const reply = await this.#call(replicaId, {
         kind: 'partition-sums',
         timeoutMs,
         upToMs: undefined,
-        partitions: asked,
+        partitions: floors,
       });
-      if (reply.kind !== 'partition-sums' || reply.states.length !== share.length) return;
-      states.set(owner, new Map(reply.states.map((state, index) => [share[index] ?? -1, state])));
+      if (reply.kind !== 'partition-sums' || reply.states.length !== ownedPartitions.length) return;
+      states.set(
+        replicaId,
+        new Map(reply.states.map((state, index) => [ownedPartitions[index] ?? -1, state])),
+      );
     };
-    await Promise.all([...this.#shares(partitions)].map(ask));
+    await Promise.all([...this.#groupByReplica(partitions)].map(queryReplica));
     return states;
   }
 
   /** The authoritative replicas of a partition: they still hold every write that they acknowledged in it. */
-  #vouchingOwners(partition: number, states: OwnerStates): readonly NodeId[] {
-    const owners = presentOwners(this.#nodeContext.placement, partition);
-    return owners.filter((owner) => states.get(owner)?.get(partition)?.vouched === 'yes');
+  #authoritativeReplicas(partition: number, states: ReplicaStates): readonly NodeId[] {
+    const replicaIds = currentReplicas(this.#nodeContext.placement, partition);
+    return replicaIds.filter((replicaId) => states.get(replicaId)?.get(partition)?.vouched === 'yes');
   }
 
-  #equalsOf(
+  #findInSyncReplicas(
     partition: number,
-    vouching: readonly NodeId[],
-    states: OwnerStates,
+    authoritative: readonly NodeId[],
+    states: ReplicaStates,
   ): readonly NodeId[] | undefined {
-    const own = states.get(this.#nodeContext.config.id)?.get(partition)?.sum;
-    if (own === undefined) return undefined;
-    const equals = vouching.filter((owner) =>
-      equalSums(states.get(owner)?.get(partition)?.sum ?? emptySum, own),
+    const localHash = states.get(this.#nodeContext.config.id)?.get(partition)?.sum;
+    if (localHash === undefined) return undefined;
+    const inSyncReplicas = authoritative.filter((replicaId) =>
+      equalSums(states.get(replicaId)?.get(partition)?.sum ?? emptySum, localHash),
     );
-    return equals.length >= this.#r ? equals : undefined;
+    return inSyncReplicas.length >= this.#r ? inSyncReplicas : undefined;
   }
 
   /** Lists this node's tokens in the partitions where R replicas hold the same versions as this node. */
-  async #listOwn(from: Token, answered: readonly AnsweredPartition[], limit: number): Promise<HeldTokens> {
+  async #listLocal(from: Token, answered: readonly QuoratePartition[], limit: number): Promise<ListedTokens> {
     const { placement } = this.#nodeContext;
-    const equals = new Map(answered.map(({ partition, equals: owners }) => [partition, owners]));
+    const inSyncReplicas = new Map(
+      answered.map(({ partition, inSyncReplicas: replicaIds }) => [partition, replicaIds]),
+    );
     const ranges = answered
-      .filter(({ equals: owners }) => owners !== undefined)
-      .map(({ partition }) => this.#restOf(partition, from));
-    const { tokens, next } = await this.#own.listLiving(ranges, limit, this.#filter).catch(() => {
+      .filter(({ inSyncReplicas: replicaIds }) => replicaIds !== undefined)
+      .map(({ partition }) => this.#remainingRange(partition, from));
+    const { tokens, next } = await this.#local.listLiving(ranges, limit, this.#filter).catch(() => {
       this.#failed.add(this.#nodeContext.config.id);
       return { tokens: [], next: undefined };
     });
-    const held = tokens.map((token) => ({
+    const listed = tokens.map((token) => ({
       token,
-      holders: equals.get(partitionOf(token, placement.partitions)) ?? [],
+      replicaIds: inSyncReplicas.get(partitionOf(token, placement.partitions)) ?? [],
       isEqual: true,
     }));
-    return { tokens: held, next };
+    return { tokens: listed, next };
   }
 
   /** Lists the tokens below `before` in the partitions whose replicas differ, by querying every live replica. */
-  async #listOthers(
+  async #listDivergent(
     from: Token,
-    answered: readonly AnsweredPartition[],
+    answered: readonly QuoratePartition[],
     before: Token | undefined,
-  ): Promise<HeldTokens> {
+  ): Promise<ListedTokens> {
     const partitions = answered
-      .filter(({ equals }) => equals === undefined)
+      .filter(({ inSyncReplicas }) => inSyncReplicas === undefined)
       .map(({ partition }) => partition)
       .filter(
-        (partition) => before === undefined || compareTokens(this.#restOf(partition, from).first, before) < 0,
+        (partition) =>
+          before === undefined || compareTokens(this.#remainingRange(partition, from).first, before) < 0,
       );
     const timeoutMs = this.#timeoutMs;
     const filter = this.#nodeContext.placement.level >= levelFor.keyFilters ? this.#filter : undefined;
-    const ask = async ([owner, share]: readonly [NodeId, readonly number[]]): Promise<Listing> => {
-      const ranges = share.map((partition) => this.#restOf(partition, from));
-      const reply = await this.#ask(
-        owner,
+    const queryReplica = async ([replicaId, ownedPartitions]: readonly [
+      NodeId,
+      readonly number[],
+    ]): Promise<Listing> => {
+      const ranges = ownedPartitions.map((partition) => this.#remainingRange(partition, from));
+      const reply = await this.#call(
+        replicaId,
         filter === undefined
           ? { kind: 'list-versions', timeoutMs, ranges }
           : { kind: 'list-filtered', timeoutMs, filter, ranges },
       );
-      if (reply.kind === 'versions') return { owner, versions: reply.versions, next: reply.next };
-      this.#failed.add(owner);
-      return { owner, versions: [], next: undefined };
+      if (reply.kind === 'versions') return { replicaId, versions: reply.versions, next: reply.next };
+      this.#failed.add(replicaId);
+      return { replicaId, versions: [], next: undefined };
     };
-    const listings = await Promise.all([...this.#shares(partitions)].map(ask));
-    const next = listings.map((listing) => listing.next).reduce(earlier, undefined);
-    return { tokens: [...heldTokens(listings)], next };
+    const listings = await Promise.all([...this.#groupByReplica(partitions)].map(queryReplica));
+    const next = listings.map((listing) => listing.next).reduce(minToken, undefined);
+    return { tokens: [...mergeListings(listings)], next };
   }
 
   /** Fetches the records for the listed tokens. */
-  async #readAll(held: readonly HeldToken[]): Promise<ReadRecords> {
+  async #readAll(listed: readonly ListedToken[]): Promise<FetchedRecords> {
     const self = this.#nodeContext.config.id;
-    const once = await this.#readFrom(held, ({ holders, isEqual }) => {
-      if (!isEqual) return holders;
-      return holders.includes(self) ? [self] : holders.slice(0, 1);
+    const firstPass = await this.#readFrom(listed, ({ replicaIds, isEqual }) => {
+      if (!isEqual) return replicaIds;
+      return replicaIds.includes(self) ? [self] : replicaIds.slice(0, 1);
     });
     // If no record was returned for a token, ask every replica that listed the token. The first replica may have failed to read its copy.
-    const found = once.records.map(({ token }) => token).sort(compareTokens);
+    const found = firstPass.records.map(({ token }) => token).sort(compareTokens);
     let position = 0;
-    const missing = held.filter(({ token }) => {
-      if (once.next !== undefined && compareTokens(token, once.next) >= 0) return false;
+    const missing = listed.filter(({ token }) => {
+      if (firstPass.next !== undefined && compareTokens(token, firstPass.next) >= 0) return false;
       while (compareTokens(found[position] ?? token, token) < 0) position++;
       const isFound = position < found.length && compareTokens(found[position] ?? token, token) === 0;
       return !isFound;
     });
-    if (missing.length === 0) return once;
-    const again = await this.#readFrom(missing, ({ holders }) => holders);
-    return { records: [...once.records, ...again.records], next: earlier(once.next, again.next) };
+    if (missing.length === 0) return firstPass;
+    const secondPass = await this.#readFrom(missing, ({ replicaIds }) => replicaIds);
+    return {
+      records: [...firstPass.records, ...secondPass.records],
+      next: minToken(firstPass.next, secondPass.next),
+    };
   }
 
   async #readFrom(
-    held: readonly HeldToken[],
-    askedOf: (token: HeldToken) => readonly NodeId[],
-  ): Promise<ReadRecords> {
-    const wanted = new Map<NodeId, Token[]>();
-    for (const token of held) {
-      for (const owner of askedOf(token)) {
-        const tokens = wanted.get(owner);
-        if (tokens === undefined) wanted.set(owner, [token.token]);
+    listed: readonly ListedToken[],
+    chooseReplicas: (token: ListedToken) => readonly NodeId[],
+  ): Promise<FetchedRecords> {
+    const tokensByReplica = new Map<NodeId, Token[]>();
+    for (const token of listed) {
+      for (const replicaId of chooseReplicas(token)) {
+        const tokens = tokensByReplica.get(replicaId);
+        if (tokens === undefined) tokensByReplica.set(replicaId, [token.token]);
         else tokens.push(token.token);
       }
     }
     const records: StoredRecord[] = [];
     let next: Token | undefined;
     const timeoutMs = this.#timeoutMs;
-    const ask = async ([owner, tokens]: readonly [NodeId, readonly Token[]]): Promise<void> => {
-      const reply = await this.#ask(owner, { kind: 'fetch-tokens', timeoutMs, tokens });
+    const queryReplica = async ([replicaId, tokens]: readonly [NodeId, readonly Token[]]): Promise<void> => {
+      const reply = await this.#call(replicaId, { kind: 'fetch-tokens', timeoutMs, tokens });
       if (reply.kind !== 'records') {
-        this.#failed.add(owner);
+        this.#failed.add(replicaId);
         return;
       }
-      next = earlier(next, reply.next);
+      next = minToken(next, reply.next);
       for (const record of reply.records) {
         if (verifyRecord(record, this.#nodeContext.checksum)) records.push(record);
       }
     };
-    await Promise.all([...wanted].map(ask));
+    await Promise.all([...tokensByReplica].map(queryReplica));
     return { records, next };
   }
 
-  #ask(owner: NodeId, request: TreeRequest): Promise<CallResult> {
+  #call(replicaId: NodeId, request: TreeRequest): Promise<CallResult> {
     const { calls, config } = this.#nodeContext;
-    if (owner === config.id) {
+    if (replicaId === config.id) {
       // A scan treats a failing store like a replica that does not reply.
-      return this.#own.answer(request).catch(() => ({ kind: 'unreachable' }) as const);
+      return this.#local.answer(request).catch(() => ({ kind: 'unreachable' }) as const);
     }
-    return calls.askOne(owner, request, request.timeoutMs);
+    return calls.askOne(replicaId, request, request.timeoutMs);
   }
 }
 
 /** Merges the replicas' version lists into one sequence of tokens, in token order. */
-function* heldTokens(listings: readonly Listing[]): Generator<HeldToken> {
+function* mergeListings(listings: readonly Listing[]): Generator<ListedToken> {
   const positions = listings.map(() => 0);
   for (;;) {
     const heads = listings.map(({ versions }, index) => versions[positions[index] ?? 0]?.token);
-    const token = heads.reduce(earlier, undefined);
+    const token = heads.reduce(minToken, undefined);
     if (token === undefined) return;
-    const holders: NodeId[] = [];
+    const replicaIds: NodeId[] = [];
     const lists = new Set<string>();
-    for (const [index, { owner, versions }] of listings.entries()) {
+    for (const [index, { replicaId, versions }] of listings.entries()) {
       let position = positions[index] ?? 0;
       let list = '';
       for (; ; position++) {
@@ -396,41 +414,41 @@ function* heldTokens(listings: readonly Listing[]): Generator<HeldToken> {
       }
       positions[index] = position;
       if (list === '') continue;
-      holders.push(owner);
+      replicaIds.push(replicaId);
       lists.add(list);
     }
-    yield { token, holders, isEqual: lists.size === 1 };
+    yield { token, replicaIds, isEqual: lists.size === 1 };
   }
 }
 
 /** The newest version of each key whose token is below `next`. */
-function merged(records: readonly StoredRecord[], next: Token | undefined): readonly StoredRecord[] {
+function newestPerKey(records: readonly StoredRecord[], next: Token | undefined): readonly StoredRecord[] {
   const newest: StoredRecord[] = [];
   for (const record of records.toSorted((left, right) => compareTokens(left.token, right.token))) {
     if (next !== undefined && compareTokens(record.token, next) >= 0) break;
     // Look for the key among records with the same token; token collisions are very rare.
-    let same = newest.length - 1;
-    while (same >= 0 && isOfToken(newest[same], record.token) && !isOfKey(newest[same], record.key)) same--;
-    if (!isOfToken(newest[same], record.token)) newest.push(record);
-    else if (supersedes(record.version, newest[same]?.version)) newest[same] = record;
+    let index = newest.length - 1;
+    while (index >= 0 && hasToken(newest[index], record.token) && !hasKey(newest[index], record.key)) index--;
+    if (!hasToken(newest[index], record.token)) newest.push(record);
+    else if (supersedes(record.version, newest[index]?.version)) newest[index] = record;
   }
   return newest;
 }
 
 /** Copies the key and the digest, so that a listing does not keep the values in memory. */
-function entryOf({ key, version: { dot, tombstone, expiresAtMs, checksum } }: StoredRecord): KeyEntry {
+function toKeyEntry({ key, version: { dot, tombstone, expiresAtMs, checksum } }: StoredRecord): KeyEntry {
   return { key: copyOf(key), digest: { dot, tombstone, expiresAtMs, checksum } };
 }
 
-function isOfToken(record: StoredRecord | undefined, token: Token): boolean {
+function hasToken(record: StoredRecord | undefined, token: Token): boolean {
   return record !== undefined && compareTokens(record.token, token) === 0;
 }
 
-function isOfKey(record: StoredRecord | undefined, key: Uint8Array): boolean {
+function hasKey(record: StoredRecord | undefined, key: Uint8Array): boolean {
   return record !== undefined && equalBytes(record.key, key);
 }
 
-function earlier(left: Token | undefined, right: Token | undefined): Token | undefined {
+function minToken(left: Token | undefined, right: Token | undefined): Token | undefined {
   if (left === undefined || right === undefined) return left ?? right;
   return compareTokens(left, right) <= 0 ? left : right;
 }

@@ -22,15 +22,15 @@ import {
   type WaitingClient,
 } from '../admission/admission-gate.ts';
 import type { ClientRequest, ClientRequests, ReadRequest, WriteRequest } from '../api/client-request.ts';
-import type { OwnShare } from './coordinate-scan.ts';
+import type { LocalResponder } from './coordinate-scan.ts';
 import type { NodeContext } from '../../node-context.ts';
 import { LongWrites } from '../admission/large-write-limiter.ts';
 import { RequestDurations } from './request-durations.ts';
 import type { ReadOutcome, ScanOutcome, ScanRequest, WriteOutcome } from '../api/request-outcomes.ts';
-import type { Holders } from '../../../core/ring/quorum.ts';
-import { RequestSender, type EndOfRequest } from './request-sender.ts';
+import type { ReplicaSet } from '../../../core/ring/quorum.ts';
+import { RequestSender, type OnRequestDone } from './request-sender.ts';
 import { Standstill } from '../admission/stall-detector.ts';
-import { problemWithKey, problemWithVersion, refusalOf, type Refusal } from '../api/write-validation.ts';
+import { validateKey, validateVersion, toRefusal, type Refusal } from '../api/write-validation.ts';
 
 /** Reads of values above this size are excluded from latency sampling, because they are slow regardless of the load. */
 const typicalValueBytesMax = limits.sampledReplyBytesMax;
@@ -180,8 +180,8 @@ export class Coordinator implements ClientRequests {
     return this.#refusals['client-gone'];
   }
 
-  holdersOf(token: Token): Holders {
-    return this.#sender.holdersOf(token);
+  holdersOf(token: Token): ReplicaSet {
+    return this.#sender.replicaSetOf(token);
   }
 
   flushAfter(work: () => void): void {
@@ -195,8 +195,8 @@ export class Coordinator implements ClientRequests {
   }
 
   /** Reads one page of a cluster-wide scan. `own` serves the scan requests that are addressed to this node. */
-  async scan(request: ScanRequest, own: () => OwnShare): Promise<ScanOutcome> {
-    if (this.#scans++ >= replicaLimits.scanPagesAtOnce)
+  async scan(request: ScanRequest, own: () => LocalResponder): Promise<ScanOutcome> {
+    if (this.#scans++ >= replicaLimits.scanPagesInFlightMax)
       await new Promise<void>((start) => this.#waitingScans.push(start));
     try {
       return await this.#scan(request, own);
@@ -206,7 +206,7 @@ export class Coordinator implements ClientRequests {
     }
   }
 
-  async #scan(request: ScanRequest, own: () => OwnShare): Promise<ScanOutcome> {
+  async #scan(request: ScanRequest, own: () => LocalResponder): Promise<ScanOutcome> {
     const { config, clock } = this.#nodeContext;
     const { r = config.quorum.r, timeoutMs = config.timing.requestTimeoutMs, client } = request;
     const untilMs = clock.monotonicNow() + timeoutMs;
@@ -244,8 +244,7 @@ export class Coordinator implements ClientRequests {
   #mayWrite(write: WriteRequest): boolean {
     const { config } = this.#nodeContext;
     const w = write.options?.w ?? config.quorum.w;
-    const problem =
-      this.problemWith(write, w, 'w') ?? problemWithKey(write) ?? problemWithVersion(config, write);
+    const problem = this.problemWith(write, w, 'w') ?? validateKey(write) ?? validateVersion(config, write);
     const isLong = LongWrites.isLong(write);
     if (problem === undefined && !isLong && this.gate.tryEnter()) return true;
     const refuse = (reason: Refusal): void => write.onOutcome({ kind: 'refused', ...reason });
@@ -349,7 +348,7 @@ export class Coordinator implements ClientRequests {
 
   #beginReads(reads: readonly ReadRequest[], waitedMs: number): void {
     if (reads.length === 0) return;
-    const end = this.#endOf(readIsTypical, this.durations.ofRead, waitedMs);
+    const end = this.#endOf(readIsTypical, this.durations.forRead, waitedMs);
     this.#sender.sendReads(reads, waitedMs, (read, outcome) => {
       end(read, outcome && this.#shown(outcome));
       if (outcome === undefined) this.#ofGroups().get([read]);
@@ -370,8 +369,8 @@ export class Coordinator implements ClientRequests {
 
   #beginWrites(writes: readonly WriteRequest[], waitedMs: number): void {
     if (writes.length === 0) return;
-    const end = this.#endOf(writeIsTypical, this.durations.ofWrite, waitedMs);
-    const onOutcome: EndOfRequest<WriteRequest, WriteOutcome> = (write, outcome) => {
+    const end = this.#endOf(writeIsTypical, this.durations.forWrite, waitedMs);
+    const onOutcome: OnRequestDone<WriteRequest, WriteOutcome> = (write, outcome) => {
       const longBytes = LongWrites.isLong(write) ? write.value.length : 0;
       end(write, outcome);
       if (longBytes > 0) this.#longWrites.leave(longBytes);
@@ -395,7 +394,7 @@ export class Coordinator implements ClientRequests {
       this.#sender.sendWrites(present, waitedMs, onOutcome);
     };
     const sent = Promise.all([ready, this.#unstamped]).then(send, (error: unknown) => {
-      for (const write of writes) onOutcome(write, { kind: 'refused', ...refusalOf(error) });
+      for (const write of writes) onOutcome(write, { kind: 'refused', ...toRefusal(error) });
     });
     this.#unstamped = sent;
     void sent.then(() => {
@@ -411,16 +410,17 @@ export class Coordinator implements ClientRequests {
     isTypical: (outcome: Outcome) => boolean,
     durationsOf: (outcome: Outcome) => Durations,
     waitedMs: number,
-  ): EndOfRequest<ClientRequest<Outcome>, Outcome> {
-    const beganAtMs = this.gate.begin();
+  ): OnRequestDone<ClientRequest<Outcome>, Outcome> {
+    const startedAtMs = this.gate.begin();
     const { clock } = this.#nodeContext;
     return (request, outcome) => {
       if (outcome === undefined) {
         this.gate.leave(notMeasured, false);
         return;
       }
-      if (beganAtMs !== notMeasured) durationsOf(outcome).add(clock.monotonicNow() - beganAtMs + waitedMs);
-      this.gate.leave(beganAtMs, isTypical(outcome));
+      if (startedAtMs !== notMeasured)
+        durationsOf(outcome).add(clock.monotonicNow() - startedAtMs + waitedMs);
+      this.gate.leave(startedAtMs, isTypical(outcome));
       request.onOutcome(outcome);
     };
   }

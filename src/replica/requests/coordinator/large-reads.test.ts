@@ -4,7 +4,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { apiOf, bytes, playOnStage } from '../../../../test/support/replica/stage-harness-contract.ts';
 import { readFor } from '../api/client-request.ts';
-import type { ReadMemory, ReadOutcome } from '../api/request-outcomes.ts';
+import type { ReadMemoryBudget, ReadOutcome } from '../api/request-outcomes.ts';
 import { murmur3 } from '../../../core/ring/partitioner.ts';
 
 const sizes = { small: 100, large: 100_000, larger: 200_000, '{g}large': 150_000, '{g}small': 200 };
@@ -25,7 +25,7 @@ test('on every node, a batch fetches a large value only if its client admits the
           const all: ReadOutcome[] = [];
           let missing = Object.keys(sizes).length;
           const reads = Object.keys(sizes).map((name, at) => {
-            const memory: ReadMemory = {
+            const memory: ReadMemoryBudget = {
               admit: (_, size) => (asked.set(name, size), admits ? undefined : refusal),
             };
             return readFor(murmur3, { key: bytes(name), memory }, (outcome) => {

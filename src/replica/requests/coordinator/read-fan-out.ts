@@ -16,13 +16,13 @@ import type { CallResult } from '../../peers/rpc/remote-calls.ts';
 import type { NodeContext } from '../../node-context.ts';
 
 /** On average, one in this many batches queries all N nodes, so that replicas outside the quorum are compared too. */
-const askAllOneIn = 32;
+const queryAllOneIn = 32;
 
 const bounded = { isBounded: true } as const;
 
-export type Want = 'records' | 'fingerprints';
+export type ReadKind = 'records' | 'fingerprints';
 
-interface AskedNode {
+interface QueriedNode {
   readonly node: NodeId;
   readonly sentAtMs: number;
   /** False for a probe, which only tests whether a slow or suspect node has recovered. No read waits for a probe. */
@@ -34,7 +34,7 @@ export interface FanOutOptions {
   /** The nodes to query, in order of preference. */
   readonly nodes: readonly NodeId[];
   /** If true, the batch queries only as many nodes as the quorum needs, plus replacements for nodes that fail or are late. */
-  readonly asksFew?: boolean;
+  readonly isMinimal?: boolean;
   /**
    * `small`: nodes return only the size of a large record. `large`: the only key has a large record, which needs a message of its own. By
    * default, nodes return as many records as fit in their reply.
@@ -43,11 +43,11 @@ export interface FanOutOptions {
   /** The deadline of the reads, in monotonic time. */
   readonly deadlineMs: number;
   /** Returns the data to request from an additional node: full records, or only their fingerprints (digests). */
-  readonly nextWant: () => Want;
+  readonly nextKind: () => ReadKind;
   /**
-   * Called once for each RPC, after it has been removed from the outstanding RPCs. `answer` is undefined if the node gave no usable reply.
+   * Called once for each RPC, after it has been removed from the outstanding RPCs. `reply` is undefined if the node gave no usable reply.
    */
-  readonly onAnswer: (from: NodeId, answer: HeldRecords | Fingerprints | undefined) => void;
+  readonly onReply: (from: NodeId, reply: HeldRecords | Fingerprints | undefined) => void;
   readonly onDeadline: () => void;
 }
 
@@ -55,54 +55,54 @@ export class ReadFanOut {
   readonly #nodeContext: NodeContext;
   readonly #options: FanOutOptions;
   /** Nodes that have not been queried yet, in order of preference. */
-  #reserve: readonly NodeId[];
-  #waiting: AskedNode[] = [];
+  #unqueried: readonly NodeId[];
+  #outstanding: QueriedNode[] = [];
   #cancelTimer: CancelTimer = () => undefined;
 
   constructor(nodeContext: NodeContext, options: FanOutOptions) {
     this.#nodeContext = nodeContext;
     this.#options = options;
-    this.#reserve = options.nodes;
+    this.#unqueried = options.nodes;
   }
 
   /** True once every node has been queried and no reply is outstanding. */
   get isExhausted(): boolean {
-    return this.#waiting.length === 0 && this.#reserve.length === 0;
+    return this.#outstanding.length === 0 && this.#unqueried.length === 0;
   }
 
   /**
-   * Queries `required` nodes. The first is asked for full records, and the others for `wantOfOthers`. Occasionally queries all nodes,
-   * unless `asksFew` is set. Also probes a suspect node if a probe is due.
+   * Queries `required` nodes. The first is asked for full records, and the others for `kindForOthers`. Occasionally queries all nodes,
+   * unless `isMinimal` is set. Also probes a suspect node if a probe is due.
    */
-  start(required: number, wantOfOthers: Want): void {
+  start(required: number, kindForOthers: ReadKind): void {
     const { random, suspicion, clock, hedging } = this.#nodeContext;
-    const { nodes, asksFew = false } = this.#options;
-    const asksAll = !asksFew && random.below(askAllOneIn) === 0;
-    const asked = asksAll ? nodes : nodes.slice(0, required);
-    this.#reserve = nodes.slice(asked.length);
-    this.#lookAfter(hedging.startRead());
+    const { nodes, isMinimal = false } = this.#options;
+    const queriesAll = !isMinimal && random.below(queryAllOneIn) === 0;
+    const queried = queriesAll ? nodes : nodes.slice(0, required);
+    this.#unqueried = nodes.slice(queried.length);
+    this.#scheduleCheck(hedging.startRead());
     // Register all queried nodes before any reply can arrive. Otherwise the first reply would be mistaken for the last outstanding reply.
-    this.#note(asked, true);
+    this.#register(queried, true);
     if (suspicion.anyDemoted) {
       const nowMs = clock.monotonicNow();
-      const probe = this.#reserve.find((node) => suspicion.takeProbe(node, nowMs));
+      const probe = this.#unqueried.find((node) => suspicion.takeProbe(node, nowMs));
       if (probe !== undefined) {
-        this.#reserve = this.#reserve.filter((node) => node !== probe);
-        this.#note([probe], false);
-        this.#send([probe], wantOfOthers);
+        this.#unqueried = this.#unqueried.filter((node) => node !== probe);
+        this.#register([probe], false);
+        this.#send([probe], kindForOthers);
       }
     }
     // Send to the peers first, because the first node may be this node, whose read is synchronous.
-    this.#send(asked.slice(1), wantOfOthers);
-    this.#send(asked.slice(0, 1), 'records');
+    this.#send(queried.slice(1), kindForOthers);
+    this.#send(queried.slice(0, 1), 'records');
   }
 
   /** Queries the most preferred node that has not been queried yet, if any. */
-  askNext(): void {
-    const next = this.#reserve.slice(0, 1);
-    this.#reserve = this.#reserve.slice(1);
-    this.#note(next, true);
-    this.#send(next, this.#options.nextWant());
+  queryNext(): void {
+    const next = this.#unqueried.slice(0, 1);
+    this.#unqueried = this.#unqueried.slice(1);
+    this.#register(next, true);
+    this.#send(next, this.#options.nextKind());
   }
 
   /** Stops checking for overdue replies. Call it once the reads have finished. */
@@ -110,87 +110,92 @@ export class ReadFanOut {
     this.#cancelTimer();
   }
 
-  #note(nodes: readonly NodeId[], isNeeded: boolean): void {
+  #register(nodes: readonly NodeId[], isNeeded: boolean): void {
     const sentAtMs = this.#nodeContext.clock.monotonicNow();
-    const asked = nodes.map((node) => ({ node, sentAtMs, isNeeded }));
-    this.#waiting = this.#waiting.length === 0 ? asked : [...this.#waiting, ...asked];
+    const queried = nodes.map((node) => ({ node, sentAtMs, isNeeded }));
+    this.#outstanding = this.#outstanding.length === 0 ? queried : [...this.#outstanding, ...queried];
   }
 
-  #send(nodes: readonly NodeId[], want: Want): void {
+  #send(nodes: readonly NodeId[], kind: ReadKind): void {
     if (nodes.length === 0) return;
     const { config, calls, clock, replica } = this.#nodeContext;
     const { keys, deadlineMs, records } = this.#options;
     const peers = nodes.includes(config.id) ? nodes.filter((node) => node !== config.id) : nodes;
-    const tokens = want === 'fingerprints' ? tokenList(keys) : [];
+    const tokens = kind === 'fingerprints' ? tokenList(keys) : [];
     if (peers.length > 0) {
       // The deadline is fixed, so a node that is queried later gets a shorter timeout.
       const timeoutMs = Math.max(1, Math.ceil(deadlineMs - clock.monotonicNow()));
       const request =
-        want === 'records'
-          ? this.#getRequest(timeoutMs)
+        kind === 'records'
+          ? this.#createGetRequest(timeoutMs)
           : ({ kind: 'get-fingerprints', timeoutMs, tokens } as const);
-      calls.ask(peers, request, timeoutMs, (node, result) => this.#end(node, this.#answerIn(result)));
+      calls.ask(peers, request, timeoutMs, (node, result) =>
+        this.#onCallDone(node, this.#extractReply(result)),
+      );
     }
     if (peers.length === nodes.length) return;
-    const held =
-      want === 'records'
+    const localReply =
+      kind === 'records'
         ? replica.reads.records(keys, records === 'small' ? bounded : undefined)
         : replica.reads.fingerprints(tokens);
-    if (held instanceof Promise) void held.then((later) => this.#end(config.id, later));
-    else this.#end(config.id, held);
+    if (localReply instanceof Promise)
+      void localReply.then((resolved) => this.#onCallDone(config.id, resolved));
+    else this.#onCallDone(config.id, localReply);
   }
 
-  #getRequest(timeoutMs: number): GetRequest {
+  #createGetRequest(timeoutMs: number): GetRequest {
     const { keys, records } = this.#options;
     if (records === 'large') return { kind: 'get', timeoutMs, keys, isAlone: true };
     const isBounded = records === 'small' && this.#nodeContext.placement.level >= levelFor.boundedReads;
     return isBounded ? { kind: 'get', timeoutMs, keys, isBounded } : { kind: 'get', timeoutMs, keys };
   }
 
-  #answerIn(result: CallResult): HeldRecords | Fingerprints | undefined {
+  #extractReply(result: CallResult): HeldRecords | Fingerprints | undefined {
     const { length } = this.#options.keys;
     if (result.kind === 'got') return result.records.length === length ? result : undefined;
     if (result.kind !== 'fingerprints' || result.fingerprints.count !== length) return undefined;
     return result.fingerprints;
   }
 
-  #end(node: NodeId, answer: HeldRecords | Fingerprints | undefined): void {
-    const at = this.#waiting.findIndex((asked) => asked.node === node);
-    if (at >= 0) this.#waiting.splice(at, 1);
-    this.#options.onAnswer(node, answer);
+  #onCallDone(node: NodeId, reply: HeldRecords | Fingerprints | undefined): void {
+    const index = this.#outstanding.findIndex((queried) => queried.node === node);
+    if (index >= 0) this.#outstanding.splice(index, 1);
+    this.#options.onReply(node, reply);
   }
 
-  #lookAfter(delayMs: number): void {
+  #scheduleCheck(delayMs: number): void {
     const { clock } = this.#nodeContext;
     const nowMs = clock.monotonicNow();
     const dueAtMs = Math.min(nowMs + delayMs, this.#options.deadlineMs);
-    this.#cancelTimer = clock.startTimer(Math.max(0, dueAtMs - nowMs), () => this.#look(dueAtMs));
+    this.#cancelTimer = clock.startTimer(Math.max(0, dueAtMs - nowMs), () => this.#checkOverdue(dueAtMs));
   }
 
   /** Checks for overdue replies, and queries another node if that is allowed. */
-  #look(dueAtMs: number): void {
+  #checkOverdue(dueAtMs: number): void {
     const { clock, hedging, suspicion } = this.#nodeContext;
     const nowMs = clock.monotonicNow();
     if (dueAtMs >= this.#options.deadlineMs) {
       this.#options.onDeadline();
       return;
     }
-    this.#lookAfter(hedging.nextLookMs);
+    this.#scheduleCheck(hedging.nextLookMs);
     // If this node stalled, replies may be waiting unread, so no peer is considered late.
     if (suspicion.timerFired({ dueAtMs, nowMs })) return;
-    for (const { node, sentAtMs } of this.#waiting) suspicion.waitedFor(node, { sentAtMs, nowMs });
-    if (this.#reserve.length > 0 && this.#mayAskAnother()) this.askNext();
+    for (const { node, sentAtMs } of this.#outstanding) suspicion.waitedFor(node, { sentAtMs, nowMs });
+    if (this.#unqueried.length > 0 && this.#canQueryAnother()) this.queryNext();
   }
 
   /** True if one more node may be queried while replies are outstanding. */
-  #mayAskAnother(): boolean {
+  #canQueryAnother(): boolean {
     const { suspicion, isUp, hedging, observer } = this.#nodeContext;
     // A node that is suspect or down is unlikely to reply soon, so replacing it does not use the hedge budget.
-    if (this.#waiting.some(({ node, isNeeded }) => isNeeded && (suspicion.isSuspect(node) || !isUp(node)))) {
+    if (
+      this.#outstanding.some(({ node, isNeeded }) => isNeeded && (suspicion.isSuspect(node) || !isUp(node)))
+    ) {
       return true;
     }
-    const isTaken = hedging.takeHedge();
-    observer.count(isTaken ? 'reads.hedged' : 'reads.hedges-left-out');
-    return isTaken;
+    const isHedged = hedging.takeHedge();
+    observer.count(isHedged ? 'reads.hedged' : 'reads.hedges-left-out');
+    return isHedged;
   }
 }

@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 
-import { unavailable } from './reconcile-read.ts';
+import { createUnavailableOutcome } from './reconcile-read.ts';
 
 test('a read that fails although enough replicas have answered says what was missing', () => {
-  const messageOf = (answered: number, withinMs?: number): string => {
-    const outcome = unavailable({ answered, required: 2, withinMs });
+  const messageOf = (answered: number, timeoutMs?: number): string => {
+    const outcome = createUnavailableOutcome({ answered, required: 2, timeoutMs });
     return outcome.kind === 'unavailable' ? outcome.message.replace(/\. .*/, '') : outcome.kind;
   };
   assert.equal(messageOf(1, 1_999.97), '1 of the required 2 replicas answered the read within 2 s');

@@ -14,13 +14,13 @@ export class RequestDurations {
   readonly write = { ok: new Durations(), unknown: new Durations(), refused: new Durations() };
   readonly change = { ok: new Durations(), unknown: new Durations(), refused: new Durations() };
 
-  readonly ofRead = ({ kind }: ReadOutcome): Durations =>
+  readonly forRead = ({ kind }: ReadOutcome): Durations =>
     kind === 'unavailable' ? this.read.unavailable : this.read.ok;
 
-  readonly ofWrite = ({ kind }: WriteOutcome): Durations =>
+  readonly forWrite = ({ kind }: WriteOutcome): Durations =>
     kind === 'stored' ? this.write.ok : this.write[kind];
 
-  ofChange({ kind }: ChangeOutcome<unknown>): Durations {
+  forUpdate({ kind }: ChangeOutcome<unknown>): Durations {
     return kind === 'done' || kind === 'repeated' ? this.change.ok : this.change[kind];
   }
 }

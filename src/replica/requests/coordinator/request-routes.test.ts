@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { NodeId } from '../../../core/config.ts';
-import { computePlacement, placementOf } from '../../../core/ring/placement.ts';
+import { computePlacement, createPlacement } from '../../../core/ring/placement.ts';
 import { murmurHash, type Token } from '../../../core/ring/token.ts';
 import type { PeerRank } from '../../peers/liveness/peer-suspicion.ts';
 import { RequestRoutes, type Route } from './request-routes.ts';
@@ -30,7 +30,7 @@ function routesOf(nodes: number): {
     weight: 1,
     zone: `z${index}`,
   }));
-  const placement = computePlacement({ members, partitions: 256, replicas: 3, epoch: 1 });
+  const placement = computePlacement({ members, partitions: 256, replicationFactor: 3, epoch: 1 });
   const down = new Set<NodeId>();
   const ranks = new Map<NodeId, PeerRank>();
   const routes = new RequestRoutes({
@@ -48,13 +48,13 @@ function routesWhileJoining(self: number): {
   readonly ranks: Map<NodeId, PeerRank>;
 } {
   const members = [1, 2, 3, 4].map((number) => ({ id: nodeId(number), weight: 1, zone: `z${number}` }));
-  const parts = { partitions: 256, replicas: 3, epoch: 1 };
+  const parts = { partitions: 256, replicationFactor: 3, epoch: 1 };
   const previous = computePlacement({ ...parts, members: members.slice(0, 3) });
   const next = computePlacement({ ...parts, members, previous });
-  const [owners = [], nextOwners] = [previous, next].map((table) =>
-    Array.from({ length: table.partitions }, (_, partition) => table.owners(partition)),
+  const [replicaIds = [], nextReplicaIds] = [previous, next].map((table) =>
+    Array.from({ length: table.partitions }, (_, partition) => table.replicaIds(partition)),
   );
-  const placement = placementOf({ epoch: 2, replicas: 3, members, owners, nextOwners });
+  const placement = createPlacement({ epoch: 2, replicationFactor: 3, members, replicaIds, nextReplicaIds });
   const ranks = new Map<NodeId, PeerRank>();
   const routes = new RequestRoutes({
     config: { id: nodeId(self), members },
@@ -66,7 +66,7 @@ function routesWhileJoining(self: number): {
 }
 
 function allRoutes(routes: RequestRoutes): Route[] {
-  routes.look();
+  routes.refresh();
   return [...new Set(tokens.map((token) => routes.routeOf(token)))];
 }
 
@@ -80,18 +80,20 @@ test('this node reads from itself first, and rotates among the other replicas', 
   const { routes } = routesOf(3);
   const [route] = allRoutes(routes);
   assert.ok(route !== undefined);
-  const orders = [1, 2, 3, 4].map(() => routes.takeOrder(route).join(' '));
+  const orders = [1, 2, 3, 4].map(() => routes.nextOrder(route).join(' '));
   assert.deepEqual(orders.slice(0, 2).toSorted(), ['n1 n2 n3', 'n1 n3 n2']);
   assert.deepEqual(orders.slice(2), orders.slice(0, 2));
 });
 
 test('where this node owns nothing every owner comes first in one of the orders', () => {
-  const foreign = allRoutes(routesOf(5).routes).filter(({ holders }) => !holders.owners.includes(nodeId(1)));
+  const foreign = allRoutes(routesOf(5).routes).filter(
+    ({ replicaSet }) => !replicaSet.replicaIds.includes(nodeId(1)),
+  );
   assert.equal(foreign.length, 4);
-  for (const { orders, holders } of foreign) {
-    const { owners } = holders;
-    assert.deepEqual(orders.flatMap((order) => order.slice(0, 1)).toSorted(), owners.toSorted());
-    for (const order of orders) assert.deepEqual(order.toSorted(), owners.toSorted());
+  for (const { orders, replicaSet } of foreign) {
+    const { replicaIds } = replicaSet;
+    assert.deepEqual(orders.flatMap((order) => order.slice(0, 1)).toSorted(), replicaIds.toSorted());
+    for (const order of orders) assert.deepEqual(order.toSorted(), replicaIds.toSorted());
   }
 });
 
@@ -116,10 +118,10 @@ test('a node that was slow for a moment leaves the routes as they were', () => {
 test('a fallback for a replica that is down comes after the replicas', () => {
   const { routes, down } = routesOf(5);
   down.add(nodeId(2));
-  for (const { orders, holders } of allRoutes(routes)) {
-    const { owners } = holders;
-    assert.equal(owners.length, 3);
-    const ownersUp = owners.filter((owner) => !down.has(owner));
+  for (const { orders, replicaSet } of allRoutes(routes)) {
+    const { replicaIds } = replicaSet;
+    assert.equal(replicaIds.length, 3);
+    const ownersUp = replicaIds.filter((owner) => !down.has(owner));
     for (const order of orders) {
       assert.equal(order.length, 3);
       assert.deepEqual(order.slice(0, ownersUp.length).toSorted(), ownersUp.toSorted());
@@ -129,10 +131,10 @@ test('a fallback for a replica that is down comes after the replicas', () => {
 
 test('while partitions move, reads ask the owners that stay, whichever node asks', () => {
   for (const self of [1, 2, 3, 4]) {
-    const moving = allRoutes(routesWhileJoining(self).routes).filter(({ holders }) => holders.isMoving);
+    const moving = allRoutes(routesWhileJoining(self).routes).filter(({ replicaSet }) => replicaSet.isMoving);
     assert.equal(moving.length, 3, `n${self}`);
-    for (const { orders, holders } of moving) {
-      const stay = holders.before.filter((owner) => holders.after.includes(owner));
+    for (const { orders, replicaSet } of moving) {
+      const stay = replicaSet.before.filter((owner) => replicaSet.after.includes(owner));
       for (const order of orders) assert.deepEqual(order.slice(0, 2).toSorted(), stay.toSorted());
     }
   }
@@ -141,7 +143,7 @@ test('while partitions move, reads ask the owners that stay, whichever node asks
 test('while partitions move, an owner that leaves is asked before one that stays and is suspect', () => {
   const { routes, ranks } = routesWhileJoining(1);
   ranks.set(nodeId(2), 2).set(nodeId(3), 1);
-  for (const { orders, holders } of allRoutes(routes)) {
-    if (holders.isMoving) assert.deepEqual(new Set(orders.map((order) => order[2])), new Set([nodeId(2)]));
+  for (const { orders, replicaSet } of allRoutes(routes)) {
+    if (replicaSet.isMoving) assert.deepEqual(new Set(orders.map((order) => order[2])), new Set([nodeId(2)]));
   }
 });

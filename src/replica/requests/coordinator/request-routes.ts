@@ -8,8 +8,8 @@
 import { limits } from '../../../core/limits.ts';
 import { replicaLimits } from '../../replica-limits.ts';
 import type { NodeId } from '../../../core/config.ts';
-import type { Holders } from '../../../core/ring/quorum.ts';
-import { holdersIn } from '../../../core/ring/placement.ts';
+import type { ReplicaSet } from '../../../core/ring/quorum.ts';
+import { getReplicaSet } from '../../../core/ring/placement.ts';
 import { partitionOf, type Token } from '../../../core/ring/token.ts';
 import type { NodeContext } from '../../node-context.ts';
 import type { PeerRank } from '../../peers/liveness/peer-suspicion.ts';
@@ -17,7 +17,7 @@ import { planRead } from './routing.ts';
 
 /** Destructured once, because these limits are checked for every key. */
 const { keysAtOnceMax } = limits;
-const { keysAtOnceBytesMax } = replicaLimits;
+const { batchedCallBytesMax } = replicaLimits;
 /**
  * Routes are cached for at most this many views. A view holds the state of every member: either "down" or a rank that says how responsive
  * the member is.
@@ -33,23 +33,23 @@ export interface Route {
   readonly orders: readonly (readonly NodeId[])[];
   /** The index in `orders` that was used last. */
   rotation: number;
-  readonly holders: Holders;
+  readonly replicaSet: ReplicaSet;
 }
 
 /** Everything that routes depend on. */
-export type RouteView = Pick<NodeContext, 'placement' | 'isUp'> & {
+export type RoutingContext = Pick<NodeContext, 'placement' | 'isUp'> & {
   readonly config: Pick<NodeContext['config'], 'id' | 'members'>;
   readonly suspicion: Pick<NodeContext['suspicion'], 'rank'>;
 };
 
 /** The routes for one view of the members' states. */
 class PlannedRoutes {
-  readonly ofPartition: Route[] = [];
+  readonly byPartition: Route[] = [];
   readonly byNodes = new Map<string, Route>();
 }
 
 export class RequestRoutes {
-  readonly #seen: RouteView;
+  readonly #context: RoutingContext;
   readonly #members: readonly NodeId[];
   /** The latest known state of each member. */
   readonly #view: (PeerRank | 'down')[] = [];
@@ -60,25 +60,25 @@ export class RequestRoutes {
   #planned = new PlannedRoutes();
   readonly #byView = new Map<string, PlannedRoutes>();
   /** The replicas of each partition. Equal sets share one object. */
-  readonly #holders: Holders[] = [];
-  readonly #byName = new Map<string, Holders>();
+  readonly #replicaSets: ReplicaSet[] = [];
+  readonly #byName = new Map<string, ReplicaSet>();
 
-  constructor(seen: RouteView) {
-    this.#seen = seen;
-    this.#members = seen.config.members.map(({ id }) => id);
+  constructor(context: RoutingContext) {
+    this.#context = context;
+    this.#members = context.config.members.map(({ id }) => id);
   }
 
   /** Refreshes which nodes are up and how fast they are. Call it before routing the reads of each event-loop tick. */
-  look(): void {
-    const { isUp, suspicion } = this.#seen;
-    let isAsBefore = true;
+  refresh(): void {
+    const { isUp, suspicion } = this.#context;
+    let isUnchanged = true;
     let index = 0;
     for (const member of this.#members) {
-      const seen = isUp(member) ? suspicion.rank(member) : 'down';
-      if (seen !== this.#view[index]) isAsBefore = false;
-      this.#view[index++] = seen;
+      const state = isUp(member) ? suspicion.rank(member) : 'down';
+      if (state !== this.#view[index]) isUnchanged = false;
+      this.#view[index++] = state;
     }
-    if (isAsBefore) return;
+    if (isUnchanged) return;
     const view = this.#view.join();
     this.#planned = this.#byView.get(view) ?? new PlannedRoutes();
     if (this.#byView.size >= viewsMax) this.#byView.clear();
@@ -87,98 +87,98 @@ export class RequestRoutes {
 
   /** The route of a key, by the rules of routing.ts. The first N nodes include all live replicas. */
   routeOf(token: Token): Route {
-    const partition = partitionOf(token, this.#seen.placement.partitions);
-    return (this.#planned.ofPartition[partition] ??= this.#plan(partition));
+    const partition = partitionOf(token, this.#context.placement.partitions);
+    return (this.#planned.byPartition[partition] ??= this.#plan(partition));
   }
 
   /** The replicas of a key. Keys with the same replicas share one object. */
-  holdersOf(token: Token): Holders {
-    return this.#holdersOf(partitionOf(token, this.#seen.placement.partitions));
+  replicaSetOf(token: Token): ReplicaSet {
+    return this.#replicaSetOf(partitionOf(token, this.#context.placement.partitions));
   }
 
   /** Returns the order in which the next batch of reads should query the nodes. */
-  takeOrder(route: Route): readonly NodeId[] {
+  nextOrder(route: Route): readonly NodeId[] {
     route.rotation = (route.rotation + 1) % route.orders.length;
-    return route.orders[route.rotation] ?? route.holders.owners;
+    return route.orders[route.rotation] ?? route.replicaSet.replicaIds;
   }
 
   /**
    * The replicas of a partition, in member order rather than preference order. Otherwise two partitions with the same replicas in different
    * orders could not share a batch, and would need separate RPCs.
    */
-  #holdersOf(partition: number): Holders {
-    return (this.#holders[partition] ??= this.#findHolders(partition));
+  #replicaSetOf(partition: number): ReplicaSet {
+    return (this.#replicaSets[partition] ??= this.#findHolders(partition));
   }
 
-  #findHolders(partition: number): Holders {
-    const { placement } = this.#seen;
-    const inOrder = (nodes: readonly NodeId[]): NodeId[] =>
+  #findHolders(partition: number): ReplicaSet {
+    const { placement } = this.#context;
+    const sortByMember = (nodes: readonly NodeId[]): NodeId[] =>
       this.#members.filter((member) => nodes.includes(member));
-    const { owners, before, after, isMoving } = holdersIn(placement, partition);
-    const inOneOrder = {
-      owners: inOrder(owners),
-      before: inOrder(before),
-      after: inOrder(after),
+    const { replicaIds, before, after, isMoving } = getReplicaSet(placement, partition);
+    const canonical = {
+      replicaIds: sortByMember(replicaIds),
+      before: sortByMember(before),
+      after: sortByMember(after),
       isMoving,
     };
-    const name = `${inOneOrder.before.join(' ')}/${inOneOrder.after.join(' ')}`;
-    const holders = this.#byName.get(name) ?? inOneOrder;
-    this.#byName.set(name, holders);
-    return holders;
+    const name = `${canonical.before.join(' ')}/${canonical.after.join(' ')}`;
+    const replicaSet = this.#byName.get(name) ?? canonical;
+    this.#byName.set(name, replicaSet);
+    return replicaSet;
   }
 
   #plan(partition: number): Route {
-    const { config, placement, isUp, suspicion } = this.#seen;
-    const holders = this.#holdersOf(partition);
-    const owners = askingOrder(holders);
-    const rank = (node: NodeId): PeerRank => rankIn(holders, node, suspicion.rank(node));
+    const { config, placement, isUp, suspicion } = this.#context;
+    const replicaSet = this.#replicaSetOf(partition);
+    const replicaIds = queryOrder(replicaSet);
+    const rank = (node: NodeId): PeerRank => adjustRank(replicaSet, node, suspicion.rank(node));
     const nodes = planRead({
-      preference: { owners, fallbacks: placement.fallbacks(partition), machines: placement.machines },
+      preference: { replicaIds, fallbacks: placement.fallbacks(partition), machines: placement.machines },
       coordinator: config.id,
       isUp,
       rank,
     });
-    const name = `${nodes.join(' ')}/${owners.join(' ')}/${holders.after.join(' ')}`;
+    const name = `${nodes.join(' ')}/${replicaIds.join(' ')}/${replicaSet.after.join(' ')}`;
     const { byNodes } = this.#planned;
     let route = byNodes.get(name);
     if (route === undefined) {
-      route = { orders: this.#orders(nodes, owners, rank), rotation: 0, holders };
+      route = { orders: this.#buildOrders(nodes, replicaIds, rank), rotation: 0, replicaSet };
       byNodes.set(name, route);
     }
     return route;
   }
 
   /** Builds the alternative query orders by rotating the best-ranked replicas. If this node is first, it stays first in every order. */
-  #orders(
+  #buildOrders(
     nodes: readonly NodeId[],
-    owners: readonly NodeId[],
+    replicaIds: readonly NodeId[],
     rank: (node: NodeId) => PeerRank,
   ): (readonly NodeId[])[] {
-    const from = nodes[0] === this.#seen.config.id ? 1 : 0;
+    const from = nodes[0] === this.#context.config.id ? 1 : 0;
     const [best] = nodes.slice(from);
     if (best === undefined) return [nodes];
-    const isAsGood = (node: NodeId): boolean => owners.includes(node) && rank(node) === rank(best);
+    const hasBestRank = (node: NodeId): boolean => replicaIds.includes(node) && rank(node) === rank(best);
     let to = from;
     for (const node of nodes.slice(from)) {
-      if (!isAsGood(node)) break;
+      if (!hasBestRank(node)) break;
       to++;
     }
-    const equals = nodes.slice(from, to);
-    if (equals.length < 2) return [nodes];
-    return equals.map((_, rotation) => [
+    const tied = nodes.slice(from, to);
+    if (tied.length < 2) return [nodes];
+    return tied.map((_, rotation) => [
       ...nodes.slice(0, from),
-      ...equals.slice(rotation),
-      ...equals.slice(0, rotation),
+      ...tied.slice(rotation),
+      ...tied.slice(0, rotation),
       ...nodes.slice(to),
     ]);
   }
 }
 
 /** The replicas that a read queries. During a rebalance, replicas that will still own the partition afterwards come first. */
-function askingOrder({ before, after }: Holders): readonly NodeId[] {
+function queryOrder({ before, after }: ReplicaSet): readonly NodeId[] {
   return [
-    ...before.filter((owner) => after.includes(owner)),
-    ...before.filter((owner) => !after.includes(owner)),
+    ...before.filter((replicaId) => after.includes(replicaId)),
+    ...before.filter((replicaId) => !after.includes(replicaId)),
   ];
 }
 
@@ -186,27 +186,27 @@ function askingOrder({ before, after }: Holders): readonly NodeId[] {
  * Lowers the rank of an owner that is losing the partition in a rebalance, even if that owner is this node. That owner's reply does not
  * count toward the quorum of the new owners, so a read that queried it would have to query all the new owners too.
  */
-function rankIn({ after }: Holders, node: NodeId, rank: PeerRank): PeerRank {
+function adjustRank({ after }: ReplicaSet, node: NodeId, rank: PeerRank): PeerRank {
   return after.includes(node) || rank === 2 ? rank : 1;
 }
 
-interface Group<Target, Item> {
+interface Batch<Target, Item> {
   readonly target: Target;
   readonly items: Item[];
   bytes: number;
 }
 
 /** Groups items by target, and splits each group so that it fits one RPC. An item that exceeds the RPC size limit is sent alone. */
-export class RequestGroups<Target, Item> {
+export class RouteBatches<Target, Item> {
   /** All groups except `#latest`. There are usually none. */
-  #others: Map<Target, Group<Target, Item>> | undefined;
+  #others: Map<Target, Batch<Target, Item>> | undefined;
   /** The group of the most recently added item. The next item nearly always belongs to the same group. */
-  #latest: Group<Target, Item> | undefined;
-  readonly #onGroup: (target: Target, items: readonly Item[]) => void;
+  #latest: Batch<Target, Item> | undefined;
+  readonly #onBatch: (target: Target, items: readonly Item[]) => void;
 
-  /** `onGroup` is called once for each group, when the group is full or on `finish`. */
-  constructor(onGroup: (target: Target, items: readonly Item[]) => void) {
-    this.#onGroup = onGroup;
+  /** `onBatch` is called once for each group, when the group is full or on `finish`. */
+  constructor(onBatch: (target: Target, items: readonly Item[]) => void) {
+    this.#onBatch = onBatch;
   }
 
   add(target: Target, item: Item, bytes: number): void {
@@ -216,24 +216,24 @@ export class RequestGroups<Target, Item> {
       this.#latest = this.#others.get(target);
       this.#others.delete(target);
     }
-    const group = this.#latest;
-    if (group === undefined) {
+    const batch = this.#latest;
+    if (batch === undefined) {
       this.#latest = { target, items: [item], bytes };
-    } else if (group.items.length >= keysAtOnceMax || group.bytes + bytes > keysAtOnceBytesMax) {
+    } else if (batch.items.length >= keysAtOnceMax || batch.bytes + bytes > batchedCallBytesMax) {
       this.#latest = { target, items: [item], bytes };
-      this.#onGroup(target, group.items);
+      this.#onBatch(target, batch.items);
     } else {
-      group.items.push(item);
-      group.bytes += bytes;
+      batch.items.push(item);
+      batch.bytes += bytes;
     }
   }
 
-  /** Passes the remaining groups to `onGroup`. */
+  /** Passes the remaining groups to `onBatch`. */
   finish(): void {
     const [others, latest] = [this.#others, this.#latest];
     this.#others = undefined;
     this.#latest = undefined;
-    if (others !== undefined) for (const { target, items } of others.values()) this.#onGroup(target, items);
-    if (latest !== undefined) this.#onGroup(latest.target, latest.items);
+    if (others !== undefined) for (const { target, items } of others.values()) this.#onBatch(target, items);
+    if (latest !== undefined) this.#onBatch(latest.target, latest.items);
   }
 }

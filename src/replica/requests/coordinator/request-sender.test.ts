@@ -50,7 +50,7 @@ class Stage {
       config,
       placement: placementFor(config),
       calls: Object.assign(this.#calls, { ask: refuse, together: (work: () => void) => work() }),
-      replica: { holdsAgreed: () => false },
+      replica: { hasConsensusVersion: () => false },
       nodeClock: nodeClockOn(clock),
       clock,
       checksum: crc32,

@@ -18,7 +18,7 @@
  * The request then has no effect here, and is passed to the group.
  */
 
-import type { Holders } from '../../../core/ring/quorum.ts';
+import type { ReplicaSet } from '../../../core/ring/quorum.ts';
 import { compareDots, type Dot } from '../../../core/record/dot.ts';
 import { encodeRun, entryBytes } from '../../../core/record/entry-run.ts';
 import { formerDot, underWayMs } from '../../../core/record/former-dot.ts';
@@ -36,11 +36,11 @@ import type {
 } from '../api/request-outcomes.ts';
 import type { ClientRequest, ReadRequest, WriteRequest } from '../api/client-request.ts';
 import { coordinateReads } from './coordinate-read.ts';
-import { coordinateScan, type OwnShare } from './coordinate-scan.ts';
+import { coordinateScan, type LocalResponder } from './coordinate-scan.ts';
 import { coordinateWrites } from './coordinate-write.ts';
 import { contextFor, type NodeContext } from '../../node-context.ts';
-import { RequestGroups, RequestRoutes, type Route } from './request-routes.ts';
-import { clockIsAhead, problemWithHome, tooLate } from '../api/write-validation.ts';
+import { RouteBatches, RequestRoutes, type Route } from './request-routes.ts';
+import { createClockAheadRefusal, validateHome, deadlineRefusal } from '../api/write-validation.ts';
 import { WriteOrder } from './write-order.ts';
 
 type RefusedWrite = WriteOutcome & { readonly kind: 'refused' };
@@ -49,7 +49,7 @@ type RefusedWrite = WriteOutcome & { readonly kind: 'refused' };
  * Called once for each request, with its outcome. The outcome is undefined if the request was not executed because its key has joined a key
  * group.
  */
-export type EndOfRequest<Request, Outcome> = (request: Request, outcome: Outcome | undefined) => void;
+export type OnRequestDone<Request, Outcome> = (request: Request, outcome: Outcome | undefined) => void;
 
 export class RequestSender {
   #nodeContext: NodeContext;
@@ -59,7 +59,7 @@ export class RequestSender {
   readonly #groupKeys: Pick<GroupKeys, 'has'>;
   #routes: RequestRoutes;
   /** Callbacks of the requests that are waiting for a new placement. */
-  readonly #onMoved: (() => void)[] = [];
+  readonly #placementWaiters: (() => void)[] = [];
   readonly #order = new WriteOrder();
   #stopping = false;
 
@@ -71,8 +71,8 @@ export class RequestSender {
     this.#routes = new RequestRoutes(nodeContext);
   }
 
-  holdersOf(token: Token): Holders {
-    return this.#routes.holdersOf(token);
+  replicaSetOf(token: Token): ReplicaSet {
+    return this.#routes.replicaSetOf(token);
   }
 
   /**
@@ -83,25 +83,25 @@ export class RequestSender {
     this.#nodeContext = nodeContext;
     this.#readRepair = new ReadRepair(nodeContext);
     this.#routes = new RequestRoutes(nodeContext);
-    for (const go of this.#onMoved.splice(0)) go();
+    for (const resume of this.#placementWaiters.splice(0)) resume();
   }
 
   /**
-   * Reads one page of a cluster-wide scan. `untilMs` is the deadline, in monotonic time. `own` serves the scan requests that are addressed
+   * Reads one page of a cluster-wide scan. `deadlineMs` is the deadline, in monotonic time. `local` serves the scan requests that are addressed
    * to this node.
    */
   async scan(
     { from, limit, filter, r, client }: ScanRequest & { readonly r: number },
-    own: () => OwnShare,
-    untilMs: number,
+    local: () => LocalResponder,
+    deadlineMs: number,
   ): Promise<ScanOutcome> {
     for (;;) {
       const nodeContext = this.#nodeContext;
-      const leftMs = (): number => Math.max(1, Math.ceil(untilMs - nodeContext.clock.monotonicNow()));
-      const question = { from, limit, filter, r, timeoutMs: leftMs() };
-      const page = await coordinateScan(contextFor(nodeContext, client?.span), own(), question);
-      if (!this.#isVoid(nodeContext, page.kind === 'unavailable')) return page;
-      if (!(await this.#moved(nodeContext, leftMs()))) return page;
+      const remainingMs = (): number => Math.max(1, Math.ceil(deadlineMs - nodeContext.clock.monotonicNow()));
+      const pageRequest = { from, limit, filter, r, timeoutMs: remainingMs() };
+      const page = await coordinateScan(contextFor(nodeContext, client?.span), local(), pageRequest);
+      if (!this.#shouldDiscard(nodeContext, page.kind === 'unavailable')) return page;
+      if (!(await this.#waitForPlacement(nodeContext, remainingMs()))) return page;
     }
   }
 
@@ -110,48 +110,48 @@ export class RequestSender {
     this.#stopping = true;
   }
 
-  /** Sends reads that have already spent `waitedMs` of their timeout. Calls `end` once for each. */
+  /** Sends reads that have already spent `waitedMs` of their timeout. Calls `onDone` once for each. */
   sendReads(
     reads: readonly ReadRequest[],
     waitedMs: number,
-    end: EndOfRequest<ReadRequest, ReadOutcome>,
+    onDone: OnRequestDone<ReadRequest, ReadOutcome>,
   ): void {
     const nodeContext = this.#nodeContext;
     const sinceMs = nodeContext.clock.monotonicNow() - waitedMs;
     const onOutcome = (read: ReadRequest, outcome: ReadOutcome): void => {
-      if (!this.#isVoid(nodeContext, outcome.kind === 'unavailable')) end(read, outcome);
+      if (!this.#shouldDiscard(nodeContext, outcome.kind === 'unavailable')) onDone(read, outcome);
       else
-        this.#again(nodeContext, read, sinceMs, (spentMs) => {
-          if (spentMs === undefined) end(read, outcome);
-          else this.sendReads([read], spentMs, end);
+        this.#retryAfterPlacement(nodeContext, read, sinceMs, (elapsedMs) => {
+          if (elapsedMs === undefined) onDone(read, outcome);
+          else this.sendReads([read], elapsedMs, onDone);
         });
     };
-    this.#routes.look();
-    const begin = (route: Route, together: readonly ReadRequest[]): void => {
-      const { r, strict, timeoutMs } = this.#settingsOf(together[0]?.options, waitedMs);
-      coordinateReads(contextFor(nodeContext, together[0]?.span), this.#readRepair, {
-        reads: together,
+    this.#routes.refresh();
+    const startBatch = (route: Route, batch: readonly ReadRequest[]): void => {
+      const { r, strict, timeoutMs } = this.#resolveSettings(batch[0]?.options, waitedMs);
+      coordinateReads(contextFor(nodeContext, batch[0]?.span), this.#readRepair, {
+        reads: batch,
         largeFetches: this.#largeFetches,
-        nodes: this.#routes.takeOrder(route),
-        holders: route.holders,
+        nodes: this.#routes.nextOrder(route),
+        replicaSet: route.replicaSet,
         r,
         strict,
         timeoutMs,
         onOutcome,
       });
     };
-    const groups = new RequestGroups(begin);
+    const batches = new RouteBatches(startBatch);
     nodeContext.calls.together(() => {
       for (const read of reads) {
         if (this.#isInGroup(read)) {
-          end(read, undefined);
+          onDone(read, undefined);
           continue;
         }
         const route = this.#routes.routeOf(read.token);
-        if (goesAlone(read)) begin(route, [read]);
-        else groups.add(route, read, read.keyLength);
+        if (needsOwnBatch(read)) startBatch(route, [read]);
+        else batches.add(route, read, read.keyLength);
       }
-      groups.finish();
+      batches.finish();
     });
   }
 
@@ -159,22 +159,22 @@ export class RequestSender {
   sendWrites(
     writes: readonly WriteRequest[],
     waitedMs: number,
-    end: EndOfRequest<WriteRequest, WriteOutcome>,
+    onDone: OnRequestDone<WriteRequest, WriteOutcome>,
   ): void {
     const plain: WriteRequest[] = [];
     const order = this.#order;
     for (const write of writes) {
-      if (this.#needsRound(write)) this.#sendToRound(write, waitedMs, end);
+      if (this.#needsRound(write)) this.#sendToRound(write, waitedMs, onDone);
       else {
         order.begin(write.token);
         plain.push(write);
       }
     }
-    const endPlain: typeof end = (write, outcome) => {
+    const onPlainDone: typeof onDone = (write, outcome) => {
       order.end(write.token);
-      end(write, outcome);
+      onDone(write, outcome);
     };
-    this.#nodeContext.calls.together(() => this.#sendPlain(plain, waitedMs, endPlain));
+    this.#nodeContext.calls.together(() => this.#sendPlain(plain, waitedMs, onPlainDone));
   }
 
   /**
@@ -183,148 +183,152 @@ export class RequestSender {
    */
   #needsRound(write: WriteRequest): boolean {
     const { replica, siblingKeys, homes, nodeClock } = this.#nodeContext;
-    if (!replica.holdsAgreed(write.token)) return false;
-    const { writtenAs, onStamped, context } = write.options ?? {};
+    if (!replica.hasConsensusVersion(write.token)) return false;
+    const { writtenAs, onDotAssigned, context } = write.options ?? {};
     if (
       writtenAs !== undefined ||
-      onStamped !== undefined ||
+      onDotAssigned !== undefined ||
       this.#isInGroup(write) ||
       siblingKeys.has(write)
     )
       return false;
-    const isAtHome = homes?.isAgreedHere(write) !== false && problemWithHome(homes?.of(write)) === undefined;
-    return isAtHome && (context === undefined || nodeClock.observe(context));
+    const isHomeRegion = homes?.isAgreedHere(write) !== false && validateHome(homes?.of(write)) === undefined;
+    return isHomeRegion && (context === undefined || nodeClock.observe(context));
   }
 
-  #sendToRound(write: WriteRequest, waitedMs: number, end: EndOfRequest<WriteRequest, WriteOutcome>): void {
+  #sendToRound(
+    write: WriteRequest,
+    waitedMs: number,
+    onDone: OnRequestDone<WriteRequest, WriteOutcome>,
+  ): void {
     const { clock, agreement, observer } = this.#nodeContext;
     const sinceMs = clock.monotonicNow() - waitedMs;
     observer.count('puts.agreed');
-    this.#order.after(write.token, () => {
-      const { timeoutMs } = this.#settingsOf(write.options, clock.monotonicNow() - sinceMs);
-      void agreement.finish(write, undefined, timeoutMs).then((outcome) => end(write, outcome));
+    this.#order.whenIdle(write.token, () => {
+      const { timeoutMs } = this.#resolveSettings(write.options, clock.monotonicNow() - sinceMs);
+      void agreement.finish(write, undefined, timeoutMs).then((outcome) => onDone(write, outcome));
     });
   }
 
-  /** Sends plain writes. `stamped` is the original version id of a restarted write. */
+  /** Sends plain writes. `originalDot` is the original version id of a restarted write. */
   #sendPlain(
     writes: readonly WriteRequest[],
     waitedMs: number,
-    end: EndOfRequest<WriteRequest, WriteOutcome>,
-    stamped?: Dot,
+    onDone: OnRequestDone<WriteRequest, WriteOutcome>,
+    originalDot?: Dot,
   ): void {
     const nodeContext = this.#nodeContext;
     const { nodeClock, config, checksum, clock, siblingKeys, homes } = nodeContext;
     const sinceMs = clock.monotonicNow() - waitedMs;
     const onOutcome = (write: WriteRequest, outcome: WriteOutcome): void => {
-      if (outcome.kind === 'refused' || !this.#isVoid(nodeContext, outcome.kind === 'unknown')) {
-        end(write, outcome);
+      if (outcome.kind === 'refused' || !this.#shouldDiscard(nodeContext, outcome.kind === 'unknown')) {
+        onDone(write, outcome);
         return;
       }
-      const again = (spentMs: number | undefined): void => {
+      const retry = (elapsedMs: number | undefined): void => {
         const home = this.#nodeContext.homes?.of(write).kind;
-        if (spentMs === undefined || home === 'away') end(write, outcome);
-        else if (home === 'moving') this.#again(this.#nodeContext, write, sinceMs, again);
-        else if (!this.#isInGroup(write)) this.#sendPlain([write], spentMs, end, outcome.dot);
+        if (elapsedMs === undefined || home === 'away') onDone(write, outcome);
+        else if (home === 'moving') this.#retryAfterPlacement(this.#nodeContext, write, sinceMs, retry);
+        else if (!this.#isInGroup(write)) this.#sendPlain([write], elapsedMs, onDone, outcome.dot);
         else {
           // The key has joined a key group in the meantime, but a replica may already hold the write outside the group. So complete the
           // write with a Paxos round.
-          const { timeoutMs } = this.#settingsOf(write.options, spentMs);
+          const { timeoutMs } = this.#resolveSettings(write.options, elapsedMs);
           void this.#nodeContext.agreement
             .finish(write, outcome.dot, timeoutMs)
-            .then((finished) => end(write, finished));
+            .then((finished) => onDone(write, finished));
         }
       };
-      this.#again(nodeContext, write, sinceMs, again);
+      this.#retryAfterPlacement(nodeContext, write, sinceMs, retry);
     };
-    const begin = (holders: Holders, together: readonly WriteRequest[]): void => {
-      const isFormer = together[0]?.options?.writtenAs !== undefined;
-      const dot = stamped ?? this.#mintDot(together);
+    const startBatch = (replicaSet: ReplicaSet, batch: readonly WriteRequest[]): void => {
+      const isImported = batch[0]?.options?.writtenAs !== undefined;
+      const dot = originalDot ?? this.#allocateDot(batch);
       if ('code' in dot) {
-        for (const write of together) onOutcome(write, dot);
+        for (const write of batch) onOutcome(write, dot);
         return;
       }
-      if (stamped === undefined) together[0]?.options?.onStamped?.(dot);
+      if (originalDot === undefined) batch[0]?.options?.onDotAssigned?.(dot);
       const isPlain = ({ contentType }: WriteRequest): boolean => contentType !== siblingsType;
-      if (together.some((write) => siblingKeys.has(write) && isPlain(write))) siblingKeys.writtenPlainly();
-      coordinateWrites(contextFor(nodeContext, together[0]?.span), {
-        run: encodeRun(together, dot, checksum),
-        writes: together,
-        holders,
-        ...this.#settingsOf(together[0]?.options, waitedMs),
-        timestampAgeMs: isFormer
+      if (batch.some((write) => siblingKeys.has(write) && isPlain(write))) siblingKeys.writtenPlainly();
+      coordinateWrites(contextFor(nodeContext, batch[0]?.span), {
+        run: encodeRun(batch, dot, checksum),
+        writes: batch,
+        replicaSet,
+        ...this.#resolveSettings(batch[0]?.options, waitedMs),
+        timestampAgeMs: isImported
           ? Math.max(0, nodeClock.wallNow - dot.wallMs)
-          : stamped === undefined
+          : originalDot === undefined
             ? 0
             : waitedMs,
         onOutcome,
-        onAgreed: end,
+        onConsensusOutcome: onDone,
       });
     };
-    const groups = new RequestGroups(begin);
+    const batches = new RouteBatches(startBatch);
     const isLate = ({ client }: WriteRequest): boolean =>
       client?.waitsUntilMs !== undefined && nodeClock.nextMs > client.waitsUntilMs;
     for (const write of writes) {
       if (this.#isInGroup(write)) {
-        end(write, undefined);
+        onDone(write, undefined);
         continue;
       }
-      const problem = stamped === undefined ? problemWithHome(homes?.of(write)) : undefined;
+      const problem = originalDot === undefined ? validateHome(homes?.of(write)) : undefined;
       if (problem !== undefined) {
         onOutcome(write, { kind: 'refused', ...problem });
         continue;
       }
       const context = write.options?.context;
-      const holders = this.#routes.holdersOf(write.token);
+      const replicaSet = this.#routes.replicaSetOf(write.token);
       if (context !== undefined && !nodeClock.observe(context)) {
         const message = `the causal context's timestamp is more than ${config.timing.clockSkewMsMax} ms ahead of this node's clock`;
         onOutcome(write, { kind: 'refused', code: 'CLOCK_SKEW', message });
-      } else if (stamped === undefined && isLate(write)) {
-        onOutcome(write, { kind: 'refused', ...tooLate });
-      } else if (goesAlone(write)) {
-        begin(holders, [write]);
+      } else if (originalDot === undefined && isLate(write)) {
+        onOutcome(write, { kind: 'refused', ...deadlineRefusal });
+      } else if (needsOwnBatch(write)) {
+        startBatch(replicaSet, [write]);
       } else {
-        groups.add(holders, write, entryBytes(write, this.#actor));
+        batches.add(replicaSet, write, entryBytes(write, this.#actor));
       }
     }
-    groups.finish();
+    batches.finish();
   }
 
   /** True if a client's key has joined a key group since the request arrived. */
   #isInGroup(request: ClientRequest<never>): boolean {
-    return this.#groupKeys.has(request) && request.options?.ofRecord !== true;
+    return this.#groupKeys.has(request) && request.options?.isRawRecord !== true;
   }
 
   /** True if an outcome must be discarded: the placement has changed, or the request failed and a peer has a newer placement. */
-  #isVoid({ calls }: NodeContext, isFailure: boolean): boolean {
+  #shouldDiscard({ calls }: NodeContext, isFailure: boolean): boolean {
     return !this.#stopping && (calls.isOver || (calls.isBehind && isFailure));
   }
 
   /**
-   * Calls `go` once this node has the new placement, passing the time elapsed since `sinceMs` (monotonic). Passes undefined if the request
+   * Calls `resume` once this node has the new placement, passing the time elapsed since `sinceMs` (monotonic). Passes undefined if the request
    * times out first.
    */
-  #again(
-    former: NodeContext,
+  #retryAfterPlacement(
+    previous: NodeContext,
     { options }: { readonly options?: RequestOptions | undefined },
     sinceMs: number,
-    go: (spentMs: number | undefined) => void,
+    resume: (elapsedMs: number | undefined) => void,
   ): void {
-    const { clock, config, observer } = former;
+    const { clock, config, observer } = previous;
     const timeoutMs = options?.timeoutMs ?? config.timing.requestTimeoutMs;
-    const spentMs = (): number => clock.monotonicNow() - sinceMs;
+    const elapsedMs = (): number => clock.monotonicNow() - sinceMs;
     observer.count('requests.repeated');
-    void this.#moved(former, timeoutMs - spentMs()).then((hasMoved) =>
-      go(hasMoved && spentMs() < timeoutMs ? spentMs() : undefined),
+    void this.#waitForPlacement(previous, timeoutMs - elapsedMs()).then((hasNewPlacement) =>
+      resume(hasNewPlacement && elapsedMs() < timeoutMs ? elapsedMs() : undefined),
     );
   }
 
-  /** Resolves to true once this node has a placement newer than that of `former`, or to false after `withinMs`. */
-  #moved(former: NodeContext, withinMs: number): Promise<boolean> {
-    if (this.#nodeContext !== former) return Promise.resolve(true);
+  /** Resolves to true once this node has a placement newer than that of `previous`, or to false after `timeoutMs`. */
+  #waitForPlacement(previous: NodeContext, timeoutMs: number): Promise<boolean> {
+    if (this.#nodeContext !== previous) return Promise.resolve(true);
     return new Promise((resolve) => {
-      const cancel = former.clock.startTimer(Math.max(0, withinMs), () => resolve(false));
-      this.#onMoved.push(() => {
+      const cancel = previous.clock.startTimer(Math.max(0, timeoutMs), () => resolve(false));
+      this.#placementWaiters.push(() => {
         cancel();
         resolve(true);
       });
@@ -332,7 +336,7 @@ export class RequestSender {
   }
 
   /** The settings that all requests of a batch share. A request that overrides a setting is always in a batch of its own. */
-  #settingsOf(
+  #resolveSettings(
     options: RequestOptions | undefined,
     waitedMs: number,
   ): { readonly r: number; readonly w: number; readonly strict: boolean; readonly timeoutMs: number } {
@@ -350,26 +354,27 @@ export class RequestSender {
    * a refusal if the timestamps would be so far ahead that most members would reject them. An imported version (`writtenAs`) gets an id in
    * the past, unless its original time is in the future. A rewrite of the version that was read always follows that version.
    */
-  #mintDot(writes: readonly WriteRequest[]): Dot | RefusedWrite {
+  #allocateDot(writes: readonly WriteRequest[]): Dot | RefusedWrite {
     const { nodeClock, config } = this.#nodeContext;
-    const { writtenAs, context: held } = writes[0]?.options ?? {};
+    const { writtenAs, context: replaced } = writes[0]?.options ?? {};
     const nowMs = nodeClock.wallNow;
-    const isRewrite = writtenAs !== undefined && held !== undefined && compareDots(writtenAs, held) === 0;
+    const isRewrite =
+      writtenAs !== undefined && replaced !== undefined && compareDots(writtenAs, replaced) === 0;
     if (writtenAs !== undefined && (isRewrite || writtenAs.wallMs <= nowMs)) {
       const beforeMs = nowMs - underWayMs(config.timing);
-      return formerDot(writtenAs, { held, beforeMs, actor: this.#actor });
+      return formerDot(writtenAs, { held: replaced, beforeMs, actor: this.#actor });
     }
     const time = nodeClock.mint(writes.length);
-    if (time === undefined) return { kind: 'refused', ...clockIsAhead(config.id) };
+    if (time === undefined) return { kind: 'refused', ...createClockAheadRefusal(config.id) };
     return { wallMs: time.wallMs, counter: time.counter, actor: this.#actor };
   }
 }
 
 /** True if a request needs its own RPCs: it overrides the cluster's settings, or is traced. */
-function goesAlone({ options, span }: Pick<ReadRequest, 'options' | 'span'>): boolean {
+function needsOwnBatch({ options, span }: Pick<ReadRequest, 'options' | 'span'>): boolean {
   if (span !== undefined) return true;
   if (options === undefined) return false;
-  const { r, w, quorumMode, timeoutMs, writtenAs, onStamped } = options;
-  if (writtenAs !== undefined || onStamped !== undefined) return true;
+  const { r, w, quorumMode, timeoutMs, writtenAs, onDotAssigned } = options;
+  if (writtenAs !== undefined || onDotAssigned !== undefined) return true;
   return r !== undefined || w !== undefined || quorumMode !== undefined || timeoutMs !== undefined;
 }

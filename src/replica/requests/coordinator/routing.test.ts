@@ -3,50 +3,50 @@ import { test } from 'node:test';
 import fc from 'fast-check';
 import type { NodeId } from '../../../core/config.ts';
 import type { PeerRank } from '../../peers/liveness/peer-suspicion.ts';
-import { nextFallback, placeHint, planRead, type Preference } from './routing.ts';
+import { nextFallback, placeHint, planRead, type PreferenceList } from './routing.ts';
 
 const node = (index: number): NodeId => `n${index}` as NodeId;
 const ids = (...indices: number[]): NodeId[] => indices.map(node);
-const five = { owners: ids(1, 2, 3), fallbacks: ids(4, 5) };
-const three = { owners: ids(1, 2, 3), fallbacks: [] };
+const five = { replicaIds: ids(1, 2, 3), fallbacks: ids(4, 5) };
+const three = { replicaIds: ids(1, 2, 3), fallbacks: [] };
 const upExcept =
   (...down: number[]) =>
   (id: NodeId): boolean =>
     !ids(...down).includes(id);
 
 interface Holder {
-  readonly holder: NodeId;
+  readonly nodeId: NodeId;
   readonly hintFor: NodeId | undefined;
   readonly counts: boolean;
 }
 
 /** The nodes that hold a write: the owners that are up, and a node with a hint for each other owner. */
-function planWrite(options: Omit<Parameters<typeof placeHint>[0], 'owner' | 'holders'>): Holder[] {
-  const { owners } = options.preference;
-  const plan: Holder[] = owners
+function planWrite(options: Omit<Parameters<typeof placeHint>[0], 'replicaId' | 'usedNodes'>): Holder[] {
+  const { replicaIds } = options.preference;
+  const plan: Holder[] = replicaIds
     .filter(options.isUp)
-    .map((holder) => ({ holder, hintFor: undefined, counts: true }));
-  for (const owner of owners) {
-    if (options.isUp(owner)) continue;
-    const holders = new Set(plan.map(({ holder }) => holder));
-    plan.push({ ...placeHint({ ...options, owner, holders }), hintFor: owner });
+    .map((nodeId) => ({ nodeId, hintFor: undefined, counts: true }));
+  for (const replicaId of replicaIds) {
+    if (options.isUp(replicaId)) continue;
+    const usedNodes = new Set(plan.map(({ nodeId }) => nodeId));
+    plan.push({ ...placeHint({ ...options, replicaId, usedNodes }), hintFor: replicaId });
   }
   return plan;
 }
 
 test('an owner that is down is replaced by the next healthy fallback with a hint that counts', () => {
   const plan = planWrite({ preference: five, coordinator: node(1), isUp: upExcept(2, 4), strict: false });
-  assert.deepEqual(plan.at(-1), { holder: 'n5', hintFor: 'n2', counts: true });
+  assert.deepEqual(plan.at(-1), { nodeId: 'n5', hintFor: 'n2', counts: true });
 });
 
 test('without a spare node the coordinator keeps the hint, which does not count twice', () => {
   const plan = planWrite({ preference: three, coordinator: node(1), isUp: upExcept(2), strict: false });
-  assert.deepEqual(plan.at(-1), { holder: 'n1', hintFor: 'n2', counts: false });
+  assert.deepEqual(plan.at(-1), { nodeId: 'n1', hintFor: 'n2', counts: false });
 });
 
 test('under strict no hint counts', () => {
   const plan = planWrite({ preference: five, coordinator: node(1), isUp: upExcept(2), strict: true });
-  assert.deepEqual(plan.at(-1), { holder: 'n4', hintFor: 'n2', counts: false });
+  assert.deepEqual(plan.at(-1), { nodeId: 'n4', hintFor: 'n2', counts: false });
 });
 
 test('every replica is served once and no node counts twice, whichever nodes are down', () => {
@@ -60,16 +60,16 @@ test('every replica is served once and no node counts twice, whichever nodes are
       (nodes, n, coordinator, down, strict) => {
         const members = Array.from({ length: nodes }, (_, index) => node(index));
         const self = node(coordinator % nodes);
-        const preference = { owners: members.slice(0, n), fallbacks: members.slice(n) };
+        const preference = { replicaIds: members.slice(0, n), fallbacks: members.slice(n) };
         const isUp = (id: NodeId): boolean => id === self || !down.map(node).includes(id);
         const plan = planWrite({ preference, coordinator: self, isUp, strict });
         assert.deepEqual(
-          plan.map(({ holder, hintFor }) => hintFor ?? holder).toSorted(),
-          preference.owners.toSorted(),
+          plan.map(({ nodeId, hintFor }) => hintFor ?? nodeId).toSorted(),
+          preference.replicaIds.toSorted(),
         );
-        const counting = plan.filter(({ counts }) => counts).map(({ holder }) => holder);
+        const counting = plan.filter(({ counts }) => counts).map(({ nodeId }) => nodeId);
         assert.equal(new Set(counting).size, counting.length);
-        assert.ok(plan.every(({ holder }) => isUp(holder)));
+        assert.ok(plan.every(({ nodeId }) => isUp(nodeId)));
       },
     ),
   );
@@ -98,15 +98,15 @@ test('a read asks fast replicas first and suspects last', () => {
 });
 
 /** Three machines with two workers each. One worker of each machine owns the key. */
-const workers: Preference = {
-  owners: ids(10, 20, 30),
+const workers: PreferenceList = {
+  replicaIds: ids(10, 20, 30),
   fallbacks: ids(21, 31, 11),
   zones: new Map(ids(10, 11, 20, 21, 30, 31).map((id) => [id, id.slice(0, -1)])),
 };
 
 test('the hint for a worker that is down is kept on its own machine rather than beside another copy', () => {
   const plan = planWrite({ preference: workers, coordinator: node(20), isUp: upExcept(10), strict: false });
-  assert.deepEqual(plan.at(-1), { holder: 'n11', hintFor: 'n10', counts: true });
+  assert.deepEqual(plan.at(-1), { nodeId: 'n11', hintFor: 'n10', counts: true });
 });
 
 test('where a whole machine is down its hint is kept beside another copy', () => {
@@ -116,7 +116,7 @@ test('where a whole machine is down its hint is kept beside another copy', () =>
     isUp: upExcept(10, 11),
     strict: false,
   });
-  assert.deepEqual(plan.at(-1), { holder: 'n21', hintFor: 'n10', counts: true });
+  assert.deepEqual(plan.at(-1), { nodeId: 'n21', hintFor: 'n10', counts: true });
 });
 
 test('a hint for an owner that did not answer may be kept on its machine, and on no other that has a copy', () => {
@@ -140,11 +140,11 @@ test('a read asks the same fallbacks that a write has given hints to', () => {
       (zoneOf, n, down) => {
         const members = zoneOf.map((_zone, index) => node(index));
         const zones = new Map(members.map((id, index) => [id, `z${zoneOf[index] ?? 0}`]));
-        const preference = { owners: members.slice(0, n), fallbacks: members.slice(n), zones };
+        const preference = { replicaIds: members.slice(0, n), fallbacks: members.slice(n), zones };
         const isUp = (id: NodeId): boolean => id === node(0) || !down.map(node).includes(id);
         const plan = planWrite({ preference, coordinator: node(0), isUp, strict: false });
         const asked = planRead({ preference, coordinator: node(0), isUp, rank: () => 0 });
-        assert.deepEqual([...new Set(plan.map(({ holder }) => holder))].toSorted(), asked.toSorted());
+        assert.deepEqual([...new Set(plan.map(({ nodeId }) => nodeId))].toSorted(), asked.toSorted());
       },
     ),
   );

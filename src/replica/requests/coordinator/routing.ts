@@ -7,8 +7,8 @@ import type { NodeId } from '../../../core/config.ts';
 import type { Machines } from '../../../core/ring/placement-machines.ts';
 import type { PeerRank } from '../../peers/liveness/peer-suspicion.ts';
 
-export interface Preference {
-  readonly owners: readonly NodeId[];
+export interface PreferenceList {
+  readonly replicaIds: readonly NodeId[];
   readonly fallbacks: readonly NodeId[];
   /** The zone of each node, as in `PlacementTable`. */
   readonly zones?: ReadonlyMap<NodeId, string> | undefined;
@@ -20,44 +20,49 @@ export interface Preference {
  * toward W only once, so the hint counts only if the node holds no other copy of this write. With a strict quorum, hints never count.
  */
 export function placeHint(options: {
-  readonly owner: NodeId;
-  readonly preference: Preference;
+  readonly replicaId: NodeId;
+  readonly preference: PreferenceList;
   readonly coordinator: NodeId;
   readonly isUp: (node: NodeId) => boolean;
   /** Nodes that hold, or were asked to hold, a copy or a hint of this write. */
-  readonly holders: ReadonlySet<NodeId>;
+  readonly usedNodes: ReadonlySet<NodeId>;
   readonly strict: boolean;
-}): { readonly holder: NodeId; readonly counts: boolean } {
-  const { owner, preference, coordinator, isUp, holders, strict } = options;
-  const holder = nextFallback(preference, isUp, holders, owner) ?? coordinator;
-  return { holder, counts: !strict && isSeparate(holder, preference, holders) };
+}): { readonly nodeId: NodeId; readonly counts: boolean } {
+  const { replicaId, preference, coordinator, isUp, usedNodes, strict } = options;
+  const nodeId = nextFallback(preference, isUp, usedNodes, replicaId) ?? coordinator;
+  return { nodeId, counts: !strict && isSeparateCopy(nodeId, preference, usedNodes) };
 }
 
-/** Whether a copy on `node` is separate from those of `holders` and of the replicas. The workers of one machine count as one copy. */
-function isSeparate(node: NodeId, { owners, machines }: Preference, holders: ReadonlySet<NodeId>): boolean {
-  if (machines === undefined) return !holders.has(node);
+/** Whether a copy on `node` is separate from those of `usedNodes` and of the replicas. The workers of one machine count as one copy. */
+function isSeparateCopy(
+  node: NodeId,
+  { replicaIds, machines }: PreferenceList,
+  usedNodes: ReadonlySet<NodeId>,
+): boolean {
+  if (machines === undefined) return !usedNodes.has(node);
   const machine = machines.get(node);
-  return ![...owners, ...holders].some((other) => machines.get(other) === machine);
+  return ![...replicaIds, ...usedNodes].some((other) => machines.get(other) === machine);
 }
 
 /**
  * The next healthy fallback that does not already hold the write. Prefers a zone that has no copy yet, because copies in one zone may be
- * lost together. `insteadOf` is the replica that missed the write, so it does not count as a copy in its zone.
+ * lost together. `missedReplica` is the replica that missed the write, so it does not count as a copy in its zone.
  */
 export function nextFallback(
-  preference: Preference,
+  preference: PreferenceList,
   isUp: (node: NodeId) => boolean,
-  holders: ReadonlySet<NodeId>,
-  insteadOf?: NodeId,
+  usedNodes: ReadonlySet<NodeId>,
+  missedReplica?: NodeId,
 ): NodeId | undefined {
   const { fallbacks, zones } = preference;
-  const healthy = (fallback: NodeId): boolean => isUp(fallback) && isSeparate(fallback, preference, holders);
-  if (zones === undefined) return fallbacks.find(healthy);
-  const taken = new Set<string | undefined>();
-  for (const holder of holders) if (holder !== insteadOf) taken.add(zones.get(holder));
+  const isUsable = (fallback: NodeId): boolean =>
+    isUp(fallback) && isSeparateCopy(fallback, preference, usedNodes);
+  if (zones === undefined) return fallbacks.find(isUsable);
+  const usedZones = new Set<string | undefined>();
+  for (const nodeId of usedNodes) if (nodeId !== missedReplica) usedZones.add(zones.get(nodeId));
   return (
-    fallbacks.find((fallback) => healthy(fallback) && !taken.has(zones.get(fallback))) ??
-    fallbacks.find(healthy)
+    fallbacks.find((fallback) => isUsable(fallback) && !usedZones.has(zones.get(fallback))) ??
+    fallbacks.find(isUsable)
   );
 }
 
@@ -67,31 +72,31 @@ export function nextFallback(
  * suspected to be down are moved to the end.
  */
 export function planRead(options: {
-  readonly preference: Preference;
+  readonly preference: PreferenceList;
   readonly coordinator: NodeId;
   readonly isUp: (node: NodeId) => boolean;
   /** How responsive each node is: 0 is best, and 2 means suspected to be down. */
   readonly rank: (node: NodeId) => PeerRank;
 }): NodeId[] {
   const { preference, coordinator, isUp, rank } = options;
-  const targets = preference.owners.filter(isUp).sort((left, right) => rank(left) - rank(right));
-  const own = targets.indexOf(coordinator);
-  if (own > 0 && rank(coordinator) === 0) {
-    targets.splice(own, 1);
+  const targets = preference.replicaIds.filter(isUp).sort((left, right) => rank(left) - rank(right));
+  const selfIndex = targets.indexOf(coordinator);
+  if (selfIndex > 0 && rank(coordinator) === 0) {
+    targets.splice(selfIndex, 1);
     targets.unshift(coordinator);
   }
-  if (targets.length < preference.owners.length) addFallbacks(preference, isUp, targets);
+  if (targets.length < preference.replicaIds.length) addFallbacks(preference, isUp, targets);
   const isSuspect = (node: NodeId): boolean => rank(node) === 2;
   return [...targets.filter((node) => !isSuspect(node)), ...targets.filter(isSuspect)];
 }
 
 /** Appends fallbacks to `targets` until it has N nodes. It picks the fallbacks that a write would have chosen for its hints. */
-function addFallbacks(preference: Preference, isUp: (node: NodeId) => boolean, targets: NodeId[]): void {
-  const asked = new Set(targets);
-  while (targets.length < preference.owners.length) {
-    const fallback = nextFallback(preference, isUp, asked);
+function addFallbacks(preference: PreferenceList, isUp: (node: NodeId) => boolean, targets: NodeId[]): void {
+  const chosen = new Set(targets);
+  while (targets.length < preference.replicaIds.length) {
+    const fallback = nextFallback(preference, isUp, chosen);
     if (fallback === undefined) return;
     targets.push(fallback);
-    asked.add(fallback);
+    chosen.add(fallback);
   }
 }

@@ -10,11 +10,11 @@
  */
 
 import type { NodeId } from '../../../core/config.ts';
-import { fewestOwners, type Holders } from '../../../core/ring/quorum.ts';
+import { countJointly, type ReplicaSet } from '../../../core/ring/quorum.ts';
 import type { Machines } from '../../../core/ring/placement-machines.ts';
 
 export class WriteCopies {
-  readonly #holders: Holders;
+  readonly #replicaSet: ReplicaSet;
   readonly #w: number;
   readonly #quorum: number;
   readonly #machines: Machines | undefined;
@@ -22,18 +22,18 @@ export class WriteCopies {
   readonly #replicas: NodeId[] = [];
   readonly #refused: (Pick<ReadonlySet<number>, 'has'> | undefined)[] = [];
   /** The machines that store a hint for each write, keyed by the write's index in the batch. */
-  #hintHolders: Map<number, Set<NodeId>> | undefined;
+  #hintMachines: Map<number, Set<NodeId>> | undefined;
 
   /** `quorum` is the size of a plain-write quorum. */
   constructor(
-    holders: Holders,
+    replicaSet: ReplicaSet,
     {
       w,
       quorum,
       machines,
     }: { readonly w: number; readonly quorum: number; readonly machines?: Machines | undefined },
   ) {
-    this.#holders = holders;
+    this.#replicaSet = replicaSet;
     this.#w = w;
     this.#quorum = quorum;
     this.#machines = machines;
@@ -49,26 +49,26 @@ export class WriteCopies {
     this.#refused.push(refused);
   }
 
-  addHint(index: number, holder: NodeId): void {
-    this.#hintHolders ??= new Map();
-    this.#hintHolders.set(
+  addHint(index: number, nodeId: NodeId): void {
+    this.#hintMachines ??= new Map();
+    this.#hintMachines.set(
       index,
-      (this.#hintHolders.get(index) ?? new Set<NodeId>()).add(this.#machineOf(holder)),
+      (this.#hintMachines.get(index) ?? new Set<NodeId>()).add(this.#machineOf(nodeId)),
     );
   }
 
-  isAt(index: number, replica: NodeId): boolean {
-    const at = this.#replicas.indexOf(replica);
-    return at >= 0 && this.#refused[at]?.has(index) !== true;
+  isStoredOn(index: number, replica: NodeId): boolean {
+    const position = this.#replicas.indexOf(replica);
+    return position >= 0 && this.#refused[position]?.has(index) !== true;
   }
 
   hasQuorum(index: number): boolean {
-    return fewestOwners(this.#holders, (owner) => this.isAt(index, owner)) >= this.#quorum;
+    return countJointly(this.#replicaSet, (replicaId) => this.isStoredOn(index, replicaId)) >= this.#quorum;
   }
 
   /** Whether the write would survive a Paxos round that misses it. Call this only after W nodes have stored the write. */
   isSafe(index: number): boolean {
-    const hints = this.#hintHolders?.get(index)?.size ?? 0;
+    const hints = this.#hintMachines?.get(index)?.size ?? 0;
     // If there are no hints, all W nodes that hold the write are replicas.
     return (hints === 0 && this.#w >= this.#quorum) || hints >= this.#w || this.hasQuorum(index);
   }
@@ -81,17 +81,17 @@ export class WriteCopies {
   missingHints(
     index: number,
     coordinator: NodeId,
-  ): readonly { readonly holder: NodeId; readonly hintFor: NodeId }[] {
-    const hinted = this.#hintHolders?.get(index);
-    const replicas = this.#replicas.filter((replica) => this.isAt(index, replica));
+  ): readonly { readonly nodeId: NodeId; readonly hintFor: NodeId }[] {
+    const hinted = this.#hintMachines?.get(index);
+    const replicas = this.#replicas.filter((replica) => this.isStoredOn(index, replica));
     const [first] = replicas;
     if (first === undefined) return [];
     const candidates = [coordinator, ...replicas];
-    const machines = candidates.map((holder) => this.#machineOf(holder));
+    const machines = candidates.map((nodeId) => this.#machineOf(nodeId));
     return candidates
-      .filter((holder, at) => machines.indexOf(this.#machineOf(holder)) === at)
-      .filter((holder) => hinted?.has(this.#machineOf(holder)) !== true)
+      .filter((nodeId, position) => machines.indexOf(this.#machineOf(nodeId)) === position)
+      .filter((nodeId) => hinted?.has(this.#machineOf(nodeId)) !== true)
       .slice(0, this.#w - (hinted?.size ?? 0))
-      .map((holder) => ({ holder, hintFor: replicas.includes(holder) ? holder : first }));
+      .map((nodeId) => ({ nodeId, hintFor: replicas.includes(nodeId) ? nodeId : first }));
   }
 }

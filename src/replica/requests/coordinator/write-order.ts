@@ -23,16 +23,16 @@ export class WriteOrder {
 
   end(token: Token): void {
     const slot = slotOf(token);
-    const left = (this.#inFlight[slot] ?? 1) - 1;
-    this.#inFlight[slot] = left;
-    if (left > 0 || this.#waiting.size === 0) return;
+    const remaining = (this.#inFlight[slot] ?? 1) - 1;
+    this.#inFlight[slot] = remaining;
+    if (remaining > 0 || this.#waiting.size === 0) return;
     const waiting = this.#waiting.get(slot) ?? [];
     this.#waiting.delete(slot);
     for (const send of waiting) send();
   }
 
   /** Calls `send` once no plain write to the key is in flight, which is usually immediately. */
-  after(token: Token, send: () => void): void {
+  whenIdle(token: Token, send: () => void): void {
     const slot = slotOf(token);
     if (this.#inFlight[slot] === 0) send();
     else if (this.#waiting.get(slot)?.push(send) === undefined) this.#waiting.set(slot, [send]);

@@ -14,7 +14,7 @@ import { cheapestChain, type OfferStep } from './cheapest-chain.ts';
 import { assert, outOfRange } from '../errors.ts';
 import type { Zones } from './placement-shares.ts';
 
-export interface OwnersOptions {
+export interface ReplicaAssignmentOptions {
   readonly replicas: number;
   /** How many slots each member must own. The total is partitions × replicas. */
   readonly slots: readonly number[];
@@ -28,55 +28,55 @@ export interface OwnersOptions {
 }
 
 /** Returns the owners of each partition, in no particular order. */
-export function assignOwners(options: OwnersOptions): number[][] {
-  const assignment = new OwnerAssignment(options);
+export function assignReplicas(options: ReplicaAssignmentOptions): number[][] {
+  const assignment = new ReplicaAssignment(options);
   // A previous owner that `keepPrevious` dropped can be swapped back in at no cost. Make these free transfers before any that move data.
   if (assignment.keepPrevious()) assignment.balance(0);
   while (assignment.moveDirectly());
   assignment.balance(Number.POSITIVE_INFINITY);
-  return assignment.owners;
+  return assignment.assigned;
 }
 
-class OwnerAssignment {
-  readonly owners: number[][];
-  readonly #options: OwnersOptions;
+class ReplicaAssignment {
+  readonly assigned: number[][];
+  readonly #options: ReplicaAssignmentOptions;
   /** How many more slots each member needs; negative if it has too many. The last entry is for the `#vacant` pseudo-member. */
-  readonly #missing: number[];
+  readonly #deficits: number[];
   /** How many more slots each zone needs. */
-  readonly #zoneMissing: number[];
+  readonly #zoneDeficits: number[];
   /** The partitions of each member; the last entry holds the partitions with a vacant slot. */
   readonly #partitions: readonly Set<number>[];
   /** The index of a pseudo-member that holds all vacant slots, so that a chain can start from a vacant slot. */
   readonly #vacant: number;
 
-  constructor(options: OwnersOptions) {
+  constructor(options: ReplicaAssignmentOptions) {
     this.#options = options;
-    this.owners = options.previous.map(() => []);
+    this.assigned = options.previous.map(() => []);
     this.#vacant = options.slots.length;
-    this.#missing = [...options.slots, -options.previous.length * options.replicas];
-    this.#zoneMissing = options.zones.replicasMax.map(() => 0);
-    this.#partitions = this.#missing.map(() => new Set());
-    options.slots.forEach((slots, member) => this.#noteZone(member, slots));
-    options.previous.forEach((_, partition) => this.#noteVacancy(partition));
+    this.#deficits = [...options.slots, -options.previous.length * options.replicas];
+    this.#zoneDeficits = options.zones.replicasMax.map(() => 0);
+    this.#partitions = this.#deficits.map(() => new Set());
+    options.slots.forEach((slots, member) => this.#adjustZoneDeficit(member, slots));
+    options.previous.forEach((_, partition) => this.#updateVacancy(partition));
   }
 
   /**
    * Starts from the previous owners. Returns true if some had to be dropped because a partition exceeded its replica count or a zone limit.
    */
   keepPrevious(): boolean {
-    let isCrowded = false;
+    let hasDropped = false;
     this.#options.previous.forEach((previous, partition) => {
       for (const member of previous) this.#add(partition, member);
     });
-    this.owners.forEach((owners, partition) => {
+    this.assigned.forEach((assigned, partition) => {
       for (;;) {
-        const surplus = owners.filter((member) => this.#isOverLimit(owners, member));
+        const surplus = assigned.filter((member) => this.#isOverLimit(assigned, member));
         if (surplus.length === 0) break;
-        this.#remove(partition, this.#leastMissing(surplus));
-        isCrowded = true;
+        this.#remove(partition, this.#findLeastNeedy(surplus));
+        hasDropped = true;
       }
     });
-    return isCrowded;
+    return hasDropped;
   }
 
   /**
@@ -86,17 +86,17 @@ class OwnerAssignment {
   moveDirectly(): boolean {
     let hasMoved = false;
     for (const partition of this.#options.order) {
-      const owners = this.owners[partition] ?? [];
-      while (owners.length < this.#options.replicas) {
-        const to = this.#mostMissing(partition, this.#vacant);
+      const assigned = this.assigned[partition] ?? [];
+      while (assigned.length < this.#options.replicas) {
+        const to = this.#findNeediest(partition, this.#vacant);
         if (to < 0) break;
         this.#add(partition, to);
       }
-      const surplus = owners.filter((member) => this.#missingOf(member) < 0);
-      for (const from of surplus.sort((left, right) => this.#missingOf(left) - this.#missingOf(right))) {
-        const to = this.#mostMissing(partition, from);
+      const surplus = assigned.filter((member) => this.#deficit(member) < 0);
+      for (const from of surplus.sort((left, right) => this.#deficit(left) - this.#deficit(right))) {
+        const to = this.#findNeediest(partition, from);
         if (to < 0) continue;
-        this.#exchange(partition, from, to);
+        this.#transfer(partition, from, to);
         hasMoved = true;
         break;
       }
@@ -107,57 +107,58 @@ class OwnerAssignment {
   /** Moves slots along chains until every member has its share, or until the cheapest chain costs more than `costMax`. */
   balance(costMax: number): void {
     for (;;) {
-      const sources = this.#missing.flatMap((missing, member) => (missing < 0 ? [member] : []));
+      const sources = this.#deficits.flatMap((deficit, member) => (deficit < 0 ? [member] : []));
       if (sources.length === 0) return;
-      const chain = cheapestChain({
-        members: this.#missing.length,
+      const path = cheapestChain({
+        members: this.#deficits.length,
         sources,
-        isTarget: (member) => this.#missingOf(member) > 0,
-        offerSteps: (from, offer) => this.#offerSteps(from, offer),
+        isTarget: (member) => this.#deficit(member) > 0,
+        offerSteps: (from, offer) => this.#forEachEdge(from, offer),
       });
-      assert(chain !== undefined, 'expected a chain of transfers to a member below its share');
-      if (chain.cost > costMax) return;
-      for (const { partition, from, to } of chain.steps) this.#exchange(partition, from, to);
+      assert(path !== undefined, 'expected a chain of transfers to a member below its share');
+      if (path.cost > costMax) return;
+      for (const { partition, from, to } of path.steps) this.#transfer(partition, from, to);
     }
   }
 
-  #offerSteps(from: number, offer: OfferStep): void {
+  #forEachEdge(from: number, visit: OfferStep): void {
     const { previous, slots } = this.#options;
     for (const partition of this.#partitions[from] ?? []) {
-      const owners = this.owners[partition] ?? [];
+      const assigned = this.assigned[partition] ?? [];
       const before = previous[partition] ?? [];
       const refund = from === this.#vacant || before.includes(from) ? 0 : 1;
       for (let to = 0; to < slots.length; to++) {
-        if (this.#maySucceed(owners, from, to)) offer(to, partition, (before.includes(to) ? 0 : 1) - refund);
+        if (this.#canReplace(assigned, from, to))
+          visit(to, partition, (before.includes(to) ? 0 : 1) - refund);
       }
     }
   }
 
   /** Whether `to` may replace `from`, or fill a vacant slot, among these owners. */
-  #maySucceed(owners: readonly number[], from: number, to: number): boolean {
-    if (owners.includes(to)) return false;
-    const { of, replicasMax } = this.#options.zones;
-    const zone = of[to] ?? outOfRange();
-    let inZone = of[from] === zone ? 0 : 1;
-    for (const owner of owners) if (of[owner] === zone) inZone++;
+  #canReplace(assigned: readonly number[], from: number, to: number): boolean {
+    if (assigned.includes(to)) return false;
+    const { zoneByMember, replicasMax } = this.#options.zones;
+    const zone = zoneByMember[to] ?? outOfRange();
+    let inZone = zoneByMember[from] === zone ? 0 : 1;
+    for (const replica of assigned) if (zoneByMember[replica] === zone) inZone++;
     return inZone <= (replicasMax[zone] ?? outOfRange());
   }
 
-  #isOverLimit(owners: readonly number[], member: number): boolean {
-    const { of, replicasMax } = this.#options.zones;
-    const zone = of[member] ?? outOfRange();
-    const inZone = owners.filter((owner) => of[owner] === zone).length;
-    return owners.length > this.#options.replicas || inZone > (replicasMax[zone] ?? outOfRange());
+  #isOverLimit(assigned: readonly number[], member: number): boolean {
+    const { zoneByMember, replicasMax } = this.#options.zones;
+    const zone = zoneByMember[member] ?? outOfRange();
+    const inZone = assigned.filter((replica) => zoneByMember[replica] === zone).length;
+    return assigned.length > this.#options.replicas || inZone > (replicasMax[zone] ?? outOfRange());
   }
 
   /** Returns the member that most urgently needs a slot, among those that may replace `from` in this partition; -1 if there is none. */
-  #mostMissing(partition: number, from: number): number {
+  #findNeediest(partition: number, from: number): number {
     const { slots } = this.#options;
-    const owners = this.owners[partition] ?? [];
+    const assigned = this.assigned[partition] ?? [];
     let best = -1;
     for (let member = 0; member < slots.length; member++) {
-      if (this.#missingOf(member) <= 0 || !this.#maySucceed(owners, from, member)) continue;
-      if (best < 0 || this.#urgency(partition, member, best) > 0) best = member;
+      if (this.#deficit(member) <= 0 || !this.#canReplace(assigned, from, member)) continue;
+      if (best < 0 || this.#compareNeed(partition, member, best) > 0) best = member;
     }
     return best;
   }
@@ -166,62 +167,60 @@ class OwnerAssignment {
    * Positive if `member` needs a slot more urgently than `other`. First compares the slot deficits of their zones, relative to each zone's
    * limit. Then compares the deficits of the two members.
    */
-  #urgency(partition: number, member: number, other: number): number {
+  #compareNeed(partition: number, member: number, other: number): number {
     const { zones, rank } = this.#options;
-    const zone = zones.of[member] ?? outOfRange();
-    const otherZone = zones.of[other] ?? outOfRange();
+    const zone = zones.zoneByMember[member] ?? outOfRange();
+    const otherZone = zones.zoneByMember[other] ?? outOfRange();
     return (
-      (this.#zoneMissing[zone] ?? outOfRange()) * (zones.replicasMax[otherZone] ?? outOfRange()) -
-        (this.#zoneMissing[otherZone] ?? outOfRange()) * (zones.replicasMax[zone] ?? outOfRange()) ||
-      this.#missingOf(member) - this.#missingOf(other) ||
+      (this.#zoneDeficits[zone] ?? outOfRange()) * (zones.replicasMax[otherZone] ?? outOfRange()) -
+        (this.#zoneDeficits[otherZone] ?? outOfRange()) * (zones.replicasMax[zone] ?? outOfRange()) ||
+      this.#deficit(member) - this.#deficit(other) ||
       rank(partition, other) - rank(partition, member)
     );
   }
 
-  #leastMissing(members: readonly number[]): number {
-    return members.reduce((least, member) =>
-      this.#missingOf(member) < this.#missingOf(least) ? member : least,
-    );
+  #findLeastNeedy(members: readonly number[]): number {
+    return members.reduce((best, member) => (this.#deficit(member) < this.#deficit(best) ? member : best));
   }
 
-  #missingOf(member: number): number {
-    return this.#missing[member] ?? outOfRange();
+  #deficit(member: number): number {
+    return this.#deficits[member] ?? outOfRange();
   }
 
-  #exchange(partition: number, from: number, to: number): void {
+  #transfer(partition: number, from: number, to: number): void {
     if (from !== this.#vacant) this.#remove(partition, from);
     this.#add(partition, to);
   }
 
   #add(partition: number, member: number): void {
-    this.owners[partition]?.push(member);
+    this.assigned[partition]?.push(member);
     this.#partitions[member]?.add(partition);
-    this.#noteVacancy(partition);
-    this.#count(member, -1);
+    this.#updateVacancy(partition);
+    this.#adjustDeficit(member, -1);
   }
 
   #remove(partition: number, member: number): void {
-    const owners = this.owners[partition] ?? [];
-    owners.splice(owners.indexOf(member), 1);
+    const assigned = this.assigned[partition] ?? [];
+    assigned.splice(assigned.indexOf(member), 1);
     this.#partitions[member]?.delete(partition);
-    this.#noteVacancy(partition);
-    this.#count(member, 1);
+    this.#updateVacancy(partition);
+    this.#adjustDeficit(member, 1);
   }
 
-  #noteVacancy(partition: number): void {
-    const isVacant = (this.owners[partition]?.length ?? 0) < this.#options.replicas;
+  #updateVacancy(partition: number): void {
+    const isVacant = (this.assigned[partition]?.length ?? 0) < this.#options.replicas;
     if (isVacant) this.#partitions[this.#vacant]?.add(partition);
     else this.#partitions[this.#vacant]?.delete(partition);
   }
 
-  #count(member: number, change: number): void {
-    this.#missing[member] = this.#missingOf(member) + change;
-    this.#missing[this.#vacant] = this.#missingOf(this.#vacant) - change;
-    this.#noteZone(member, change);
+  #adjustDeficit(member: number, delta: number): void {
+    this.#deficits[member] = this.#deficit(member) + delta;
+    this.#deficits[this.#vacant] = this.#deficit(this.#vacant) - delta;
+    this.#adjustZoneDeficit(member, delta);
   }
 
-  #noteZone(member: number, change: number): void {
-    const zone = this.#options.zones.of[member] ?? outOfRange();
-    this.#zoneMissing[zone] = (this.#zoneMissing[zone] ?? outOfRange()) + change;
+  #adjustZoneDeficit(member: number, delta: number): void {
+    const zone = this.#options.zones.zoneByMember[member] ?? outOfRange();
+    this.#zoneDeficits[zone] = (this.#zoneDeficits[zone] ?? outOfRange()) + delta;
   }
 }

@@ -4,7 +4,7 @@ import fc from 'fast-check';
 import type { NodeId } from '../core/config.ts';
 import { writeVersionWords, type SummedVersion } from '../core/tree/version-sum.ts';
 import { arrivalPaths, type ArrivalPath } from '../protocol/key-trace-messages.ts';
-import { ArrivalMemory } from './arrival-memory.ts';
+import { ArrivalLog } from './arrival-log.ts';
 
 const members = ['n1', 'n2', 'n3'] as NodeId[];
 const version: SummedVersion = { token: { high: 7, low: 9 }, wallMs: 1_000, counter: 2, checksum: 5 };
@@ -16,18 +16,18 @@ interface Note {
 }
 
 function noteIn(
-  memory: ArrivalMemory,
+  memory: ArrivalLog,
   noted: SummedVersion,
   { path = 'write', from = 'n2', atWallMs = 1_234 }: Note = {},
 ): void {
   const arrived = {
     writeVersionWords: (words: Uint32Array, at: number): void => writeVersionWords(noted, words, at),
   };
-  memory.note(arrived, memory.originOf(path, from as NodeId), atWallMs);
+  memory.record(arrived, memory.encodeOrigin(path, from as NodeId), atWallMs);
 }
 
 test('an arrival is recorded with its path, its sender and its time', () => {
-  const memory = new ArrivalMemory(members, 16);
+  const memory = new ArrivalLog(members, 16);
   for (const path of arrivalPaths) {
     for (const from of members) {
       for (const atWallMs of [4_000, Date.UTC(2026, 11, 18), 2 ** 48 - 1]) {
@@ -39,7 +39,7 @@ test('an arrival is recorded with its path, its sender and its time', () => {
 });
 
 test('only the exact version that arrived is found', () => {
-  const memory = new ArrivalMemory(members, 16);
+  const memory = new ArrivalLog(members, 16);
   noteIn(memory, version);
   const others: SummedVersion[] = [
     { ...version, token: { high: 8, low: 9 } },
@@ -53,7 +53,7 @@ test('only the exact version that arrived is found', () => {
 });
 
 test('a node that is no member leaves no trace', () => {
-  const memory = new ArrivalMemory(members, 16);
+  const memory = new ArrivalLog(members, 16);
   noteIn(memory, version, { from: 'n9' });
   assert.equal(memory.find(version), undefined);
 });
@@ -64,7 +64,7 @@ test('the latest arrivals are found up to the capacity, each with its last origi
   });
   fc.assert(
     fc.property(arrivals, (list) => {
-      const memory = new ArrivalMemory(members, 8);
+      const memory = new ArrivalLog(members, 8);
       const arrived = (low: number): SummedVersion => ({ ...version, token: { high: 0, low } });
       for (const { low, from } of list) noteIn(memory, arrived(low), { from });
       const latest = list.slice(-8);
@@ -77,7 +77,7 @@ test('the latest arrivals are found up to the capacity, each with its last origi
 });
 
 test('growing the buffer loses no arrival', () => {
-  const memory = new ArrivalMemory(members, 4_096);
+  const memory = new ArrivalLog(members, 4_096);
   const arrived = Array.from({ length: 4_096 }, (_, low) => ({ ...version, token: { high: low, low } }));
   for (const one of arrived) noteIn(memory, one);
   for (const one of [arrived[0], arrived[255], arrived[256], arrived.at(-1)]) {

@@ -8,34 +8,40 @@
  */
 
 import type { NodeId, QuorumSettings } from '../../core/config.ts';
-import { fewestOwners } from '../../core/ring/quorum.ts';
-import { holdersIn, type PlacementTable } from '../../core/ring/placement.ts';
+import { countJointly } from '../../core/ring/quorum.ts';
+import { getReplicaSet, type PlacementTable } from '../../core/ring/placement.ts';
 import type { Naming } from '../../protocol/messages.ts';
 
-export type Choice = Pick<Naming, 'term' | 'named' | 'seesNamed' | 'isForced'>;
+export type MasterChoice = Pick<Naming, 'term' | 'named' | 'seesNamed' | 'isForced'>;
 
-export interface NamingView {
+export interface ClusterView {
   /**
    * All members, including this one. If a member is a worker, `node` is the id of its parent node; otherwise it is the member's own id.
-   * `isFit` is true if the member can serve clients.
+   * `isEligible` is true if the member can serve clients.
    */
-  readonly members: readonly { readonly node: NodeId; readonly isFit: boolean }[];
+  readonly members: readonly { readonly node: NodeId; readonly isEligible: boolean }[];
   /** The choices of the peers that are up. */
-  readonly heard: readonly Choice[];
+  readonly peerChoices: readonly MasterChoice[];
   readonly hasQuorum: boolean;
   /** The lowest number for a new term. Terms are not persisted, so a clock keeps them rising across a restart of the whole cluster. */
   readonly termMin?: number;
 }
 
-export const noChoice: Choice = { term: 0, named: undefined, seesNamed: false };
+export const noChoice: MasterChoice = { term: 0, named: undefined, seesNamed: false };
 
 /** Computes this node's next choice from its current choice and those of its peers. */
-export function chooseNamed(own: Choice, { members, heard, hasQuorum, termMin = 0 }: NamingView): Choice {
-  const healthy = healthyNodes(members);
-  const { term, named, isForced } = heard.reduce((best, each) => (outranks(each, best) ? each : best), own);
-  const seesNamed = named !== undefined && healthy.includes(named);
-  const kept = { term, named, seesNamed, ...(isForced === true && { isForced }) };
-  if (isConfirmed(kept, heard) || !hasQuorum || healthy[0] === undefined) return kept;
+export function chooseMaster(
+  current: MasterChoice,
+  { members, peerChoices, hasQuorum, termMin = 0 }: ClusterView,
+): MasterChoice {
+  const healthy = listHealthyNodes(members);
+  const { term, named, isForced } = peerChoices.reduce(
+    (best, choice) => (outranks(choice, best) ? choice : best),
+    current,
+  );
+  const seesMaster = named !== undefined && healthy.includes(named);
+  const unchanged = { term, named, seesNamed: seesMaster, ...(isForced === true && { isForced }) };
+  if (isConfirmed(unchanged, peerChoices) || !hasQuorum || healthy[0] === undefined) return unchanged;
   return { term: Math.max(term + 1, termMin), named: healthy[0], seesNamed: true };
 }
 
@@ -44,10 +50,10 @@ export function chooseNamed(own: Choice, { members, heard, hasQuorum, termMin = 
  * other healthy node, or no quorum.
  */
 export function chooseSuccessor(
-  { term, named }: Choice,
-  { members, hasQuorum, termMin = 0 }: NamingView,
-): Choice | undefined {
-  const others = hasQuorum ? healthyNodes(members).filter((node) => node !== named) : [];
+  { term, named }: MasterChoice,
+  { members, hasQuorum, termMin = 0 }: ClusterView,
+): MasterChoice | undefined {
+  const others = hasQuorum ? listHealthyNodes(members).filter((node) => node !== named) : [];
   const next = others.find((node) => node > (named ?? '')) ?? others[0];
   return next && { term: Math.max(term + 1, termMin), named: next, seesNamed: true, isForced: true };
 }
@@ -56,14 +62,14 @@ export function chooseSuccessor(
  * Chooses the first healthy node, or no node if there is no quorum. Used when the cluster's compatibility level does not support gossiping
  * the choice.
  */
-export function chooseFirst({ members, hasQuorum }: NamingView): Choice {
-  const [named] = hasQuorum ? healthyNodes(members) : [];
-  return { term: 0, named, seesNamed: named !== undefined };
+export function chooseFirst({ members, hasQuorum }: ClusterView): MasterChoice {
+  const [master] = hasQuorum ? listHealthyNodes(members) : [];
+  return { term: 0, named: master, seesNamed: master !== undefined };
 }
 
 /** Whether this node or one of its peers sees that the chosen node is healthy. */
-export function isConfirmed(choice: Choice, heard: readonly Choice[]): boolean {
-  return choice.seesNamed || heard.some(({ named, seesNamed }) => seesNamed && named === choice.named);
+export function isConfirmed(choice: MasterChoice, peerChoices: readonly MasterChoice[]): boolean {
+  return choice.seesNamed || peerChoices.some(({ named, seesNamed }) => seesNamed && named === choice.named);
 }
 
 /**
@@ -75,10 +81,10 @@ export function reachesQuorum(
   { n, r, w }: QuorumSettings,
   isUp: (member: NodeId) => boolean,
 ): boolean {
-  const needed = Math.max(Math.min(r, w), Math.ceil(n / 2));
+  const quorumSize = Math.max(Math.min(r, w), Math.ceil(n / 2));
   let reached = 0;
   for (let partition = 0; partition < placement.partitions; partition++) {
-    if (fewestOwners(holdersIn(placement, partition), isUp) >= needed) reached++;
+    if (countJointly(getReplicaSet(placement, partition), isUp) >= quorumSize) reached++;
   }
   return reached > placement.partitions / 2;
 }
@@ -87,15 +93,15 @@ export function reachesQuorum(
  * The ids of the healthy nodes, sorted. A client may connect to any worker of a node, so nodes with an unhealthy worker are returned only
  * if no node is fully healthy.
  */
-export function healthyNodes(members: NamingView['members']): readonly NodeId[] {
-  const impaired = new Set(members.filter(({ isFit }) => !isFit).map(({ node }) => node));
-  const serving = members.filter(({ isFit }) => isFit).map(({ node }) => node);
-  const whole = serving.filter((node) => !impaired.has(node));
-  return [...new Set(whole.length > 0 ? whole : serving)].toSorted();
+export function listHealthyNodes(members: ClusterView['members']): readonly NodeId[] {
+  const impaired = new Set(members.filter(({ isEligible }) => !isEligible).map(({ node }) => node));
+  const serving = members.filter(({ isEligible }) => isEligible).map(({ node }) => node);
+  const fullyHealthy = serving.filter((node) => !impaired.has(node));
+  return [...new Set(fullyHealthy.length > 0 ? fullyHealthy : serving)].toSorted();
 }
 
-function outranks(one: Choice, other: Choice): boolean {
-  if (one.named === undefined) return false;
-  if (other.named === undefined) return true;
-  return one.term === other.term ? one.named < other.named : one.term > other.term;
+function outranks(left: MasterChoice, right: MasterChoice): boolean {
+  if (left.named === undefined) return false;
+  if (right.named === undefined) return true;
+  return left.term === right.term ? left.named < right.named : left.term > right.term;
 }

@@ -28,7 +28,7 @@ const rowWords = 8;
 /** Initial number of rows. It is small because simulations start thousands of nodes, each of which needs few rows. */
 const rowsMin = 256;
 
-export class ArrivalMemory {
+export class ArrivalLog {
   /** Current and former members. An origin refers to a member by its index in this list. */
   readonly #members: NodeId[];
   readonly #rowsMax: number;
@@ -37,7 +37,7 @@ export class ArrivalMemory {
   /** The index in `#words` at which the next row is written. */
   #next = 0;
 
-  constructor(members: readonly NodeId[], rowsMax: number = replicaLimits.arrivalsRemembered) {
+  constructor(members: readonly NodeId[], rowsMax: number = replicaLimits.arrivalLogSize) {
     this.#members = [...members];
     this.#rowsMax = rowsMax;
     this.#words = new Uint32Array(Math.min(rowsMin, rowsMax) * rowWords);
@@ -50,30 +50,30 @@ export class ArrivalMemory {
     }
   }
 
-  /** The origin to pass to `note`; 0 if `from` is not a member. The path `change` is recorded as `write`, and `replay` as `handoff`. */
-  originOf(by: ArrivalPath | 'change' | 'replay', from: NodeId): ArrivalOrigin {
-    const path = by === 'change' ? 'write' : by === 'replay' ? 'handoff' : by;
+  /** The origin to pass to `record`; 0 if `from` is not a member. The path `change` is recorded as `write`, and `replay` as `handoff`. */
+  encodeOrigin(source: ArrivalPath | 'change' | 'replay', from: NodeId): ArrivalOrigin {
+    const path = source === 'change' ? 'write' : source === 'replay' ? 'handoff' : source;
     const member = this.#members.indexOf(from);
     return member < 0 ? 0 : 1 + arrivalPaths.indexOf(path) * limits.membersMax + member;
   }
 
   /** True if this node fetched the version through anti-entropy, in which case no other node is waiting for an acknowledgement. */
   isFetched(origin: ArrivalOrigin): boolean {
-    return origin !== 0 && pathOf(origin) === 'anti-entropy';
+    return origin !== 0 && decodePath(origin) === 'anti-entropy';
   }
 
   /** Records the arrival of a version. */
-  note(version: ArrivedVersion, origin: ArrivalOrigin, nowWallMs: number): void {
-    if (this.#next === this.#words.length) this.#makeRoom();
+  record(version: ArrivedVersion, origin: ArrivalOrigin, nowWallMs: number): void {
+    if (this.#next === this.#words.length) this.#growOrWrap();
     const words = this.#words;
-    const at = this.#next;
-    version.writeVersionWords(words, at);
-    words[at + 5] = (Math.floor(nowWallMs / 0x1_0000_0000) << 16) | origin;
-    words[at + 6] = nowWallMs;
-    this.#next = at + rowWords;
+    const offset = this.#next;
+    version.writeVersionWords(words, offset);
+    words[offset + 5] = (Math.floor(nowWallMs / 0x1_0000_0000) << 16) | origin;
+    words[offset + 6] = nowWallMs;
+    this.#next = offset + rowWords;
   }
 
-  #makeRoom(): void {
+  #growOrWrap(): void {
     if (this.#words.length < this.#rowsMax * rowWords) {
       const words = new Uint32Array(Math.min(2 * this.#words.length, this.#rowsMax * rowWords));
       words.set(this.#words);
@@ -85,40 +85,40 @@ export class ArrivalMemory {
 
   /** Searches the whole buffer for the last arrival of this version; undefined if it is not remembered. */
   find(version: SummedVersion): Arrival | undefined {
-    const sought = new Uint32Array(5);
-    writeVersionWords(version, sought, 0);
-    return this.#find(sought);
+    const needle = new Uint32Array(5);
+    writeVersionWords(version, needle, 0);
+    return this.#find(needle);
   }
 
   /** Like `find`, but ignores the checksum, which is lost when a write is merged with its siblings into one record. */
   findWrite(write: Omit<SummedVersion, 'checksum'>): Arrival | undefined {
-    const sought = new Uint32Array(5);
-    writeVersionWords({ ...write, checksum: 0 }, sought, 0);
-    return this.#find(sought.subarray(0, 4));
+    const needle = new Uint32Array(5);
+    writeVersionWords({ ...write, checksum: 0 }, needle, 0);
+    return this.#find(needle.subarray(0, 4));
   }
 
-  /** Finds the latest row that starts with the words in `sought`. */
-  #find(sought: Uint32Array): Arrival | undefined {
+  /** Finds the latest row that starts with the words in `needle`. */
+  #find(needle: Uint32Array): Arrival | undefined {
     const words = this.#words;
     const rows = words.length / rowWords;
-    for (let back = 1; back <= rows; back++) {
-      const at = ((this.#next / rowWords - back + rows) % rows) * rowWords;
-      if (sought.every((word, index) => words[at + index] === word)) return this.#arrivalAt(at);
+    for (let age = 1; age <= rows; age++) {
+      const offset = ((this.#next / rowWords - age + rows) % rows) * rowWords;
+      if (needle.every((word, index) => words[offset + index] === word)) return this.#readArrival(offset);
     }
     return undefined;
   }
 
-  #arrivalAt(at: number): Arrival | undefined {
-    const word = this.#words[at + 5] ?? 0;
+  #readArrival(offset: number): Arrival | undefined {
+    const word = this.#words[offset + 5] ?? 0;
     const origin = word & 0xffff;
     if (origin === 0) return undefined;
-    const path = pathOf(origin);
+    const path = decodePath(origin);
     const from = this.#members[(origin - 1) % limits.membersMax];
     if (path === undefined || from === undefined) return undefined;
-    return { path, from, atWallMs: (word >>> 16) * 0x1_0000_0000 + (this.#words[at + 6] ?? 0) };
+    return { path, from, atWallMs: (word >>> 16) * 0x1_0000_0000 + (this.#words[offset + 6] ?? 0) };
   }
 }
 
-function pathOf(origin: ArrivalOrigin): ArrivalPath | undefined {
+function decodePath(origin: ArrivalOrigin): ArrivalPath | undefined {
   return arrivalPaths[Math.floor((origin - 1) / limits.membersMax)];
 }

@@ -1,5 +1,5 @@
 /**
- * Tracks the "named" node, which is the node advertised to clients (`choose-named.ts`). Notifies peers and frontends when a different node
+ * Tracks the "named" node, which is the node advertised to clients (`choose-master.ts`). Notifies peers and frontends when a different node
  * is named.
  *
  * Each node's choice is piggybacked on heartbeat replies. Once any client has asked which node is named, a node also announces each change
@@ -19,87 +19,87 @@ import type { RegionPeers } from '../regions/region-peers.ts';
 import { replicaLimits } from '../replica-limits.ts';
 import {
   chooseFirst,
-  chooseNamed,
+  chooseMaster,
   chooseSuccessor,
-  healthyNodes,
+  listHealthyNodes,
   isConfirmed,
   noChoice,
   reachesQuorum,
-  type Choice,
-  type NamingView,
-} from './choose-named.ts';
+  type MasterChoice,
+  type ClusterView,
+} from './choose-master.ts';
 
-export interface NamingListener {
+export interface MasterListener {
   /** Called when the named node changes; undefined means that there is none. */
-  onNamed(named: NodeId | undefined): void;
-  /** Called when `NamingApi.healthy` has changed. */
-  onHealthy?(): void;
+  onMasterChange(master: NodeId | undefined): void;
+  /** Called when `MasterApi.healthyNodes` has changed. */
+  onHealthChange?(): void;
   /**
    * Called when this node's clients should look up the named node again. If this node can't serve, the call repeats at each heartbeat while
    * peers may still advertise this node. After a forced failover, it comes once.
    */
-  onUnfit?(): void;
+  onStepDown?(): void;
 }
 
 /** The interface through which frontends look up the named node. */
-export interface NamingApi {
+export interface MasterApi {
   readonly clusterName: string;
   /** Returns the named node, or undefined if no healthy node is known. The first call also turns on immediate announcement of changes. */
-  ask(): NodeId | undefined;
-  /** Calls `onNamed` now, and at each change. */
-  follow(listener: NamingListener): void;
+  getMaster(): NodeId | undefined;
+  /** Calls `onMasterChange` now, and at each change. */
+  follow(listener: MasterListener): void;
   /** A number that rises whenever another node is named. It is 0 below the compatibility level at which nodes gossip their choice. */
   readonly term: number;
   /** The ids of the nodes that could be named now, sorted. */
-  readonly healthy: readonly NodeId[];
+  readonly healthyNodes: readonly NodeId[];
   /** Why this member should get no clients; undefined if it is healthy. */
-  problem(): string | undefined;
+  unhealthyReason(): string | undefined;
   /** Names another healthy node, and makes the former one disconnect its clients. */
   failOver(): FailoverOutcome;
   /** Tells the peers the number of this member's Sentinel port. */
-  advertise(sentinelPort: number): void;
+  advertiseSentinelPort(sentinelPort: number): void;
   /** The Sentinel port that a peer last advertised. */
   sentinelPortOf(peer: NodeId): number | undefined;
 }
 
 export type FailoverOutcome = 'started' | 'in-progress' | 'no-successor' | 'level-too-low';
 
-interface NodeParts {
-  readonly lasting: {
+interface MasterTrackerDependencies {
+  readonly services: {
     readonly clock: Clock;
     readonly health: PeerHealth;
     readonly nodeClock: NodeClock;
     readonly regions: Pick<RegionPeers, 'homeRequests' | 'missingHome' | 'status'>;
   };
-  readonly tenure: { readonly config: NodeConfig; readonly placement: PlacementTable };
+  readonly epoch: { readonly config: NodeConfig; readonly placement: PlacementTable };
   readonly heartbeat: Pick<Heartbeat, 'announce'>;
   readonly record: Pick<ClusterRecord, 'regions'>;
   /** Why the node refuses some or all requests, apart from its health. */
   readonly refusal: string | undefined;
 }
 
-const newsFields = ['named', 'seesNamed', 'reachesHome', 'isFit', 'isAsked'] as const;
+const announcedFields = ['named', 'seesNamed', 'reachesHome', 'isFit', 'isAsked'] as const;
 
 const noQuorum = 'for most keys, this node does not reach a majority of the replicas';
-const noLinkHome = 'this node cannot reach the home region, although its peers can';
+const homeUnreachable = 'this node cannot reach the home region, although its peers can';
 
-export class NodeNaming implements NamingApi {
-  readonly #parts: () => NodeParts;
-  readonly #listeners: NamingListener[] = [];
-  #own: Naming = { ...noChoice, isFit: false, isAsked: false };
-  #wasAsked = false;
-  #view: Omit<NamingView, 'heard'> & { readonly heard: readonly Naming[] } = {
+export class MasterTracker implements MasterApi {
+  readonly #dependencies: () => MasterTrackerDependencies;
+  readonly #listeners: MasterListener[] = [];
+  #localState: Naming = { ...noChoice, isFit: false, isAsked: false };
+  #wasQueried = false;
+  #view: Omit<ClusterView, 'peerChoices'> & { readonly peerChoices: readonly Naming[] } = {
     members: [],
-    heard: [],
+    peerChoices: [],
     hasQuorum: false,
   };
-  #named: NodeId | undefined;
+  #master: NodeId | undefined;
   #healthy: readonly NodeId[] = [];
-  #problem: string | undefined;
+  #unhealthyReason: string | undefined;
   #sentinelPort: number | undefined;
   #reachesHome = false;
   /** The monotonic time since which this member lacks a link to a home region that a healthy peer has. */
-  #aloneSinceMs = Infinity;
+  #isolatedSinceMs = Infinity;
   /** Whether this node has lost its role by a forced failover, and has not yet disconnected its clients. */
   #wasDeposed = false;
   #quorum:
@@ -108,128 +108,132 @@ export class NodeNaming implements NamingApi {
   /** After this node has become unable to serve, peers may still send clients to it until this monotonic time. */
   #shedsUntilMs = -Infinity;
   #cancelAnnouncement: CancelTimer | undefined;
-  #onReviewed: (() => void) | undefined;
+  #onRecomputed: (() => void) | undefined;
   #stage: 'serving' | 'handing-over' | 'stopped' = 'serving';
 
-  /** `parts` is called lazily, only after the node has been constructed. */
-  constructor(parts: () => NodeParts) {
-    this.#parts = parts;
+  /** `dependencies` is called lazily, only after the node has been constructed. */
+  constructor(dependencies: () => MasterTrackerDependencies) {
+    this.#dependencies = dependencies;
   }
 
   get clusterName(): string {
-    return this.#parts().tenure.config.clusterName;
+    return this.#dependencies().epoch.config.clusterName;
   }
 
-  ask(): NodeId | undefined {
-    this.#wasAsked = true;
-    this.review();
-    return this.#named;
+  getMaster(): NodeId | undefined {
+    this.#wasQueried = true;
+    this.recompute();
+    return this.#master;
   }
 
-  follow(listener: NamingListener): void {
+  follow(listener: MasterListener): void {
     this.#listeners.push(listener);
-    listener.onNamed(this.#named);
+    listener.onMasterChange(this.#master);
   }
 
   get term(): number {
-    return this.#own.term;
+    return this.#localState.term;
   }
 
-  get healthy(): readonly NodeId[] {
+  get healthyNodes(): readonly NodeId[] {
     return this.#healthy;
   }
 
-  problem(): string | undefined {
-    this.review();
-    return this.#parts().refusal ?? this.#problem;
+  unhealthyReason(): string | undefined {
+    this.recompute();
+    return this.#dependencies().refusal ?? this.#unhealthyReason;
   }
 
   failOver(): FailoverOutcome {
-    if (!this.#gossips) return 'level-too-low';
-    this.ask();
-    const { term, isForced } = this.#own;
-    if (isForced === true && this.#view.heard.some((each) => each.isFit && each.term < term))
+    if (!this.#canGossip) return 'level-too-low';
+    this.getMaster();
+    const { term, isForced } = this.#localState;
+    if (
+      isForced === true &&
+      this.#view.peerChoices.some((peerState) => peerState.isFit && peerState.term < term)
+    )
       return 'in-progress';
-    const choice = chooseSuccessor(this.#own, this.#view);
+    const choice = chooseSuccessor(this.#localState, this.#view);
     if (choice === undefined) return 'no-successor';
-    this.review(choice);
+    this.recompute(choice);
     return 'started';
   }
 
-  advertise(sentinelPort: number): void {
+  advertiseSentinelPort(sentinelPort: number): void {
     this.#sentinelPort = sentinelPort;
-    this.review();
+    this.recompute();
     this.#announceSoon();
   }
 
   sentinelPortOf(peer: NodeId): number | undefined {
-    return this.#parts().lasting.health.conditionOf(peer)?.naming?.sentinelPort;
+    return this.#dependencies().services.health.conditionOf(peer)?.naming?.sentinelPort;
   }
 
   /** The naming state that this node reports to its peers in heartbeats. */
-  tell(): Pick<NodeCondition, 'naming'> {
-    return this.#gossips ? { naming: this.#own } : {};
+  report(): Pick<NodeCondition, 'naming'> {
+    return this.#canGossip ? { naming: this.#localState } : {};
   }
 
   /** Called every `heartbeatMs`. */
-  beat(): void {
-    const nowMs = this.#parts().lasting.clock.monotonicNow();
+  onHeartbeat(): void {
+    const nowMs = this.#dependencies().services.clock.monotonicNow();
     this.#checkHomeLinks(nowMs);
-    this.review();
-    const { isFit, isAsked } = this.#own;
-    const sheds = !isFit && isAsked && nowMs <= this.#shedsUntilMs;
+    this.recompute();
+    const { isFit, isAsked } = this.#localState;
+    const shouldShed = !isFit && isAsked && nowMs <= this.#shedsUntilMs;
     // A client that is disconnected too early may ask a peer that still advertises this node.
-    const yields = this.#wasDeposed && !this.#isAdvertised();
-    if (yields) this.#wasDeposed = false;
-    if (sheds || yields) for (const listener of this.#listeners) listener.onUnfit?.();
+    const shouldStepDown = this.#wasDeposed && !this.#isAdvertised();
+    if (shouldStepDown) this.#wasDeposed = false;
+    if (shouldShed || shouldStepDown) for (const listener of this.#listeners) listener.onStepDown?.();
   }
 
   /** Recomputes the choice, starting from `from`. Called whenever a peer has replied or gone down. */
-  review(from: Choice = this.#own): void {
+  recompute(from: MasterChoice = this.#localState): void {
     if (this.#stage === 'stopped') return;
-    const { lasting, tenure } = this.#parts();
-    const { id: self, members, timing } = tenure.config;
-    const nowMs = lasting.clock.monotonicNow();
+    const { services, epoch } = this.#dependencies();
+    const { id: self, members, timing } = epoch.config;
+    const nowMs = services.clock.monotonicNow();
     const up = new Map<NodeId, Naming | undefined>();
     for (const { id } of members) {
       // Ignore a peer until it has reported its state. Otherwise a node that has just started could needlessly name a different node.
-      const condition = lasting.health.isUp(id, nowMs) ? lasting.health.conditionOf(id) : undefined;
-      if (condition !== undefined || id === self) up.set(id, condition?.naming);
+      const status = services.health.isUp(id, nowMs) ? services.health.conditionOf(id) : undefined;
+      if (status !== undefined || id === self) up.set(id, status?.naming);
     }
     const hasQuorum = up.has(self) && this.#reachesQuorum(up);
-    const problem = hasQuorum ? this.#localProblem(nowMs) : noQuorum;
-    const canServe = problem === undefined;
-    const isFit = canServe && this.#stage === 'serving';
-    this.#problem = isFit ? undefined : (problem ?? 'this node is stopping');
-    const heard = [...up.values()].filter((naming) => naming !== undefined);
+    const reason = hasQuorum ? this.#findLocalProblem(nowMs) : noQuorum;
+    const canServe = reason === undefined;
+    const isEligible = canServe && this.#stage === 'serving';
+    this.#unhealthyReason = isEligible ? undefined : (reason ?? 'this node is stopping');
+    const peerChoices = [...up.values()].filter((naming) => naming !== undefined);
     const view = (this.#view = {
-      heard,
+      peerChoices,
       hasQuorum,
-      termMin: Math.floor(lasting.clock.wallNow() / 1_000),
+      termMin: Math.floor(services.clock.wallNow() / 1_000),
       members: members.map(({ id, node = id }) => ({
         node,
-        isFit: id === self ? isFit : up.has(id) && countsAsFit(up.get(id)),
+        isEligible: id === self ? isEligible : up.has(id) && countsAsEligible(up.get(id)),
       })),
     });
-    const before = this.#own;
-    const choice = this.#gossips ? chooseNamed(from, view) : chooseFirst(view);
-    const isAsked = this.#wasAsked || before.isAsked || heard.some((each) => each.isAsked);
-    this.#own = {
+    const before = this.#localState;
+    const choice = this.#canGossip ? chooseMaster(from, view) : chooseFirst(view);
+    const isAsked = this.#wasQueried || before.isAsked || peerChoices.some((peerState) => peerState.isAsked);
+    this.#localState = {
       ...choice,
-      isFit,
+      isFit: isEligible,
       isAsked,
       ...(this.#reachesHome && { reachesHome: true }),
       ...(this.#sentinelPort !== undefined && { sentinelPort: this.#sentinelPort }),
     };
-    if (choice.named !== before.named && before.named === this.#ownNode)
+    if (choice.named !== before.named && before.named === this.#localNode)
       this.#wasDeposed = choice.isForced === true;
     if (before.isFit && !canServe) {
       this.#shedsUntilMs = nowMs + replicaLimits.shedClientsFactor * timing.peerDownAfterMs;
     }
-    if (isAsked && newsFields.some((field) => before[field] !== this.#own[field])) this.#announceSoon();
-    this.#setNamed(isConfirmed(choice, heard) ? choice.named : undefined);
-    this.#setHealthy(healthyNodes(view.members));
-    this.#onReviewed?.();
+    if (isAsked && announcedFields.some((field) => before[field] !== this.#localState[field]))
+      this.#announceSoon();
+    this.#setMaster(isConfirmed(choice, peerChoices) ? choice.named : undefined);
+    this.#setHealthy(listHealthyNodes(view.members));
+    this.#onRecomputed?.();
   }
 
   /**
@@ -237,14 +241,14 @@ export class NodeNaming implements NamingApi {
    * meantime.
    */
   async handOver(): Promise<void> {
-    const { lasting } = this.#parts();
-    const isDone = (): boolean => this.#named === undefined || !this.#isAdvertised();
+    const { services } = this.#dependencies();
+    const isDone = (): boolean => this.#master === undefined || !this.#isAdvertised();
     this.#stage = 'handing-over';
-    this.review();
-    if (!this.#own.isAsked || isDone()) return;
+    this.recompute();
+    if (!this.#localState.isAsked || isDone()) return;
     await new Promise<void>((resolve) => {
-      const cancel = lasting.clock.startTimer(replicaLimits.handOverMsMax, resolve);
-      this.#onReviewed = () => {
+      const cancel = services.clock.startTimer(replicaLimits.handOverMsMax, resolve);
+      this.#onRecomputed = () => {
         if (!isDone()) return;
         cancel();
         resolve();
@@ -258,34 +262,34 @@ export class NodeNaming implements NamingApi {
     return Promise.resolve();
   }
 
-  get #gossips(): boolean {
-    return this.#parts().tenure.placement.level >= levelFor.naming;
+  get #canGossip(): boolean {
+    return this.#dependencies().epoch.placement.level >= levelFor.naming;
   }
 
   /** The id of this member's node. It differs from the member's id only for a worker. */
-  get #ownNode(): NodeId {
-    const { id: self, members } = this.#parts().tenure.config;
+  get #localNode(): NodeId {
+    const { id: self, members } = this.#dependencies().epoch.config;
     return members.find(({ id }) => id === self)?.node ?? self;
   }
 
   /** Whether this node, or any peer that is up, names this node. */
   #isAdvertised(): boolean {
-    const node = this.#ownNode;
-    return this.#named === node || this.#view.heard.some(({ named }) => named === node);
+    const node = this.#localNode;
+    return this.#master === node || this.#view.peerChoices.some(({ named }) => named === node);
   }
 
   /** Why this member can't serve although it has a quorum. */
-  #localProblem(nowMs: number): string | undefined {
-    const { lasting, tenure } = this.#parts();
+  #findLocalProblem(nowMs: number): string | undefined {
+    const { services, epoch } = this.#dependencies();
     // When a whole region fails or returns, the members notice at slightly different times. That must move no client.
-    const isAlone = nowMs - this.#aloneSinceMs >= tenure.config.timing.peerDownAfterMs;
-    return isAlone ? noLinkHome : lasting.nodeClock.mintProblem?.message;
+    const isIsolated = nowMs - this.#isolatedSinceMs >= epoch.config.timing.peerDownAfterMs;
+    return isIsolated ? homeUnreachable : services.nodeClock.mintProblem?.message;
   }
 
   /** A member that can't forward writes to their home region is unhealthy only if clients would be better off at a peer. */
   #checkHomeLinks(nowMs: number): void {
-    const { lasting, record } = this.#parts();
-    const { regions } = lasting;
+    const { services, record } = this.#dependencies();
+    const { regions } = services;
     const { isAway } = regions.homeRequests;
     const isHome = (name: string): boolean =>
       record.regions?.homes?.some(({ home }) => home === name) === true;
@@ -293,16 +297,16 @@ export class NodeNaming implements NamingApi {
       isAway &&
       regions.missingHome === undefined &&
       regions.status().every(({ name, up }) => up.length > 0 || !isHome(name));
-    const isAlone =
+    const isIsolated =
       isAway &&
       !this.#reachesHome &&
-      this.#view.heard.some(({ isFit, reachesHome }) => isFit && reachesHome === true);
-    this.#aloneSinceMs = isAlone ? Math.min(this.#aloneSinceMs, nowMs) : Infinity;
+      this.#view.peerChoices.some(({ isFit, reachesHome }) => isFit && reachesHome === true);
+    this.#isolatedSinceMs = isIsolated ? Math.min(this.#isolatedSinceMs, nowMs) : Infinity;
   }
 
   /** A cached `reachesQuorum`, which rescans the partitions only when the live peers or the placement have changed. */
   #reachesQuorum(members: ReadonlyMap<NodeId, unknown>): boolean {
-    const { config, placement } = this.#parts().tenure;
+    const { config, placement } = this.#dependencies().epoch;
     const up = [...members.keys()].join();
     if (this.#quorum?.placement !== placement || this.#quorum.up !== up) {
       const isReached = reachesQuorum(placement, config.quorum, (id) => members.has(id));
@@ -312,24 +316,24 @@ export class NodeNaming implements NamingApi {
   }
 
   #announceSoon(): void {
-    if (!this.#gossips) return;
-    const { lasting, heartbeat } = this.#parts();
-    this.#cancelAnnouncement ??= lasting.clock.startTimer(replicaLimits.namingAnnounceMs, () => {
+    if (!this.#canGossip) return;
+    const { services, heartbeat } = this.#dependencies();
+    this.#cancelAnnouncement ??= services.clock.startTimer(replicaLimits.masterAnnounceMs, () => {
       this.#cancelAnnouncement = undefined;
       heartbeat.announce();
     });
   }
 
-  #setNamed(named: NodeId | undefined): void {
-    if (named === this.#named) return;
-    this.#named = named;
-    for (const listener of this.#listeners) listener.onNamed(named);
+  #setMaster(master: NodeId | undefined): void {
+    if (master === this.#master) return;
+    this.#master = master;
+    for (const listener of this.#listeners) listener.onMasterChange(master);
   }
 
-  #setHealthy(healthy: readonly NodeId[]): void {
-    if (healthy.join() === this.#healthy.join()) return;
-    this.#healthy = healthy;
-    for (const listener of this.#listeners) listener.onHealthy?.();
+  #setHealthy(healthyNodes: readonly NodeId[]): void {
+    if (healthyNodes.join() === this.#healthy.join()) return;
+    this.#healthy = healthyNodes;
+    for (const listener of this.#listeners) listener.onHealthChange?.();
   }
 }
 
@@ -337,7 +341,7 @@ export class NodeNaming implements NamingApi {
  * Whether to treat a peer as able to serve clients. A peer that has not chosen a node yet has just started, and will be able to serve soon.
  * Treating it as healthy makes nodes that start together choose the same node.
  */
-function countsAsFit(naming: Naming | undefined): boolean {
+function countsAsEligible(naming: Naming | undefined): boolean {
   // compat(level 4): earlier releases don't report `isFit`.
   return naming?.named === undefined || naming.isFit;
 }

@@ -5,15 +5,15 @@ import type { SiblingKeys, SiblingPrefix } from '../../core/siblings/sibling-key
 import type { Observer } from '../../ports/observer.ts';
 
 /** Applies the currently configured prefixes, and logs a message if they have changed. */
-export function followSiblings(
+export function applySiblingSettings(
   keys: SiblingKeys,
   { siblings = [] }: Pick<NodeConfig, 'siblings'>,
   observer: Observer,
 ): void {
-  const [before, now] = [describePrefixes(keys.prefixes), describePrefixes(siblings)];
+  const [before, after] = [describePrefixes(keys.prefixes), describePrefixes(siblings)];
   keys.follow(siblings);
-  if (before === now) return;
-  const message = `the key prefixes that keep siblings have changed to ${now} (before: ${before})`;
+  if (before === after) return;
+  const message = `the key prefixes that keep siblings have changed to ${after} (before: ${before})`;
   observer.log('info', 'settings.changed', message);
 }
 

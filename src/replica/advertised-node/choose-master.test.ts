@@ -1,0 +1,31 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import type { NodeId } from '../../core/config.ts';
+import { chooseMaster, noChoice, type MasterChoice, type ClusterView } from './choose-master.ts';
+
+const [a, b, c] = ['a', 'b', 'c'] as [NodeId, NodeId, NodeId];
+
+/** `a+ a- b+` is a node with a fit and an unfit worker, and a fit node. */
+function view(members: string, peerChoices: readonly MasterChoice[] = []): ClusterView {
+  const each = members.split(' ').map(([node, sign]) => ({ node: node as NodeId, isEligible: sign === '+' }));
+  return { members: each, peerChoices, hasQuorum: true };
+}
+
+test('the highest term wins, and among equal terms the lowest id', () => {
+  const heard = [a, c, b].map((named) => ({ term: named === a ? 1 : 2, named, seesNamed: true }));
+  assert.deepEqual(chooseMaster(noChoice, view('a+ b+ c+', heard)), { term: 2, named: b, seesNamed: true });
+});
+
+test('a node with an unfit worker is named only if every node has one', () => {
+  assert.equal(chooseMaster(noChoice, view('a+ a- b+ b+')).named, b);
+  assert.equal(chooseMaster(noChoice, view('a- a- b+ b- c- c+')).named, b);
+  assert.equal(chooseMaster(noChoice, view('a- b-')).named, undefined);
+});
+
+test('a node without a quorum begins no term', () => {
+  const own = { term: 3, named: a, seesNamed: true };
+  assert.deepEqual(chooseMaster(own, { ...view('a- b- c+'), hasQuorum: false }), {
+    ...own,
+    seesNamed: false,
+  });
+});
