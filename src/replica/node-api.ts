@@ -320,9 +320,9 @@ export interface KeyValueApi {
 /** Atomic updates and snapshot reads, and what the frontends must know to plan them. */
 export interface UpdateApi {
   /** An atomic read-modify-write of one key, by consensus among its replicas. */
-  change<Answer>(request: ChangeRequest<Answer>): Promise<ChangeOutcome<Answer>>;
+  change<Result>(request: ChangeRequest<Result>): Promise<ChangeOutcome<Result>>;
   /** An atomic update of several keys. */
-  changeTogether<Answer>(request: ChangeTogetherRequest<Answer>): Promise<ChangeOutcome<Answer>>;
+  changeTogether<Result>(request: ChangeTogetherRequest<Result>): Promise<ChangeOutcome<Result>>;
   /** Reads a consistent snapshot of several keys. `key` is any one of them, and `keys` lists the others that are known in advance. */
   readTogether(request: KeyRequest & Pick<ChangeTogetherRequest<unknown>, 'keys'>): Promise<ReadTogether>;
   /**

@@ -7,7 +7,7 @@ import { murmurHash } from '../core/ring/token.ts';
 import { healthyLink } from '../sim/network/link-conditions.ts';
 import type { SimNode } from '../sim/sim-node.ts';
 import type { ReadOutcome, WriteOutcome } from './requests/api/request-outcomes.ts';
-import { preferenceOf } from './node-context.ts';
+import { getPreferenceList } from './node-context.ts';
 import {
   textOf,
   apiOf,
@@ -30,7 +30,7 @@ interface Story extends Stage {
 function play(options: StageOptions, story: (stage: Story) => Promise<void>): Promise<void> {
   return playOnStage({ seed: 7, ...options }, async (stage) => {
     const { nodes, cluster } = stage;
-    const { replicaIds } = preferenceOf(cluster.placement, murmurHash(key));
+    const { replicaIds } = getPreferenceList(cluster.placement, murmurHash(key));
     await story({
       ...stage,
       owners: replicaIds.flatMap((id) => nodes.filter((node) => node.id === id)) as unknown as Stage['nodes'],

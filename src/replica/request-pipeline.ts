@@ -42,7 +42,7 @@ export class RequestPipeline {
       keys: groupKeys,
       records: {
         requests: coordinator,
-        changeRecords: (request) => updates.change(request),
+        changeRecords: (request) => updates.update(request),
         supportsTransactions: () => tenure().placement.level >= levelFor.transactions,
         storesWriteTimes: () => tenure().placement.level >= levelFor.lateWrites,
         scan: (request) => coordinator.scan(request, () => tenure().trees),
@@ -68,9 +68,9 @@ export class RequestPipeline {
   }
 
   /** Returns the entry to consensus for components that are built before the pipeline, and that the pipeline depends on. */
-  static agreementOf(pipeline: () => RequestPipeline): NodeContext['agreement'] {
+  static agreementOf(pipeline: () => RequestPipeline): NodeContext['consensus'] {
     return {
-      finish: (...write) => pipeline().#updates.finish(...write),
+      completePlainWrite: (...write) => pipeline().#updates.completePlainWrite(...write),
       replay: async (write, signal) =>
         (await pipeline().#updates.replay(write, signal)) && (await pipeline().groups.replay(write)),
       adopt: (...written) => pipeline().#updates.adopt(...written),

@@ -206,7 +206,7 @@ export class Tenure {
       replica: this.replica,
       calls,
       pages,
-      regionSending: this.regionSending,
+      regionSender: this.regionSending,
       blockingKeys: new BlockingKeys(lasting.clock),
     });
     const arrivals = (this.#regionArrivals = arrivalsTold(nodeContext, lasting));

@@ -278,7 +278,7 @@ async function treeOf(
   const list = Array.from({ length: entries }, () => ({ key: new Uint8Array(0), value, expiresAtMs: 0 }));
   const added = new NewPages(dot);
   const tree = PageTree.of(list, noPages, { pageBytesMax: 64, inlineBytesMax: 16, rootBytesMax: 64 });
-  const history = { ancestors: [], isWhole: true, repeats: false };
+  const history = { ancestors: [], isComplete: true, isRewrite: false };
   const root = encodeRecord(
     { key, dot, value: encodeTreeValue(began, [tree.write(added)]), history, isTree: true },
     crc32,

@@ -45,8 +45,8 @@ export function invariantsOf(
 function baseAt(quorum: readonly Replica[], rules: Rules): Version | undefined {
   let base: Version | undefined;
   let cutoffMs = 0;
-  for (const { held, cutoffMs: own } of quorum) {
-    if (held !== undefined && (base === undefined || rules.isHigher(held, base))) base = held;
+  for (const { stored, cutoffMs: own } of quorum) {
+    if (stored !== undefined && (base === undefined || rules.isHigher(stored, base))) base = stored;
     cutoffMs = Math.max(cutoffMs, own);
   }
   return base !== undefined && rules.isEvicted(base, cutoffMs) ? undefined : base;

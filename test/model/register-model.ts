@@ -52,13 +52,13 @@ interface Setup {
 
 function initialState({ replicas, initial, clients }: Configuration): State {
   const first = { ballot: dotAt(firstTime), base: undefined, cutoffMs: 0 };
-  const held = {
+  const stored = {
     nothing: undefined,
     plain: plainVersion(firstTime, '0'),
     consensus: update(first, { value: '0', isExpiryOnly: false }),
   }[initial];
   const promises = { promised: undefined, promisedOnDisk: undefined, lostPromisesMs: 0 };
-  const replica = { held, ...promises, floorMs: 0, cutoffMs: 0, granted: 0, took: 0, evicted: 0, hosts: 0 };
+  const replica = { stored, ...promises, floorMs: 0, cutoffMs: 0, granted: 0, took: 0, evicted: 0, hosts: 0 };
   const actor = (name: string, { command, rounds, isFast = false }: Client, holdsFor?: number): Actor => ({
     name,
     command,
@@ -85,9 +85,9 @@ function initialState({ replicas, initial, clients }: Configuration): State {
     replicas: Array.from({ length: replicas }, (): Replica => replica),
     actors: [...coordinators, ...holders],
     messages: [],
-    times: held === undefined ? [] : [firstTime],
+    times: stored === undefined ? [] : [firstTime],
     cutoffMs: 0,
-    shownAt: held?.changedAt ?? 0,
+    shownAt: stored?.changedAt ?? 0,
   };
 }
 
@@ -172,12 +172,12 @@ class Steps {
     const { ballot, name } = actor;
     if (ballot === undefined || has(replica.granted, who) || this.#rules.judgePrepare(replica, ballot))
       return;
-    const { held } = replica;
-    const base = this.#higher(actor.base, held);
+    const { stored } = replica;
+    const base = this.#higher(actor.base, stored);
     const cutoffMs = Math.max(actor.cutoffMs, replica.cutoffMs);
     draft.setReplica(to, { promised: ballot, promisedOnDisk: ballot, granted: replica.granted | (1 << who) });
     draft.say(
-      (show) => `R${to + 1} promises ${show.time(ballot)} to ${name}, and holds ${show.version(held)}`,
+      (show) => `R${to + 1} promises ${show.time(ballot)} to ${name}, and holds ${show.version(stored)}`,
     );
     if (draft.count('granted', who) < this.#quorums.prepare) draft.setActor(who, { base, cutoffMs });
     else {
@@ -218,7 +218,7 @@ class Steps {
       draft.setActor(who, { attempts: [...attempts, { dot: round.ballot, answer: outcome }] });
     }
     if (this.#configuration.forgetsHistory === true)
-      version = withHistory(version, { ancestors: [], isWhole: false });
+      version = withHistory(version, { ancestors: [], isComplete: false });
     draft.setActor(who, { phase: 'accept', outcome }).send('accept', version, who);
   }
 
@@ -226,7 +226,7 @@ class Steps {
     const rules = this.#rules;
     const replica = at(this.#state.replicas, own);
     const actor = at(this.#state.actors, who);
-    const { held: base } = replica;
+    const { stored: base } = replica;
     const seen = base?.value ?? '';
     const value = valueAfter(actor, seen);
     const isRewrite = actor.command === 'REWRITE';
@@ -257,7 +257,7 @@ class Steps {
     const replica = at(replicas, to);
     const { phase, ballot, outcome, holdsFor, rounds } = at(actors, who);
     const isAwaited = phase === path && ballot?.wallMs === version.wallMs && !has(replica.granted, who);
-    if (!isAwaited && version.wallMs <= (replica.held?.wallMs ?? 0)) return;
+    if (!isAwaited && version.wallMs <= (replica.stored?.wallMs ?? 0)) return;
     // The proposer stores its own copy once another replica has the version.
     const isOwn = path === 'fast' && has(replica.hosts, who);
     if (isOwn && !(isAwaited && replicas.some(({ granted }) => has(granted, who)))) return;
@@ -303,7 +303,7 @@ class Steps {
     const { phase, rounds } = at(actors, who);
     const holder = actors.findIndex(({ holdsFor, holdsHint }) => holdsFor === who && holdsHint);
     const isAwaited = (phase === 'plain' || holder >= 0) && !has(replica.took | replica.evicted, who);
-    if (!isAwaited && version.wallMs <= Math.max(replica.held?.wallMs ?? 0, replica.cutoffMs)) return;
+    if (!isAwaited && version.wallMs <= Math.max(replica.stored?.wallMs ?? 0, replica.cutoffMs)) return;
     if (this.#rules.judgePlainWrite(replica) !== undefined) return;
     const draft = this.#draft();
     if (this.#rules.isStale(version, replica.cutoffMs)) {
@@ -329,7 +329,7 @@ class Steps {
   /** Delivers a version by read repair, by anti-entropy, or from the hint of a consensus version. */
   #repair(version: Version, to: number): void {
     const replica = at(this.#state.replicas, to);
-    if (version.wallMs <= Math.max(replica.held?.wallMs ?? 0, replica.cutoffMs)) return;
+    if (version.wallMs <= Math.max(replica.stored?.wallMs ?? 0, replica.cutoffMs)) return;
     if (this.#rules.judgeRepair(replica, version) !== undefined) return;
     const draft = this.#draft().store(to, version);
     this.#steps.push(draft.say((show) => `repair brings ${show.version(version)} to R${to + 1}`).step());
@@ -339,18 +339,18 @@ class Steps {
   #read(who: number, to: number): void {
     const replica = at(this.#state.replicas, to);
     const { base: known, name } = at(this.#state.actors, who);
-    const { held } = replica;
+    const { stored } = replica;
     const draft = this.#draft().begin(who);
     let base = known;
     if (draft.count('granted', who) < this.#quorums.read) {
       if (has(replica.granted, who)) return;
-      base = this.#higher(known, held);
+      base = this.#higher(known, stored);
       if (base !== known) draft.forget('took', who);
       draft
         .setActor(who, { phase: 'read', base })
-        .say((show) => `${name} reads ${show.version(held)} at R${to + 1}`);
+        .say((show) => `${name} reads ${show.version(stored)} at R${to + 1}`);
       draft.mark('granted', who, to);
-      if (held === base) draft.mark('took', who, to);
+      if (stored === base) draft.mark('took', who, to);
     } else {
       if (known === undefined || has(replica.took, who) || this.#rules.judgeWriteBack(replica, known)) return;
       draft.store(to, known).mark('took', who, to);
@@ -373,12 +373,12 @@ class Steps {
   /** A replica learns the eviction cutoff. The cutoff is several seconds in the past, so requests that began before it have timed out. */
   #evict(to: number): void {
     const { replicas, times, cutoffMs: known, actors } = this.#state;
-    const { held, cutoffMs: own } = at(replicas, to);
+    const { stored, cutoffMs: own } = at(replicas, to);
     if (own > 0) return;
     for (const cutoffMs of known > 0 ? [known] : timesAbove(times, this.#initialMs, cutoffName)) {
       const draft = this.#draft().setReplica(to, {
         cutoffMs,
-        held: held && held.wallMs > cutoffMs ? held : undefined,
+        stored: stored && stored.wallMs > cutoffMs ? stored : undefined,
       });
       if (known === 0) {
         draft.addTime(cutoffMs).cutoffMs = cutoffMs;
@@ -395,7 +395,7 @@ class Steps {
   #replaceHints(): void {
     for (const [who, { holdsHint, write }] of this.#state.actors.entries()) {
       const later = this.#state.messages.find(
-        ({ version, wasStored }) => version.agreed && wasStored && version.wallMs > (write?.wallMs ?? 0),
+        ({ version, wasStored }) => version.isConsensus && wasStored && version.wallMs > (write?.wallMs ?? 0),
       );
       if (!holdsHint || later === undefined) continue;
       this.#steps.push(

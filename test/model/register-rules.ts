@@ -5,7 +5,7 @@
 
 import * as acceptor from '../../src/core/consensus/acceptor.ts';
 import type { Dot } from '../../src/core/record/dot.ts';
-import { fateOf, isPlainValue, type Fate } from '../../src/core/record/history.ts';
+import { determineOutcome, isPlainValue, type WriteOutcome } from '../../src/core/record/history.ts';
 import { quorumSizes, plainWriteQuorum } from '../../src/replica/consensus/quorum-sizes.ts';
 import { adopt, rewrite, update, type Round, type Version } from './versions.ts';
 
@@ -18,27 +18,28 @@ export interface Quorums {
 }
 
 export const rules = {
-  judgePrepare: acceptor.judgePrepare,
-  judgeAccept: acceptor.judgeAccept,
-  judgeFastAccept: acceptor.judgeFastAccept,
-  judgePlainWrite: acceptor.judgePlainWrite,
-  judgeRepair: acceptor.judgeRepair,
-  judgeWriteBack: acceptor.judgeWriteBack,
-  mayProposeFast: acceptor.mayProposeFast,
+  judgePrepare: acceptor.checkPrepare,
+  judgeAccept: acceptor.checkAccept,
+  judgeFastAccept: acceptor.checkFastAccept,
+  judgePlainWrite: acceptor.checkPlainWrite,
+  judgeRepair: acceptor.checkRepair,
+  judgeWriteBack: acceptor.checkWriteBack,
+  mayProposeFast: acceptor.canProposeFast,
 
   /** The quorum sizes for `n` replicas when R and W are majorities, which is the default. */
   quorums(n: number): Quorums {
     const majority = Math.floor(n / 2) + 1;
     const quorum = { n, r: majority, w: majority };
-    const { toPrepare, toAccept } = quorumSizes(quorum);
-    return { prepare: toPrepare, accept: toAccept, plain: plainWriteQuorum(quorum), read: majority };
+    const { prepare, accept } = quorumSizes(quorum);
+    return { prepare, accept, plain: plainWriteQuorum(quorum), read: majority };
   },
   isHigher: (version: Version, other: Version): boolean => version.wallMs > other.wallMs,
   isEvicted: (base: Version, cutoffMs: number): boolean => base.wallMs <= cutoffMs,
   isStale: (write: Version, cutoffMs: number): boolean => write.wallMs <= cutoffMs,
-  fateOf: (attempt: Dot, { base, cutoffMs }: Round): Fate => fateOf(attempt, base, cutoffMs),
-  fateOfPlainWrite(write: Version, { base, cutoffMs }: Round): Fate {
-    const fate = fateOf(write, base, cutoffMs);
+  fateOf: (attempt: Dot, { base, cutoffMs }: Round): WriteOutcome =>
+    determineOutcome(attempt, base, cutoffMs),
+  fateOfPlainWrite(write: Version, { base, cutoffMs }: Round): WriteOutcome {
+    const fate = determineOutcome(write, base, cutoffMs);
     return fate === 'unknown' && base !== undefined && isPlainValue(base) ? 'took-effect' : fate;
   },
   update,
@@ -51,7 +52,7 @@ export const rules = {
   mayRewriteFast: (own: Version | undefined): boolean => own !== undefined,
   promisesToItself: true,
   storesOwnCopyLast: true,
-  promisesOnDisk: (own: Version | undefined): boolean => own?.agreed !== true,
+  promisesOnDisk: (own: Version | undefined): boolean => own?.isConsensus !== true,
   writesBack: true,
   hintsBeforeAcknowledging: true,
   keepsHintUntilAccepted: true,

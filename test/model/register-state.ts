@@ -43,7 +43,7 @@ export interface Configuration {
 }
 
 export interface Replica extends AcceptorState {
-  readonly held: Version | undefined;
+  readonly stored: Version | undefined;
   /** The promise that survives a crash. `promised` is higher while a fast-path promise is in memory. */
   readonly promisedOnDisk: Dot | undefined;
   /** The actors whose current prepare, accept or read this replica has granted. This field and the next three are bit masks. */
@@ -125,7 +125,7 @@ export function fingerprint({ replicas, actors, messages, times, shownAt }: Stat
   let low = 0;
   let high = 0;
   for (const {
-    held,
+    stored,
     promised,
     promisedOnDisk,
     lostPromisesMs,
@@ -139,13 +139,13 @@ export function fingerprint({ replicas, actors, messages, times, shownAt }: Stat
     const onDisk = nameOf(promisedOnDisk?.wallMs);
     const lost = nameOf(lostPromisesMs);
     const own = new Fingerprint()
-      .add(held?.hash ?? 0)
+      .add(stored?.hash ?? 0)
       .add(promise | (onDisk << 5) | (lost << 10) | (nameOf(cutoffMs) << 15));
     own.add(granted | (took << 8) | (evicted << 16) | (hosts << 24)).add(0);
     low = (low + own.low) | 0;
     high = (high + own.high) | 0;
-    inUse |= (held?.timeNames ?? 0) | (1 << promise) | (1 << onDisk) | (1 << lost);
-    lowestMs = Math.min(lowestMs, Math.max(held?.wallMs ?? 0, cutoffMs));
+    inUse |= (stored?.timeNames ?? 0) | (1 << promise) | (1 << onDisk) | (1 << lost);
+    lowestMs = Math.min(lowestMs, Math.max(stored?.wallMs ?? 0, cutoffMs));
   }
   hash.add(low).add(high);
   for (const { version, wasStored } of messages) {

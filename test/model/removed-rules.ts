@@ -24,7 +24,7 @@ export type Removal =
   | { readonly fault: string; readonly in: TransactionName; readonly removed: TransactionRule };
 
 const unpromised = { promised: undefined } as const;
-const empty = { held: undefined } as const;
+const empty = { stored: undefined } as const;
 const neverCrashed = { lostPromisesMs: 0 } as const;
 
 type Judge = Extract<keyof Rules, `judge${string}`> | 'mayProposeFast';

@@ -82,15 +82,15 @@ export class Draft implements State {
    * Stores a version on a replica if it is above the stored version and the eviction cutoff. Clears promises up to the version's ballot.
    */
   store(to: number, version: Version): this {
-    const { held, promised, promisedOnDisk, cutoffMs } = at(this.replicas, to);
-    if (version.wallMs <= Math.max(held?.wallMs ?? 0, cutoffMs)) return this;
+    const { stored, promised, promisedOnDisk, cutoffMs } = at(this.replicas, to);
+    if (version.wallMs <= Math.max(stored?.wallMs ?? 0, cutoffMs)) return this;
     const standing = (promise: Dot | undefined): Dot | undefined =>
       promise && promise.wallMs > version.wallMs ? promise : undefined;
     this.messages = this.messages.map((each) =>
       each.version === version && !each.wasStored ? { ...each, wasStored: true } : each,
     );
     return this.setReplica(to, {
-      held: version,
+      stored: version,
       promised: standing(promised),
       promisedOnDisk: standing(promisedOnDisk),
     });

@@ -1,18 +1,18 @@
 /**
  * The versions of the key in the register model. Each wraps a record created by production code: `KeyState` for updates and rewrites, and
- * `withLateWrite` for a write replayed from a hint. A version also carries ground-truth timestamps, which only the invariants may use.
+ * `applyLateWrite` for a write replayed from a hint. A version also carries ground-truth timestamps, which only the invariants may use.
  */
 
-import type { HeldVersion } from '../../src/core/consensus/acceptor.ts';
+import type { StoredVersion } from '../../src/core/consensus/acceptor.ts';
 import { crc32 } from '../../src/core/bytes/crc32.ts';
 import type { Dot } from '../../src/core/record/dot.ts';
-import { writtenOf, type History, type VersionWithHistory } from '../../src/core/record/history.ts';
+import { lastWriteTime, type History, type VersionWithHistory } from '../../src/core/record/history.ts';
 import { encodeRecord, type StoredRecord } from '../../src/core/record/record.ts';
 import { latestLevel } from '../../src/core/ring/cluster-level.ts';
 import { murmur3 } from '../../src/core/ring/partitioner.ts';
 import { KeyState } from '../../src/replica/consensus/key-state.ts';
-import { withLateWrite } from '../../src/replica/consensus/late-writes.ts';
-import type { Promised } from '../../src/replica/consensus/paxos-phases.ts';
+import { applyLateWrite } from '../../src/replica/consensus/late-writes.ts';
+import type { PrepareResult } from '../../src/replica/consensus/paxos-phases.ts';
 import { Fingerprint } from './search.ts';
 import { dotAt, nameOf } from './timestamps.ts';
 
@@ -24,7 +24,7 @@ export interface TrueTimes {
   readonly valueChangedAt: number;
 }
 
-export interface Version extends TrueTimes, HeldVersion, VersionWithHistory {
+export interface Version extends TrueTimes, StoredVersion, VersionWithHistory {
   readonly record: StoredRecord;
   /** Empty for a tombstone. */
   readonly value: string;
@@ -85,7 +85,7 @@ export function rewrite(round: Round): Version {
 /** Merges the write `late`, replayed from a hint, into the round's base. Returns the version that the hint's holder then rewrites. */
 export function adopt(round: Round, late: Version): Version | undefined {
   const { base } = round;
-  const { newest } = withLateWrite(promisedOf(round), late.record, crc32);
+  const { newest } = applyLateWrite(promisedOf(round), late.record, crc32);
   if (newest === undefined || newest === base?.record) return base;
   return remembered(base, `adopt ${late.wallMs} ${late.value}`, () => {
     // An EXPIRE that follows a DEL has no effect, so applying the DEL late does not count as undoing the EXPIRE.
@@ -97,7 +97,7 @@ export function adopt(round: Round, late: Version): Version | undefined {
 
 /** Returns a copy of the version with an altered history that production code would not produce. */
 export function withHistory(version: Version, changes: Partial<History>, dot = version.dot): Version {
-  const history = { ancestors: [], isWhole: false, repeats: false, ...version.history, ...changes };
+  const history = { ancestors: [], isComplete: false, isRewrite: false, ...version.history, ...changes };
   return remembered(version, JSON.stringify([history, dot]), () =>
     versionOf(recordOf(dot, version.value, history), version),
   );
@@ -110,12 +110,12 @@ function remembered(base: Version | undefined, name: string, make: () => Version
   return version;
 }
 
-function promisedOf({ base, cutoffMs }: Round): Promised {
+function promisedOf({ base, cutoffMs }: Round): PrepareResult {
   return { newest: base?.record, floorMs: 0, cutoffMs };
 }
 
 function nextRecord(state: KeyState, ballot: Dot): StoredRecord {
-  return state.record(recordOf(ballot, '', undefined), ballot, format).record;
+  return state.encode(recordOf(ballot, '', undefined), ballot, format).encode;
 }
 
 function recordOf(dot: Dot, value: string, history: History | undefined): StoredRecord {
@@ -129,9 +129,9 @@ function recordOf(dot: Dot, value: string, history: History | undefined): Stored
 function versionOf(record: StoredRecord, { changedAt, valueChangedAt }: TrueTimes): Version {
   const { history, agreed, wallMs, counter, actor } = record;
   const value = Buffer.from(record.version.value).toString();
-  const writtenMs = writtenOf(record).wallMs;
+  const writtenMs = lastWriteTime(record).wallMs;
   const hash = new Fingerprint().addText(value);
-  hash.add(history === undefined ? -1 : Number(history.isWhole) + 2 * Number(history.repeats));
+  hash.add(history === undefined ? -1 : Number(history.isComplete) + 2 * Number(history.isRewrite));
   const ancestors = history?.ancestors.map((ancestor) => ancestor.wallMs) ?? [];
   let timeNames = 0;
   for (const time of [
@@ -150,7 +150,7 @@ function versionOf(record: StoredRecord, { changedAt, valueChangedAt }: TrueTime
     counter,
     actor,
     dot: dotAt(wallMs),
-    agreed,
+    isConsensus: agreed,
     isIntent: false,
     history,
     record,

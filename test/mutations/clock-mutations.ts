@@ -131,7 +131,7 @@ export const clockMutations: readonly Mutation[] = [
     name: 'ballot-by-checked-clock',
     guarantee: 'a background round uses no clock that a majority has not checked',
     file: 'src/replica/consensus/batch-rounds.ts',
-    find: '!nodeContext.nodeClock.hasHeardPeer && needed.toPrepare > 1',
+    find: '!nodeContext.nodeClock.hasHeardPeer && quorums.prepare > 1',
     replace: 'false',
     tests: ofSetBack,
   },

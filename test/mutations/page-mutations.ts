@@ -36,7 +36,7 @@ export const pageMutations: readonly Mutation[] = [
     name: 'pages-of-the-line',
     guarantee: 'only versions that were made from a stored one share its older pages',
     file: 'src/replica/pages/whole-trees.ts',
-    find: "fateOf(stored, record, 0) === 'took-effect'",
+    find: "determineOutcome(stored, record, 0) === 'took-effect'",
     replace: 'true',
     tests: [trees],
   },

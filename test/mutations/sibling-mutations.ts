@@ -107,7 +107,7 @@ export const siblingMutations: readonly Mutation[] = [
     name: 'siblings-begin-while-changes-wait',
     guarantee: 'an atomic update that waits while its key begins to keep siblings is refused immediately',
     file: 'src/replica/consensus/round.ts',
-    find: 'if (this.#nodeContext.siblingKeys.has(key)) change.fail(siblingsRefusal);',
+    find: 'if (this.#nodeContext.siblingKeys.has(key)) update.fail(siblingsRefusal);',
     replace: '',
     tests: ['src/replica/consensus/round.test.ts'],
   },

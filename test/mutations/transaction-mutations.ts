@@ -34,8 +34,8 @@ export const transactionMutations: readonly Mutation[] = [
     name: 'pages-of-earlier-rounds-are-loaded',
     guarantee: 'an update that reuses the result of an earlier round can still fetch its pages',
     file: 'src/replica/consensus/decide.ts',
-    find: 'trackPages(changes, pagesOf(parts))',
-    replace: 'pagesOf(parts)',
+    find: 'trackPages(updates, combinePages(roundRecords))',
+    replace: 'combinePages(roundRecords)',
     tests: [aborted],
   },
   {
@@ -44,15 +44,16 @@ export const transactionMutations: readonly Mutation[] = [
       "two transactions that each read a key that the other writes cannot both miss the other's write",
     file: round,
     find: 'const after = isChanged ? record : before;',
-    replace: 'const after = record;\n        if (ledger !== undefined && !isChanged) return void awaited--;',
+    replace:
+      'const after = record;\n        if (ledger !== undefined && !isChanged) return void pendingCount--;',
     tests: [steps],
   },
   {
     name: 'steps-enter-when-all-is-held',
     guarantee: 'a transaction commits only once a quorum holds each of its intents',
     file: round,
-    find: 'worst = result;',
-    replace: 'if (ledger === undefined) worst = result;',
+    find: 'overallResult = result;',
+    replace: 'if (ledger === undefined) overallResult = result;',
     tests: [steps],
   },
   {
@@ -92,7 +93,7 @@ export const transactionMutations: readonly Mutation[] = [
     name: 'steps-are-not-hidden',
     guarantee: 'a late plain write never replaces an intent, which would hide the transaction',
     file: 'src/core/consensus/acceptor.ts',
-    find: 'dotAfter(held.isIntent ? held.dot : dot)',
+    find: 'dotAfter(stored.isIntent ? stored.dot : dot)',
     replace: 'dotAfter(dot)',
     tests: ['src/storage/log-store-contract.test.ts'],
   },
@@ -100,8 +101,8 @@ export const transactionMutations: readonly Mutation[] = [
     name: 'steps-below-others-are-ended',
     guarantee: 'an update that finds a late plain write above an intent aborts the transaction first',
     file: 'src/replica/consensus/paxos-phases.ts',
-    find: 'const intentBelow = value?.agreed === true ? undefined : intent;',
-    replace: 'const intentBelow = undefined as StoredRecord | undefined;',
+    find: 'const shadowedIntent = value?.agreed === true ? undefined : intent;',
+    replace: 'const shadowedIntent = undefined as StoredRecord | undefined;',
     tests: ['src/replica/consensus/paxos-phases.test.ts'],
   },
   {
@@ -148,8 +149,8 @@ export const transactionMutations: readonly Mutation[] = [
     name: 'steps-remember-wanted-keys',
     guarantee: 'a transaction that wants a key of another group never answers without it',
     file: 'src/replica/consensus/decide.ts',
-    find: '    const applying: Applying =',
-    replace: '    change.wanted = [];\n    const applying: Applying =',
+    find: '    const applying: ApplyContext =',
+    replace: '    update.missingKeys = [];\n    const applying: ApplyContext =',
     tests: [steps],
   },
   {
@@ -165,7 +166,7 @@ export const transactionMutations: readonly Mutation[] = [
     guarantee:
       'an update that its own node has refused meanwhile does not wait for a replica that is cut off',
     file: 'src/replica/consensus/accept-batch.ts',
-    find: 'if (!isHeld) this.#pressOthers(at);',
+    find: 'if (!isAccepted) this.#startRefusalGrace(index);',
     replace: '',
     tests: [steps],
   },
@@ -173,9 +174,9 @@ export const transactionMutations: readonly Mutation[] = [
     name: 'steps-wait-in-line',
     guarantee: 'a transaction on several busy keys runs before later ones',
     file: keyQueues,
-    find: 'if (!this.#isFirstInOthers(change, queues, queue, nowMs)) break;',
+    find: 'if (!this.#isFirstInOthers(update, queues, queue, nowMs)) break;',
     replace:
-      'if (queues.some(({ batch }) => batch?.hasBegun)) {\n          queue.waiting.push(...queue.waiting.splice(0, 1));\n          if (queue.waiting[0]?.records.length === 1) continue;\n          break;\n        }',
+      'if (queues.some(({ batch }) => batch?.isStarted)) {\n          queue.waiting.push(...queue.waiting.splice(0, 1));\n          if (queue.waiting[0]?.records.length === 1) continue;\n          break;\n        }',
     tests: ['src/replica/consensus/key-queues.test.ts'],
   },
   {
@@ -190,8 +191,8 @@ export const transactionMutations: readonly Mutation[] = [
     name: 'steps-are-found-again',
     guarantee: 'a repeated request finds its own transaction, also one that shared its round',
     file: 'src/replica/consensus/decide.ts',
-    find: 'for (const attempt of change.retryOf) {',
-    replace: 'for (const attempt of change.records.length > 1 ? [] : change.retryOf) {',
+    find: 'for (const attempt of update.retryOf) {',
+    replace: 'for (const attempt of update.records.length > 1 ? [] : update.retryOf) {',
     tests: [shared, steps],
   },
   {

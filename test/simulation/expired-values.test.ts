@@ -285,7 +285,7 @@ test('a round rewrites a stub as a tombstone, even if the clocks have been set b
     encodeRecord({ key, dot, value: bytes(value), expiresAtMs: 9_000 }, crc32, murmur3),
     crc32,
   );
-  const { content } = new KeyState({ newest, floorMs: 0 }, 2_000).write(murmurHash(key), {
+  const { content } = new KeyState({ newest, floorMs: 0 }, 2_000).buildContent(murmurHash(key), {
     ...dot,
     wallMs: 2_000,
   });

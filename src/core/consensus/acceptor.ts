@@ -14,24 +14,24 @@
 import { hlcCounterMax } from '../clock/hybrid-logical-clock.ts';
 import { reservedBallotAgainst } from '../record/reserved-ballots.ts';
 import { compareDots, type Dot } from '../record/dot.ts';
-import { isUpToBase, type Ancestor } from '../record/history.ts';
+import { isAtOrBeforeBase, type Ancestor } from '../record/history.ts';
 
 /** The fields of a version that the rules depend on. */
 export interface BallotVersion {
   /** The ballot of a consensus version, or the timestamp of a plain write. */
   readonly dot: Dot;
   /** True if the version was written through consensus. */
-  readonly agreed: boolean;
+  readonly isConsensus: boolean;
 }
 
-export interface HeldVersion extends BallotVersion {
+export interface StoredVersion extends BallotVersion {
   /** True for the write intent of a transaction. */
   readonly isIntent: boolean;
 }
 
 /** One replica's state for one key, including writes that are not yet on disk. */
 export interface AcceptorState {
-  readonly held: HeldVersion | undefined;
+  readonly stored: StoredVersion | undefined;
   /** The highest ballot promised, on disk or in memory. */
   readonly promised: Dot | undefined;
   /** Upper bound on the timestamps of ballots that were promised only in memory and lost in the last crash; 0 if there were none. */
@@ -69,20 +69,20 @@ export interface FastProposal {
 /**
  * Phase 1 (prepare): promises a ballot only if it is higher than the stored version and every other promise. A duplicate prepare succeeds.
  */
-export function judgePrepare(state: AcceptorState, ballot: Dot): Nack | undefined {
-  const { held, promised } = state;
-  if (held !== undefined && compareDots(ballot, held.dot) <= 0) return claimed(held.dot);
-  const reserved = reservedAgainst(held, ballot);
-  if (reserved !== undefined) return claimed(reserved);
-  if (promised !== undefined && compareDots(ballot, promised) < 0) return claimed(promised);
-  return mayHavePromised(state, ballot) ? lostPromise(state) : undefined;
+export function checkPrepare(state: AcceptorState, ballot: Dot): Nack | undefined {
+  const { stored, promised } = state;
+  if (stored !== undefined && compareDots(ballot, stored.dot) <= 0) return preempted(stored.dot);
+  const reserved = findReservedBallot(stored, ballot);
+  if (reserved !== undefined) return preempted(reserved);
+  if (promised !== undefined && compareDots(ballot, promised) < 0) return preempted(promised);
+  return mayHavePromised(state, ballot) ? lostPromiseNack(state) : undefined;
 }
 
 /** Phase 2 (accept): accepts a prepared ballot unless the replica has promised or stored a higher ballot. */
-export function judgeAccept(state: AcceptorState, ballot: Dot): Nack | undefined {
-  const version = { dot: ballot, agreed: true };
-  if (isAboveHeld(state, ballot) && mayHavePromised(state, ballot)) return lostPromise(state);
-  return belowPromise(state, ballot) ?? belowHeld(state, version);
+export function checkAccept(state: AcceptorState, ballot: Dot): Nack | undefined {
+  const version = { dot: ballot, isConsensus: true };
+  if (isAboveStored(state, ballot) && mayHavePromised(state, ballot)) return lostPromiseNack(state);
+  return nackIfBelowPromise(state, ballot) ?? nackIfBelowStored(state, version);
 }
 
 /**
@@ -90,28 +90,28 @@ export function judgeAccept(state: AcceptorState, ballot: Dot): Nack | undefined
  * therefore accepts only if a prepare would have revealed nothing new. It must hold no later version and no promise to another proposer,
  * and it must be certain that it has not purged a later tombstone.
  */
-export function judgeFastAccept(
+export function checkFastAccept(
   state: AcceptorState,
   { ballot, base, mayKeepAbsent = false }: FastProposal,
 ): Nack | undefined {
-  const { held } = state;
-  if (held !== undefined && compareDots(ballot, held.dot) === 0) return undefined;
-  const promise = standingPromise(state);
-  const isOfOthers =
-    promise !== undefined && compareDots(ballot, promise) !== 0 && !marksIntent(promise, held);
-  if (isOfOthers) return claimed(promise);
-  if (held !== undefined && !isUpToBase(held.dot, base)) return claimed(held.dot);
-  if (base !== undefined && mayBeForgotten(state, base)) return claimed(ballot);
-  if (base === undefined && mayKeepAbsent && state.cutoffMs > 0) return claimed(ballot);
-  const reserved = reservedAgainst(held, ballot);
-  return reserved === undefined ? judgeAccept(state, ballot) : claimed(reserved);
+  const { stored } = state;
+  if (stored !== undefined && compareDots(ballot, stored.dot) === 0) return undefined;
+  const promise = activePromise(state);
+  const isForeignPromise =
+    promise !== undefined && compareDots(ballot, promise) !== 0 && !isIntentMarker(promise, stored);
+  if (isForeignPromise) return preempted(promise);
+  if (stored !== undefined && !isAtOrBeforeBase(stored.dot, base)) return preempted(stored.dot);
+  if (base !== undefined && mayBePurged(state, base)) return preempted(ballot);
+  if (base === undefined && mayKeepAbsent && state.cutoffMs > 0) return preempted(ballot);
+  const reserved = findReservedBallot(stored, ballot);
+  return reserved === undefined ? checkAccept(state, ballot) : preempted(reserved);
 }
 
 /** Accepts a plain write, whether new or replayed from a hint, only if the replica holds neither a promise nor a consensus version. */
-export function judgePlainWrite(state: AcceptorState): Nack | undefined {
-  const promise = standingPromise(state);
+export function checkPlainWrite(state: AcceptorState): Nack | undefined {
+  const promise = activePromise(state);
   if (promise !== undefined) return { code: 'AGREED', dot: promise };
-  return state.held?.agreed === true ? { code: 'AGREED', dot: state.held.dot } : undefined;
+  return state.stored?.isConsensus === true ? { code: 'AGREED', dot: state.stored.dot } : undefined;
 }
 
 /**
@@ -123,39 +123,39 @@ export function judgePlainWrite(state: AcceptorState): Nack | undefined {
  * A replica that is recovering lost data accepts the version in both cases. Waiting for a round could deadlock: the round might need this
  * replica's vote, and the replica cannot vote until it has received these versions.
  */
-export function judgeRepair(state: AcceptorState, version: BallotVersion): Nack | undefined {
-  const { held, floorMs } = state;
-  const { dot, agreed } = version;
-  if (!isAboveHeld(state, dot) || state.isRebuilding === true) return belowPromise(state, dot);
-  if (!agreed && held?.agreed === true && dot.wallMs > floorMs) {
+export function checkRepair(state: AcceptorState, version: BallotVersion): Nack | undefined {
+  const { stored, floorMs } = state;
+  const { dot, isConsensus } = version;
+  if (!isAboveStored(state, dot) || state.isRebuilding === true) return nackIfBelowPromise(state, dot);
+  if (!isConsensus && stored?.isConsensus === true && dot.wallMs > floorMs) {
     // For an intent, it is enough to promise the ballot just above the intent. The round that replaces the intent also resolves its
     // transaction.
-    const above = dotAfter(held.isIntent ? held.dot : dot);
-    return { ...claimed(reservedAgainst(held, dot) ?? above), needsRound: true };
+    const nextBallot = dotAfter(stored.isIntent ? stored.dot : dot);
+    return { ...preempted(findReservedBallot(stored, dot) ?? nextBallot), needsRound: true };
   }
-  if (agreed && mayHavePromised(state, dot)) return { ...claimed(dotAfter(dot)), needsRound: true };
-  return belowPromise(state, dot);
+  if (isConsensus && mayHavePromised(state, dot)) return { ...preempted(dotAfter(dot)), needsRound: true };
+  return nackIfBelowPromise(state, dot);
 }
 
 /** Checks a read's write-back, which is a repair whose acknowledgement counts towards a quorum. */
-export function judgeWriteBack(state: AcceptorState, version: BallotVersion): Nack | undefined {
-  return judgeRepair(state, version) ?? belowHeld(state, version);
+export function checkWriteBack(state: AcceptorState, version: BallotVersion): Nack | undefined {
+  return checkRepair(state, version) ?? nackIfBelowStored(state, version);
 }
 
 /** Whether a proposer may promise a ballot to itself and take the fast path. `base` is the dot of the local version that it builds on. */
-export function mayProposeFast({ held, promised }: AcceptorState, base: Dot | undefined): boolean {
-  if (held === undefined || base === undefined) return held === base && promised === undefined;
-  if (compareDots(held.dot, base) !== 0) return false;
-  return promised === undefined || compareDots(promised, held.dot) <= 0 || marksIntent(promised, held);
+export function canProposeFast({ stored, promised }: AcceptorState, base: Dot | undefined): boolean {
+  if (stored === undefined || base === undefined) return stored === base && promised === undefined;
+  if (compareDots(stored.dot, base) !== 0) return false;
+  return promised === undefined || compareDots(promised, stored.dot) <= 0 || isIntentMarker(promised, stored);
 }
 
 /** The state that decides whether a replica may vote in consensus on a partition. */
-export interface Standing {
+export interface VoterStatus {
   /**
    * True if the replica has lost no data in the partition, or has since been rebuilt. A rebuild finishes only after every ballot that the
    * replica may have promised has timed out.
    */
-  readonly vouches: boolean;
+  readonly isAuthoritative: boolean;
   /**
    * True if the replica is joining the partition. Such a replica may vote without knowing past promises. This is safe because every
    * decision also needs a quorum of the existing replicas until the new replica has all the data.
@@ -163,8 +163,8 @@ export interface Standing {
   readonly isPending: boolean;
 }
 
-export function mayVote({ vouches, isPending }: Standing): boolean {
-  return vouches || isPending;
+export function canVote({ isAuthoritative, isPending }: VoterStatus): boolean {
+  return isAuthoritative || isPending;
 }
 
 /** The lowest ballot above a version. A replica promises it when it stores an intent, so that a recovery round resolves the intent. */
@@ -176,55 +176,55 @@ export function dotAfter(dot: Dot): Dot {
  * Returns the promise if it is still in force. A promise ends when the replica stores a version with an equal or higher ballot, or when the
  * tombstone floor reaches the promised ballot.
  */
-function standingPromise(state: AcceptorState): Dot | undefined {
+function activePromise(state: AcceptorState): Dot | undefined {
   const { promised, floorMs } = state;
-  return promised !== undefined && promised.wallMs > floorMs && isAboveHeld(state, promised)
+  return promised !== undefined && promised.wallMs > floorMs && isAboveStored(state, promised)
     ? promised
     : undefined;
 }
 
-function belowPromise(state: AcceptorState, dot: Dot): Nack | undefined {
-  const promise = standingPromise(state);
-  const isHeld = state.held !== undefined && compareDots(dot, state.held.dot) === 0;
-  return promise !== undefined && !isHeld && compareDots(dot, promise) < 0 ? claimed(promise) : undefined;
+function nackIfBelowPromise(state: AcceptorState, dot: Dot): Nack | undefined {
+  const promise = activePromise(state);
+  const isStored = state.stored !== undefined && compareDots(dot, state.stored.dot) === 0;
+  return promise !== undefined && !isStored && compareDots(dot, promise) < 0 ? preempted(promise) : undefined;
 }
 
 /**
  * Refuses a version that is older than the stored version, unless both are plain writes. Acknowledging it would be unsafe under consensus,
  * because the later version might not include the earlier write.
  */
-function belowHeld({ held }: AcceptorState, { dot, agreed }: BallotVersion): Nack | undefined {
-  const isBelow = held !== undefined && compareDots(dot, held.dot) < 0;
-  return isBelow && (agreed || held.agreed) ? claimed(held.dot) : undefined;
+function nackIfBelowStored({ stored }: AcceptorState, { dot, isConsensus }: BallotVersion): Nack | undefined {
+  const isBelow = stored !== undefined && compareDots(dot, stored.dot) < 0;
+  return isBelow && (isConsensus || stored.isConsensus) ? preempted(stored.dot) : undefined;
 }
 
-function isAboveHeld({ held }: AcceptorState, dot: Dot): boolean {
-  return held === undefined || compareDots(dot, held.dot) > 0;
+function isAboveStored({ stored }: AcceptorState, dot: Dot): boolean {
+  return stored === undefined || compareDots(dot, stored.dot) > 0;
 }
 
 function mayHavePromised({ lostPromisesMs, floorMs }: AcceptorState, { wallMs }: Dot): boolean {
   return wallMs <= lostPromisesMs && wallMs > floorMs;
 }
 
-function lostPromise({ lostPromisesMs }: AcceptorState): Nack {
-  return claimed({ wallMs: lostPromisesMs, counter: 0, actor: '' });
+function lostPromiseNack({ lostPromisesMs }: AcceptorState): Nack {
+  return preempted({ wallMs: lostPromisesMs, counter: 0, actor: '' });
 }
 
 /** Whether a version has been evicted, or may have been replaced by a tombstone that this replica has since purged. */
-function mayBeForgotten({ held, floorMs, cutoffMs }: AcceptorState, { wallMs }: Ancestor): boolean {
-  return wallMs <= cutoffMs || (held === undefined && wallMs <= floorMs);
+function mayBePurged({ stored, floorMs, cutoffMs }: AcceptorState, { wallMs }: Ancestor): boolean {
+  return wallMs <= cutoffMs || (stored === undefined && wallMs <= floorMs);
 }
 
 /** compat(level 3): a consensus version reserves the next ballots for its proposer (reserved-ballots.ts). */
-function reservedAgainst(held: HeldVersion | undefined, dot: Dot): Dot | undefined {
-  return held?.agreed === true ? reservedBallotAgainst(dot, held.dot) : undefined;
+function findReservedBallot(stored: StoredVersion | undefined, dot: Dot): Dot | undefined {
+  return stored?.isConsensus === true ? reservedBallotAgainst(dot, stored.dot) : undefined;
 }
 
 /** Whether the promise exists only to trigger the recovery of an intent (see `dotAfter`). No proposer relies on such a promise. */
-function marksIntent(promise: Dot, held: HeldVersion | undefined): boolean {
-  return held?.isIntent === true && compareDots(promise, dotAfter(held.dot)) === 0;
+function isIntentMarker(promise: Dot, stored: StoredVersion | undefined): boolean {
+  return stored?.isIntent === true && compareDots(promise, dotAfter(stored.dot)) === 0;
 }
 
-function claimed(dot: Dot): Nack {
+function preempted(dot: Dot): Nack {
   return { code: 'CLAIMED', dot };
 }

@@ -8,7 +8,7 @@
 
 import { compareTimes } from '../clock/hybrid-logical-clock.ts';
 import { compareDots } from '../record/dot.ts';
-import { valueTime, writtenOf, type VersionWithHistory } from '../record/history.ts';
+import { valueTime, lastWriteTime, type VersionWithHistory } from '../record/history.ts';
 import type { LateVersion } from '../ring/homes.ts';
 
 /**
@@ -16,25 +16,25 @@ import type { LateVersion } from '../ring/homes.ts';
  * - `override`: it loses, and the key's value must be rewritten under a higher ballot, so that it also loses in the former home region.
  * - `superseded`: it loses, and the stored version already has the higher ballot.
  */
-export type FailoverFate = 'adopt' | 'override' | 'superseded';
+export type FailoverOutcome = 'adopt' | 'override' | 'superseded';
 
 /** `base` is this region's version of the key. */
-export function decideFailoverFate(
+export function decideFailoverOutcome(
   version: VersionWithHistory & { readonly isIntent: boolean },
   base: VersionWithHistory | undefined,
   { sinceMs, isPartOfTransaction }: Pick<LateVersion, 'sinceMs' | 'isPartOfTransaction'>,
-): FailoverFate {
-  const isDropped = isPartOfTransaction && (version.isIntent || !hasTransactionOf(base, version));
+): FailoverOutcome {
+  const isDropped = isPartOfTransaction && (version.isIntent || !includesLastTransaction(base, version));
   if (base === undefined) return isDropped ? 'override' : 'adopt';
-  const written = writtenOf(base);
-  const isCopy = compareTimes(written, valueTime(base)) < 0;
-  const isChangedHere = written.wallMs > sinceMs && !isCopy;
-  if (!isDropped && !isChangedHere && compareTimes(writtenOf(version), written) > 0) return 'adopt';
+  const writeTime = lastWriteTime(base);
+  const isCopy = compareTimes(writeTime, valueTime(base)) < 0;
+  const isChangedLocally = writeTime.wallMs > sinceMs && !isCopy;
+  if (!isDropped && !isChangedLocally && compareTimes(lastWriteTime(version), writeTime) > 0) return 'adopt';
   return compareDots(base, version) >= 0 ? 'superseded' : 'override';
 }
 
 /** Whether `base` already includes the last multi-key transaction in the history of `version`. */
-function hasTransactionOf(base: VersionWithHistory | undefined, version: VersionWithHistory): boolean {
+function includesLastTransaction(base: VersionWithHistory | undefined, version: VersionWithHistory): boolean {
   const [known, last] = [base?.history?.lastTransaction, version.history?.lastTransaction];
   return known !== undefined && last !== undefined && compareTimes(known, last) >= 0;
 }

@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
 import type { Dot } from '../record/dot.ts';
-import { fateOf, historyAfter, writtenOf, type VersionWithHistory } from '../record/history.ts';
+import { determineOutcome, nextHistory, lastWriteTime, type VersionWithHistory } from '../record/history.ts';
 import { adoptLateWrite } from './late-write.ts';
 
 const dotAt = (wallMs: number): Dot => ({ wallMs, counter: 0, actor: 'n1.a' });
 
 function after(base: VersionWithHistory | undefined, wallMs: number, repeats = false): VersionWithHistory {
-  return { ...dotAt(wallMs), history: historyAfter(base, repeats) };
+  return { ...dotAt(wallMs), history: nextHistory(base, repeats) };
 }
 
 function adopt(
@@ -30,10 +30,10 @@ test('a late write is compared with the last write of a client, not with the bal
 
 test('an adopted write keeps its timestamp, and its coordinator finds it in the history', () => {
   const chosen = after(adopt(rewritten, 20), 40, true);
-  assert.equal(writtenOf(chosen).wallMs, 20);
+  assert.equal(lastWriteTime(chosen).wallMs, 20);
   assert.equal(adopt(chosen, 20), undefined);
   assert.deepEqual(
-    [5, 10, 15, 20, 25].map((wallMs) => fateOf(dotAt(wallMs), after(chosen, 50), 0)),
+    [5, 10, 15, 20, 25].map((wallMs) => determineOutcome(dotAt(wallMs), after(chosen, 50), 0)),
     ['took-effect', 'took-effect', 'never', 'took-effect', 'never'],
   );
 });
@@ -47,15 +47,15 @@ test('a write below the floor is never adopted, and a write below the cutoff onl
 
 test('a delete wins over later updates of the expiry, which stay in the history', () => {
   const value = after(undefined, 10);
-  const expired = { ...dotAt(30), history: { ...historyAfter(value), valueWritten: writtenOf(value) } };
+  const expired = { ...dotAt(30), history: { ...nextHistory(value), valueWritten: lastWriteTime(value) } };
   for (const base of [expired, after(expired, 40, true)]) {
     assert.equal(adopt(base, 20), undefined);
     assert.equal(adopt(base, 10, { tombstone: true }), undefined);
     const chosen = after(adopt(base, 20, { tombstone: true }), 50, true);
-    assert.equal(writtenOf(chosen).wallMs, 30);
+    assert.equal(lastWriteTime(chosen).wallMs, 30);
     assert.equal(adopt(chosen, 20, { tombstone: true }), undefined);
     assert.deepEqual(
-      [10, 20, 25, 30].map((wallMs) => fateOf(dotAt(wallMs), chosen, 0)),
+      [10, 20, 25, 30].map((wallMs) => determineOutcome(dotAt(wallMs), chosen, 0)),
       ['took-effect', 'took-effect', 'never', 'took-effect'],
     );
   }

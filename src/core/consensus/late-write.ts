@@ -11,10 +11,10 @@ import { compareTimes } from '../clock/hybrid-logical-clock.ts';
 import type { Dot } from '../record/dot.ts';
 import { writtenTime } from '../record/former-dot.ts';
 import {
-  ancestorOf,
+  toAncestor,
   ancestorsMax,
-  historyAfter,
-  writtenOf,
+  nextHistory,
+  lastWriteTime,
   type Ancestor,
   type History,
   type VersionWithHistory,
@@ -26,7 +26,7 @@ export interface LateWrite {
 }
 
 /** The combined replies of a prepare quorum. */
-export interface Prepared {
+export interface PrepareResult {
   /** The version with the highest ballot; undefined if the key is absent or evicted. */
   readonly base: VersionWithHistory | undefined;
   /**
@@ -43,29 +43,29 @@ export interface Prepared {
 
 /** Returns the version id and history under which the round adopts the late write; undefined if the write is superseded. */
 export function adoptLateWrite(
-  late: LateWrite,
-  { base, floorMs, cutoffMs }: Prepared,
+  lateWrite: LateWrite,
+  { base, floorMs, cutoffMs }: PrepareResult,
 ): { readonly dot: Dot; readonly history: History } | undefined {
-  const { dot } = late;
+  const { dot } = lateWrite;
   if (dot.wallMs <= floorMs || (base === undefined && dot.wallMs <= cutoffMs)) return undefined;
-  const { ancestors, isWhole, lastTransaction } = historyAfter(base);
+  const { ancestors, isComplete, lastTransaction } = nextHistory(base);
   const written = writtenTime(dot);
-  if (base === undefined || compareTimes(written, writtenOf(base)) > 0) {
+  if (base === undefined || compareTimes(written, lastWriteTime(base)) > 0) {
     const earlier = ancestors.filter((ancestor) => compareTimes(ancestor, dot) < 0);
-    return { dot, history: { ancestors: earlier, isWhole, repeats: false, written, lastTransaction } };
+    return { dot, history: { ancestors: earlier, isComplete, isRewrite: false, written, lastTransaction } };
   }
   const valueWritten = base.history?.valueWritten;
-  if (!late.tombstone || valueWritten === undefined || compareTimes(written, valueWritten) <= 0)
+  if (!lateWrite.tombstone || valueWritten === undefined || compareTimes(written, valueWritten) <= 0)
     return undefined;
   // After this late delete was issued, clients changed only the key's expiry. An expiry update has no effect on a deleted key, so the
   // delete still applies. Keep the expiry updates in the history so that they are not retried, and keep `written` so that it never
   // decreases.
-  const older = withAncestor(ancestors.slice(1), ancestorOf(dot), isWhole);
+  const older = insertAncestor(ancestors.slice(1), toAncestor(dot), isComplete);
   const history = {
     ancestors: older.slice(0, ancestorsMax),
-    isWhole: isWhole && older.length <= ancestorsMax,
-    repeats: false,
-    written: writtenOf(base),
+    isComplete: isComplete && older.length <= ancestorsMax,
+    isRewrite: false,
+    written: lastWriteTime(base),
     lastTransaction,
   };
   return { dot: { wallMs: base.wallMs, counter: base.counter, actor: base.actor }, history };
@@ -75,12 +75,12 @@ export function adoptLateWrite(
  * Inserts an ancestor in timestamp order. If the history is truncated, an ancestor older than all its entries is left out, because a
  * history must have no gaps.
  */
-function withAncestor(
+function insertAncestor(
   ancestors: readonly Ancestor[],
   added: Ancestor,
-  isWhole: boolean,
+  isComplete: boolean,
 ): readonly Ancestor[] {
   const at = ancestors.findIndex((ancestor) => compareTimes(ancestor, added) < 0);
   if (at >= 0) return ancestors.toSpliced(at, 0, added);
-  return isWhole ? [...ancestors, added] : ancestors;
+  return isComplete ? [...ancestors, added] : ancestors;
 }

@@ -6,7 +6,7 @@ import fc from 'fast-check';
 import { crc32 } from '../bytes/crc32.ts';
 import { copyHistoryAfter } from './copied-history.ts';
 import { hideFields } from './hidden-fields.ts';
-import { ancestorsMax, historyAfter, longAncestorsMax, type History } from './history.ts';
+import { ancestorsMax, nextHistory, extendedAncestorsMax, type History } from './history.ts';
 import { encodeRecord, type StoredRecord } from './record.ts';
 import { murmur3 } from '../ring/partitioner.ts';
 
@@ -16,7 +16,7 @@ const versions = fc.array(
   fc.record({
     afterMs: fc.constantFrom(1, 20, 300),
     actor: fc.constantFrom('n1.a', 'n2.b'),
-    limit: fc.constantFrom(ancestorsMax, longAncestorsMax, 'contended', 'uncontended'),
+    limit: fc.constantFrom(ancestorsMax, extendedAncestorsMax, 'contended', 'uncontended'),
     kind: fc.oneof(
       { weight: 30, arbitrary: fc.constant('update') },
       { weight: 1, arbitrary: fc.constantFrom('plain', 'rewrite', 'tagged', 'hidden') },
@@ -38,9 +38,9 @@ test('a copied history is encoded exactly like a decoded one', () => {
       const copied = base && copyHistoryAfter(base, limit);
       if (copied !== undefined) {
         copies++;
-        assert.deepEqual(encode(copied).bytes, encode(historyAfter(base, false, limit)).bytes);
+        assert.deepEqual(encode(copied).bytes, encode(nextHistory(base, false, limit)).bytes);
       }
-      const history = historyAfter(base, kind === 'rewrite', limit);
+      const history = nextHistory(base, kind === 'rewrite', limit);
       const tagged = { ...history, lastTransaction: dot };
       const hidden = hideFields(tagged, ancestorsMax);
       base = encode({ update: history, rewrite: history, plain: undefined, tagged, hidden }[kind]);

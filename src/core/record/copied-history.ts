@@ -1,16 +1,16 @@
 /**
  * Builds the history of a version's successor by copying the encoded ancestors. Decoding them would allocate more than the rest of a small
- * update. The encoded result equals that of `historyAfter`, which handles every case that is not a plain copy.
+ * update. The encoded result equals that of `nextHistory`, which handles every case that is not a plain copy.
  */
 
 import { readUint16, readUint48 } from '../bytes/bytes.ts';
 import { attemptMsMax } from './hidden-fields.ts';
-import { ancestorOf, ancestorsMax, isRecent, type History, type Proposal } from './history.ts';
+import { toAncestor, ancestorsMax, isRecent, type History, type Proposal } from './history.ts';
 import { ancestorBytes, repeatsFlag, versionField, wholeFlag, type StoredRecord } from './record.ts';
 
 /**
  * Returns the history of a successor that changes the value. It can only be passed to `encodeRecord`. Returns undefined if `base` has no
- * ancestors, is a rewrite or has tagged fields, or if the history may have to grow. `limit` is as in `historyAfter`.
+ * ancestors, is a rewrite or has tagged fields, or if the history may have to grow. `limit` is as in `nextHistory`.
  */
 export function copyHistoryAfter(base: StoredRecord, limit: number | Proposal): History | undefined {
   const { source, versionStart, baseStart: start } = base;
@@ -26,9 +26,9 @@ export function copyHistoryAfter(base: StoredRecord, limit: number | Proposal): 
   }
   const countMax = typeof limit === 'number' ? limit : ancestorsMax;
   return {
-    ancestors: [ancestorOf(base)],
+    ancestors: [toAncestor(base)],
     encodedAncestors: { source, start, end: start + Math.min(count, countMax - 1) * ancestorBytes },
-    isWhole: (flags & wholeFlag) !== 0 && count < countMax,
-    repeats: false,
+    isComplete: (flags & wholeFlag) !== 0 && count < countMax,
+    isRewrite: false,
   };
 }

@@ -24,8 +24,8 @@ const history = fc.record({
     time.map((each) => ({ ...each, actorSum: 77 })),
     { minLength: 1, maxLength: 5 },
   ),
-  isWhole: fc.boolean(),
-  repeats: fc.constant(false),
+  isComplete: fc.boolean(),
+  isRewrite: fc.constant(false),
   written: fc.option(time, { nil: undefined }),
   valueWritten: fc.option(time, { nil: undefined }),
 });
@@ -72,7 +72,7 @@ test('a stub reads as absent even on a clock that has not reached its expiry', (
 test('a corrupt record, a B+tree and a tiny value get no stub', () => {
   const corrupt = encodeRecord({ key, dot, value, expiresAtMs: 9_000 }, crc32, murmur3);
   corrupt.version.value[3] = 8;
-  const root = { history: { ancestors: [], isWhole: true, repeats: false }, isTree: true };
+  const root = { history: { ancestors: [], isComplete: true, isRewrite: false }, isTree: true };
   const tree = encodeRecord({ key, dot, value, expiresAtMs: 9_000, ...root }, crc32, murmur3);
   const tiny = encodeRecord({ key, dot, value: Uint8Array.of(1), expiresAtMs: 9_000 }, crc32, murmur3);
   for (const record of [corrupt, tree, tiny]) assert.equal(stubOf(record, crc32), undefined);

@@ -19,18 +19,18 @@ const encoder = new TextEncoder();
 
 /** Encodes the fields as fake ancestors, keeping at most `countMax` ancestors in total. `valueWritten` is dropped. */
 export function hideFields(history: History, countMax: number): History {
-  const { repeats, written, lastTransaction } = history;
+  const { isRewrite, written, lastTransaction } = history;
   const [newest, ...older] = history.ancestors;
   const ancestors = newest === undefined ? [] : [newest];
   const isImplied =
-    repeats && written !== undefined && newest !== undefined && compareTimes(written, newest) === 0;
+    isRewrite && written !== undefined && newest !== undefined && compareTimes(written, newest) === 0;
   if (written !== undefined && !isImplied)
     ancestors.push({ ...fromTheEnd(written), actorSum: markOf(newest) });
   if (lastTransaction !== undefined)
     ancestors.push({ ...fromTheEnd(lastTransaction), actorSum: transactionMark });
   ancestors.push(...older);
-  const isWhole = history.isWhole && ancestors.length <= countMax;
-  return { ancestors: ancestors.slice(0, countMax), isWhole, repeats };
+  const isWhole = history.isComplete && ancestors.length <= countMax;
+  return { ancestors: ancestors.slice(0, countMax), isComplete: isWhole, isRewrite };
 }
 
 /** Turns the fake ancestors of a stored history into fields. */

@@ -5,12 +5,12 @@ import { crc32 } from '../bytes/crc32.ts';
 import type { Dot } from './dot.ts';
 import {
   ancestorsMax,
-  fateOf,
-  historyAfter,
+  determineOutcome,
+  nextHistory,
   isPlainValue,
-  isValueOf,
-  longAncestorsMax,
-  writtenOf,
+  hasValueOf,
+  extendedAncestorsMax,
+  lastWriteTime,
 } from './history.ts';
 import { decodeRecord, encodeRecord, type StoredRecord } from './record.ts';
 import { murmur3 } from '../ring/partitioner.ts';
@@ -25,42 +25,42 @@ function dotAt(wallMs: number, actor = 'n1.a'): Dot {
 function line(stamps: readonly number[], held?: StoredRecord): StoredRecord | undefined {
   return stamps.reduce<StoredRecord | undefined>(
     (before, wallMs) =>
-      encodeRecord({ key, dot: dotAt(wallMs), history: historyAfter(before) }, crc32, murmur3),
+      encodeRecord({ key, dot: dotAt(wallMs), history: nextHistory(before) }, crc32, murmur3),
     held,
   );
 }
 
 test('an attempt is either in the chain of versions, or never took effect', () => {
   const held = line([10, 20, 30, 40]);
-  const fates = [5, 10, 15, 30, 35, 40, 45].map((wallMs) => fateOf(dotAt(wallMs), held, 0));
+  const fates = [5, 10, 15, 30, 35, 40, 45].map((wallMs) => determineOutcome(dotAt(wallMs), held, 0));
   assert.deepEqual(fates, ['never', 'took-effect', 'never', 'took-effect', 'never', 'took-effect', 'never']);
   // Equal time, but another writer.
-  assert.equal(fateOf(dotAt(30, 'n2.b'), held, 0), 'never');
+  assert.equal(determineOutcome(dotAt(30, 'n2.b'), held, 0), 'never');
 });
 
 test('the fate of an attempt older than all listed ancestors is unknown', () => {
   const stamps = Array.from({ length: ancestorsMax + 3 }, (_, index) => 100 + index);
   const held = line(stamps);
   assert.equal(held?.history?.ancestors.length, ancestorsMax);
-  assert.equal(fateOf(dotAt(100), held, 0), 'unknown');
-  assert.equal(fateOf(dotAt(102), held, 0), 'took-effect');
+  assert.equal(determineOutcome(dotAt(100), held, 0), 'unknown');
+  assert.equal(determineOutcome(dotAt(102), held, 0), 'took-effect');
   const plain = encodeRecord({ key, dot: dotAt(50) }, crc32, murmur3);
-  assert.equal(fateOf(dotAt(40), plain, 0), 'unknown');
-  assert.equal(fateOf(dotAt(40), line([60], plain), 0), 'unknown');
-  assert.equal(fateOf(dotAt(55), line([60], plain), 0), 'never');
+  assert.equal(determineOutcome(dotAt(40), plain, 0), 'unknown');
+  assert.equal(determineOutcome(dotAt(40), line([60], plain), 0), 'unknown');
+  assert.equal(determineOutcome(dotAt(55), line([60], plain), 0), 'never');
 });
 
 test('a value from a plain write is recognizable as such until an atomic update', () => {
   const plain = encodeRecord({ key, dot: dotAt(50) }, crc32, murmur3);
   const repeated = [60, 70].reduce(
     (held, wallMs) =>
-      encodeRecord({ key, dot: dotAt(wallMs), history: historyAfter(held, true) }, crc32, murmur3),
+      encodeRecord({ key, dot: dotAt(wallMs), history: nextHistory(held, true) }, crc32, murmur3),
     plain,
   );
   assert.deepEqual([plain, repeated].map(isPlainValue), [true, true]);
   const changed = line([80], repeated) ?? plain;
   const changedAndRepeated = encodeRecord(
-    { key, dot: dotAt(90), history: historyAfter(changed, true) },
+    { key, dot: dotAt(90), history: nextHistory(changed, true) },
     crc32,
     murmur3,
   );
@@ -68,32 +68,32 @@ test('a value from a plain write is recognizable as such until an atomic update'
 });
 
 test('a tree lists more ancestors, and they survive encoding', () => {
-  const stamps = Array.from({ length: longAncestorsMax + 3 }, (_, index) => 100 + index);
+  const stamps = Array.from({ length: extendedAncestorsMax + 3 }, (_, index) => 100 + index);
   const held = stamps.reduce<StoredRecord | undefined>((before, wallMs) => {
-    const history = historyAfter(before, false, longAncestorsMax);
+    const history = nextHistory(before, false, extendedAncestorsMax);
     return decodeRecord(
       encodeRecord({ key, dot: dotAt(wallMs), history, isTree: true }, crc32, murmur3).bytes,
       murmur3,
     );
   }, undefined);
   assert.deepEqual(
-    [101, 102].map((wallMs) => fateOf(dotAt(wallMs), held, 0)),
+    [101, 102].map((wallMs) => determineOutcome(dotAt(wallMs), held, 0)),
     ['unknown', 'took-effect'],
   );
 });
 
 test('the fate of an attempt below the tombstone floor is unknown', () => {
-  assert.equal(fateOf(dotAt(10), undefined, 0), 'never');
-  assert.equal(fateOf(dotAt(10), undefined, 10), 'unknown');
-  assert.equal(fateOf(dotAt(10), line([20]), 10), 'unknown');
-  assert.equal(fateOf(dotAt(15), line([20]), 10), 'never');
+  assert.equal(determineOutcome(dotAt(10), undefined, 0), 'never');
+  assert.equal(determineOutcome(dotAt(10), undefined, 10), 'unknown');
+  assert.equal(determineOutcome(dotAt(10), line([20]), 10), 'unknown');
+  assert.equal(determineOutcome(dotAt(15), line([20]), 10), 'never');
 });
 
 /** The record after a rewrite under each of these ballots. */
 function repeated(held: StoredRecord | undefined, stamps: readonly number[]): StoredRecord {
   const last = stamps.reduce<StoredRecord | undefined>(
     (before, wallMs) =>
-      encodeRecord({ key, dot: dotAt(wallMs), history: historyAfter(before, true) }, crc32, murmur3),
+      encodeRecord({ key, dot: dotAt(wallMs), history: nextHistory(before, true) }, crc32, murmur3),
     held,
   );
   return last ?? assert.fail();
@@ -103,26 +103,26 @@ test('a rewritten value still matches the version that a client saw, however oft
   const first = line([10, 20]);
   for (const stamps of [[30], [30, 40], [30, 40, 50, 60, 70, 80, 90]]) {
     const held = repeated(first, stamps);
-    assert.equal(isValueOf(held, dotAt(20)), true);
-    assert.equal(isValueOf(held, dotAt(stamps.at(-1) ?? 0)), true);
-    assert.equal(isValueOf(held, dotAt(10)), false);
-    assert.equal(isValueOf(held, dotAt(20, 'n2.b')), false);
+    assert.equal(hasValueOf(held, dotAt(20)), true);
+    assert.equal(hasValueOf(held, dotAt(stamps.at(-1) ?? 0)), true);
+    assert.equal(hasValueOf(held, dotAt(10)), false);
+    assert.equal(hasValueOf(held, dotAt(20, 'n2.b')), false);
     const changed = line([100], held);
     assert.equal(changed?.history?.ancestors.length, 3);
     for (const wallMs of [20, ...stamps]) {
-      assert.equal(isValueOf(changed ?? assert.fail(), dotAt(wallMs)), false);
+      assert.equal(hasValueOf(changed ?? assert.fail(), dotAt(wallMs)), false);
     }
-    assert.equal(fateOf(dotAt(20), changed, 0), 'took-effect');
+    assert.equal(determineOutcome(dotAt(20), changed, 0), 'took-effect');
   }
 });
 
 test('a value that was read under the dot of a rewrite still matches after further rewrites', () => {
   const held = repeated(line([10, 20]), [30, 40, 50, 60, 70]);
-  for (const wallMs of [20, 30, 40, 50, 60, 70]) assert.equal(isValueOf(held, dotAt(wallMs)), true);
+  for (const wallMs of [20, 30, 40, 50, 60, 70]) assert.equal(hasValueOf(held, dotAt(wallMs)), true);
   // The replicas skipped these attempts, so no client ever saw this value under their dots.
   for (const wallMs of [15, 25, 35, 65]) {
-    assert.equal(isValueOf(held, dotAt(wallMs)), false);
-    assert.equal(fateOf(dotAt(wallMs), held, 0), 'never');
+    assert.equal(hasValueOf(held, dotAt(wallMs)), false);
+    assert.equal(determineOutcome(dotAt(wallMs), held, 0), 'never');
   }
 });
 
@@ -131,7 +131,7 @@ test('rewrites leave half of the history for earlier versions', () => {
   const held = repeated(line(stamps), [30, 40, 50, 60, 70, 80, 90]);
   assert.equal(held.history?.ancestors.length, ancestorsMax);
   assert.deepEqual(
-    [14, 17].map((wallMs) => fateOf(dotAt(wallMs), held, 0)),
+    [14, 17].map((wallMs) => determineOutcome(dotAt(wallMs), held, 0)),
     ['took-effect', 'took-effect'],
   );
 });
@@ -139,15 +139,15 @@ test('rewrites leave half of the history for earlier versions', () => {
 test('an imported value reports when it was first written, until it is updated', () => {
   const written = { wallMs: 5, counter: 3 };
   for (const held of [line([10, 20]), undefined]) {
-    const history = { ...historyAfter(held), written };
+    const history = { ...nextHistory(held), written };
     const brought = encodeRecord({ key, dot: dotAt(30), history }, crc32, murmur3);
-    assert.deepEqual(writtenOf(brought), written);
-    assert.deepEqual(writtenOf(repeated(brought, [40, 50, 60])), written);
-    assert.equal(isValueOf(repeated(brought, [40, 50]), dotAt(5)), false);
+    assert.deepEqual(lastWriteTime(brought), written);
+    assert.deepEqual(lastWriteTime(repeated(brought, [40, 50, 60])), written);
+    assert.equal(hasValueOf(repeated(brought, [40, 50]), dotAt(5)), false);
     const changed = line([70], repeated(brought, [40, 50])) ?? assert.fail();
-    assert.equal(writtenOf(changed).wallMs, 70);
+    assert.equal(lastWriteTime(changed).wallMs, 70);
     assert.deepEqual(
-      [5, 20, 30, 35].map((wallMs) => fateOf(dotAt(wallMs), changed, 0)),
+      [5, 20, 30, 35].map((wallMs) => determineOutcome(dotAt(wallMs), changed, 0)),
       ['never', held === undefined ? 'never' : 'took-effect', 'took-effect', 'never'],
     );
   }
@@ -156,18 +156,18 @@ test('an imported value reports when it was first written, until it is updated',
 test('a value names the last multi-key transaction that it depends on, however many updates follow', () => {
   const transaction = { wallMs: 20, counter: 3 };
   const first = line([10]);
-  const history = { ...historyAfter(first), lastTransaction: transaction };
+  const history = { ...nextHistory(first), lastTransaction: transaction };
   const held = encodeRecord({ key, dot: dotAt(20), history }, crc32, murmur3);
   const later = line(
     Array.from({ length: 2 * ancestorsMax }, (_, index) => 30 + index),
     held,
   );
   const repeated =
-    later && encodeRecord({ key, dot: dotAt(90), history: historyAfter(later, true) }, crc32, murmur3);
+    later && encodeRecord({ key, dot: dotAt(90), history: nextHistory(later, true) }, crc32, murmur3);
   assert.deepEqual(
     [first, held, later, repeated].map((record) => record?.history?.lastTransaction),
     [undefined, transaction, transaction, transaction],
   );
-  assert.equal(fateOf(dotAt(10), held, 0), 'took-effect');
-  assert.equal(writtenOf(held).wallMs, 20);
+  assert.equal(determineOutcome(dotAt(10), held, 0), 'took-effect');
+  assert.equal(lastWriteTime(held).wallMs, 20);
 });

@@ -23,7 +23,7 @@ export interface Ancestor extends HlcTime {
 
 export interface History extends TaggedFields {
   /**
-   * The ancestors: at most `ancestorsMax`, or `longAncestorsMax` if the value is a B+tree or the key is contended. In a rewrite, the first
+   * The ancestors: at most `ancestorsMax`, or `extendedAncestorsMax` if the value is a B+tree or the key is contended. In a rewrite, the first
    * entry is the version that originally wrote the value. Earlier rewrites of that value follow, newest first, because a client may have
    * read the value under any of their dots. Unlike real ancestors, these rewrites have later timestamps than the first entry.
    */
@@ -31,12 +31,12 @@ export interface History extends TaggedFields {
   /** Older ancestors that follow `ancestors`, still encoded. Only `copyHistoryAfter` sets them. */
   readonly encodedAncestors?: ByteRange;
   /** True if the list is complete, meaning that its oldest ancestor had no predecessor. */
-  readonly isWhole: boolean;
+  readonly isComplete: boolean;
   /**
    * True if the version is a rewrite: it repeats the value of its first ancestor, for example after a failed conditional write. A rewrite
    * is not a new link in the chain, since clients see the same value as before.
    */
-  readonly repeats: boolean;
+  readonly isRewrite: boolean;
 }
 
 /** A version's dot and history. Only consensus versions have a history. */
@@ -49,11 +49,11 @@ export const ancestorsMax = 8;
  * Maximum number of ancestors if the value is a B+tree, which may hold a whole group of keys, or if several nodes contend for the key. The
  * limit is higher because more versions can be written before a coordinator checks the outcome of its attempt.
  */
-export const longAncestorsMax = 64;
+export const extendedAncestorsMax = 64;
 /** A contended key keeps the ancestors of this period. A coordinator checks the outcome of its attempt within a few round trips. */
 const contendedMs = 250;
 /** Maximum number of rewrites in a history. More would displace the ancestors that show whether a write took effect. */
-const repetitionsMax = 4;
+const rewritesMax = 4;
 
 const encoder = new TextEncoder();
 
@@ -62,7 +62,7 @@ const actorSums = new Map<string, number>();
 const actorSumsMax = 1_024;
 
 /** The CRC-32 that represents an actor in histories. */
-export function sumOfActor(actor: string): number {
+export function actorChecksum(actor: string): number {
   let sum = actorSums.get(actor);
   if (sum === undefined) {
     if (actorSums.size >= actorSumsMax) actorSums.clear();
@@ -71,8 +71,8 @@ export function sumOfActor(actor: string): number {
   return sum;
 }
 
-export function ancestorOf({ wallMs, counter, actor }: Dot): Ancestor {
-  return { wallMs, counter, actorSum: sumOfActor(actor) };
+export function toAncestor({ wallMs, counter, actor }: Dot): Ancestor {
+  return { wallMs, counter, actorSum: actorChecksum(actor) };
 }
 
 /**
@@ -82,11 +82,11 @@ export function ancestorOf({ wallMs, counter, actor }: Dot): Ancestor {
  * Rewrites are caused by Paxos recovery, failed conditional writes, aborted transactions, transactions that only read the key, and reads
  * that protect a cached value from eviction.
  */
-export function writtenOf(version: VersionWithHistory): HlcTime {
+export function lastWriteTime(version: VersionWithHistory): HlcTime {
   const { history } = version;
   if (history === undefined) return writtenTime(version);
   // compat(level 4): at this level a rewrite has no `written` field, so use the timestamp of its first ancestor.
-  return history.written ?? (history.repeats ? history.ancestors[0] : undefined) ?? version;
+  return history.written ?? (history.isRewrite ? history.ancestors[0] : undefined) ?? version;
 }
 
 /**
@@ -97,42 +97,42 @@ export interface WriteTimes extends Pick<TaggedFields, 'valueWritten'> {
   readonly written: HlcTime;
 }
 
-export function writeTimesOf(version: VersionWithHistory): WriteTimes {
-  return { written: writtenOf(version), valueWritten: version.history?.valueWritten };
+export function getWriteTimes(version: VersionWithHistory): WriteTimes {
+  return { written: lastWriteTime(version), valueWritten: version.history?.valueWritten };
 }
 
 /**
- * Builds the history for the successor of `held`, the stored version. `repeats` is true if the successor is a rewrite. If `held` is
+ * Builds the history for the successor of `stored`, the stored version. `isRewrite` is true if the successor is a rewrite. If `stored` is
  * unreadable, the result is an empty history that is marked incomplete. `limit` is the maximum number of ancestors, or a proposal whose
  * history may grow under contention.
  */
-export function historyAfter(
-  held: VersionWithHistory | 'unreadable' | undefined,
-  repeats = false,
+export function nextHistory(
+  stored: VersionWithHistory | 'unreadable' | undefined,
+  isRewrite = false,
   limit: number | Proposal = ancestorsMax,
 ): History {
-  if (held === undefined || held === 'unreadable')
-    return { ancestors: [], isWhole: held === undefined, repeats: false };
+  if (stored === undefined || stored === 'unreadable')
+    return { ancestors: [], isComplete: stored === undefined, isRewrite: false };
   // Read `history` only once, since each access decodes it.
-  const { history, wallMs, counter, actor } = held;
-  const { repetitions, chain } = partsOf(history);
-  const repeatsAgain = repeats && history?.repeats === true;
-  const newest = repeatsAgain ? chain[0] : ancestorOf(held);
+  const { history, wallMs, counter, actor } = stored;
+  const { rewrites, chain } = splitAncestors(history);
+  const isRepeatedRewrite = isRewrite && history?.isRewrite === true;
+  const newest = isRepeatedRewrite ? chain[0] : toAncestor(stored);
   const ancestors: Ancestor[] = [];
   if (newest !== undefined) {
     ancestors.push(newest);
-    if (repeatsAgain) ancestors.push(ancestorOf(held), ...repetitions.slice(0, repetitionsMax - 1));
+    if (isRepeatedRewrite) ancestors.push(toAncestor(stored), ...rewrites.slice(0, rewritesMax - 1));
     for (const earlier of chain) if (earlier !== newest) ancestors.push(earlier);
   }
   const countMax = typeof limit === 'number' ? limit : countToKeep(ancestors, limit);
-  const isWhole = history?.isWhole === true && ancestors.length <= countMax;
+  const isComplete = history?.isComplete === true && ancestors.length <= countMax;
   if (ancestors.length > countMax) ancestors.length = countMax;
   return {
     ancestors,
-    isWhole,
-    repeats,
-    written: repeats ? writtenOf({ wallMs, counter, actor, history }) : undefined,
-    valueWritten: repeats ? history?.valueWritten : undefined,
+    isComplete,
+    isRewrite,
+    written: isRewrite ? lastWriteTime({ wallMs, counter, actor, history }) : undefined,
+    valueWritten: isRewrite ? history?.valueWritten : undefined,
     lastTransaction: history?.lastTransaction,
   };
 }
@@ -154,80 +154,85 @@ function countToKeep(ancestors: readonly Ancestor[], proposal: Proposal): number
   const { dot, isContended } = proposal;
   if (!isRecent(ancestors[ancestorsMax - 1]?.wallMs ?? 0, proposal)) return ancestorsMax;
   const recent = ancestors.filter(({ wallMs }) => isRecent(wallMs, proposal));
-  const own = sumOfActor(dot.actor);
-  if (!isContended && recent.every(({ actorSum }) => actorSum === own)) return ancestorsMax;
-  return Math.min(longAncestorsMax, recent.length + 1);
+  const ownChecksum = actorChecksum(dot.actor);
+  if (!isContended && recent.every(({ actorSum }) => actorSum === ownChecksum)) return ancestorsMax;
+  return Math.min(extendedAncestorsMax, recent.length + 1);
 }
 
-/** Splits the ancestors into the chain of real writes and the rewrites of the newest write (`repetitions`). */
-function partsOf(history: History | undefined): Record<'repetitions' | 'chain', readonly Ancestor[]> {
-  if (history === undefined) return { repetitions: [], chain: [] };
-  const { ancestors, repeats } = history;
+/** Splits the ancestors into the chain of real writes and the rewrites of the newest write (`rewrites`). */
+function splitAncestors(history: History | undefined): Record<'rewrites' | 'chain', readonly Ancestor[]> {
+  if (history === undefined) return { rewrites: [], chain: [] };
+  const { ancestors, isRewrite } = history;
   const newest = ancestors[0];
-  if (!repeats || newest === undefined) return { repetitions: [], chain: ancestors };
+  if (!isRewrite || newest === undefined) return { rewrites: [], chain: ancestors };
   const isInChain = (dot: Ancestor): boolean => compareTimes(dot, newest) <= 0;
-  return { repetitions: ancestors.filter((dot) => !isInChain(dot)), chain: ancestors.filter(isInChain) };
+  return { rewrites: ancestors.filter((dot) => !isInChain(dot)), chain: ancestors.filter(isInChain) };
 }
 
 /** Returns the base of a version: its immediate predecessor, or undefined if it has none. */
 export function baseOf({ history }: VersionWithHistory): Ancestor | undefined {
-  const { repetitions, chain } = partsOf(history);
-  return repetitions[0] ?? chain[0];
+  const { rewrites, chain } = splitAncestors(history);
+  return rewrites[0] ?? chain[0];
 }
 
-/** Whether `held` is `base` or an earlier version. */
-export function isUpToBase(held: Dot, base: Ancestor | undefined): boolean {
+/** Whether `stored` is `base` or an earlier version. */
+export function isAtOrBeforeBase(stored: Dot, base: Ancestor | undefined): boolean {
   if (base === undefined) return false;
-  const order = compareTimes(held, base);
-  return order < 0 || (order === 0 && isNamed(ancestorOf(held), base));
+  const order = compareTimes(stored, base);
+  return order < 0 || (order === 0 && isSameAncestor(toAncestor(stored), base));
 }
 
 /** Whether the value comes from a plain (non-consensus) write. Later rewrites of the value are ignored. */
 export function isPlainValue({ history }: VersionWithHistory): boolean {
   return (
-    history === undefined || (history.repeats && !history.isWhole && partsOf(history).chain.length === 1)
+    history === undefined ||
+    (history.isRewrite && !history.isComplete && splitAncestors(history).chain.length === 1)
   );
 }
 
 /** The timestamp at which the value was first written, ignoring later rewrites. */
-export function valueTime(held: VersionWithHistory): HlcTime {
-  const [first] = held.history?.repeats === true ? partsOf(held.history).chain : [];
-  return first ?? held;
+export function valueTime(stored: VersionWithHistory): HlcTime {
+  const [first] = stored.history?.isRewrite === true ? splitAncestors(stored.history).chain : [];
+  return first ?? stored;
 }
 
-/** Whether `dot` identifies `held` itself, or an earlier version whose value `held` has rewritten unchanged. */
-export function isValueOf(held: VersionWithHistory, dot: Dot): boolean {
-  if (compareDots(held, dot) === 0) return true;
-  if (held.history?.repeats !== true) return false;
-  const { repetitions, chain } = partsOf(held.history);
-  const seen = ancestorOf(dot);
-  return [...chain.slice(0, 1), ...repetitions].some((name) => isNamed(name, seen));
+/** Whether `dot` identifies `stored` itself, or an earlier version whose value `stored` has rewritten unchanged. */
+export function hasValueOf(stored: VersionWithHistory, dot: Dot): boolean {
+  if (compareDots(stored, dot) === 0) return true;
+  if (stored.history?.isRewrite !== true) return false;
+  const { rewrites, chain } = splitAncestors(stored.history);
+  const ancestor = toAncestor(dot);
+  return [...chain.slice(0, 1), ...rewrites].some((candidate) => isSameAncestor(candidate, ancestor));
 }
 
-function isNamed(left: Ancestor, right: Ancestor): boolean {
+function isSameAncestor(left: Ancestor, right: Ancestor): boolean {
   return compareTimes(left, right) === 0 && left.actorSum === right.actorSum;
 }
 
 /** The outcome of a write that received no reply. */
-export type Fate = 'took-effect' | 'never' | 'unknown';
+export type WriteOutcome = 'took-effect' | 'never' | 'unknown';
 
 /**
  * Determines the outcome of an attempted write from the history of the stored version. The replicas must already have promised a higher
  * ballot, so that the attempt can no longer be accepted. `floorMs` is the highest tombstone GC watermark among those replicas. Tombstones
  * at or below the watermark may have been purged.
  */
-export function fateOf(attempt: Dot, held: VersionWithHistory | undefined, floorMs: number): Fate {
-  const beforeAll: Fate = attempt.wallMs > floorMs ? 'never' : 'unknown';
-  if (held === undefined) return beforeAll;
-  const order = compareDots(attempt, held);
+export function determineOutcome(
+  attempt: Dot,
+  stored: VersionWithHistory | undefined,
+  floorMs: number,
+): WriteOutcome {
+  const outcomeIfOldest: WriteOutcome = attempt.wallMs > floorMs ? 'never' : 'unknown';
+  if (stored === undefined) return outcomeIfOldest;
+  const order = compareDots(attempt, stored);
   if (order >= 0) return order === 0 ? 'took-effect' : 'never';
-  const { history } = held;
+  const { history } = stored;
   // A non-consensus version does not record its predecessor.
   if (history === undefined) return 'unknown';
-  const named = ancestorOf(attempt);
-  const { chain } = partsOf(history);
-  if (chain.some((ancestor) => isNamed(ancestor, named))) return 'took-effect';
+  const attempted = toAncestor(attempt);
+  const { chain } = splitAncestors(history);
+  if (chain.some((ancestor) => isSameAncestor(ancestor, attempted))) return 'took-effect';
   const oldest = chain.at(-1);
-  if (oldest !== undefined && compareTimes(named, oldest) >= 0) return 'never';
-  return history.isWhole ? beforeAll : 'unknown';
+  if (oldest !== undefined && compareTimes(attempted, oldest) >= 0) return 'never';
+  return history.isComplete ? outcomeIfOldest : 'unknown';
 }

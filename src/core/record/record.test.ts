@@ -6,7 +6,7 @@ import { writeUint16, writeUint32 } from '../bytes/bytes.ts';
 import type { Checksum } from '../bytes/crc32.ts';
 import { StoreError } from '../errors.ts';
 import { limits } from '../limits.ts';
-import { longAncestorsMax } from './history.ts';
+import { extendedAncestorsMax } from './history.ts';
 import type { VersionFields } from './record-fields.ts';
 import {
   decodeRecord,
@@ -38,11 +38,11 @@ const ancestor = fc.record({
 });
 const history = fc
   .tuple(fc.array(ancestor, { maxLength: 8 }), fc.boolean(), fc.boolean(), fc.option(wallMs))
-  .map(([ancestors, isWhole, repeats, writtenMs]) => ({
+  .map(([ancestors, isComplete, isRewrite, writtenMs]) => ({
     ...(writtenMs === null ? {} : { written: { wallMs: writtenMs, counter: 1 } }),
     ancestors: ancestors.map((each) => ({ ...each })),
-    isWhole,
-    repeats,
+    isComplete,
+    isRewrite,
   }));
 // Only a consensus version can be a tree.
 const anyFields: fc.Arbitrary<Required<VersionFields>> = fc
@@ -170,9 +170,9 @@ test('a record with the largest fields fits into recordBytesMax', () => {
       contentType: 'x'.repeat(255),
       dot: { ...some.dot, actor: 'y'.repeat(255) },
       history: {
-        ancestors: Array.from({ length: longAncestorsMax }, () => ({ ...some.dot, actorSum: 1 })),
-        isWhole: false,
-        repeats: false,
+        ancestors: Array.from({ length: extendedAncestorsMax }, () => ({ ...some.dot, actorSum: 1 })),
+        isComplete: false,
+        isRewrite: false,
         written: some.dot,
         valueWritten: some.dot,
         lastTransaction: some.dot,

@@ -22,7 +22,7 @@ import type { HlcTime } from '../clock/hybrid-logical-clock.ts';
 export interface TaggedFields {
   /**
    * The time at which a client last wrote the key, if that differs from the version's own timestamp. This time is preserved when a Paxos
-   * round rewrites an unchanged value; see `writtenOf`.
+   * round rewrites an unchanged value; see `lastWriteTime`.
    */
   readonly written?: HlcTime | undefined;
   /** The time at which a client last wrote the value itself. Set if only the expiry has been updated since then. */

@@ -17,7 +17,7 @@ import type { Checksum } from '../bytes/crc32.ts';
 import { FieldReader, FieldWriter } from '../bytes/field-io.ts';
 import { StoreError } from '../errors.ts';
 import type { Dot } from './dot.ts';
-import { historyAfter } from './history.ts';
+import { nextHistory } from './history.ts';
 import { decodeRecord, encodeRecord, type StoredRecord } from './record.ts';
 import type { Token } from '../ring/token.ts';
 
@@ -49,8 +49,8 @@ export function encodeIntent(
   if (before !== undefined) writer.bytes(before.bytes);
   if (isChanged) writer.bytes(after.bytes);
   // The intent's history lists only the version that it replaces. Older ancestors are in the histories of the two images.
-  const { ancestors } = historyAfter(before && { ...before.version.dot, history: undefined });
-  const history = { ancestors, isWhole: false, repeats: false };
+  const { ancestors } = nextHistory(before && { ...before.version.dot, history: undefined });
+  const history = { ancestors, isComplete: false, isRewrite: false };
   return encodeRecord({ key, dot, value: writer.frame, history, isIntent: true }, checksum, token);
 }
 

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 
 import type { NodeId } from '../config.ts';
-import { historyAfter } from '../record/history.ts';
+import { nextHistory } from '../record/history.ts';
 import { keyBytes } from '../record/key-bytes.ts';
 import { ledgerKey } from '../transactions/ledger.ts';
 import { Homes, type Home } from './homes.ts';
@@ -66,7 +66,7 @@ function versionOf(
   { actor = 'e1.abc', stepMs }: { readonly actor?: string; readonly stepMs?: number } = {},
 ): Parameters<Homes['lateVersion']>[0] {
   const step = stepMs === undefined ? undefined : { wallMs: stepMs, counter: 0 };
-  const history = { ...historyAfter(undefined), lastTransaction: step };
+  const history = { ...nextHistory(undefined), lastTransaction: step };
   return { ...keyBytes(new TextEncoder().encode(key)), wallMs, counter: 0, actor, isIntent: false, history };
 }
 

@@ -30,7 +30,7 @@ function canAgree({
     placement: { level },
     isUp: (node: NodeId) => up.includes(node),
   } as unknown as NodeContext;
-  return canUseFastPath({ nodeContext, needed: quorumSizes(quorum) }, jointReplicaSet(owners, ownersToBe));
+  return canUseFastPath({ nodeContext, quorums: quorumSizes(quorum) }, jointReplicaSet(owners, ownersToBe));
 }
 
 test('the fast path is used where two replicas are a majority and the proposer is a replica', () => {

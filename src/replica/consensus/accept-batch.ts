@@ -22,30 +22,30 @@ import type { RefusedRecord } from '../../protocol/messages.ts';
 import type { Span } from '../../ports/tracing.ts';
 import { contextFor, type NodeContext } from '../node-context.ts';
 import type { CallResult } from '../peers/rpc/remote-calls.ts';
-import { graceAfterRefusal, type QuorumSizes, type AcceptResult } from './quorum-sizes.ts';
+import { computeRefusalGraceMs, type QuorumSizes, type AcceptResult } from './quorum-sizes.ts';
 
 /** The largest prepare quorum that the fast path can form: this node and one other replica (F1). */
 const fastPathQuorumMax = 2;
 
 /** Whether this node can use the fast path for keys with these replicas. */
 export function canUseFastPath(
-  { nodeContext, needed }: { readonly nodeContext: NodeContext; readonly needed: QuorumSizes },
+  { nodeContext, quorums }: { readonly nodeContext: NodeContext; readonly quorums: QuorumSizes },
   { replicaIds, isMoving }: ReplicaSet,
 ): boolean {
   const { config, placement, isUp } = nodeContext;
-  let up = 0;
-  for (const replicaId of replicaIds) if (replicaId === config.id || isUp(replicaId)) up++;
+  let liveCount = 0;
+  for (const replicaId of replicaIds) if (replicaId === config.id || isUp(replicaId)) liveCount++;
   return (
-    needed.toPrepare <= fastPathQuorumMax &&
+    quorums.prepare <= fastPathQuorumMax &&
     !isMoving &&
     replicaIds.includes(config.id) &&
-    up >= Math.max(needed.toPrepare, needed.toAccept) &&
+    liveCount >= Math.max(quorums.prepare, quorums.accept) &&
     placement.level >= levelFor.fastPath
   );
 }
 
 /** How long to wait for the remaining replicas when all replies so far have been refusals. */
-const lastRefusalMs = 20;
+const refusalGraceMs = 20;
 
 /** A proposed version of one key. */
 export interface ProposedVersion {
@@ -62,9 +62,9 @@ export interface AcceptBatchOptions {
   readonly nodeContext: NodeContext;
   readonly replicaSet: ReplicaSet;
   /** The size of the accept quorum. */
-  readonly needed: number;
+  readonly quorumSize: number;
   readonly path: 'write' | 'change';
-  readonly changes: readonly ProposedVersion[];
+  readonly proposals: readonly ProposedVersion[];
 }
 
 export class AcceptBatch {
@@ -74,36 +74,39 @@ export class AcceptBatch {
   readonly #sentAtMs: number;
   readonly #tallies: AckTallies;
   /** For each version, the number of replicas that refused the accept request. On the fast path, this excludes the local replica. */
-  readonly #refused: number[];
+  readonly #refusalCounts: number[];
   /** For each version, whether this node has started to store its own copy. */
-  readonly #isOwn: boolean[];
+  readonly #isStoredLocally: boolean[];
   readonly #isSettled: boolean[];
-  readonly #asked: readonly NodeId[];
-  /** The replicas in `#asked` that have not replied yet. */
-  readonly #awaited: Set<NodeId>;
+  readonly #recipients: readonly NodeId[];
+  /** The replicas in `#recipients` that have not replied yet. */
+  readonly #pendingReplicas: Set<NodeId>;
   /** Replicas that did not confirm in time, and so may lack the versions. */
-  readonly #silent: NodeId[] = [];
+  readonly #unresponsive: NodeId[] = [];
   /** The number of RPCs and local writes in flight. */
-  #waiting = 0;
+  #inFlight = 0;
 
   constructor(options: AcceptBatchOptions) {
-    const { changes, replicaSet, needed, path } = options;
-    const nodeContext = contextFor(options.nodeContext, changes.find(({ span }) => span !== undefined)?.span);
+    const { proposals, replicaSet, quorumSize, path } = options;
+    const nodeContext = contextFor(
+      options.nodeContext,
+      proposals.find(({ span }) => span !== undefined)?.span,
+    );
     this.#options = nodeContext === options.nodeContext ? options : { ...options, nodeContext };
     const pages: RunPage[] = [];
-    for (const change of changes) for (const page of change.pages) pages.push(page);
-    const records = changes.map(({ record }) => record);
+    for (const proposal of proposals) for (const page of proposal.pages) pages.push(page);
+    const records = proposals.map(({ record }) => record);
     this.#run = runOf(records, nodeContext.checksum, pages);
     this.#timestampMs = records.reduce((earliest, { wallMs }) => Math.min(earliest, wallMs), Infinity);
     this.#sentAtMs = nodeContext.clock.monotonicNow();
-    this.#asked = replicaSet.replicaIds.filter(
+    this.#recipients = replicaSet.replicaIds.filter(
       (replicaId) => path === 'write' || replicaId !== nodeContext.config.id,
     );
-    this.#awaited = new Set(this.#asked);
-    this.#tallies = new AckTallies(replicaSet, needed, changes.length);
-    this.#refused = new Array<number>(changes.length).fill(0);
-    this.#isOwn = new Array<boolean>(changes.length).fill(false);
-    this.#isSettled = new Array<boolean>(changes.length).fill(false);
+    this.#pendingReplicas = new Set(this.#recipients);
+    this.#tallies = new AckTallies(replicaSet, quorumSize, proposals.length);
+    this.#refusalCounts = new Array<number>(proposals.length).fill(0);
+    this.#isStoredLocally = new Array<boolean>(proposals.length).fill(false);
+    this.#isSettled = new Array<boolean>(proposals.length).fill(false);
   }
 
   start(): void {
@@ -113,25 +116,25 @@ export class AcceptBatch {
     const run = this.#run;
     // Keep the tombstone GC watermark below the versions' timestamps while their RPCs are in flight.
     writesUnderWay.begin(this.#timestampMs);
-    this.#waiting = this.#asked.length + 1;
+    this.#inFlight = this.#recipients.length + 1;
     // The prepare phase may already have taken up to one request timeout since the ballots were generated.
     const ageMsMax = path === 'write' ? 2 * timeoutMs : timeoutMs;
     const peers: NodeId[] = [];
-    for (const replicaId of this.#asked) {
+    for (const replicaId of this.#recipients) {
       if (replicaId === config.id) continue;
       if (isUp(replicaId)) peers.push(replicaId);
       else this.#onResult(replicaId, { kind: 'unreachable' });
     }
-    if (this.#asked.length === 0) this.#storeOwn([...this.#isOwn.keys()]);
+    if (this.#recipients.length === 0) this.#storeLocally([...this.#isStoredLocally.keys()]);
     const put = { kind: 'put', hintFor: undefined, path, ageMsMax, run } as const;
     if (peers.length > 0)
       calls.ask(peers, put, timeoutMs, (replicaId, result) => this.#onResult(replicaId, result));
-    if (this.#asked.includes(config.id)) {
-      void this.#putHere(run).then((refusals) =>
+    if (this.#recipients.includes(config.id)) {
+      void this.#putLocally(run).then((refusals) =>
         this.#onResult(config.id, { kind: 'stored', count: run.records.length, refusals }),
       );
     }
-    this.#doneWithOne();
+    this.#onOperationDone();
   }
 
   /**
@@ -140,54 +143,55 @@ export class AcceptBatch {
    * promises.
    */
   #onResult(replicaId: NodeId, result: CallResult): void {
-    const { nodeContext, replicaSet, changes, path } = this.#options;
+    const { nodeContext, replicaSet, proposals, path } = this.#options;
     const { calls, clock, config } = nodeContext;
-    assert(this.#awaited.delete(replicaId), 'each acceptor must reply only once');
+    assert(this.#pendingReplicas.delete(replicaId), 'each acceptor must reply only once');
     const isLate = calls.isOver || clock.monotonicNow() - this.#sentAtMs > config.timing.requestTimeoutMs;
-    const isStored = !isLate && result.kind === 'stored' && result.count === changes.length;
-    if (!isStored && replicaId !== config.id) this.#silent.push(replicaId);
-    const refused = isStored ? indexesOf(result.refusals) : undefined;
+    const isStored = !isLate && result.kind === 'stored' && result.count === proposals.length;
+    if (!isStored && replicaId !== config.id) this.#unresponsive.push(replicaId);
+    const refused = isStored ? toIndexSet(result.refusals) : undefined;
     const counts = voteWeight(replicaSet, replicaId);
     const toStore: number[] = [];
-    for (let at = 0; at < changes.length; at++) {
-      const isHeld = isStored && refused?.has(at) !== true;
-      const lacksOwn = path === 'change' && this.#isOwn[at] === false && this.#isSettled[at] === false;
-      if (isHeld && lacksOwn) toStore.push(at);
-      if (isStored && !isHeld) this.#refused[at] = (this.#refused[at] ?? 0) + 1;
-      this.#tallies.add(counts, isHeld, at);
+    for (let index = 0; index < proposals.length; index++) {
+      const isAccepted = isStored && refused?.has(index) !== true;
+      const needsLocalCopy =
+        path === 'change' && this.#isStoredLocally[index] === false && this.#isSettled[index] === false;
+      if (isAccepted && needsLocalCopy) toStore.push(index);
+      if (isStored && !isAccepted) this.#refusalCounts[index] = (this.#refusalCounts[index] ?? 0) + 1;
+      this.#tallies.add(counts, isAccepted, index);
     }
-    if (toStore.length > 0) this.#storeOwn(toStore);
-    for (let at = 0; at < changes.length; at++) this.#settle(at);
-    for (const at of refused ?? []) this.#pressOthers(at);
-    this.#doneWithOne();
+    if (toStore.length > 0) this.#storeLocally(toStore);
+    for (let index = 0; index < proposals.length; index++) this.#settle(index);
+    for (const index of refused ?? []) this.#startRefusalGrace(index);
+    this.#onOperationDone();
   }
 
   /** Stores this node's own copies of the versions, once another replica has accepted them (F4). */
-  #storeOwn(indexes: readonly number[]): void {
+  #storeLocally(indexes: readonly number[]): void {
     const { nodeContext, replicaSet } = this.#options;
     const { config } = nodeContext;
-    this.#waiting++;
-    for (const at of indexes) {
-      const isAccepted = this.#asked.length === 0 || this.#tallies.acks(at) > 0;
-      assert(isAccepted, 'on the fast path, another acceptor must accept before the proposer does');
-      this.#isOwn[at] = true;
+    this.#inFlight++;
+    for (const index of indexes) {
+      const isAcceptedByPeer = this.#recipients.length === 0 || this.#tallies.acks(index) > 0;
+      assert(isAcceptedByPeer, 'on the fast path, another acceptor must accept before the proposer does');
+      this.#isStoredLocally[index] = true;
     }
-    void this.#putHere(this.#partOf(indexes)).then((refusals) => {
-      const refused = indexesOf(refusals);
+    void this.#putLocally(this.#encodeSubset(indexes)).then((refusals) => {
+      const refused = toIndexSet(refusals);
       const counts = nodeContext.calls.isOver ? 0 : voteWeight(replicaSet, config.id);
-      let place = 0;
-      for (const at of indexes) {
-        const isHeld = refused?.has(place++) !== true;
-        this.#endPromise(at, isHeld);
-        if (counts !== 0) this.#tallies.add(counts, isHeld, at);
-        this.#settle(at);
-        if (!isHeld) this.#pressOthers(at);
+      let position = 0;
+      for (const index of indexes) {
+        const isAccepted = refused?.has(position++) !== true;
+        this.#endPromise(index, isAccepted);
+        if (counts !== 0) this.#tallies.add(counts, isAccepted, index);
+        this.#settle(index);
+        if (!isAccepted) this.#startRefusalGrace(index);
       }
-      this.#doneWithOne();
+      this.#onOperationDone();
     });
   }
 
-  #putHere(run: EntryRun): Promise<readonly RefusedRecord[]> {
+  #putLocally(run: EntryRun): Promise<readonly RefusedRecord[]> {
     const { nodeContext, path } = this.#options;
     const { replica, config } = nodeContext;
     const origin = replica.arrivals.encodeOrigin(path, config.id);
@@ -196,84 +200,92 @@ export class AcceptBatch {
   }
 
   /** Encodes a subset of the versions as a separate batch of log entries. */
-  #partOf(indexes: readonly number[]): EntryRun {
-    const { nodeContext, changes } = this.#options;
-    if (indexes.length === changes.length) return this.#run;
-    const some = indexes.flatMap((at) => changes[at] ?? []);
-    const records = some.map(({ record }) => record);
+  #encodeSubset(indexes: readonly number[]): EntryRun {
+    const { nodeContext, proposals } = this.#options;
+    if (indexes.length === proposals.length) return this.#run;
+    const subset = indexes.flatMap((index) => proposals[index] ?? []);
+    const records = subset.map(({ record }) => record);
     return runOf(
       records,
       nodeContext.checksum,
-      some.flatMap(({ pages }) => pages),
+      subset.flatMap(({ pages }) => pages),
     );
   }
 
   /** Shortens the wait for the other replicas after a refusal: the key is contended, and silent replicas may be stalled. */
-  #pressOthers(at: number): void {
-    if (this.#isSettled[at] !== false) return;
+  #startRefusalGrace(index: number): void {
+    if (this.#isSettled[index] !== false) return;
     const { nodeContext } = this.#options;
-    nodeContext.clock.startTimer(graceAfterRefusal(nodeContext, this.#awaited), () => this.#giveUp(at));
+    nodeContext.clock.startTimer(computeRefusalGraceMs(nodeContext, this.#pendingReplicas), () =>
+      this.#fail(index),
+    );
   }
 
-  #settle(at: number): void {
-    if (this.#isSettled[at] === true || !this.#tallies.isSettled(at)) return;
-    if (!this.#tallies.isMet(at)) return this.#onNoQuorum(at);
-    this.#isSettled[at] = true;
-    const { changes, nodeContext } = this.#options;
-    const change = changes[at];
-    if (change === undefined) return;
+  #settle(index: number): void {
+    if (this.#isSettled[index] === true || !this.#tallies.isSettled(index)) return;
+    if (!this.#tallies.isMet(index)) return this.#onNoQuorum(index);
+    this.#isSettled[index] = true;
+    const { proposals, nodeContext } = this.#options;
+    const proposal = proposals[index];
+    if (proposal === undefined) return;
     // A transaction's write intents are not sent to other regions, since those regions can't tell whether the transaction commits.
-    if (!change.record.isIntent) nodeContext.regionSending?.send(change.record, change.pages);
-    change.onResult('chosen');
+    if (!proposal.record.isIntent) nodeContext.regionSender?.send(proposal.record, proposal.pages);
+    proposal.onResult('chosen');
   }
 
-  #onNoQuorum(at: number): void {
+  #onNoQuorum(index: number): void {
     // Wait briefly if all replies so far are refusals. If the other replicas refuse too, the result is a definite `refused` instead of
     // `missed`.
     const mayBeRefused =
-      this.#awaited.size > 0 && this.#refused[at] === this.#asked.length - this.#awaited.size;
-    if (!mayBeRefused) return this.#giveUp(at);
-    this.#options.nodeContext.clock.startTimer(lastRefusalMs, () => this.#giveUp(at));
+      this.#pendingReplicas.size > 0 &&
+      this.#refusalCounts[index] === this.#recipients.length - this.#pendingReplicas.size;
+    if (!mayBeRefused) return this.#fail(index);
+    this.#options.nodeContext.clock.startTimer(refusalGraceMs, () => this.#fail(index));
   }
 
-  #giveUp(at: number): void {
-    if (this.#isSettled[at] === true) return;
-    this.#isSettled[at] = true;
-    if (this.#options.path === 'change' && this.#isOwn[at] === false) this.#endPromise(at, false);
-    this.#options.changes[at]?.onResult(this.#refused[at] === this.#asked.length ? 'refused' : 'missed');
+  #fail(index: number): void {
+    if (this.#isSettled[index] === true) return;
+    this.#isSettled[index] = true;
+    if (this.#options.path === 'change' && this.#isStoredLocally[index] === false)
+      this.#endPromise(index, false);
+    this.#options.proposals[index]?.onResult(
+      this.#refusalCounts[index] === this.#recipients.length ? 'refused' : 'missed',
+    );
   }
 
-  #endPromise(at: number, isHeld: boolean): void {
-    const record = this.#options.changes[at]?.record;
-    if (record !== undefined) this.#options.nodeContext.replica.promises.endPromise(record, record, isHeld);
+  #endPromise(index: number, isAccepted: boolean): void {
+    const record = this.#options.proposals[index]?.record;
+    if (record !== undefined)
+      this.#options.nodeContext.replica.promises.endPromise(record, record, isAccepted);
   }
 
   /**
    * Called when an RPC or a local write finishes. After the last one, finishes the batch, and stores hints of the chosen versions for the
    * replicas that did not reply.
    */
-  #doneWithOne(): void {
-    if (--this.#waiting > 0) return;
-    const { nodeContext, changes } = this.#options;
-    for (let at = 0; at < changes.length; at++) if (this.#isSettled[at] === false) this.#giveUp(at);
+  #onOperationDone(): void {
+    if (--this.#inFlight > 0) return;
+    const { nodeContext, proposals } = this.#options;
+    for (let index = 0; index < proposals.length; index++)
+      if (this.#isSettled[index] === false) this.#fail(index);
     const end = (): void => nodeContext.writesUnderWay.end(this.#timestampMs);
-    if (this.#silent.length === 0) return end();
-    const held = [...this.#isOwn.keys()].filter((at) => this.#tallies.isMet(at));
-    if (held.length === 0) return end();
-    void Promise.all(this.#silent.map((replicaId) => this.#keepHints(replicaId, held))).then(end);
+    if (this.#unresponsive.length === 0) return end();
+    const chosen = [...this.#isStoredLocally.keys()].filter((index) => this.#tallies.isMet(index));
+    if (chosen.length === 0) return end();
+    void Promise.all(this.#unresponsive.map((replicaId) => this.#storeHints(replicaId, chosen))).then(end);
   }
 
-  async #keepHints(replicaId: NodeId, indexes: readonly number[]): Promise<void> {
+  async #storeHints(replicaId: NodeId, indexes: readonly number[]): Promise<void> {
     const { config, replica, isUp, hintAdmission, clock } = this.#options.nodeContext;
     if (config.hintedHandoff === false) return;
     const nowMs = clock.monotonicNow();
     const admitted = indexes.filter(() => !isUp(replicaId) || hintAdmission.admit(replicaId, nowMs));
     if (admitted.length === 0) return;
     const origin = replica.arrivals.encodeOrigin(this.#options.path, config.id);
-    await replica.store(this.#partOf(admitted), { hintFor: replicaId, origin });
+    await replica.store(this.#encodeSubset(admitted), { hintFor: replicaId, origin });
   }
 }
 
-function indexesOf(refusals: readonly RefusedRecord[]): ReadonlySet<number> | undefined {
+function toIndexSet(refusals: readonly RefusedRecord[]): ReadonlySet<number> | undefined {
   return refusals.length === 0 ? undefined : new Set(refusals.map(({ index }) => index));
 }

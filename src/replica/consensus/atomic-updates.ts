@@ -10,10 +10,10 @@
 
 import type { NodeId } from '../../core/config.ts';
 import { noDot, type Dot } from '../../core/record/dot.ts';
-import { decideFailoverFate } from '../../core/consensus/failover-version.ts';
+import { decideFailoverOutcome } from '../../core/consensus/failover-version.ts';
 import { StoreError } from '../../core/errors.ts';
 import { compareTimes } from '../../core/clock/hybrid-logical-clock.ts';
-import { writtenOf } from '../../core/record/history.ts';
+import { lastWriteTime } from '../../core/record/history.ts';
 import { copyOf, keyBytes, keyOf, type TokenKey } from '../../core/record/key-bytes.ts';
 import type { StoredRecord } from '../../core/record/record.ts';
 import type { Homes, LateVersion } from '../../core/ring/homes.ts';
@@ -33,7 +33,7 @@ import {
   type DecisionOnKeys,
 } from '../requests/api/update-request.ts';
 import { readFor, readOnce, type ReadRequest, type WriteRequest } from '../requests/api/client-request.ts';
-import type { Agreement, NodeContext } from '../node-context.ts';
+import type { Consensus, NodeContext } from '../node-context.ts';
 import type { Coordinator } from '../requests/coordinator/coordinator.ts';
 import {
   siblingsRefusal,
@@ -45,36 +45,36 @@ import type { ReplicaSet } from '../../core/ring/quorum.ts';
 import type { ReadOutcome, WriteOutcome } from '../requests/api/request-outcomes.ts';
 import { TransactionLedgers } from '../transactions/transaction-ledgers.ts';
 import { KeyQueues } from './key-queues.ts';
-import { heldValueOf } from './key-state.ts';
+import { toCurrentValue } from './key-state.ts';
 import { KeyLeases } from './key-leases.ts';
 import { PaxosPhases } from './paxos-phases.ts';
-import { agreedRead } from './quorum-sizes.ts';
+import { majorityRead } from './quorum-sizes.ts';
 import {
   PendingUpdate,
   type NamedKey,
-  type PendingGround,
+  type UpdateContext,
   type Purpose,
-  type WantedUpdate,
+  type UpdateOptions,
 } from './pending-update.ts';
 import type { RoundOptions } from './round.ts';
 import { BatchRounds } from './batch-rounds.ts';
 
 /** The fraction of its timeout that a request may spend waiting for admission. */
-const waitShare = 0.5;
+const admissionWaitFraction = 0.5;
 
 const none: readonly never[] = [];
 
-export class AtomicUpdates implements Agreement {
+export class AtomicUpdates implements Consensus {
   readonly #coordinator: Coordinator;
   readonly #homes: Pick<Homes, 'of' | 'isAgreedHere'>;
   #phases: PaxosPhases;
   readonly #queues: KeyQueues<PendingUpdate>;
-  readonly #ground: PendingGround;
+  readonly #updateContext: UpdateContext;
   readonly #replicaSetOf = (token: Token): ReplicaSet => this.#coordinator.holdersOf(token);
   readonly #ledgers = new TransactionLedgers({
     nodeContext: () => this.#nodeContext,
     replicaSetOf: this.#replicaSetOf,
-    change: (key, decide, graceMs) => this.#agree(ofOneKey({ key, decide, graceMs }), 'ledger'),
+    change: (key, decide, graceMs) => this.#propose(ofOneKey({ key, decide, graceMs }), 'ledger'),
     replaceIntent: (key) => this.#replaceIntent(key),
   });
   /** The reads that Paxos rounds have requested in this event-loop tick. They are sent as one batch. */
@@ -89,33 +89,33 @@ export class AtomicUpdates implements Agreement {
     const { nodeContext, coordinator, homes, actor } = options;
     this.#coordinator = coordinator;
     this.#homes = homes;
-    this.#phases = this.#phasesIn(nodeContext);
-    this.#ground = {
+    this.#phases = this.#createPhases(nodeContext);
+    this.#updateContext = {
       clock: nodeContext.clock,
       partitioner: nodeContext.partitioner,
-      ownersOf: (key) => this.#ownersAndState(key),
-      silentOwners: (key, forMs) => this.#silentOwners(key, forMs),
+      describeReplicas: (key) => this.#describeReplicas(key),
+      silentReplicas: (key, durationMs) => this.#silentReplicas(key, durationMs),
       onQueueTimeout: () => nodeContext.observer.count('key-queue.timeouts'),
     };
-    const rounds: RoundOptions = {
+    const roundOptions: RoundOptions = {
       phases: () => this.#phases,
       replicaSetOf: this.#replicaSetOf,
-      ownersOf: this.#ground.ownersOf,
+      describeReplicas: this.#updateContext.describeReplicas,
       actor,
       ledgers: this.#ledgers,
       leases: new KeyLeases(() => this.#nodeContext, this.#replicaSetOf),
       read: (key) => this.#read(key),
-      problemWithHome: (key) => validateUpdateHome(homes.of(key)),
+      validateHome: (key) => validateUpdateHome(homes.of(key)),
     };
-    this.#queues = new KeyQueues(nodeContext.clock, (batch) => new BatchRounds(batch, rounds).start());
+    this.#queues = new KeyQueues(nodeContext.clock, (batch) => new BatchRounds(batch, roundOptions).start());
   }
 
   /** Switches to a new placement. Updates in flight run their next round on the new replicas. */
   moveTo(nodeContext: NodeContext): void {
-    this.#phases = this.#phasesIn(nodeContext);
+    this.#phases = this.#createPhases(nodeContext);
   }
 
-  #phasesIn(nodeContext: NodeContext): PaxosPhases {
+  #createPhases(nodeContext: NodeContext): PaxosPhases {
     return new PaxosPhases(nodeContext, (intent) => this.#ledgers.resolve(intent));
   }
 
@@ -124,38 +124,38 @@ export class AtomicUpdates implements Agreement {
   }
 
   /** Runs a client's atomic update. Updating several records requires a compatibility level that supports transactions. Never rejects. */
-  change<Answer>(request: ChangeTogetherRequest<Answer>): Promise<ChangeOutcome<Answer>> {
+  update<Result>(request: ChangeTogetherRequest<Result>): Promise<ChangeOutcome<Result>> {
     const { config, clock, nodeClock } = this.#nodeContext;
     const { client, timeoutMs = config.timing.requestTimeoutMs } = request;
     const startedAtMs = clock.monotonicNow();
     // An earlier attempt may be a plain write that is still stored as a hint. The retry's ballot must be higher than that write's
     // timestamp, so that the hint can't overwrite the retry later.
     for (const attempt of request.retryOf ?? none) nodeClock.observe(attempt);
-    let problem = this.#problemWith(request.key);
-    for (const key of request.keys ?? none) problem ??= this.#problemWith(key);
-    const admission = problem ?? this.#coordinator.enter(client, waitShare * timeoutMs);
+    let problem = this.#validateKey(request.key);
+    for (const key of request.keys ?? none) problem ??= this.#validateKey(key);
+    const admission = problem ?? this.#coordinator.enter(client, admissionWaitFraction * timeoutMs);
     if (!(admission instanceof Promise)) return this.#onAdmission(request, admission, startedAtMs, timeoutMs);
     return this.#awaitAdmission(request, admission, startedAtMs, timeoutMs);
   }
 
-  async #awaitAdmission<Answer>(
-    request: ChangeTogetherRequest<Answer>,
+  async #awaitAdmission<Result>(
+    request: ChangeTogetherRequest<Result>,
     admission: Promise<Refusal | undefined>,
     startedAtMs: number,
     timeoutMs: number,
-  ): Promise<ChangeOutcome<Answer>> {
+  ): Promise<ChangeOutcome<Result>> {
     const refusal = await admission;
     const waitedMs = this.#nodeContext.clock.monotonicNow() - startedAtMs;
-    const leftMs = Math.max((1 - waitShare) * timeoutMs, timeoutMs - waitedMs);
-    return await this.#onAdmission(request, refusal, startedAtMs, leftMs);
+    const remainingMs = Math.max((1 - admissionWaitFraction) * timeoutMs, timeoutMs - waitedMs);
+    return await this.#onAdmission(request, refusal, startedAtMs, remainingMs);
   }
 
-  #onAdmission<Answer>(
-    request: ChangeTogetherRequest<Answer>,
+  #onAdmission<Result>(
+    request: ChangeTogetherRequest<Result>,
     refusal: Refusal | undefined,
     startedAtMs: number,
     timeoutMs: number,
-  ): Promise<ChangeOutcome<Answer>> {
+  ): Promise<ChangeOutcome<Result>> {
     return new Promise((resolve) => {
       if (refusal !== undefined) return resolve(this.#measure({ kind: 'refused', ...refusal }, startedAtMs));
       this.#enqueue(request, 'request', timeoutMs, (outcome) => {
@@ -165,54 +165,64 @@ export class AtomicUpdates implements Agreement {
     });
   }
 
-  #measure<Answer>(outcome: ChangeOutcome<Answer>, startedAtMs: number): ChangeOutcome<Answer> {
+  #measure<Result>(outcome: ChangeOutcome<Result>, startedAtMs: number): ChangeOutcome<Result> {
     const { clock, observer } = this.#nodeContext;
     this.#coordinator.durations.forUpdate(outcome).add(clock.monotonicNow() - startedAtMs);
     if ('code' in outcome && outcome.code === 'QUORUM_NOT_MET') observer.count('changes.unavailable');
     return outcome;
   }
 
-  #silentOwners({ token }: TokenKey, forMs: number): readonly NodeId[] {
+  #silentReplicas({ token }: TokenKey, durationMs: number): readonly NodeId[] {
     const { config, isUp, silentMs } = this.#nodeContext;
     const isSilent = (replicaId: NodeId): boolean =>
-      replicaId !== config.id && (!isUp(replicaId) || silentMs(replicaId) >= forMs);
+      replicaId !== config.id && (!isUp(replicaId) || silentMs(replicaId) >= durationMs);
     return this.#replicaSetOf(token).replicaIds.filter(isSilent);
   }
 
-  #problemWith(key: Uint8Array): Refusal | undefined {
+  #validateKey(key: Uint8Array): Refusal | undefined {
     const { config, siblingKeys } = this.#nodeContext;
-    const place = keyBytes(key);
-    if (siblingKeys.has(place)) return siblingsRefusal;
-    const quorum = Math.min(config.quorum.n, this.#phases.needed.toPrepare);
-    const problem = validateUpdateHome(this.#homes.of(place));
-    return problem ?? this.#coordinator.problemWith(place, quorum) ?? validateKey(place);
+    const bytes = keyBytes(key);
+    if (siblingKeys.has(bytes)) return siblingsRefusal;
+    const quorum = Math.min(config.quorum.n, this.#phases.quorums.prepare);
+    const problem = validateUpdateHome(this.#homes.of(bytes));
+    return problem ?? this.#coordinator.problemWith(bytes, quorum) ?? validateKey(bytes);
   }
 
-  async finish(
+  async completePlainWrite(
     write: WriteRequest,
-    tried: Dot | undefined,
+    earlierAttempt: Dot | undefined,
     timeoutMs: number,
   ): Promise<WriteOutcome | undefined> {
     const { groupKeys } = this.#nodeContext;
-    const { value, contentType, expiresAtMs } = plainWriteOf(write);
+    const { value, contentType, expiresAtMs } = extractPlainWrite(write);
     const { tombstone = false, options } = write;
-    const change = changeOfWrite({ value, contentType, expiresAtMs, tombstone, options });
+    const mutation = changeOfWrite({ value, contentType, expiresAtMs, tombstone, options });
     const decide = (): Decision<undefined> => {
       if (groupKeys.has(write)) throw new StoreError('BAD_REQUEST', 'the key now belongs to a key group');
-      return { change, answer: undefined };
+      return { change: mutation, answer: undefined };
     };
     const client = { isGone: false, waitsUntilMs: write.client?.waitsUntilMs, span: write.span };
-    const request = ofOneKey({ key: copyOf(keyOf(write)), decide, retryOf: tried && [tried], client });
-    const outcome = await this.#agree(request, 'plain write', timeoutMs);
-    const required = this.#phases.needed.toAccept;
+    const request = ofOneKey({
+      key: copyOf(keyOf(write)),
+      decide,
+      retryOf: earlierAttempt && [earlierAttempt],
+      client,
+    });
+    const outcome = await this.#propose(request, 'plain write', timeoutMs);
+    const required = this.#phases.quorums.accept;
     switch (outcome.kind) {
       case 'done':
-        return { kind: 'stored', dot: outcome.dot ?? tried ?? noDot, acknowledged: required, required };
+        return {
+          kind: 'stored',
+          dot: outcome.dot ?? earlierAttempt ?? noDot,
+          acknowledged: required,
+          required,
+        };
       case 'repeated':
         return { kind: 'stored', dot: outcome.attempt, acknowledged: required, required };
       case 'unknown': {
         const { message, attempts, silence } = outcome;
-        const dot = tried ?? attempts.at(-1) ?? noDot;
+        const dot = earlierAttempt ?? attempts.at(-1) ?? noDot;
         return { kind: 'unknown', code: 'QUORUM_NOT_MET', dot, acknowledged: 0, required, message, silence };
       }
       case 'refused':
@@ -229,7 +239,7 @@ export class AtomicUpdates implements Agreement {
     // The ballot must be higher than the write's timestamp.
     if (!nodeClock.observe(write)) return false;
     const timeoutMs = config.timing.requestTimeoutMs;
-    return (await this.#settle(write, { timeoutMs, signal, late: write })) !== undefined;
+    return (await this.#settle(write, { timeoutMs, signal, lateWrite: write })) !== undefined;
   }
 
   async #settle(
@@ -237,56 +247,59 @@ export class AtomicUpdates implements Agreement {
     {
       timeoutMs,
       signal,
-      late,
-    }: Pick<WantedUpdate, 'timeoutMs' | 'late'> & { readonly signal: AbortSignal | undefined },
+      lateWrite,
+    }: Pick<UpdateOptions, 'timeoutMs' | 'lateWrite'> & { readonly signal: AbortSignal | undefined },
   ): Promise<StoredRecord | undefined> {
     if (!this.#homes.isAgreedHere(key)) return undefined;
-    const agreed = new Promise<StoredRecord | undefined>((resolve) => {
+    const chosen = new Promise<StoredRecord | undefined>((resolve) => {
       const onOutcome = ({ kind }: ChangeOutcome<unknown>, written?: StoredRecord): void =>
         resolve(kind === 'done' ? written : undefined);
-      const request = { key: keyOf(key), decide: changeNothing };
+      const request = { key: keyOf(key), decide: decideNoChange };
       this.#queues.add(
-        new PendingUpdate({ request, purpose: 'settling', timeoutMs, late, onOutcome }, this.#ground),
+        new PendingUpdate(
+          { request, purpose: 'settling', timeoutMs, lateWrite, onOutcome },
+          this.#updateContext,
+        ),
       );
     });
-    if (signal === undefined) return await agreed;
-    const given = sleep(this.#nodeContext.clock, timeoutMs, signal).then(() => undefined);
-    return await Promise.race([agreed, given]);
+    if (signal === undefined) return await chosen;
+    const timeout = sleep(this.#nodeContext.clock, timeoutMs, signal).then(() => undefined);
+    return await Promise.race([chosen, timeout]);
   }
 
-  async adopt(record: StoredRecord, late: LateVersion): Promise<boolean> {
+  async adopt(record: StoredRecord, failover: LateVersion): Promise<boolean> {
     // Later writes must win over the adopted record.
     if (!this.#nodeContext.nodeClock.observe(record)) return false;
-    for (let tries = 0; tries < adoptionTriesMax; tries++) {
-      const outcome = await this.#adoptOnce(record, late);
+    for (let attempt = 0; attempt < adoptionAttemptsMax; attempt++) {
+      const outcome = await this.#adoptOnce(record, failover);
       if (outcome !== 'changed') return outcome === 'settled';
     }
     return false;
   }
 
   /** Resolves to `changed` if the key was written between the read and the round, for example by another replica's adoption. */
-  async #adoptOnce(record: StoredRecord, late: LateVersion): Promise<'settled' | 'changed' | 'failed'> {
+  async #adoptOnce(record: StoredRecord, failover: LateVersion): Promise<'settled' | 'changed' | 'failed'> {
     const { clock, pages, observer, config } = this.#nodeContext;
     const key = copyOf(keyOf(record));
     const read = await readOnce(this.#nodeContext.partitioner, this.#coordinator, {
       key,
-      ...agreedRead(config).options,
+      ...majorityRead(config).options,
     });
     if (read.kind === 'unavailable') return 'failed';
     const base = read.record;
-    const fate = decideFailoverFate(record, base, late);
+    const fate = decideFailoverOutcome(record, base, failover);
     if (fate === 'superseded') return 'settled';
     const change =
-      fate === 'override' ? keep : createAdoption(record, pages.pagesOf(record), clock.wallNow());
-    const decide: ChangeTogetherRequest<boolean>['decide'] = (held) => {
-      const written = held.writeTimesOf?.(key)?.written ?? noDot;
+      fate === 'override' ? noChange : createAdoption(record, pages.pagesOf(record), clock.wallNow());
+    const decide: ChangeTogetherRequest<boolean>['decide'] = (getValue) => {
+      const written = getValue.writeTimesOf?.(key)?.written ?? noDot;
       const isSame =
         base === undefined
-          ? held(key) === undefined && written.wallMs <= late.sinceMs
-          : compareTimes(written, writtenOf(base)) === 0;
+          ? getValue(key) === undefined && written.wallMs <= failover.sinceMs
+          : compareTimes(written, lastWriteTime(base)) === 0;
       return { changes: isSame ? [{ key, change }] : [], answer: isSame };
     };
-    const outcome = await this.#agree({ key, decide }, 'settling');
+    const outcome = await this.#propose({ key, decide }, 'settling');
     // A value above this region's size limit can never be adopted, and must not hold up the reconciliation of the other keys.
     if (outcome.kind === 'refused' && outcome.code === 'VALUE_TOO_LARGE') return 'settled';
     if (outcome.kind !== 'done') return 'failed';
@@ -302,27 +315,27 @@ export class AtomicUpdates implements Agreement {
     const { siblingKeys } = this.#nodeContext;
     // A key with siblings needs no round, because merging its siblings replaces the intent.
     if (siblingKeys.has(keyBytes(key))) return true;
-    const outcome = await this.#agree({ key, decide: changeNothing, isRewrite: true }, 'resolve intent');
+    const outcome = await this.#propose({ key, decide: decideNoChange, isRewrite: true }, 'resolve intent');
     return outcome.kind === 'done';
   }
 
-  #agree<Answer>(
-    request: ChangeTogetherRequest<Answer>,
+  #propose<Result>(
+    request: ChangeTogetherRequest<Result>,
     purpose: Purpose,
     timeoutMs = this.#nodeContext.config.timing.requestTimeoutMs,
-  ): Promise<ChangeOutcome<Answer>> {
+  ): Promise<ChangeOutcome<Result>> {
     return new Promise((resolve) => this.#enqueue(request, purpose, timeoutMs, resolve));
   }
 
-  #enqueue<Answer>(
-    request: ChangeTogetherRequest<Answer>,
+  #enqueue<Result>(
+    request: ChangeTogetherRequest<Result>,
     purpose: Purpose,
     timeoutMs: number,
-    callback: (outcome: ChangeOutcome<Answer>) => void,
+    callback: (outcome: ChangeOutcome<Result>) => void,
   ): void {
-    // The cast is safe because the outcome carries the result of `decide`, which has type `Answer`.
+    // The cast is safe because the outcome carries the result of `decide`, which has type `Result`.
     const onOutcome = callback as (outcome: ChangeOutcome<unknown>) => void;
-    this.#queues.add(new PendingUpdate({ request, purpose, timeoutMs, onOutcome }, this.#ground));
+    this.#queues.add(new PendingUpdate({ request, purpose, timeoutMs, onOutcome }, this.#updateContext));
   }
 
   /** Reads a key from a majority of its replicas. It bypasses admission control, since the update has already been admitted. */
@@ -332,30 +345,30 @@ export class AtomicUpdates implements Agreement {
     if (this.#reads.length === 0) void Promise.resolve().then(() => this.#coordinator.flushAfter(send));
     return new Promise((resolve) =>
       this.#reads.push(
-        readFor(this.#nodeContext.partitioner, { key, ...agreedRead(config).options }, resolve),
+        readFor(this.#nodeContext.partitioner, { key, ...majorityRead(config).options }, resolve),
       ),
     );
   }
 
-  #ownersAndState({ token }: TokenKey): string {
+  #describeReplicas({ token }: TokenKey): string {
     const { replicaIds } = this.#replicaSetOf(token);
     const down = replicaIds.filter((replicaId) => !this.#nodeContext.isUp(replicaId));
     return replicaIds.join(', ') + (down.length === 0 ? '' : `; down: ${down.join(', ')}`);
   }
 }
 
-function changeNothing(): DecisionOnKeys<undefined> {
+function decideNoChange(): DecisionOnKeys<undefined> {
   return { changes: [], answer: undefined };
 }
 
-const keep: Change = { kind: 'keep' };
+const noChange: Change = { kind: 'keep' };
 
 /** Each replica of the key may be adopting at the same time. After this many tries, anti-entropy fetches the version again. */
-const adoptionTriesMax = 3;
+const adoptionAttemptsMax = 3;
 
 /** Returns the `Change` that sets a key to the value of another region's record. A large collection keeps its B+tree. */
 function createAdoption(record: StoredRecord, pages: TreePages | undefined, nowMs: number): Change {
-  const [value, written] = [heldValueOf(record, nowMs, pages), writtenOf(record)];
+  const [value, written] = [toCurrentValue(record, nowMs, pages), lastWriteTime(record)];
   if (value === undefined) return { kind: 'delete', written };
   const change = changeTo(value, written);
   return change.kind === 'put-trees' ? { ...change, createdBy: pages?.value.began } : change;
@@ -365,7 +378,7 @@ function createAdoption(record: StoredRecord, pages: TreePages | undefined, nowM
  * Returns the content of a write. If siblings were disabled for the key while the write was in flight, extracts the value from its sibling
  * encoding.
  */
-function plainWriteOf(write: WriteRequest): Pick<WriteRequest, 'value' | 'contentType' | 'expiresAtMs'> {
+function extractPlainWrite(write: WriteRequest): Pick<WriteRequest, 'value' | 'contentType' | 'expiresAtMs'> {
   const siblings = write.contentType === siblingsType ? decodeSiblings(write.value)?.siblings : undefined;
   return siblings?.[0] ?? write;
 }

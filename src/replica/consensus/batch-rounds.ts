@@ -5,11 +5,11 @@ import type { NodeContext } from '../node-context.ts';
 import { replicaLimits } from '../replica-limits.ts';
 import type { Batch } from './key-queues.ts';
 import type { Leases } from './key-leases.ts';
-import { recordsOf, type NamedKey, type PendingUpdate } from './pending-update.ts';
-import { Round, type RoundEnd, type RoundListener, type RoundOptions } from './round.ts';
+import { collectRecords, type NamedKey, type PendingUpdate } from './pending-update.ts';
+import { Round, type RoundResult, type RoundListener, type RoundOptions } from './round.ts';
 
 /** The number of consecutive failures before backoff starts. Until then, waiting for the lease provides enough delay. */
-const failuresWithoutPause = 2;
+const failuresBeforeBackoff = 2;
 
 /** Runs rounds until the batch succeeds or fails, then releases the batch. Updates that are still pending return to their queues. */
 export class BatchRounds implements RoundListener {
@@ -23,7 +23,7 @@ export class BatchRounds implements RoundListener {
   constructor(batch: Batch<PendingUpdate>, options: RoundOptions) {
     this.#batch = batch;
     this.#options = options;
-    this.#records = recordsOf(batch.pending);
+    this.#records = collectRecords(batch.pending);
   }
 
   start(): void {
@@ -45,17 +45,17 @@ export class BatchRounds implements RoundListener {
     else new Round(this.#options, this.#batch, this).start();
   }
 
-  onRoundEnd(end: RoundEnd): void {
+  onRoundEnd(result: RoundResult): void {
     const batch = this.#batch;
-    if (end === 'done') batch.onDone();
-    else for (const change of batch.pending) change.needsPrepare = true;
-    if (end !== 'failed' && !batch.isFree) {
-      if (end === 'unfinished') return void this.#resumeWithLeases();
-      if (end === 'needs prepare' || this.#addQueuedUnderLease()) return this.#startRound();
+    if (result === 'done') batch.onRoundDone();
+    else for (const update of batch.pending) update.needsPrepare = true;
+    if (result !== 'failed' && !batch.isUnlocked) {
+      if (result === 'unfinished') return void this.#resumeWithLeases();
+      if (result === 'needs prepare' || this.#addQueuedUnderLease()) return this.#startRound();
     }
     if (this.#leases !== undefined) for (const release of this.#leases.values()) release();
-    if (end === 'failed') void this.#endAfterPause();
-    else batch.end();
+    if (result === 'failed') void this.#endAfterPause();
+    else batch.finish();
   }
 
   /**
@@ -72,19 +72,21 @@ export class BatchRounds implements RoundListener {
    * them, since an extended lease lasts longer than a new one.
    */
   async #resumeWithLeases(): Promise<void> {
-    for (const key of this.#records) this.#options.leases.note(key);
+    for (const key of this.#records) this.#options.leases.markContended(key);
     await this.#takeLeases();
     await this.#takeLeases();
     this.#startRound();
   }
 
   #takeLeases(): Promise<void> {
-    return this.#options.leases.take(this.#records, (this.#leases ??= new Map()), () => this.#batch.onLong());
+    return this.#options.leases.acquire(this.#records, (this.#leases ??= new Map()), () =>
+      this.#batch.onSlow(),
+    );
   }
 
   async #endAfterPause(): Promise<void> {
-    await pause(this.#batch.pending, this.#options.phases().nodeContext);
-    this.#batch.end();
+    await backOff(this.#batch.pending, this.#options.phases().nodeContext);
+    this.#batch.finish();
   }
 
   get #nowMs(): number {
@@ -97,25 +99,25 @@ export class BatchRounds implements RoundListener {
  * clock would block later writes.
  */
 function isClockUnchecked({ phases }: RoundOptions): boolean {
-  const { nodeContext, needed } = phases();
-  return !nodeContext.nodeClock.hasHeardPeer && needed.toPrepare > 1;
+  const { nodeContext, quorums } = phases();
+  return !nodeContext.nodeClock.hasHeardPeer && quorums.prepare > 1;
 }
 
 /** Sleeps with randomised exponential backoff, so that competing proposers can finish. */
-async function pause(
+async function backOff(
   failed: readonly PendingUpdate[],
   { clock, random, observer }: NodeContext,
 ): Promise<void> {
-  const transactions = failed.filter(({ isOfSeveral }) => isOfSeveral).length;
+  const transactions = failed.filter(({ isMultiRecord }) => isMultiRecord).length;
   if (transactions > 0) observer.count('steps.repeated', transactions);
-  const failures = Math.max(...failed.map((change) => change.failures++)) - failuresWithoutPause;
+  const failures = Math.max(...failed.map((update) => update.failures++)) - failuresBeforeBackoff;
   if (failures < 0) return;
   const { proposerBackoffMsMin, proposerBackoffMsMax } = replicaLimits;
-  const longestMs = Math.min(
+  const delayMsMax = Math.min(
     proposerBackoffMsMax,
     proposerBackoffMsMin * 2 ** (failed.some(isUrgent) ? 0 : failures),
   );
-  await sleep(clock, 1 + random.below(longestMs));
+  await sleep(clock, 1 + random.below(delayMsMax));
 }
 
 /**

@@ -8,7 +8,7 @@ import { encodeRecord } from '../../core/record/record.ts';
 import { murmurHash } from '../../core/ring/token.ts';
 import { murmur3 } from '../../core/ring/partitioner.ts';
 import type { NodeApi } from '../node-api.ts';
-import { preferenceOf } from '../node-context.ts';
+import { getPreferenceList } from '../node-context.ts';
 import type { ChangeOutcome, Decision, HeldValue } from '../requests/api/update-request.ts';
 import { newMember } from '../../../test/support/replica/members-stage.ts';
 import {
@@ -171,7 +171,7 @@ test('a version that may never be chosen is not returned by one read and missing
     await stage.world.sleep(second);
     // One coordinator wrote only to the third replica. Then another prepared the key at the other two.
     const wallMs = stage.node(1).wallNow();
-    const history = { ancestors: [], isWhole: false, repeats: false };
+    const history = { ancestors: [], isComplete: false, isRewrite: false };
     const passedOver = {
       key,
       value: bytes('passed over'),
@@ -264,7 +264,7 @@ test('updates continue during a membership change, and use the fast path again a
 test('a replica that falls silent while it grants leases delays the other nodes once, and briefly', () =>
   playOnStage({}, async (stage) => {
     const { world, cluster } = stage;
-    const [keeper] = preferenceOf(cluster.placement, murmurHash(key)).replicaIds;
+    const [keeper] = getPreferenceList(cluster.placement, murmurHash(key)).replicaIds;
     const others = [1, 2, 3].filter((number) => stage.machine(number).id !== keeper);
     const slow: number[] = [];
     let isOver = false;

@@ -28,7 +28,7 @@ export class KeyLeases {
   }
 
   /** Marks a record as contended. */
-  note({ name }: NamedKey): void {
+  markContended({ name }: NamedKey): void {
     const nowMs = this.#nodeContext().clock.monotonicNow();
     this.#contended.delete(name);
     this.#contended.set(name, nowMs + replicaLimits.contentionMs);
@@ -44,45 +44,49 @@ export class KeyLeases {
   };
 
   /**
-   * Acquires or extends the lease on each contended record. `records` must be sorted by name, to prevent deadlocks between nodes. `onKept`
+   * Acquires or extends the lease on each contended record. `records` must be sorted by name, to prevent deadlocks between nodes. `onExtended`
    * is called whenever this node has to keep waiting because another node has extended its lease.
    */
-  async take(records: readonly NamedKey[], leases: Leases, onKept: () => void): Promise<void> {
+  async acquire(records: readonly NamedKey[], leases: Leases, onExtended: () => void): Promise<void> {
     for (const key of records.filter(this.isContended)) {
       const nodeContext = this.#nodeContext();
       const { calls, config, isUp, clock } = nodeContext;
       const nowMs = clock.monotonicNow();
       const isSilent = (replicaId: NodeId): boolean =>
         (nodeContext.leases.silentPeers.get(replicaId) ?? 0) > nowMs;
-      const keeper = this.#replicaSetOf(key.token).replicaIds.find(
+      const grantor = this.#replicaSetOf(key.token).replicaIds.find(
         (replicaId) => isUp(replicaId) && !isSilent(replicaId),
       );
-      if (keeper === undefined) continue;
+      if (grantor === undefined) continue;
       const timeoutMs = Math.min(config.timing.requestTimeoutMs / 2, replicaLimits.leaseWaitMsMax);
-      let given: LeaseGiven;
-      while ((given = await ask(nodeContext, { keeper, key, timeoutMs })) === 'none') onKept();
-      if (given === 'after others') this.note(key);
+      let grant: LeaseGiven;
+      while ((grant = await requestLease(nodeContext, { grantor, key, timeoutMs })) === 'none') onExtended();
+      if (grant === 'after others') this.markContended(key);
       leases.set(key.name, () => {
-        if (keeper === config.id) nodeContext.leases.end(key, config.id);
-        else calls.ask([keeper], { kind: 'end-turn', timeoutMs, key }, timeoutMs, () => undefined);
+        if (grantor === config.id) nodeContext.leases.end(key, config.id);
+        else calls.ask([grantor], { kind: 'end-turn', timeoutMs, key }, timeoutMs, () => undefined);
       });
     }
   }
 }
 
-async function ask(
+async function requestLease(
   nodeContext: NodeContext,
-  { keeper, key, timeoutMs }: { readonly keeper: NodeId; readonly key: NamedKey; readonly timeoutMs: number },
+  {
+    grantor,
+    key,
+    timeoutMs,
+  }: { readonly grantor: NodeId; readonly key: NamedKey; readonly timeoutMs: number },
 ): Promise<LeaseGiven> {
   const { calls, config, leases, clock } = nodeContext;
-  if (keeper === config.id) return await leases.take(key, config.id);
-  const asked = calls.askOne(keeper, { kind: 'take-turn', timeoutMs, key }, timeoutMs);
-  const result = await unlessSilent(nodeContext, keeper, asked);
+  if (grantor === config.id) return await leases.take(key, config.id);
+  const call = calls.askOne(grantor, { kind: 'take-turn', timeoutMs, key }, timeoutMs);
+  const result = await awaitUnlessSilent(nodeContext, grantor, call);
   if (result.kind === 'turn') return result.isWanted ? 'after others' : 'at once';
   if (result.kind === 'refused' && result.code === 'OVERLOADED') return 'none';
   // The keeper did not grant the lease. Skip it for `peerDownAfterMs`, by which time it has either recovered or been marked down. The
   // keeper is not skipped if the RPC was cancelled by a membership or settings change.
-  if (!calls.isOver) leases.silentPeers.set(keeper, clock.monotonicNow() + config.timing.peerDownAfterMs);
+  if (!calls.isOver) leases.silentPeers.set(grantor, clock.monotonicNow() + config.timing.peerDownAfterMs);
   return 'at once';
 }
 
@@ -90,16 +94,16 @@ async function ask(
  * Waits for the keeper's reply, which is delayed while another node holds the lease. Times out once the keeper has sent no traffic at all
  * for `keyLeaseMsMax`.
  */
-async function unlessSilent(
+async function awaitUnlessSilent(
   { silentMs, clock }: NodeContext,
-  keeper: NodeId,
-  answer: Promise<CallResult>,
+  grantor: NodeId,
+  reply: Promise<CallResult>,
 ): Promise<CallResult> {
   const { keyLeaseMsMax } = replicaLimits;
   for (;;) {
-    const waitMs = Math.max(keyLeaseMsMax / 2, keyLeaseMsMax - silentMs(keeper));
-    const result = await Promise.race([answer, sleep(clock, waitMs)]);
+    const waitMs = Math.max(keyLeaseMsMax / 2, keyLeaseMsMax - silentMs(grantor));
+    const result = await Promise.race([reply, sleep(clock, waitMs)]);
     if (result !== undefined) return result;
-    if (silentMs(keeper) >= keyLeaseMsMax) return { kind: 'timeout' };
+    if (silentMs(grantor) >= keyLeaseMsMax) return { kind: 'timeout' };
   }
 }

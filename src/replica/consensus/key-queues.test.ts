@@ -9,7 +9,7 @@ import { KeyQueues, type Batch, type QueuedUpdate } from './key-queues.ts';
 class Change implements QueuedUpdate {
   readonly name: string;
   readonly records: QueuedUpdate['records'];
-  readonly isSolitary: boolean;
+  readonly runsAlone: boolean;
   readonly needsPrepare: boolean;
   readonly renewed: string[] = [];
   isSettled = false;
@@ -17,10 +17,10 @@ class Change implements QueuedUpdate {
   constructor(name: string) {
     this.name = name;
     this.records = Array.from(name.replace('!', ''), (letter) => ({ name: letter }));
-    this.isSolitary = this.needsPrepare = name.includes('!');
+    this.runsAlone = this.needsPrepare = name.includes('!');
   }
 
-  renew(_: number, behind: string): void {
+  extendDeadline(_: number, behind: string): void {
     this.renewed.push(behind);
   }
 }
@@ -40,7 +40,7 @@ class Played {
   /** Finishes a batch with an outcome for each of its updates. */
   finish(at: number): void {
     for (const change of this.batches[at]?.pending ?? []) change.isSettled = true;
-    this.batches[at]?.end();
+    this.batches[at]?.finish();
   }
 
   /** Finishes the tick, and returns the batches that have started since the last call. */
@@ -88,7 +88,7 @@ test('updates without an outcome stay at the head of their queues', () => {
   played.add('ab', 'b');
   played.look();
   played.add('bc');
-  played.batches[0]?.end();
+  played.batches[0]?.finish();
   assert.deepEqual(played.look(), ['ab b bc']);
 });
 
@@ -138,9 +138,9 @@ test('a slow change function keeps its records locked, and extends the timeouts 
   played.look();
   const [behind] = played.add('b');
   played.look(replicaLimits.keyLeaseMsMax - 1);
-  played.batches[0]?.onLong();
+  played.batches[0]?.onSlow();
   assert.deepEqual(played.look(replicaLimits.keyLeaseMsMax - 1), []);
-  played.batches[0]?.onDone();
+  played.batches[0]?.onRoundDone();
   assert.deepEqual(behind?.renewed, ['long', 'short']);
 });
 

@@ -17,35 +17,38 @@ import type { CancelTimer, Clock } from '../../ports/clock.ts';
 import { replicaLimits } from '../replica-limits.ts';
 import type { PendingUpdate } from './pending-update.ts';
 
-export type QueuedUpdate = Pick<PendingUpdate, 'isSettled' | 'isSolitary' | 'needsPrepare' | 'renew'> & {
+export type QueuedUpdate = Pick<
+  PendingUpdate,
+  'isSettled' | 'runsAlone' | 'needsPrepare' | 'extendDeadline'
+> & {
   readonly records: readonly { readonly name: string }[];
 };
 
-interface Queue<Change extends QueuedUpdate> {
+interface Queue<Update extends QueuedUpdate> {
   readonly name: string;
-  waiting: Change[];
-  batch: Batch<Change> | undefined;
+  waiting: Update[];
+  batch: Batch<Update> | undefined;
 }
 
-export class KeyQueues<Change extends QueuedUpdate> {
+export class KeyQueues<Update extends QueuedUpdate> {
   readonly #clock: Clock;
-  readonly #begin: (batch: Batch<Change>) => void;
+  readonly #runBatch: (batch: Batch<Update>) => void;
   /** The queues that are locked or not empty, by record name. */
-  readonly #queues = new RenewedMap<string, Queue<Change>>();
+  readonly #queues = new RenewedMap<string, Queue<Update>>();
   /** The queues to check at the end of this event loop iteration, because an update in them may be able to start. */
-  #due: Queue<Change>[] = [];
+  #due: Queue<Update>[] = [];
   /** Unlocked queues whose first update cannot start because it is waiting in another record's queue. */
-  readonly #blocked = new Set<Queue<Change>>();
-  readonly #ofBatches: LockedQueues<Change>;
+  readonly #blocked = new Set<Queue<Update>>();
+  readonly #host: BatchHost<Update>;
 
-  /** `begin` is called to run each batch, and must eventually call the batch's `end`. */
-  constructor(clock: Clock, begin: (batch: Batch<Change>) => void) {
+  /** `runBatch` is called to run each batch, and must eventually call the batch's `end`. */
+  constructor(clock: Clock, runBatch: (batch: Batch<Update>) => void) {
     this.#clock = clock;
-    this.#begin = begin;
-    this.#ofBatches = {
+    this.#runBatch = runBatch;
+    this.#host = {
       clock,
-      putBack: (change) => this.#enqueue(change, 'unshift'),
-      onFree: (queue) => this.#lookAt(queue),
+      requeue: (update) => this.#enqueue(update, 'unshift'),
+      onUnlock: (queue) => this.#schedule(queue),
     };
   }
 
@@ -53,100 +56,101 @@ export class KeyQueues<Change extends QueuedUpdate> {
     return this.#queues.size === 0;
   }
 
-  add(change: Change): void {
-    this.#enqueue(change, 'push');
+  add(update: Update): void {
+    this.#enqueue(update, 'push');
   }
 
-  #enqueue(change: Change, place: 'push' | 'unshift'): void {
-    for (const { name } of change.records) {
+  #enqueue(update: Update, method: 'push' | 'unshift'): void {
+    for (const { name } of update.records) {
       let queue = this.#queues.get(name);
       if (queue === undefined)
-        this.#queues.set(name, (queue = { name, waiting: [change], batch: undefined }));
-      else queue.waiting[place](change);
-      this.#lookAt(queue);
+        this.#queues.set(name, (queue = { name, waiting: [update], batch: undefined }));
+      else queue.waiting[method](update);
+      this.#schedule(queue);
     }
   }
 
-  #lookAt(queue: Queue<Change>): void {
+  #schedule(queue: Queue<Update>): void {
     if (queue.batch !== undefined) return;
     if (queue.waiting.length > 0) {
-      if (this.#due.push(queue) === 1) this.#clock.nextTurn(this.#beginDue);
+      if (this.#due.push(queue) === 1) this.#clock.nextTurn(this.#startDueBatches);
     } else if (this.#queues.get(queue.name) === queue) this.#queues.delete(queue.name);
   }
 
-  readonly #beginDue = (): void => {
+  readonly #startDueBatches = (): void => {
     const due = this.#due;
     this.#due = [];
     const nowMs = this.#clock.monotonicNow();
-    const batches: Batch<Change>[] = [];
+    const batches: Batch<Update>[] = [];
     // `due` grows during the loop, because starting an update may unblock the next update in each of its other queues.
     for (const queue of due) {
       for (
-        let change = this.#firstOf(queue, nowMs);
-        change !== undefined;
-        change = this.#firstOf(queue, nowMs)
+        let update = this.#findNextUpdate(queue, nowMs);
+        update !== undefined;
+        update = this.#findNextUpdate(queue, nowMs)
       ) {
-        const queues = this.#queuesOf(change, queue);
-        if (!this.#isFirstInOthers(change, queues, queue, nowMs)) break;
-        if (!this.#take(change, queues, batches)) break;
+        const queues = this.#findQueues(update, queue);
+        if (!this.#isFirstInOthers(update, queues, queue, nowMs)) break;
+        if (!this.#addToBatch(update, queues, batches)) break;
         for (const other of queues) if (other !== queue) due.push(other);
       }
     }
-    for (const queue of due) if (queue.batch === undefined) this.#leaveFree(queue);
-    for (const batch of batches) if (batch.begin(nowMs)) this.#begin(batch);
+    for (const queue of due) if (queue.batch === undefined) this.#markBlocked(queue);
+    for (const batch of batches) if (batch.start(nowMs)) this.#runBatch(batch);
   };
 
   #isFirstInOthers(
-    change: Change,
-    queues: readonly Queue<Change>[],
-    known: Queue<Change>,
+    update: Update,
+    queues: readonly Queue<Update>[],
+    knownQueue: Queue<Update>,
     nowMs: number,
   ): boolean {
-    for (const other of queues) if (other !== known && this.#firstOf(other, nowMs) !== change) return false;
+    for (const other of queues)
+      if (other !== knownQueue && this.#findNextUpdate(other, nowMs) !== update) return false;
     return true;
   }
 
-  #queuesOf({ records }: Change, known: Queue<Change>): readonly Queue<Change>[] {
-    return records.length === 1 ? [known] : records.flatMap(({ name }) => this.#queues.get(name) ?? []);
+  #findQueues({ records }: Update, knownQueue: Queue<Update>): readonly Queue<Update>[] {
+    return records.length === 1 ? [knownQueue] : records.flatMap(({ name }) => this.#queues.get(name) ?? []);
   }
 
   /**
    * Returns the next update to start from a queue, skipping updates that wait for a slow batch in another queue. Returns undefined if a
    * running batch has locked the queue.
    */
-  #firstOf(queue: Queue<Change>, nowMs: number): Change | undefined {
-    if (queue.batch?.hasBegun === true) return undefined;
+  #findNextUpdate(queue: Queue<Update>, nowMs: number): Update | undefined {
+    if (queue.batch?.isStarted === true) return undefined;
     while (queue.waiting[0]?.isSettled === true) queue.waiting.shift();
-    for (const change of queue.waiting) {
-      const isPassed = change.records.length > 1 && this.#waitsForSlowBatch(change, queue, nowMs);
-      if (!change.isSettled && !isPassed) return change;
+    for (const update of queue.waiting) {
+      const isOvertaken = update.records.length > 1 && this.#waitsForSlowBatch(update, queue, nowMs);
+      if (!update.isSettled && !isOvertaken) return update;
     }
     return undefined;
   }
 
-  #waitsForSlowBatch(change: Change, known: Queue<Change>, nowMs: number): boolean {
-    return this.#queuesOf(change, known).some(({ batch }) => batch?.isSlow(nowMs));
+  #waitsForSlowBatch(update: Update, knownQueue: Queue<Update>, nowMs: number): boolean {
+    return this.#findQueues(update, knownQueue).some(({ batch }) => batch?.isSlow(nowMs));
   }
 
   /**
    * Adds an update to the batch that is forming on its queues, creating or merging batches as needed. Returns false if the update does not
    * fit.
    */
-  #take(change: Change, queues: readonly Queue<Change>[], batches: Batch<Change>[]): boolean {
+  #addToBatch(update: Update, queues: readonly Queue<Update>[], batches: Batch<Update>[]): boolean {
     let batch = queues.find((queue) => queue.batch !== undefined)?.batch;
-    if (batch === undefined) batches.push((batch = new Batch(this.#ofBatches)));
-    return batch.take(change, queues);
+    if (batch === undefined) batches.push((batch = new Batch(this.#host)));
+    return batch.tryAdd(update, queues);
   }
 
   /**
    * Handles a queue in which no update could start. An empty queue is deleted. Any other queue is checked again after `keyLeaseMsMax`. By
    * then the blocking batch may count as slow, which lets later updates overtake the blocked update.
    */
-  #leaveFree(queue: Queue<Change>): void {
-    if (queue.waiting.length === 0) return this.#lookAt(queue);
+  #markBlocked(queue: Queue<Update>): void {
+    if (queue.waiting.length === 0) return this.#schedule(queue);
     if (this.#blocked.size === 0) {
       this.#clock.startTimer(replicaLimits.keyLeaseMsMax, () => {
-        for (const blocked of this.#blocked) this.#lookAt(blocked);
+        for (const blocked of this.#blocked) this.#schedule(blocked);
         this.#blocked.clear();
       });
     }
@@ -154,36 +158,36 @@ export class KeyQueues<Change extends QueuedUpdate> {
   }
 }
 
-interface LockedQueues<Change extends QueuedUpdate> {
+interface BatchHost<Update extends QueuedUpdate> {
   readonly clock: Clock;
-  readonly putBack: (change: Change) => void;
-  readonly onFree: (queue: Queue<Change>) => void;
+  readonly requeue: (update: Update) => void;
+  readonly onUnlock: (queue: Queue<Update>) => void;
 }
 
 /** A set of updates that share Paxos rounds. The batch locks their queues while it runs. */
-export class Batch<Change extends QueuedUpdate> {
-  readonly #all: LockedQueues<Change>;
-  #changes: Change[] = [];
-  #queues: Queue<Change>[] = [];
+export class Batch<Update extends QueuedUpdate> {
+  readonly #host: BatchHost<Update>;
+  #updates: Update[] = [];
+  #queues: Queue<Update>[] = [];
   /** When the batch started, in monotonic time. */
   #startedAtMs: number | undefined;
   #cancelTimer: CancelTimer | undefined;
 
-  constructor(all: LockedQueues<Change>) {
-    this.#all = all;
+  constructor(host: BatchHost<Update>) {
+    this.#host = host;
   }
 
   /** The updates that have no outcome yet. */
-  get pending(): readonly Change[] {
-    if (this.#changes.some(isSettled)) this.#changes = this.#changes.filter((change) => !change.isSettled);
-    return this.#changes;
+  get pending(): readonly Update[] {
+    if (this.#updates.some(isSettled)) this.#updates = this.#updates.filter((update) => !update.isSettled);
+    return this.#updates;
   }
 
-  get hasBegun(): boolean {
+  get isStarted(): boolean {
     return this.#startedAtMs !== undefined;
   }
 
-  get isFree(): boolean {
+  get isUnlocked(): boolean {
     return this.#queues.length === 0;
   }
 
@@ -195,47 +199,47 @@ export class Batch<Change extends QueuedUpdate> {
    * Moves an update from its queues into this batch, and merges in any other batches that have locked those queues. Returns false if the
    * merged batch could not run as one round.
    */
-  take(change: Change, queues: readonly Queue<Change>[]): boolean {
-    const others: Batch<Change>[] = [];
-    let changes = this.#changes.length + 1;
+  tryAdd(update: Update, queues: readonly Queue<Update>[]): boolean {
+    const others: Batch<Update>[] = [];
+    let updateCount = this.#updates.length + 1;
     let records = this.#queues.length;
     for (const { batch } of queues) {
       if (batch === undefined) records++;
       else if (batch !== this && !others.includes(batch)) {
         others.push(batch);
-        changes += batch.#changes.length;
+        updateCount += batch.#updates.length;
         records += batch.#queues.length;
       }
     }
-    if (changes > 1) {
-      if (changes > replicaLimits.updatesPerRound || records > replicaLimits.recordsPerTransaction)
+    if (updateCount > 1) {
+      if (updateCount > replicaLimits.updatesPerRound || records > replicaLimits.recordsPerTransaction)
         return false;
-      const hasSolitary = (batch: Batch<Change>): boolean => batch.#changes.some(isSolitary);
-      if (records > 1 && (change.isSolitary || [this, ...others].some(hasSolitary))) return false;
+      const hasUnbatchable = (batch: Batch<Update>): boolean => batch.#updates.some(runsAlone);
+      if (records > 1 && (update.runsAlone || [this, ...others].some(hasUnbatchable))) return false;
     }
     for (const other of others) {
-      this.#changes.push(...other.#changes.splice(0));
+      this.#updates.push(...other.#updates.splice(0));
       for (const queue of other.#queues) this.#lock(queue);
     }
     for (const queue of queues) {
       if (queue.batch !== this) this.#lock(queue);
-      if (queue.waiting[0] === change) queue.waiting.shift();
-      else queue.waiting.splice(queue.waiting.indexOf(change), 1);
+      if (queue.waiting[0] === update) queue.waiting.shift();
+      else queue.waiting.splice(queue.waiting.indexOf(update), 1);
     }
-    this.#changes = append(this.#changes, change);
+    this.#updates = append(this.#updates, update);
     return true;
   }
 
-  #lock(queue: Queue<Change>): void {
+  #lock(queue: Queue<Update>): void {
     queue.batch = this;
     this.#queues = append(this.#queues, queue);
   }
 
   /** Marks the batch as started. Returns false if it is empty because it was merged into another batch. */
-  begin(nowMs: number): boolean {
-    if (this.#changes.length === 0) return false;
+  start(nowMs: number): boolean {
+    if (this.#updates.length === 0) return false;
     this.#startedAtMs = nowMs;
-    this.#freeLater();
+    this.#scheduleUnlock();
     return true;
   }
 
@@ -244,21 +248,21 @@ export class Batch<Change extends QueuedUpdate> {
    */
   addQueued(): boolean {
     const before = this.pending.length;
-    const held = new Map(this.#queues.map((queue) => [queue.name, queue]));
-    for (const change of new Set(this.#queues.flatMap(({ waiting }) => waiting))) {
-      const queues = change.records.flatMap(({ name }) => held.get(name) ?? []);
-      if (queues.length < change.records.length || change.needsPrepare || change.isSettled) continue;
-      if (!this.take(change, queues)) break;
+    const lockedQueues = new Map(this.#queues.map((queue) => [queue.name, queue]));
+    for (const update of new Set(this.#queues.flatMap(({ waiting }) => waiting))) {
+      const queues = update.records.flatMap(({ name }) => lockedQueues.get(name) ?? []);
+      if (queues.length < update.records.length || update.needsPrepare || update.isSettled) continue;
+      if (!this.tryAdd(update, queues)) break;
     }
-    return this.#changes.length > before;
+    return this.#updates.length > before;
   }
 
   /** Called when a round has succeeded. Extends the timeouts of the queued updates. */
-  onDone(): void {
+  onRoundDone(): void {
     for (const { waiting } of this.#queues) {
       if (waiting.length === 0) continue;
-      const nowMs = this.#all.clock.monotonicNow();
-      for (const change of waiting) change.renew(nowMs, 'short');
+      const nowMs = this.#host.clock.monotonicNow();
+      for (const update of waiting) update.extendDeadline(nowMs, 'fast-queue');
     }
   }
 
@@ -266,42 +270,43 @@ export class Batch<Change extends QueuedUpdate> {
    * Called while a slow update function is running, on this node or another. Extends the timeouts of the batched and queued updates, and
    * postpones unlocking the queues.
    */
-  onLong(): void {
-    const nowMs = this.#all.clock.monotonicNow();
-    for (const change of this.#changes) change.renew(nowMs, 'own');
-    for (const { waiting } of this.#queues) for (const change of waiting) change.renew(nowMs, 'long');
-    this.#freeLater();
+  onSlow(): void {
+    const nowMs = this.#host.clock.monotonicNow();
+    for (const update of this.#updates) update.extendDeadline(nowMs, 'slow-batch');
+    for (const { waiting } of this.#queues)
+      for (const update of waiting) update.extendDeadline(nowMs, 'slow-queue');
+    this.#scheduleUnlock();
   }
 
   /** Unlocks the queues. Updates without an outcome return to the head of their queues. */
-  end(): void {
-    if (!this.#changes.every(isSettled))
-      for (const change of this.pending.toReversed()) this.#all.putBack(change);
-    this.free();
+  finish(): void {
+    if (!this.#updates.every(isSettled))
+      for (const update of this.pending.toReversed()) this.#host.requeue(update);
+    this.unlock();
   }
 
-  #freeLater(): void {
+  #scheduleUnlock(): void {
     if (this.#queues.length < 2) return;
     this.#cancelTimer?.();
-    this.#cancelTimer = this.#all.clock.startTimer(replicaLimits.keyLeaseMsMax, this.free.bind(this));
+    this.#cancelTimer = this.#host.clock.startTimer(replicaLimits.keyLeaseMsMax, this.unlock.bind(this));
   }
 
   /** Unlocks the queues while this batch continues, so that other updates can start. */
-  free(): void {
+  unlock(): void {
     this.#cancelTimer?.();
     const queues = this.#queues;
     this.#queues = [];
     for (const queue of queues) {
       queue.batch = undefined;
-      this.#all.onFree(queue);
+      this.#host.onUnlock(queue);
     }
   }
 }
 
-function isSettled(change: QueuedUpdate): boolean {
-  return change.isSettled;
+function isSettled(update: QueuedUpdate): boolean {
+  return update.isSettled;
 }
 
-function isSolitary(change: QueuedUpdate): boolean {
-  return change.isSolitary;
+function runsAlone(update: QueuedUpdate): boolean {
+  return update.runsAlone;
 }

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
 import { crc32 } from '../../core/bytes/crc32.ts';
-import { writtenOf } from '../../core/record/history.ts';
+import { lastWriteTime } from '../../core/record/history.ts';
 import { keyBytes } from '../../core/record/key-bytes.ts';
 import { latestLevel, levelFor } from '../../core/ring/cluster-level.ts';
 import { murmurHash } from '../../core/ring/token.ts';
@@ -15,11 +15,11 @@ test('the rewrite of an absent key counts as written at the eviction cutoff, at 
   for (const level of [levelFor.recordFields - 1, latestLevel]) {
     const state = new KeyState({ newest: undefined, floorMs: 0, cutoffMs: 70 }, 100);
     const dot = { wallMs: 100, counter: 0, actor: 'n1.a' };
-    const { record } = state.record(key, dot, {
+    const { encode } = state.encode(key, dot, {
       checksum: crc32,
       partitioner: murmur3,
       placement: { level },
     });
-    assert.deepEqual([record.tombstone, writtenOf(record)], [true, { wallMs: 70, counter: 0 }]);
+    assert.deepEqual([encode.tombstone, lastWriteTime(encode)], [true, { wallMs: 70, counter: 0 }]);
   }
 });

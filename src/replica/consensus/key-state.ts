@@ -16,10 +16,10 @@ import { isExpiredBy } from '../../core/record/expired-stub.ts';
 import { compareWritten } from '../../core/record/former-dot.ts';
 import {
   ancestorsMax,
-  historyAfter,
-  isValueOf,
-  longAncestorsMax,
-  writtenOf,
+  nextHistory,
+  hasValueOf,
+  extendedAncestorsMax,
+  lastWriteTime,
   type History,
   type Proposal,
   type WriteTimes,
@@ -34,7 +34,7 @@ import type { Token } from '../../core/ring/token.ts';
 import type { Partitioner } from '../../core/ring/partitioner.ts';
 import { heldOf, type Change, type HeldValue } from '../requests/api/update-request.ts';
 import type { TreePages } from '../pages/tree-pages.ts';
-import type { Promised } from './paxos-phases.ts';
+import type { PrepareResult } from './paxos-phases.ts';
 
 type Content = Pick<VersionFields, 'value' | 'contentType' | 'expiresAtMs' | 'tombstone' | 'isTree'>;
 
@@ -51,7 +51,7 @@ const noBytes = new Uint8Array(0);
 const noPages: readonly never[] = [];
 
 /** The part of a record that clients see; undefined for a deleted or expired value. */
-export function heldValueOf(
+export function toCurrentValue(
   record: StoredRecord | undefined,
   nowMs: number,
   pages?: TreePages,
@@ -64,7 +64,7 @@ export function heldValueOf(
     contentType,
     expiresAtMs,
     dot,
-    isVersion: (seen) => isValueOf(record, seen),
+    isVersion: (versionId) => hasValueOf(record, versionId),
     isFrom: (version) => {
       const time = record.history?.written;
       return compareWritten(time === undefined ? dot : { ...time, actor: '' }, version) === 0;
@@ -76,24 +76,24 @@ export function heldValueOf(
 class UnreadableValue implements HeldValue {
   readonly isUnreadable = true;
   get value(): never {
-    throw unreadable();
+    throw createUnreadableError();
   }
   get contentType(): never {
-    throw unreadable();
+    throw createUnreadableError();
   }
   get expiresAtMs(): never {
-    throw unreadable();
+    throw createUnreadableError();
   }
   get dot(): never {
-    throw unreadable();
+    throw createUnreadableError();
   }
   isVersion(): never {
-    throw unreadable();
+    throw createUnreadableError();
   }
 }
 
 /** The error for an update that depends on an unreadable value. */
-export function unreadable(): StoreError {
+export function createUnreadableError(): StoreError {
   return new StoreError(
     'RECORD_CORRUPT',
     'too few replicas can read the value of the key, so it cannot be updated. ' +
@@ -102,7 +102,7 @@ export function unreadable(): StoreError {
 }
 
 export class KeyState {
-  readonly promised: Promised;
+  readonly promised: PrepareResult;
   /** Whether an applied update reads or writes the key. If so, the round must write a new version of the key. */
   isUsed = false;
   /** See `Proposal.isContended`. */
@@ -110,15 +110,15 @@ export class KeyState {
   readonly #newest: StoredRecord | undefined;
   /** True if too few replicas can read the value, and no update has replaced it yet. */
   #isUnreadable: boolean;
-  #held: HeldValue | undefined;
-  /** The value that the last update wrote. It becomes `#held` only if a later update reads it. */
+  #current: HeldValue | undefined;
+  /** The value that the last update wrote. It becomes `#current` only if a later update reads it. */
   #put: Omit<HeldValue, 'isVersion'> | undefined;
   /** The id of the key's current version, which may be a tombstone. */
   #dot: Dot | undefined;
   /** The id of the version that created the key's B+tree; undefined if the value is not a tree. */
-  #began: Uint8Array | undefined;
+  #treeOrigin: Uint8Array | undefined;
   /** Whether the base expired so long ago that a rewrite stores a tombstone in its place. */
-  readonly #isLongExpired: boolean;
+  readonly #isPastExpiryHorizon: boolean;
   #isChanged = false;
   /** The value's original write time, if the last update was an import. */
   #written: HlcTime | undefined;
@@ -126,20 +126,20 @@ export class KeyState {
   #valueWritten: HlcTime | undefined;
 
   /** `pages` holds the pages of `promised.newest`, if its value is a B+tree. `horizonMs` is the expiry horizon. */
-  constructor(promised: Promised, nowMs: number, pages?: TreePages, horizonMs = 0) {
+  constructor(promised: PrepareResult, nowMs: number, pages?: TreePages, horizonMs = 0) {
     const { newest, isUnreadable = false } = promised;
     this.promised = promised;
-    this.#began = isUnreadable ? undefined : pages?.value.began;
+    this.#treeOrigin = isUnreadable ? undefined : pages?.value.began;
     this.#newest = isUnreadable ? undefined : newest;
     this.#isUnreadable = isUnreadable;
-    this.#held = isUnreadable ? new UnreadableValue() : heldValueOf(newest, nowMs, pages);
+    this.#current = isUnreadable ? new UnreadableValue() : toCurrentValue(newest, nowMs, pages);
     this.#dot = this.#newest?.version.dot;
-    this.#isLongExpired = newest !== undefined && (newest.isStub || isExpiredBy(newest, horizonMs));
+    this.#isPastExpiryHorizon = newest !== undefined && (newest.isStub || isExpiredBy(newest, horizonMs));
   }
 
   /** The current value; undefined if the key has none. */
-  get held(): HeldValue | undefined {
-    return (this.#held ??= this.#put && heldOf(this.#put, this.#put.trees));
+  get current(): HeldValue | undefined {
+    return (this.#current ??= this.#put && heldOf(this.#put, this.#put.trees));
   }
 
   get isChanged(): boolean {
@@ -162,7 +162,7 @@ export class KeyState {
     if (this.#isChanged && this.#dot !== undefined) return this.#written ?? this.#dot;
     return this.#newest === undefined
       ? { wallMs: this.promised.cutoffMs ?? 0, counter: 0 }
-      : writtenOf(this.#newest);
+      : lastWriteTime(this.#newest);
   }
 
   get writeTimes(): WriteTimes {
@@ -170,32 +170,32 @@ export class KeyState {
     return { written: this.#lastWritten, valueWritten };
   }
 
-  /** Whether `change` restores a version older than the last write of the key. Such a change must have no effect. */
-  supersedes(change: Change): boolean {
-    if (change.kind === 'keep' || change.written === undefined || this.#dot === undefined) return false;
-    return compareTimes(this.#lastWritten, change.written) > 0;
+  /** Whether `mutation` restores a version older than the last write of the key. Such a change must have no effect. */
+  supersedes(mutation: Change): boolean {
+    if (mutation.kind === 'keep' || mutation.written === undefined || this.#dot === undefined) return false;
+    return compareTimes(this.#lastWritten, mutation.written) > 0;
   }
 
-  apply(change: Change, dot: Dot): void {
-    if (change.kind === 'keep') return;
-    const isExpiryOnly = change.kind !== 'delete' && change.isExpiryOnly === true;
+  apply(mutation: Change, dot: Dot): void {
+    if (mutation.kind === 'keep') return;
+    const isExpiryOnly = mutation.kind !== 'delete' && mutation.isExpiryOnly === true;
     const valueWritten =
       isExpiryOnly && !this.#isChanged ? this.#newest?.history?.valueWritten : this.#valueWritten;
     this.#valueWritten = isExpiryOnly ? (valueWritten ?? this.#lastWritten) : undefined;
     this.#isChanged = true;
     this.#isUnreadable = false;
     this.#dot = dot;
-    const { written } = change;
+    const { written } = mutation;
     this.#written = written !== undefined && compareTimes(written, dot) < 0 ? written : undefined;
-    if (change.kind === 'delete') {
-      this.#held = this.#put = undefined;
+    if (mutation.kind === 'delete') {
+      this.#current = this.#put = undefined;
       return;
     }
-    const { contentType = '', expiresAtMs = 0 } = change;
-    const value = change.kind === 'put' ? change.value : noBytes;
-    const trees = change.kind === 'put' ? undefined : change.trees;
-    if (change.kind === 'put-trees') this.#began = change.createdBy ?? this.#began;
-    this.#held = undefined;
+    const { contentType = '', expiresAtMs = 0 } = mutation;
+    const value = mutation.kind === 'put' ? mutation.value : noBytes;
+    const trees = mutation.kind === 'put' ? undefined : mutation.trees;
+    if (mutation.kind === 'put-trees') this.#treeOrigin = mutation.createdBy ?? this.#treeOrigin;
+    this.#current = undefined;
     this.#put = { value, trees, contentType, expiresAtMs, dot };
   }
 
@@ -203,25 +203,25 @@ export class KeyState {
    * Encodes the next version as a record, and returns it with its new pages. If a transaction changes several keys, pass its ballot as
    * `transaction`.
    */
-  record(
+  encode(
     key: TokenKey,
     dot: Dot,
     format: RecordFormat,
     transaction?: HlcTime,
-  ): { readonly record: StoredRecord; readonly pages: readonly RunPage[] } {
+  ): { readonly encode: StoredRecord; readonly pages: readonly RunPage[] } {
     const { placement } = format;
-    const { content, pages } = this.write(key.token, dot);
-    const countMax = content.isTree === true ? longAncestorsMax : ancestorsMax;
+    const { content, pages } = this.buildContent(key.token, dot);
+    const countMax = content.isTree === true ? extendedAncestorsMax : ancestorsMax;
     const mayGrow = content.isTree !== true && placement.level >= levelFor.longHistories;
     const limit = mayGrow ? { dot, isContended: this.isContended } : countMax;
     const history =
       placement.level >= levelFor.recordFields
-        ? (this.#copyHistory(limit, transaction) ?? this.#history(limit, transaction))
-        : hideFields(this.#history(limit, transaction), countMax);
+        ? (this.#copyHistory(limit, transaction) ?? this.#buildHistory(limit, transaction))
+        : hideFields(this.#buildHistory(limit, transaction), countMax);
     const { value = noBytes, contentType = '', expiresAtMs = 0, tombstone = false, isTree = false } = content;
     const fields = { key: keyOf(key), dot, history, value, contentType, expiresAtMs, tombstone, isTree };
-    const record = encodeRecord(fields, format.checksum, key.token);
-    return { record, pages: pages.length === 0 ? noPages : encodePages(pages, dot, format) };
+    const encode = encodeRecord(fields, format.checksum, key.token);
+    return { encode, pages: pages.length === 0 ? noPages : encodePages(pages, dot, format) };
   }
 
   /** The shortcut for an update that sets no tagged field. */
@@ -230,9 +230,9 @@ export class KeyState {
     return isUntagged && this.#newest !== undefined ? copyHistoryAfter(this.#newest, limit) : undefined;
   }
 
-  #history(limit: number | Proposal, transaction: HlcTime | undefined): History {
+  #buildHistory(limit: number | Proposal, transaction: HlcTime | undefined): History {
     const base = this.promised.isUnreadable === true ? 'unreadable' : this.#newest;
-    const history = historyAfter(base, !this.#isChanged, limit);
+    const history = nextHistory(base, !this.#isChanged, limit);
     // A round that leaves an absent key unchanged still stores a tombstone. That tombstone must not count as a client's delete (C3).
     if (!this.#isChanged) return base === undefined ? { ...history, written: this.#lastWritten } : history;
     const [written, valueWritten] = [this.#written, this.#valueWritten];
@@ -244,13 +244,13 @@ export class KeyState {
    * Returns the next version's content and new pages; `dot` is its version id. If no update changed the key, the content is copied from
    * `promised.newest`.
    */
-  write(token: Token, dot: Dot): { readonly content: Content; readonly pages: readonly TreePage[] } {
+  buildContent(token: Token, dot: Dot): { readonly content: Content; readonly pages: readonly TreePage[] } {
     if (!this.isChanged && this.#newest !== undefined) {
       const { value, contentType, expiresAtMs, tombstone, isTree } = this.#newest.version;
-      if (tombstone || this.#isLongExpired) return { content: { tombstone: true }, pages: noPages };
+      if (tombstone || this.#isPastExpiryHorizon) return { content: { tombstone: true }, pages: noPages };
       return { content: { value, contentType, expiresAtMs, isTree }, pages: noPages };
     }
-    const current = this.#put ?? this.#held;
+    const current = this.#put ?? this.#current;
     if (current === undefined) return { content: { tombstone: true }, pages: noPages };
     const { value, trees, contentType, expiresAtMs } = current;
     if (trees === undefined) return { content: { value, contentType, expiresAtMs }, pages: noPages };
@@ -262,14 +262,14 @@ export class KeyState {
     { contentType, expiresAtMs }: Pick<HeldValue, 'contentType' | 'expiresAtMs'>,
     token: Token,
     dot: Dot,
-  ): ReturnType<KeyState['write']> {
-    const began = this.#began ?? versionName(dot);
-    const added = new NewPages(dot);
-    const roots = trees.map((tree) => tree.write(added));
-    const tree = treeName(token, began);
+  ): ReturnType<KeyState['buildContent']> {
+    const treeOrigin = this.#treeOrigin ?? versionName(dot);
+    const newPages = new NewPages(dot);
+    const roots = trees.map((tree) => tree.write(newPages));
+    const tree = treeName(token, treeOrigin);
     return {
-      content: { value: encodeTreeValue(began, roots), contentType, expiresAtMs, isTree: true },
-      pages: added.pages.map((page) => ({ ...page, tree })),
+      content: { value: encodeTreeValue(treeOrigin, roots), contentType, expiresAtMs, isTree: true },
+      pages: newPages.pages.map((page) => ({ ...page, tree })),
     };
   }
 }

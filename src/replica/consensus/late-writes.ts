@@ -9,13 +9,17 @@ import { assert } from '../../core/errors.ts';
 import { holdsGroup } from '../../core/groups/group-record.ts';
 import { compareTimes } from '../../core/clock/hybrid-logical-clock.ts';
 import type { Dot } from '../../core/record/dot.ts';
-import { writtenOf } from '../../core/record/history.ts';
+import { lastWriteTime } from '../../core/record/history.ts';
 import { encodeRecord, type StoredRecord } from '../../core/record/record.ts';
-import type { Promised } from './paxos-phases.ts';
+import type { PrepareResult } from './paxos-phases.ts';
 import type { NamedKey } from './pending-update.ts';
 
 /** Merges a late write into the base (`promised.newest`). Returns `promised` unchanged if the write is superseded. */
-export function withLateWrite(promised: Promised, late: StoredRecord, checksum: Checksum): Promised {
+export function applyLateWrite(
+  promised: PrepareResult,
+  late: StoredRecord,
+  checksum: Checksum,
+): PrepareResult {
   const { newest: base, floorMs, cutoffMs = 0, isUnreadable = false } = promised;
   // A key group may since have been created under this key's name, so the record now stores that group. In that case groups/outside-keys.ts
   // applies the write inside the group.
@@ -23,9 +27,9 @@ export function withLateWrite(promised: Promised, late: StoredRecord, checksum: 
   const { dot, value, contentType, expiresAtMs, tombstone } = late.version;
   const adopted = adoptLateWrite({ dot, tombstone }, { base, floorMs, cutoffMs });
   if (adopted === undefined) return promised;
-  const written = writtenOf({ ...adopted.dot, history: adopted.history });
+  const written = lastWriteTime({ ...adopted.dot, history: adopted.history });
   assert(
-    base === undefined || compareTimes(written, writtenOf(base)) >= 0,
+    base === undefined || compareTimes(written, lastWriteTime(base)) >= 0,
     'the write time of a key must not decrease',
   );
   const content = late.isStub ? { tombstone: true } : { value, contentType, expiresAtMs, tombstone };
@@ -37,9 +41,9 @@ export function withLateWrite(promised: Promised, late: StoredRecord, checksum: 
  * Creates a tombstone dated at the cache's eviction cutoff. A transaction's write intent stores this tombstone as the old value of an
  * absent key (C3). The reason is that the key's real tombstone may have been evicted, and older late writes must still lose to that delete.
  */
-export function tombstoneAtCutoff(
+export function createCutoffTombstone(
   { source: key, token }: NamedKey,
-  { cutoffMs = 0 }: Promised,
+  { cutoffMs = 0 }: PrepareResult,
   { actor }: Dot,
   checksum: Checksum,
 ): StoredRecord | undefined {

@@ -99,9 +99,9 @@ test('the prepare quorum intersects every plain write, and the accept quorum eve
   for (let n = 1; n <= 7; n++) {
     for (let r = 1; r <= n; r++) {
       for (let w = n - r + 1; w <= n; w++) {
-        const { toPrepare, toAccept } = quorumSizes({ n, r, w });
-        assert.ok(toPrepare + w > n && toPrepare + toAccept > n && toAccept + r > n && 2 * toPrepare > n);
-        assert.ok(toPrepare <= n && toAccept <= n);
+        const { prepare, accept } = quorumSizes({ n, r, w });
+        assert.ok(prepare + w > n && prepare + accept > n && accept + r > n && 2 * prepare > n);
+        assert.ok(prepare <= n && accept <= n);
       }
     }
   }

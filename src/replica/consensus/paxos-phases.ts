@@ -23,10 +23,10 @@ import { contextFor, type NodeContext } from '../node-context.ts';
 import { RouteBatches } from '../requests/coordinator/request-routes.ts';
 import { isIntact } from '../requests/coordinator/reconcile-read.ts';
 import { AcceptBatch, type AcceptBatchOptions, type ProposedVersion } from './accept-batch.ts';
-import { quorumSizes, graceAfterRefusal, type QuorumSizes } from './quorum-sizes.ts';
+import { quorumSizes, computeRefusalGraceMs, type QuorumSizes } from './quorum-sizes.ts';
 
 /** The combined promises of a prepare quorum. `newest` is the base (P1). */
-export interface Promised {
+export interface PrepareResult {
   readonly newest: StoredRecord | undefined;
   /** The highest tombstone GC watermark in the quorum. */
   readonly floorMs: number;
@@ -35,10 +35,10 @@ export interface Promised {
   /** True if too few replicas can read their copies, so the newest version may have been lost. */
   readonly isUnreadable?: boolean;
   /** The newest intent in the promises. Set only if the base is a plain version with a later timestamp. */
-  readonly intentBelow?: StoredRecord | undefined;
+  readonly shadowedIntent?: StoredRecord | undefined;
 }
 
-export function lengthOf(pages: readonly RunPage[]): number {
+export function totalPageBytes(pages: readonly RunPage[]): number {
   let bytes = 0;
   for (const { record } of pages) bytes += record.length;
   return bytes;
@@ -56,7 +56,7 @@ interface Prepare {
   readonly span: Span | undefined;
   readonly replicaIds: readonly NodeId[];
   /** Called once for each replica. `promised` is undefined if the replica did not promise. */
-  readonly onAnswer: (replicaId: NodeId, promised: Promised | undefined, isRefused: boolean) => void;
+  readonly onReply: (replicaId: NodeId, promised: PrepareResult | undefined, isRefused: boolean) => void;
 }
 
 /** A proposed version, with the replicas of its key. */
@@ -70,7 +70,7 @@ type ResolveIntent = (intent: StoredRecord) => Promise<Resolution | undefined>;
 export class PaxosPhases {
   readonly nodeContext: NodeContext;
   readonly #resolveIntent: ResolveIntent;
-  readonly needed: QuorumSizes;
+  readonly quorums: QuorumSizes;
   /** The prepares and accepts that are queued to be sent in a batch. */
   readonly #prepares: Prepare[] = [];
   readonly #accepts: Record<Path, RouteBatches<ReplicaSet, ProposedVersion> | undefined> = {
@@ -82,7 +82,7 @@ export class PaxosPhases {
   constructor(nodeContext: NodeContext, resolveIntent: ResolveIntent) {
     this.nodeContext = nodeContext;
     this.#resolveIntent = resolveIntent;
-    this.needed = quorumSizes(nodeContext.config.quorum);
+    this.quorums = quorumSizes(nodeContext.config.quorum);
   }
 
   /**
@@ -90,57 +90,64 @@ export class PaxosPhases {
    * if the key is configured to keep siblings (concurrent values). If siblings remain from an earlier configuration, the newest sibling is
    * used as the value.
    */
-  prepare(prepare: StoredRecord, replicaSet: ReplicaSet, span?: Span): Promise<Promised | undefined> {
+  prepare(prepare: StoredRecord, replicaSet: ReplicaSet, span?: Span): Promise<PrepareResult | undefined> {
     const { checksum, siblingKeys, clock } = this.nodeContext;
     if (siblingKeys.has(prepare)) return Promise.resolve(undefined);
-    const awaited = new Set(replicaSet.replicaIds);
+    const pendingReplicas = new Set(replicaSet.replicaIds);
     let wasRefused = false;
-    const promises = new AckTallies(replicaSet, this.needed.toPrepare);
-    const readable = new AckTallies(replicaSet, this.needed.toPrepare);
+    const promises = new AckTallies(replicaSet, this.quorums.prepare);
+    const readable = new AckTallies(replicaSet, this.quorums.prepare);
     let newest: StoredRecord | undefined;
-    let agreed: StoredRecord | undefined;
+    let newestConsensus: StoredRecord | undefined;
     let intent: StoredRecord | undefined;
     let floorMs = 0;
     let cutoffMs = 0;
     return new Promise((resolve) => {
-      const onAnswer = (replicaId: NodeId, held: Promised | undefined, isRefused: boolean): void => {
+      const onReply = (replicaId: NodeId, promise: PrepareResult | undefined, isRefused: boolean): void => {
         if (readable.isSettled() && promises.isSettled()) return;
-        awaited.delete(replicaId);
+        pendingReplicas.delete(replicaId);
         wasRefused ||= isRefused;
         if (wasRefused)
-          clock.startTimer(graceAfterRefusal(this.nodeContext, awaited), () => resolve(undefined));
-        if (held?.newest !== undefined) {
-          newest = newest === undefined ? held.newest : mergeHeld(newest, held.newest, checksum, siblingKeys);
-          if (held.newest.isIntent && (intent === undefined || compareDots(held.newest, intent) > 0))
-            intent = held.newest;
-          if (held.newest.agreed && (agreed === undefined || compareDots(held.newest, agreed) > 0))
-            agreed = held.newest;
+          clock.startTimer(computeRefusalGraceMs(this.nodeContext, pendingReplicas), () =>
+            resolve(undefined),
+          );
+        if (promise?.newest !== undefined) {
+          newest =
+            newest === undefined ? promise.newest : mergeHeld(newest, promise.newest, checksum, siblingKeys);
+          if (promise.newest.isIntent && (intent === undefined || compareDots(promise.newest, intent) > 0))
+            intent = promise.newest;
+          if (
+            promise.newest.agreed &&
+            (newestConsensus === undefined || compareDots(promise.newest, newestConsensus) > 0)
+          )
+            newestConsensus = promise.newest;
           // A key group may have the same name as an ordinary key. A replica that missed the group's creation may hold a later plain write
           // of that key. That write must not replace the whole group. No quorum can have stored the write, so hinted handoff will deliver
           // it later.
-          if (!newest.agreed && agreed !== undefined && holdsGroup(agreed)) newest = agreed;
+          if (!newest.agreed && newestConsensus !== undefined && holdsGroup(newestConsensus))
+            newest = newestConsensus;
         }
-        floorMs = Math.max(floorMs, held?.floorMs ?? 0);
-        cutoffMs = Math.max(cutoffMs, held?.cutoffMs ?? 0);
+        floorMs = Math.max(floorMs, promise?.floorMs ?? 0);
+        cutoffMs = Math.max(cutoffMs, promise?.cutoffMs ?? 0);
         const counts = voteWeight(replicaSet, replicaId);
-        promises.add(counts, held !== undefined);
-        readable.add(counts, held !== undefined && held.isUnreadable !== true);
+        promises.add(counts, promise !== undefined);
+        readable.add(counts, promise !== undefined && promise.isUnreadable !== true);
         if (!readable.isMet() && !(readable.isSettled() && promises.isSettled())) return;
         // A replica with an outdated cutoff may return a deleted value after the other replicas have evicted its tombstone (C1).
         const isEvicted = newest !== undefined && cutoffMs > 0 && newest.wallMs <= cutoffMs;
         const value = isEvicted ? undefined : newest && plainRecordOf(newest, clock.wallNow(), checksum);
-        const intentBelow = value?.agreed === true ? undefined : intent;
+        const shadowedIntent = value?.agreed === true ? undefined : intent;
         const promised = {
           newest: value,
           floorMs,
           cutoffMs,
           ...(readable.isMet() ? {} : { isUnreadable: true }),
-          intentBelow,
+          shadowedIntent,
         };
         if (!readable.isMet() && !promises.isMet()) resolve(undefined);
-        else resolve(intent === undefined ? promised : this.#withoutIntents(promised));
+        else resolve(intent === undefined ? promised : this.#resolveIntents(promised));
       };
-      if (this.#prepares.push({ record: prepare, replicaIds: replicaSet.replicaIds, span, onAnswer }) === 1)
+      if (this.#prepares.push({ record: prepare, replicaIds: replicaSet.replicaIds, span, onReply }) === 1)
         clock.nextTurn(() => this.nodeContext.calls.together(() => this.#sendPrepares()));
     });
   }
@@ -149,13 +156,13 @@ export class PaxosPhases {
    * Replaces an intent with its before or after image. If the intent's transaction is undecided, aborts it first (T3). Resolves to
    * undefined if the transaction's state can't be determined.
    */
-  async #withoutIntents(promised: Promised): Promise<Promised | undefined> {
-    const { newest, intentBelow, ...others } = promised;
-    const intent = newest?.isIntent === true ? newest : intentBelow;
+  async #resolveIntents(promised: PrepareResult): Promise<PrepareResult | undefined> {
+    const { newest, shadowedIntent, ...rest } = promised;
+    const intent = newest?.isIntent === true ? newest : shadowedIntent;
     if (intent === undefined) return promised;
-    const fate = await this.#resolveIntent(intent);
-    if (fate === undefined) return undefined;
-    return { ...others, newest: intent === newest ? decodeIntent(intent)[fate] : newest };
+    const resolution = await this.#resolveIntent(intent);
+    if (resolution === undefined) return undefined;
+    return { ...rest, newest: intent === newest ? decodeIntent(intent)[resolution] : newest };
   }
 
   /**
@@ -163,36 +170,36 @@ export class PaxosPhases {
    * event-loop tick ends.
    */
   accept(accept: Accept, path: Path): void {
-    const groups = this.#accepts[path] ?? this.#beginAccepts(path);
-    groups.add(accept.replicaSet, accept, accept.record.length + lengthOf(accept.pages));
+    const batches = this.#accepts[path] ?? this.#startAcceptBatches(path);
+    batches.add(accept.replicaSet, accept, accept.record.length + totalPageBytes(accept.pages));
   }
 
-  #beginAccepts(path: Path): RouteBatches<ReplicaSet, ProposedVersion> {
+  #startAcceptBatches(path: Path): RouteBatches<ReplicaSet, ProposedVersion> {
     const { nodeContext } = this;
-    const needed = this.needed.toAccept;
+    const quorumSize = this.quorums.accept;
     const { calls } = nodeContext;
-    const groups = new RouteBatches<ReplicaSet, ProposedVersion>((replicaSet, changes) =>
-      new AcceptBatch({ nodeContext, replicaSet, needed, path, changes }).start(),
+    const batches = new RouteBatches<ReplicaSet, ProposedVersion>((replicaSet, proposals) =>
+      new AcceptBatch({ nodeContext, replicaSet, quorumSize, path, proposals }).start(),
     );
     void Promise.resolve().then(() => {
       this.#accepts[path] = undefined;
-      calls.flushAfter(() => calls.together(() => groups.finish()));
+      calls.flushAfter(() => calls.together(() => batches.finish()));
     });
-    return (this.#accepts[path] = groups);
+    return (this.#accepts[path] = batches);
   }
 
   /**
    * Sends B+tree pages before the accept, until the remaining pages fit in one RPC. Returns the remaining pages. If a replica misses any
    * pages, it fetches them from other replicas.
    */
-  async sendAhead(pages: readonly RunPage[], { replicaIds }: ReplicaSet): Promise<readonly RunPage[]> {
+  async presendPages(pages: readonly RunPage[], { replicaIds }: ReplicaSet): Promise<readonly RunPage[]> {
     const { config, isUp } = this.nodeContext;
-    const up = replicaIds.filter((replicaId) => replicaId === config.id || isUp(replicaId));
+    const liveReplicas = replicaIds.filter((replicaId) => replicaId === config.id || isUp(replicaId));
     let rest = pages;
-    while (lengthOf(rest) > config.valueBytesMax) {
+    while (totalPageBytes(rest) > config.valueBytesMax) {
       const count = countWithin(rest, config.valueBytesMax, ({ record }) => record.length);
       const run = runOf([], this.nodeContext.checksum, rest.slice(0, count));
-      await Promise.all(up.map((replicaId) => this.#sendPages(replicaId, run)));
+      await Promise.all(liveReplicas.map((replicaId) => this.#sendPages(replicaId, run)));
       rest = rest.slice(count);
     }
     return rest;
@@ -215,17 +222,17 @@ export class PaxosPhases {
   }
 
   #sendPrepares(): void {
-    const groups = new RouteBatches<readonly NodeId[], Prepare>((replicaIds, prepares) =>
-      this.#askForPromises(replicaIds, prepares),
+    const batches = new RouteBatches<readonly NodeId[], Prepare>((replicaIds, prepares) =>
+      this.#sendPrepareBatch(replicaIds, prepares),
     );
     for (const prepare of this.#prepares.splice(0))
-      groups.add(prepare.replicaIds, prepare, prepare.record.length);
-    groups.finish();
+      batches.add(prepare.replicaIds, prepare, prepare.record.length);
+    batches.finish();
   }
 
-  #askForPromises(replicaIds: readonly NodeId[], prepares: readonly Prepare[]): void {
-    const traced = prepares.find(({ span }) => span !== undefined)?.span;
-    const { config, calls, replica, checksum, isUp } = contextFor(this.nodeContext, traced);
+  #sendPrepareBatch(replicaIds: readonly NodeId[], prepares: readonly Prepare[]): void {
+    const tracedSpan = prepares.find(({ span }) => span !== undefined)?.span;
+    const { config, calls, replica, checksum, isUp } = contextFor(this.nodeContext, tracedSpan);
     const { requestTimeoutMs: timeoutMs } = config.timing;
     const run = runOf(
       prepares.map(({ record }) => record),
@@ -237,7 +244,7 @@ export class PaxosPhases {
       const refused = new Set(reply?.refusals.map(({ index }) => index));
       for (const [index, prepare] of prepares.entries()) {
         if (reply === undefined || refused.has(index))
-          prepare.onAnswer(replicaId, undefined, refused.has(index));
+          prepare.onReply(replicaId, undefined, refused.has(index));
         else this.#onPromise(replicaId, prepare, reply, index);
       }
     };
@@ -245,37 +252,38 @@ export class PaxosPhases {
     const peers = replicaIds.filter((replicaId) => replicaId !== config.id && isUp(replicaId));
     if (peers.length > 0) calls.ask(peers, { kind: 'claim', timeoutMs, run }, timeoutMs, onResult);
     if (!replicaIds.includes(config.id)) return;
-    const onOwn = (reply: PromiseReply): void => onResult(config.id, calls.isOver ? unreachable : reply);
-    void replica.prepare(run, { ageMsMax: timeoutMs }).then(onOwn);
+    const onLocalReply = (reply: PromiseReply): void =>
+      onResult(config.id, calls.isOver ? unreachable : reply);
+    void replica.prepare(run, { ageMsMax: timeoutMs }).then(onLocalReply);
   }
 
   #onPromise(replicaId: NodeId, prepare: Prepare, reply: PromiseReply, index: number): void {
     const bounds = { floorMs: reply.floorsMs[index] ?? 0, cutoffMs: reply.cutoffsMs?.[index] ?? 0 };
     const newest = reply.records[index];
     if (newest !== undefined || !reply.unsure.has(index)) {
-      this.#answer(replicaId, prepare, { newest, ...bounds });
+      this.#reportPromise(replicaId, prepare, { newest, ...bounds });
       return;
     }
     // The replica promised but did not include its record. Fetching the record now is safe, because it can only have become newer since the
     // promise.
     const { calls, config, replica } = this.nodeContext;
     const { requestTimeoutMs: timeoutMs } = config.timing;
-    const onHeld = (held: HeldRecords | undefined): void => {
-      if (held?.records.length !== 1) prepare.onAnswer(replicaId, undefined, false);
+    const onRecords = (stored: HeldRecords | undefined): void => {
+      if (stored?.records.length !== 1) prepare.onReply(replicaId, undefined, false);
       else
-        this.#answer(replicaId, prepare, {
-          newest: held.records[0],
+        this.#reportPromise(replicaId, prepare, {
+          newest: stored.records[0],
           ...bounds,
-          isUnreadable: held.unsure.has(0),
+          isUnreadable: stored.unsure.has(0),
         });
     };
     const keys = [prepare.record];
     if (replicaId === config.id) {
-      void Promise.resolve(replica.reads.records(keys)).then(onHeld);
+      void Promise.resolve(replica.reads.records(keys)).then(onRecords);
       return;
     }
     calls.ask([replicaId], { kind: 'get', timeoutMs, keys }, timeoutMs, (_, result) => {
-      onHeld(result.kind === 'got' ? result : undefined);
+      onRecords(result.kind === 'got' ? result : undefined);
     });
   }
 
@@ -283,11 +291,11 @@ export class PaxosPhases {
    * Reports a replica's promise. The promise counts as a refusal if the returned record was corrupted in transit, or if that record's
    * version is not below the ballot.
    */
-  #answer(replicaId: NodeId, { record: prepare, onAnswer }: Prepare, held: Promised): void {
-    const { newest } = held;
-    const isGood =
+  #reportPromise(replicaId: NodeId, { record: prepare, onReply }: Prepare, promise: PrepareResult): void {
+    const { newest } = promise;
+    const isValid =
       newest === undefined ||
       (isIntact(this.nodeContext, newest, prepare) && compareDots(newest, prepare) < 0);
-    onAnswer(replicaId, isGood ? held : undefined, !isGood);
+    onReply(replicaId, isValid ? promise : undefined, !isValid);
   }
 }

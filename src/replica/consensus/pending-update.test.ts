@@ -10,8 +10,8 @@ import { PendingUpdate, type Outcome } from './pending-update.ts';
 const timeoutMs = 2_000;
 
 for (const [behind, waitMs] of [
-  ['short', replicaLimits.keyQueueWaitMsMax + timeoutMs],
-  ['long', limits.queueWaitMsMax],
+  ['fast-queue', replicaLimits.keyQueueWaitMsMax + timeoutMs],
+  ['slow-queue', limits.queueWaitMsMax],
 ] as const) {
   test(`an update times out behind ${behind} ones although they make progress, and is counted`, () => {
     const clock = new ManualClock();
@@ -23,13 +23,13 @@ for (const [behind, waitMs] of [
       {
         clock,
         partitioner: murmur3,
-        ownersOf: () => 'n1',
-        silentOwners: () => [],
+        describeReplicas: () => 'n1',
+        silentReplicas: () => [],
         onQueueTimeout: () => timeouts++,
       },
     );
     for (; !change.isSettled && waitedMs < 100_000; waitedMs += 500) {
-      change.renew(clock.monotonicNow(), behind);
+      change.extendDeadline(clock.monotonicNow(), behind);
       clock.advance(500);
     }
     assert.deepEqual([waitedMs, timeouts, outcomes[0]?.kind], [waitMs, 1, 'refused']);

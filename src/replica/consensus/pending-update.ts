@@ -39,7 +39,7 @@ export interface NamedKey extends TokenKey {
  */
 export type Purpose = 'request' | 'plain write' | 'ledger' | 'resolve intent' | 'settling';
 
-export interface WantedUpdate {
+export interface UpdateOptions {
   /** The update to run. Its keys identify stored records, so a key in a key group is replaced by the key of the group's record. */
   readonly request: ChangeTogetherRequest<unknown>;
   readonly purpose: Purpose;
@@ -48,7 +48,7 @@ export interface WantedUpdate {
    * A blind write that arrived late through hinted handoff. The round applies it unless it is superseded. Used only if `purpose` is
    * `settling`.
    */
-  readonly late?: StoredRecord | undefined;
+  readonly lateWrite?: StoredRecord | undefined;
   /** Called exactly once. `written` is the version that Paxos chose; it is passed only if the update succeeded in a single-record round. */
   readonly onOutcome: (outcome: Outcome, written?: StoredRecord) => void;
 }
@@ -65,16 +65,16 @@ export interface Attempt {
   isRefused: boolean;
 }
 
-export interface PendingGround {
+export interface UpdateContext {
   readonly clock: Clock;
   readonly partitioner: Partitioner;
   /** Lists the replicas of a key for an error message, such as `n1, n2, n3; down: n2`. */
-  readonly ownersOf: (key: TokenKey) => string;
+  readonly describeReplicas: (key: TokenKey) => string;
   /**
-   * Returns the replicas of a key that are down or have been silent for at least `forMs`. As a side effect, probes replicas that have not
+   * Returns the replicas of a key that are down or have been silent for at least `durationMs`. As a side effect, probes replicas that have not
    * been heard from recently.
    */
-  readonly silentOwners: (key: TokenKey, forMs: number) => readonly NodeId[];
+  readonly silentReplicas: (key: TokenKey, durationMs: number) => readonly NodeId[];
   /** Called when an update times out in a key's queue, to increment a metric. */
   readonly onQueueTimeout?: () => void;
 }
@@ -84,21 +84,21 @@ const none: readonly never[] = [];
 export class PendingUpdate {
   readonly request: ChangeTogetherRequest<unknown>;
   readonly purpose: Purpose;
-  readonly late: StoredRecord | undefined;
+  readonly lateWrite: StoredRecord | undefined;
   /** The distinct records that the update is known to need, sorted by name. */
   records: readonly NamedKey[];
   /**
    * Keys that `decide` has accessed but that are not in `records` yet. The list is kept across calls to `decide`, because an update
    * function that is paused and resumed does not access those keys again.
    */
-  wanted: Uint8Array[] = [];
+  missingKeys: Uint8Array[] = [];
   attempts: Attempt[] = [];
   /** The ids of the versions that the update wrote in a transaction whose commit is still unconfirmed. */
-  committing: readonly Dot[] = none;
+  uncommittedDots: readonly Dot[] = none;
   /** Whether the next round must run the prepare phase, for example to find out whether an earlier attempt was accepted. */
   needsPrepare: boolean;
   /** Whether the update must not be batched with updates of other records. */
-  isSolitary: boolean;
+  runsAlone: boolean;
   /**
    * The page loaders of the update's earlier rounds. An update function may resume a run, or reuse a result, from such a round. The B+trees
    * of that run still report their missing pages to that round's loader.
@@ -109,32 +109,32 @@ export class PendingUpdate {
   isSettled = false;
 
   readonly #timeoutMs: number;
-  readonly #onOutcome: WantedUpdate['onOutcome'];
-  readonly #ground: PendingGround;
+  readonly #onOutcome: UpdateOptions['onOutcome'];
+  readonly #context: UpdateContext;
   #byName: ReadonlyMap<string, NamedKey> | undefined;
   /** When the update was created, in monotonic time. */
   readonly #startedAtMs: number;
   #deadlineMs: number;
-  #hasWaitedForAnswer = false;
+  #isGraceUsed = false;
   /** True if the update has reached the limit on queueing time, so that its timeout is no longer extended. */
-  #hasWaitedTooLong = false;
+  #isQueueWaitExceeded = false;
   #cancelTimer: CancelTimer;
 
-  constructor(wanted: WantedUpdate, ground: PendingGround) {
-    const { request, purpose, timeoutMs } = wanted;
+  constructor(missingKeys: UpdateOptions, context: UpdateContext) {
+    const { request, purpose, timeoutMs } = missingKeys;
     this.request = request;
     this.purpose = purpose;
-    this.late = wanted.late;
+    this.lateWrite = missingKeys.lateWrite;
     this.#timeoutMs = timeoutMs;
-    this.#onOutcome = wanted.onOutcome;
-    this.#ground = ground;
-    this.records = [namedKey(request.key, ground.partitioner)];
-    if (request.keys !== undefined && request.keys.length > 0) this.want(request.keys);
-    this.isSolitary = purpose === 'settling' || request.isLatest === true;
-    this.needsPrepare = this.isSolitary || this.retryOf.length > 0;
-    this.#startedAtMs = ground.clock.monotonicNow();
+    this.#onOutcome = missingKeys.onOutcome;
+    this.#context = context;
+    this.records = [toNamedKey(request.key, context.partitioner)];
+    if (request.keys !== undefined && request.keys.length > 0) this.addRecords(request.keys);
+    this.runsAlone = purpose === 'settling' || request.isLatest === true;
+    this.needsPrepare = this.runsAlone || this.retryOf.length > 0;
+    this.#startedAtMs = context.clock.monotonicNow();
     this.#deadlineMs = this.#startedAtMs + timeoutMs;
-    this.#cancelTimer = ground.clock.startTimer(timeoutMs / 2, this.#onHalfTime.bind(this));
+    this.#cancelTimer = context.clock.startTimer(timeoutMs / 2, this.#onHalfTime.bind(this));
   }
 
   /** If the request is a retry, the version ids of the earlier attempts. */
@@ -146,23 +146,26 @@ export class PendingUpdate {
     return this.attempts.length > 0 || this.retryOf.length > 0;
   }
 
-  get isOfSeveral(): boolean {
+  get isMultiRecord(): boolean {
     return this.records.length > 1;
   }
 
   /** Adds records to the update. */
-  want(keys: readonly Uint8Array[]): void {
-    this.records = inOrder([...this.records, ...keys.map((key) => namedKey(key, this.#ground.partitioner))]);
+  addRecords(keys: readonly Uint8Array[]): void {
+    this.records = sortDistinct([
+      ...this.records,
+      ...keys.map((key) => toNamedKey(key, this.#context.partitioner)),
+    ]);
     this.#byName = new Map(this.records.map((record) => [record.name, record]));
-    this.wanted = [];
+    this.missingKeys = [];
   }
 
-  /** Returns the entry of `records` for a key. If there is none, adds the key to `wanted` and returns undefined. */
-  recordOf(key: Uint8Array): NamedKey | undefined {
+  /** Returns the entry of `records` for a key. If there is none, adds the key to `missingKeys` and returns undefined. */
+  findOrRequestRecord(key: Uint8Array): NamedKey | undefined {
     const first = this.records[0];
     if (first !== undefined && equalBytes(first.source, key)) return first;
     const record = this.#byName?.get(keyText(keyBytes(key)));
-    if (record === undefined) this.wanted.push(copyOf(key));
+    if (record === undefined) this.missingKeys.push(copyOf(key));
     return record;
   }
 
@@ -178,14 +181,14 @@ export class PendingUpdate {
   }
 
   fail(refusal: Refusal): void {
-    this.settle(this.outcomeWithout(refusal));
+    this.settle(this.toFailureOutcome(refusal));
   }
 
   /**
    * Returns the outcome of a failed update: `refused` if no proposal was sent, otherwise `unknown`, since the proposal may still be chosen.
    */
-  outcomeWithout({ code, message }: Refusal, silence?: QuorumFailure): Outcome {
-    const attempts = [...this.retryOf, ...this.attempts.map(({ dot }) => dot), ...this.committing];
+  toFailureOutcome({ code, message }: Refusal, silence?: QuorumFailure): Outcome {
+    const attempts = [...this.retryOf, ...this.attempts.map(({ dot }) => dot), ...this.uncommittedDots];
     const cause = { code, ...(silence && { silence }) };
     if (attempts.length === 0)
       return { kind: 'refused', ...cause, message: `${message}; nothing was changed` };
@@ -197,71 +200,71 @@ export class PendingUpdate {
     };
   }
 
-  leftMs(nowMs: number): number {
+  remainingMs(nowMs: number): number {
     return this.#deadlineMs - nowMs;
   }
 
   /**
-   * Restarts the timeout. `behind` is what the update is waiting for, which limits its total wait:
+   * Restarts the timeout. `blockedBy` is what the update is waiting for, which limits its total wait:
    *
    * - `short`: fast updates ahead in the queue. The limit is `keyQueueWaitMsMax`.
    * - `long`: a slow update ahead in the queue. The limit is `queueWaitMsMax`.
    * - `own`: a slow update function in the same batch. There is no limit.
    */
-  renew(nowMs: number, behind: 'short' | 'long' | 'own'): void {
+  extendDeadline(nowMs: number, blockedBy: 'fast-queue' | 'slow-queue' | 'slow-batch'): void {
     const timeoutMs = this.#timeoutMs;
     const waitMsMax = {
-      short: replicaLimits.keyQueueWaitMsMax,
-      long: limits.queueWaitMsMax - timeoutMs,
-      own: Infinity,
-    }[behind];
+      'fast-queue': replicaLimits.keyQueueWaitMsMax,
+      'slow-queue': limits.queueWaitMsMax - timeoutMs,
+      'slow-batch': Infinity,
+    }[blockedBy];
     const fromMs = Math.min(nowMs, this.#startedAtMs + waitMsMax);
-    this.#hasWaitedTooLong = fromMs < nowMs;
+    this.#isQueueWaitExceeded = fromMs < nowMs;
     this.#deadlineMs = Math.max(this.#deadlineMs, fromMs + timeoutMs);
   }
 
   /** Runs halfway through the timeout. Probes the replicas, so that a timeout error can name the unresponsive nodes. */
   #onHalfTime(): void {
-    const { clock, silentOwners } = this.#ground;
-    for (const key of this.records) silentOwners(key, 0);
-    this.#cancelTimer = clock.startTimer(Math.max(0, this.leftMs(clock.monotonicNow())), () =>
+    const { clock, silentReplicas } = this.#context;
+    for (const key of this.records) silentReplicas(key, 0);
+    this.#cancelTimer = clock.startTimer(Math.max(0, this.remainingMs(clock.monotonicNow())), () =>
       this.#onTimer(),
     );
   }
 
   #onTimer(): void {
-    const { clock, ownersOf, silentOwners } = this.#ground;
+    const { clock, describeReplicas, silentReplicas } = this.#context;
     const nowMs = clock.monotonicNow();
     if (
-      this.leftMs(nowMs) < 1 &&
-      !this.#hasWaitedForAnswer &&
-      this.attempts.length + this.committing.length > 0
+      this.remainingMs(nowMs) < 1 &&
+      !this.#isGraceUsed &&
+      this.attempts.length + this.uncommittedDots.length > 0
     ) {
-      this.#hasWaitedForAnswer = true;
+      this.#isGraceUsed = true;
       // A fast-path accept (sent without a prepare phase) may have used up the whole timeout. Allow extra time for a full round to find out
       // whether that proposal was accepted.
-      const lookMs = this.needsPrepare ? 0 : this.#timeoutMs / 2;
-      this.#deadlineMs = nowMs + lookMs + (this.request.graceMs ?? 0);
+      const recoveryMs = this.needsPrepare ? 0 : this.#timeoutMs / 2;
+      this.#deadlineMs = nowMs + recoveryMs + (this.request.graceMs ?? 0);
     }
-    if (this.leftMs(nowMs) >= 1) {
-      this.#cancelTimer = clock.startTimer(this.leftMs(nowMs), () => this.#onTimer());
+    if (this.remainingMs(nowMs) >= 1) {
+      this.#cancelTimer = clock.startTimer(this.remainingMs(nowMs), () => this.#onTimer());
       return;
     }
-    const owners = [...new Set(this.records.map(ownersOf))].join(' and ');
-    const tookMs = nowMs - this.#startedAtMs;
-    if (this.#hasWaitedTooLong) this.#ground.onQueueTimeout?.();
-    const replicas = [...new Set(this.records.flatMap((key) => silentOwners(key, tookMs)))].toSorted();
+    const replicaList = [...new Set(this.records.map(describeReplicas))].join(' and ');
+    const elapsedMs = nowMs - this.#startedAtMs;
+    if (this.#isQueueWaitExceeded) this.#context.onQueueTimeout?.();
+    const replicas = [...new Set(this.records.flatMap((key) => silentReplicas(key, elapsedMs)))].toSorted();
     const silent = replicas.length === 0 ? '' : `no answer from ${replicas.join(', ')}; `;
-    const cause = this.#hasWaitedTooLong
+    const cause = this.#isQueueWaitExceeded
       ? 'while queued behind other updates of the same keys'
       : 'without a quorum';
-    const message = `timed out after ${Math.round(tookMs)} ms ${cause} (${silent}replicas ${owners})`;
-    this.settle(this.outcomeWithout({ code: 'QUORUM_NOT_MET', message }, { isTimeout: true, replicas }));
+    const message = `timed out after ${Math.round(elapsedMs)} ms ${cause} (${silent}replicas ${replicaList})`;
+    this.settle(this.toFailureOutcome({ code: 'QUORUM_NOT_MET', message }, { isTimeout: true, replicas }));
   }
 }
 
 /** Copies the key, since the caller may reuse its buffer before the update runs. */
-function namedKey(key: Uint8Array, { tokenOf }: Partitioner): NamedKey {
+function toNamedKey(key: Uint8Array, { tokenOf }: Partitioner): NamedKey {
   const source = takeBytes(key.length);
   source.set(key);
   return { source, keyStart: 0, keyLength: key.length, token: tokenOf(key), name: keyText(keyBytes(source)) };
@@ -272,14 +275,14 @@ export function isRewrite({ request }: PendingUpdate): boolean {
 }
 
 /** The distinct records of these updates, sorted by name. */
-export function recordsOf(changes: readonly PendingUpdate[]): readonly NamedKey[] {
-  const first = changes[0];
-  return first !== undefined && changes.length === 1
+export function collectRecords(updates: readonly PendingUpdate[]): readonly NamedKey[] {
+  const first = updates[0];
+  return first !== undefined && updates.length === 1
     ? first.records
-    : inOrder(changes.flatMap(({ records }) => records));
+    : sortDistinct(updates.flatMap(({ records }) => records));
 }
 
-function inOrder(keys: readonly NamedKey[]): readonly NamedKey[] {
+function sortDistinct(keys: readonly NamedKey[]): readonly NamedKey[] {
   const byName = new Map(keys.map((key) => [key.name, key]));
   return [...byName.values()].toSorted((left, right) => (left.name < right.name ? -1 : 1));
 }

@@ -28,7 +28,7 @@ export class PromiseSweep {
    * When this node first saw each promise, in monotonic time. The ballot does not give the age of a promise, because the proposer's clock
    * may have been ahead.
    */
-  #knownSince = new Map<string, number>();
+  #firstSeenMs = new Map<string, number>();
 
   constructor(options: {
     readonly nodeContext: NodeContext;
@@ -38,9 +38,9 @@ export class PromiseSweep {
     this.#store = options.store;
     const { clock, observer, config, homes } = options.nodeContext;
     const { requestTimeoutMs, heartbeatMs } = config.timing;
-    const firstAfterMs = homes?.mustClearPromises === true ? heartbeatMs : requestTimeoutMs;
+    const initialDelayMs = homes?.mustClearPromises === true ? heartbeatMs : requestTimeoutMs;
     const iterate = (signal: AbortSignal): Promise<number> => this.#sweep(signal);
-    const timing = { errorBackoffMs: requestTimeoutMs, initialDelayMs: firstAfterMs };
+    const timing = { errorBackoffMs: requestTimeoutMs, initialDelayMs };
     this.#task = new BackgroundTask({ name: 'claims', clock, observer, iterate, ...timing });
   }
 
@@ -53,30 +53,30 @@ export class PromiseSweep {
   }
 
   async #sweep(signal: AbortSignal): Promise<number> {
-    const { clock, config, observer, agreement, replica, siblingKeys, homes } = this.#nodeContext;
+    const { clock, config, observer, consensus, replica, siblingKeys, homes } = this.#nodeContext;
     const { requestTimeoutMs, heartbeatMs } = config.timing;
     const found = await this.#store.storedPromises(replicaLimits.promisesPerSweep);
-    const binds = (promise: StoredRecord): boolean =>
+    const isBinding = (promise: StoredRecord): boolean =>
       homes?.isAgreedHere(promise) !== false && replica.owns(promise.token) && !siblingKeys.has(promise);
-    const promises = found.filter(binds);
-    const foreign = found.filter((promise) => !promises.includes(promise));
-    await Promise.all(foreign.map((promise) => this.#store.removePromise(promise)));
+    const promises = found.filter(isBinding);
+    const obsolete = found.filter((promise) => !promises.includes(promise));
+    await Promise.all(obsolete.map((promise) => this.#store.removePromise(promise)));
     const nowMs = clock.monotonicNow();
-    this.#knownSince = new Map(
-      promises.map((promise) => [promiseName(promise), this.#knownSince.get(promiseName(promise)) ?? nowMs]),
+    this.#firstSeenMs = new Map(
+      promises.map((promise) => [promiseId(promise), this.#firstSeenMs.get(promiseId(promise)) ?? nowMs]),
     );
     const due = promises.filter((promise) =>
-      this.#isDue(promise, nowMs - (this.#knownSince.get(promiseName(promise)) ?? nowMs)),
+      this.#isDue(promise, nowMs - (this.#firstSeenMs.get(promiseId(promise)) ?? nowMs)),
     );
     if (due.length > 0) observer.count('agreement.claims-abandoned', due.length);
-    await Promise.all(due.map((promise) => agreement.settle(promise, requestTimeoutMs, signal)));
+    await Promise.all(due.map((promise) => consensus.settle(promise, requestTimeoutMs, signal)));
     if (homes?.mustClearPromises !== true) return requestTimeoutMs;
-    const isWhole = found.length < replicaLimits.promisesPerSweep;
+    const isComplete = found.length < replicaLimits.promisesPerSweep;
     // With a sloppy quorum, a write may exist only on one replica and in a hint. So before keys are handed over to another region, all
     // hints must have been delivered.
-    const mayHaveAll =
+    const hasNoPendingHints =
       !homes.isGivingKeys || config.quorumMode === 'strict' || this.#store.hints().length === 0;
-    if (isWhole && mayHaveAll && !promises.some((promise) => homes.of(promise).kind === 'moving'))
+    if (isComplete && hasNoPendingHints && !promises.some((promise) => homes.of(promise).kind === 'moving'))
       homes.onPromisesCleared();
     return heartbeatMs;
   }
@@ -85,17 +85,17 @@ export class PromiseSweep {
    * Whether this node has waited long enough to clear the promise. The first live replica waits for two request timeouts, the second for
    * four, and so on.
    */
-  #isDue(promise: StoredRecord, knownMs: number): boolean {
+  #isDue(promise: StoredRecord, ageMs: number): boolean {
     const { placement, isUp, config, homes } = this.#nodeContext;
     const replicaIds = placement.replicaIds(partitionOf(promise.token, placement.partitions)).filter(isUp);
     const rank = replicaIds.indexOf(config.id);
     // No node starts updates of a key that is moving to another home region, so the first replica need not wait.
-    const waits = homes?.of(promise).kind === 'moving' ? rank : rank + 1;
-    return rank >= 0 && knownMs >= 2 * waits * config.timing.requestTimeoutMs;
+    const waitCount = homes?.of(promise).kind === 'moving' ? rank : rank + 1;
+    return rank >= 0 && ageMs >= 2 * waitCount * config.timing.requestTimeoutMs;
   }
 }
 
 /** Returns a unique name for a promise. It includes the key's token, because promises for two keys may have the same ballot. */
-function promiseName({ token, version }: StoredRecord): string {
+function promiseId({ token, version }: StoredRecord): string {
   return `${textOfToken(token)} ${formatDot(version.dot)}`;
 }

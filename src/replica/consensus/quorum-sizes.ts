@@ -10,13 +10,13 @@ export interface QuorumSizes {
    * The size of a prepare quorum. A prepare quorum intersects every blind-write quorum (W), every accept quorum and every other prepare
    * quorum.
    */
-  readonly toPrepare: number;
+  readonly prepare: number;
   /** The size of an accept quorum. An accept quorum intersects every prepare quorum and every read quorum (R). */
-  readonly toAccept: number;
+  readonly accept: number;
 }
 
 export function quorumSizes({ n, r, w }: NodeConfig['quorum']): QuorumSizes {
-  return { toPrepare: Math.max(majorityOf(n), n - w + 1), toAccept: Math.max(majorityOf(n), w, n - r + 1) };
+  return { prepare: Math.max(majorityOf(n), n - w + 1), accept: Math.max(majorityOf(n), w, n - r + 1) };
 }
 
 /**
@@ -24,27 +24,27 @@ export function quorumSizes({ n, r, w }: NodeConfig['quorum']): QuorumSizes {
  * quorum.
  */
 export function plainWriteQuorum(quorum: NodeConfig['quorum']): number {
-  return quorum.n - quorumSizes(quorum).toPrepare + 1;
+  return quorum.n - quorumSizes(quorum).prepare + 1;
 }
 
-function majorityOf(owners: number): number {
-  return Math.floor(owners / 2) + 1;
+function majorityOf(replicaCount: number): number {
+  return Math.floor(replicaCount / 2) + 1;
 }
 
 /**
  * Returns the read options for keys that are written through Paxos. The read needs a majority of the replicas, so that it sees the latest
  * chosen version. The quorum is strict, not sloppy, because a hint may hold an older version.
  */
-export function agreedRead({ quorum: { n, r }, members }: Pick<NodeConfig, 'quorum' | 'members'>): {
-  readonly copies: number;
+export function majorityRead({ quorum: { n, r }, members }: Pick<NodeConfig, 'quorum' | 'members'>): {
+  readonly replicaCount: number;
   readonly options: Pick<RequestOptions, 'r' | 'quorumMode' | 'isRawRecord'>;
 } {
-  const copies = Math.max(r, majorityOf(n));
+  const replicaCount = Math.max(r, majorityOf(n));
   return {
-    copies,
+    replicaCount,
     options: {
       isRawRecord: true,
-      ...(copies === r ? {} : { r: copies }),
+      ...(replicaCount === r ? {} : { r: replicaCount }),
       ...(members.length > n ? { quorumMode: 'strict' as const } : {}),
     },
   };
@@ -66,12 +66,15 @@ export type AcceptResult = 'chosen' | 'refused' | 'missed';
 const graceMs = replicaLimits.keyLeaseMsMax;
 
 /**
- * Returns how long to wait for the `awaited` replicas after another replica has refused: `graceMs`, minus the time for which they have all
+ * Returns how long to wait for the `pendingReplicas` replicas after another replica has refused: `graceMs`, minus the time for which they have all
  * been silent already.
  */
-export function graceAfterRefusal(
+export function computeRefusalGraceMs(
   { silentMs }: Pick<NodeContext, 'silentMs'>,
-  awaited: Iterable<NodeId>,
+  pendingReplicas: Iterable<NodeId>,
 ): number {
-  return Math.max(replicaLimits.silentPeerTimeoutMs, graceMs - Math.min(...Array.from(awaited, silentMs)));
+  return Math.max(
+    replicaLimits.silentPeerTimeoutMs,
+    graceMs - Math.min(...Array.from(pendingReplicas, silentMs)),
+  );
 }

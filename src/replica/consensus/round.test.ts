@@ -7,7 +7,7 @@ import { jointReplicaSet } from '../../core/ring/quorum.ts';
 import { SiblingKeys } from '../../core/siblings/sibling-keys.ts';
 import { defaultTiming, type NodeId } from '../../core/config.ts';
 import { crc32 } from '../../core/bytes/crc32.ts';
-import { historyAfter } from '../../core/record/history.ts';
+import { nextHistory } from '../../core/record/history.ts';
 import { noPages, PageTree } from '../../core/pages/page-tree.ts';
 import { encodeRecord, type StoredRecord } from '../../core/record/record.ts';
 import { latestLevel } from '../../core/ring/cluster-level.ts';
@@ -29,8 +29,8 @@ import type { TreePages } from '../pages/tree-pages.ts';
 import type { TransactionLedgers } from '../transactions/transaction-ledgers.ts';
 import { KeyQueues } from './key-queues.ts';
 import { KeyLeases } from './key-leases.ts';
-import type { Promised, PaxosPhases, Accept } from './paxos-phases.ts';
-import { PendingUpdate, type WantedUpdate } from './pending-update.ts';
+import type { PrepareResult, PaxosPhases, Accept } from './paxos-phases.ts';
+import { PendingUpdate, type UpdateOptions } from './pending-update.ts';
 import type { RoundOptions } from './round.ts';
 import { BatchRounds } from './batch-rounds.ts';
 import { LeaseKeeper } from './lease-keeper.ts';
@@ -43,7 +43,7 @@ const timeoutMs = 1_000;
 /** The fate of an accept: the replicas store it, they store it but their reply is lost, or it never arrives. */
 type Fate = 'chosen' | 'held unheard' | 'lost';
 
-type WaitingChange = Omit<ChangeRequest<unknown>, 'key'> & Pick<WantedUpdate, 'timeoutMs' | 'onOutcome'>;
+type WaitingChange = Omit<ChangeRequest<unknown>, 'key'> & Pick<UpdateOptions, 'timeoutMs' | 'onOutcome'>;
 
 class ScriptedOwners {
   readonly clock = new ManualClock();
@@ -96,15 +96,15 @@ class ScriptedOwners {
     } as unknown as NodeContext;
     const rounds = {
       nodeContext,
-      needed: { toPrepare: 2, toAccept: 2 },
-      prepare: (): Promise<Promised> => {
+      quorums: { prepare: 2, accept: 2 },
+      prepare: (): Promise<PrepareResult> => {
         this.prepares++;
         const before = this.beforePromise;
         this.beforePromise = undefined;
         before?.();
         return Promise.resolve({ newest: this.newest, floorMs: this.floorMs });
       },
-      sendAhead: (pages: unknown) => Promise.resolve(pages),
+      presendPages: (pages: unknown) => Promise.resolve(pages),
       accept: ({ record, onResult }: Accept): void => {
         const fate = this.fates.shift() ?? 'chosen';
         if (fate !== 'lost') this.versions.push(record);
@@ -115,7 +115,7 @@ class ScriptedOwners {
     const options: RoundOptions = {
       phases: () => rounds,
       replicaSetOf: () => holders,
-      ownersOf,
+      describeReplicas: ownersOf,
       actor: 'n1.a',
       ledgers: {} as TransactionLedgers,
       leases: new KeyLeases(
@@ -123,7 +123,7 @@ class ScriptedOwners {
         () => holders,
       ),
       read: () => assert.fail('this node is never sure of its own copy'),
-      problemWithHome: () => undefined,
+      validateHome: () => undefined,
     };
     this.#queues = new KeyQueues(clock, (batch) => new BatchRounds(batch, options).start());
   }
@@ -162,7 +162,7 @@ class ScriptedOwners {
   addByOthers(): void {
     const value = new TextEncoder().encode(String(Number(this.value) + 1));
     const dot = { wallMs: this.clock.wallNow() + this.versions.length, counter: 0, actor: 'n2.b' };
-    this.versions.push(encodeRecord({ key, value, dot, history: historyAfter(this.newest) }, crc32, murmur3));
+    this.versions.push(encodeRecord({ key, value, dot, history: nextHistory(this.newest) }, crc32, murmur3));
   }
 
   add(change: WaitingChange): void {
@@ -171,20 +171,20 @@ class ScriptedOwners {
       new PendingUpdate(wanted, {
         clock: this.clock,
         partitioner: murmur3,
-        ownersOf,
-        silentOwners: () => [],
+        describeReplicas: ownersOf,
+        silentReplicas: () => [],
       }),
     );
   }
 
-  addTogether(decide: WantedUpdate['request']['decide']): void {
+  addTogether(decide: UpdateOptions['request']['decide']): void {
     const wanted = { request: { key, decide }, purpose: 'request', timeoutMs, onOutcome: () => {} } as const;
     this.#queues.add(
       new PendingUpdate(wanted, {
         clock: this.clock,
         partitioner: murmur3,
-        ownersOf,
-        silentOwners: () => [],
+        describeReplicas: ownersOf,
+        silentReplicas: () => [],
       }),
     );
   }
@@ -361,7 +361,7 @@ test('a failed condition is reported only after its rewrite is chosen', async ()
   assert.equal(outcome?.kind, 'done');
   assert.equal(scripted.fates.length, 0);
   assert.equal(scripted.versions.length, 2);
-  assert.equal(scripted.newest?.history?.repeats, true);
+  assert.equal(scripted.newest?.history?.isRewrite, true);
 });
 
 test('an answer from before other updates of its round carries the version that it describes', async () => {

@@ -52,26 +52,26 @@ import {
   decide,
   needsCutoff,
   pagesFitInAccepts,
-  type Decided,
-  type DecidedPart,
+  type RoundProposal,
+  type DecidedRecord,
   type DecideResult,
-  type Part,
+  type RoundRecord,
 } from './decide.ts';
 import type { Batch } from './key-queues.ts';
-import { unreadable } from './key-state.ts';
-import { tombstoneAtCutoff, withLateWrite } from './late-writes.ts';
+import { createUnreadableError } from './key-state.ts';
+import { createCutoffTombstone, applyLateWrite } from './late-writes.ts';
 import type { KeyLeases } from './key-leases.ts';
-import type { Promised, PaxosPhases } from './paxos-phases.ts';
+import type { PrepareResult, PaxosPhases } from './paxos-phases.ts';
 import type { AcceptResult } from './quorum-sizes.ts';
 import {
   isRewrite,
-  recordsOf,
+  collectRecords,
   type NamedKey,
   type PendingUpdate,
-  type PendingGround,
+  type UpdateContext,
 } from './pending-update.ts';
 
-export interface RoundOptions extends Pick<PendingGround, 'ownersOf'> {
+export interface RoundOptions extends Pick<UpdateContext, 'describeReplicas'> {
   /** Returns the Paxos RPCs for the current replica placement. A round keeps using the placement that it started with. */
   readonly phases: () => PaxosPhases;
   readonly replicaSetOf: (token: Token) => ReplicaSet;
@@ -81,7 +81,7 @@ export interface RoundOptions extends Pick<PendingGround, 'ownersOf'> {
   /** Reads a record from a majority of its replicas. */
   readonly read: (key: NamedKey) => Promise<ReadOutcome>;
   /** Returns an error if clients can't update this record in this region. */
-  readonly problemWithHome: (key: NamedKey) => Refusal | undefined;
+  readonly validateHome: (key: NamedKey) => Refusal | undefined;
 }
 
 /**
@@ -92,18 +92,18 @@ export interface RoundOptions extends Pick<PendingGround, 'ownersOf'> {
  * - `unfinished`: nothing was written, because an update function needs more time.
  * - `failed`: the records are contended, or too few replicas replied.
  */
-export type RoundEnd = 'done' | 'needs prepare' | 'unfinished' | 'failed';
+export type RoundResult = 'done' | 'needs prepare' | 'unfinished' | 'failed';
 
 /** The result of a stage: the end of the round, or `accepting` if the accept's callback will end it. */
-type StageResult = MaybePromise<RoundEnd | 'accepting'>;
+type StageResult = MaybePromise<RoundResult | 'accepting'>;
 
 export interface RoundListener {
   /** Called exactly once, possibly before `Round.start` returns. */
-  onRoundEnd(end: RoundEnd): void;
+  onRoundEnd(end: RoundResult): void;
 }
 
 /** How long the fast path waits for the local disk before it falls back to a round with a prepare phase. */
-const ownDiskMsMax = 50;
+const localDiskTimeoutMs = 50;
 
 interface Ballot {
   readonly dot: Dot;
@@ -150,56 +150,60 @@ export class Round {
     else if (result !== 'accepting') this.#end(result);
   }
 
-  async #endWhenResolved(waiting: Promise<RoundEnd | 'accepting'>): Promise<void> {
+  async #endWhenResolved(waiting: Promise<RoundResult | 'accepting'>): Promise<void> {
     const result = await waiting.catch((error: unknown) => this.#fail(error));
     if (result !== 'accepting') this.#end(result);
   }
 
-  #end(end: RoundEnd): void {
+  #end(end: RoundResult): void {
     if (this.#ballot !== undefined) this.#nodeContext.writesUnderWay.end(this.#ballot.dot.wallMs);
     this.#listener.onRoundEnd(end);
   }
 
-  #fail(error: unknown): RoundEnd {
+  #fail(error: unknown): RoundResult {
     if (errorCodeOf(error) === 'INTERNAL') this.#onBug(error);
-    for (const change of this.#batch.pending) change.fail(toRefusal(error));
+    for (const update of this.#batch.pending) update.fail(toRefusal(error));
     return 'done';
   }
 
   #readCopies(): StageResult {
-    for (const change of this.#batch.pending) this.#check(change);
-    const changes = this.#batch.pending;
-    if (changes.length === 0) return 'done';
-    const records = recordsOf(changes);
-    const mode = this.#chooseMode(changes, records);
+    for (const update of this.#batch.pending) this.#validate(update);
+    const updates = this.#batch.pending;
+    if (updates.length === 0) return 'done';
+    const records = collectRecords(updates);
+    const mode = this.#chooseMode(updates, records);
     const stored = mode === 'prepared' ? undefined : this.#nodeContext.replica.reads.records(records);
     if (stored instanceof Promise) return stored.then(this.#reserveTimestamps.bind(this, records, mode));
     return this.#reserveTimestamps(records, mode, stored);
   }
 
   #reserveTimestamps(records: Records, mode: Ballot['mode'], stored: HeldRecords | undefined): StageResult {
-    const copies = stored && this.#ownCopies(records, stored);
+    const copies = stored && this.#loadLocalCopies(records, stored);
     if (mode !== 'prepared' && copies === undefined) return 'needs prepare';
-    const reserving = this.#nodeContext.nodeClock.reserve(mode === 'fast');
-    if (reserving === undefined) return this.#openBallot(records, mode, copies);
-    return this.#awaitTimestamps(reserving, mode, this.#openBallot.bind(this, records, mode, copies));
+    const reservation = this.#nodeContext.nodeClock.reserve(mode === 'fast');
+    if (reservation === undefined) return this.#openBallot(records, mode, copies);
+    return this.#awaitTimestamps(reservation, mode, this.#openBallot.bind(this, records, mode, copies));
   }
 
   async #awaitTimestamps(
-    reserving: Promise<void>,
+    reservation: Promise<void>,
     mode: Ballot['mode'],
     next: () => StageResult,
   ): Promise<Awaited<StageResult>> {
-    if (mode !== 'fast') await reserving;
-    else if (!(await this.#isSoonOnDisk(reserving))) return 'needs prepare';
+    if (mode !== 'fast') await reservation;
+    else if (!(await this.#awaitLocalWrite(reservation))) return 'needs prepare';
     return await next();
   }
 
-  #openBallot(records: Records, mode: Ballot['mode'], copies: readonly Part[] | undefined): StageResult {
+  #openBallot(
+    records: Records,
+    mode: Ballot['mode'],
+    copies: readonly RoundRecord[] | undefined,
+  ): StageResult {
     const { length } = this.#batch.pending;
     if (length === 0) return 'done';
     // If there is a prepare phase, reserve dots for a full batch, since more updates may join during that phase.
-    const ballot = this.#mint(copies === undefined ? replicaLimits.updatesPerRound : length, mode);
+    const ballot = this.#createBallot(copies === undefined ? replicaLimits.updatesPerRound : length, mode);
     // The tombstone GC watermark must stay below the timestamps of writes that are still in flight.
     this.#nodeContext.writesUnderWay.begin(ballot.dot.wallMs);
     this.#ballot = ballot;
@@ -219,25 +223,25 @@ export class Round {
   }
 
   /** Fails the update if this node is not allowed to run it. */
-  #check(change: PendingUpdate): void {
-    const { records, purpose } = change;
+  #validate(update: PendingUpdate): void {
+    const { records, purpose } = update;
     if (records.length > replicaLimits.recordsPerTransaction) {
       const message = `a transaction can have at most ${replicaLimits.recordsPerTransaction} keys outside key groups`;
-      change.fail({ code: 'LIMIT_EXCEEDED', message });
+      update.fail({ code: 'LIMIT_EXCEEDED', message });
     }
     for (const key of records) {
-      if (this.#nodeContext.siblingKeys.has(key)) change.fail(siblingsRefusal);
-      const problem = purpose === 'request' ? this.#options.problemWithHome(key) : undefined;
-      if (problem !== undefined) change.fail(problem);
+      if (this.#nodeContext.siblingKeys.has(key)) update.fail(siblingsRefusal);
+      const problem = purpose === 'request' ? this.#options.validateHome(key) : undefined;
+      if (problem !== undefined) update.fail(problem);
     }
   }
 
-  #chooseMode(changes: readonly PendingUpdate[], records: Records): Ballot['mode'] {
+  #chooseMode(updates: readonly PendingUpdate[], records: Records): Ballot['mode'] {
     const { replicaSetOf, leases } = this.#options;
     let mustWrite = records.length > 1;
-    for (const change of changes) {
-      if (change.needsPrepare) return 'prepared';
-      mustWrite ||= isRewrite(change);
+    for (const update of updates) {
+      if (update.needsPrepare) return 'prepared';
+      mustWrite ||= isRewrite(update);
     }
     // On contended records, fast-path writes would abort the transactions of other nodes.
     if (mustWrite && records.some(leases.isContended)) return 'prepared';
@@ -255,31 +259,31 @@ export class Round {
    * Returns the local copies for use as bases. Returns undefined if any copy is not authoritative (for example after data loss), holds
    * siblings (concurrent values), or is an intent that can't be resolved locally.
    */
-  #ownCopies(records: Records, stored: HeldRecords): readonly Part[] | undefined {
+  #loadLocalCopies(records: Records, stored: HeldRecords): readonly RoundRecord[] | undefined {
     const { replica, groupKeys } = this.#nodeContext;
-    let parts: Part[] = [];
+    let roundRecords: RoundRecord[] = [];
     for (const key of records) {
-      const at = parts.length;
-      const held = replica.promises.onItsWay(key) ?? stored.records[at];
-      const newest = held?.isIntent === true ? this.#options.ledgers.known(held) : held;
-      if (stored.unsure.has(at) || (held !== undefined && (newest === undefined || holdsSiblings(newest))))
+      const index = roundRecords.length;
+      const copy = replica.promises.onItsWay(key) ?? stored.records[index];
+      const newest = copy?.isIntent === true ? this.#options.ledgers.known(copy) : copy;
+      if (stored.unsure.has(index) || (copy !== undefined && (newest === undefined || holdsSiblings(newest))))
         return undefined;
       // The local copy is a plain write, but other replicas may store a key group in this record. Only a prepare phase would find that
       // group.
-      if (held?.agreed === false && groupKeys.has(key)) return undefined;
-      this.#hasIntentCopy ||= held !== newest;
-      if (!this.#keepsPlainOut(stored.records[at])) (this.#unguarded ??= []).push(key);
+      if (copy?.agreed === false && groupKeys.has(key)) return undefined;
+      this.#hasIntentCopy ||= copy !== newest;
+      if (!this.#blocksPlainWrites(stored.records[index])) (this.#unguarded ??= []).push(key);
       const cutoffMs = newest === undefined ? replica.promises.cutoffFor(key) : 0;
-      parts = append(parts, this.#partOf(key, { newest, floorMs: 0, cutoffMs }));
+      roundRecords = append(roundRecords, this.#toRoundRecord(key, { newest, floorMs: 0, cutoffMs }));
     }
-    return parts;
+    return roundRecords;
   }
 
   /**
    * Whether the stored version makes this replica refuse plain writes, even after a crash (A3). This is true of every version written
    * through Paxos, except a tombstone that is old enough to be purged soon.
    */
-  #keepsPlainOut(stored: StoredRecord | undefined): boolean {
+  #blocksPlainWrites(stored: StoredRecord | undefined): boolean {
     const { clock, config } = this.#nodeContext;
     if (stored?.agreed !== true) return false;
     if (!stored.tombstone && stored.expiresAtMs === 0) return true;
@@ -291,10 +295,10 @@ export class Round {
    * Waits for a local disk write, and resolves to false if the write is slow or fails. The round then falls back to a prepare phase, in
    * which the other replicas can form a quorum without this node.
    */
-  #isSoonOnDisk(storing: Promise<boolean | void>): Promise<boolean> {
+  #awaitLocalWrite(write: Promise<boolean | void>): Promise<boolean> {
     return new Promise((resolve) => {
-      const cancel = this.#nodeContext.clock.startTimer(ownDiskMsMax, () => resolve(false));
-      void storing
+      const cancel = this.#nodeContext.clock.startTimer(localDiskTimeoutMs, () => resolve(false));
+      void write
         .then(
           (isStored) => resolve(isStored !== false),
           () => resolve(false),
@@ -303,7 +307,7 @@ export class Round {
     });
   }
 
-  #partOf(key: NamedKey, promised: Promised): Part {
+  #toRoundRecord(key: NamedKey, promised: PrepareResult): RoundRecord {
     return {
       key,
       promised,
@@ -312,7 +316,7 @@ export class Round {
   }
 
   /** Allocates `count` dots that are later than every timestamp this node has seen. The last dot is the ballot. */
-  #mint(count: number, mode: Ballot['mode']): Ballot {
+  #createBallot(count: number, mode: Ballot['mode']): Ballot {
     const { nodeClock, config, clock } = this.#nodeContext;
     const time = nodeClock.mint(count);
     if (time === undefined) {
@@ -342,160 +346,175 @@ export class Round {
   }
 
   /** Runs the prepare phase. Resolves to the records for which a quorum promised. */
-  async #prepare(records: Records, dot: Dot): Promise<readonly Part[]> {
+  async #prepare(records: Records, dot: Dot): Promise<readonly RoundRecord[]> {
     const { checksum, clock, observer } = this.#nodeContext;
     const { replicaSetOf, leases } = this.#options;
     observer.count('agreement.rounds');
     const span = this.#span;
-    const prepares = records.map(async (key): Promise<readonly Part[]> => {
+    const prepares = records.map(async (key): Promise<readonly RoundRecord[]> => {
       const prepare = encodeRecord({ key: key.source, dot }, checksum, key.token);
       const promised = await this.#phases.prepare(prepare, replicaSetOf(key.token), span);
       if (promised === undefined) {
-        this.#onRefused(key);
+        this.#onPrepareFailed(key);
         return [];
       }
       const { newest } = promised;
       // Aborting a transaction is expensive. So if another node wrote the key recently, mark the key as contended. Later rounds will then
       // take a lease on it.
-      const isOfOthers = records.length > 1 && newest !== undefined && newest.actor !== dot.actor;
-      if (isOfOthers && clock.wallNow() - newest.wallMs < replicaLimits.contentionMs) leases.note(key);
-      return [this.#partOf(key, promised)];
+      const isForeignWrite = records.length > 1 && newest !== undefined && newest.actor !== dot.actor;
+      if (isForeignWrite && clock.wallNow() - newest.wallMs < replicaLimits.contentionMs)
+        leases.markContended(key);
+      return [this.#toRoundRecord(key, promised)];
     });
-    const parts = (await Promise.all(prepares)).flat();
-    if (parts.length < records.length) observer.count('agreement.claims-refused');
+    const roundRecords = (await Promise.all(prepares)).flat();
+    if (roundRecords.length < records.length) observer.count('agreement.claims-refused');
     this.#batch.addQueued();
-    return parts;
+    return roundRecords;
   }
 
   /**
    * Handles a failed prepare, which means that the record is contended or too few replicas are up. If too few are up, immediately fails the
    * updates that have not been proposed yet.
    */
-  #onRefused(key: NamedKey): void {
-    const { replicaSetOf, leases, ownersOf } = this.#options;
-    leases.note(key);
-    const needed = Math.max(this.#phases.needed.toPrepare, this.#phases.needed.toAccept);
-    if (countJointly(replicaSetOf(key.token), this.#nodeContext.isUp) >= needed) return;
-    const message = `no quorum: ${needed} replicas of the key must be up (${ownersOf(key)})`;
-    for (const change of this.#batch.pending) {
-      if (change.attempts.length === 0 && change.records.some(({ name }) => name === key.name))
-        change.fail({ code: 'QUORUM_NOT_MET', message });
+  #onPrepareFailed(key: NamedKey): void {
+    const { replicaSetOf, leases, describeReplicas } = this.#options;
+    leases.markContended(key);
+    const quorumSize = Math.max(this.#phases.quorums.prepare, this.#phases.quorums.accept);
+    if (countJointly(replicaSetOf(key.token), this.#nodeContext.isUp) >= quorumSize) return;
+    const message = `no quorum: ${quorumSize} replicas of the key must be up (${describeReplicas(key)})`;
+    for (const update of this.#batch.pending) {
+      if (update.attempts.length === 0 && update.records.some(({ name }) => name === key.name))
+        update.fail({ code: 'QUORUM_NOT_MET', message });
     }
   }
 
-  #applyUpdates(ballot: Ballot, parts: readonly Part[]): StageResult {
+  #applyUpdates(ballot: Ballot, roundRecords: readonly RoundRecord[]): StageResult {
     const isPrepared = ballot.mode === 'prepared';
-    const changes = isPrepared ? this.#withPromises(parts) : this.#batch.pending;
-    if (changes.length === 0) return failureOf(ballot);
+    const updates = isPrepared ? this.#filterPromised(roundRecords) : this.#batch.pending;
+    if (updates.length === 0) return failureOf(ballot);
     // Each update gets its own dot, and even the lowest of these must be later than every base.
     const { wallMs, counter, actor } = ballot.dot;
     const first =
-      changes.length === 1 ? ballot.dot : { wallMs, counter: counter - changes.length + 1, actor };
-    for (const { promised } of parts)
+      updates.length === 1 ? ballot.dot : { wallMs, counter: counter - updates.length + 1, actor };
+    for (const { promised } of roundRecords)
       if (promised.newest !== undefined && compareDots(first, promised.newest) <= 0) return failureOf(ballot);
-    const decided = this.#decide(changes, isPrepared ? this.#withLateWrites(parts, changes) : parts, ballot);
-    if (decided instanceof Promise) return decided.then(this.#onDecided.bind(this, ballot, changes));
-    return this.#onDecided(ballot, changes, decided);
+    const decided = this.#decide(
+      updates,
+      isPrepared ? this.#applyLateWrites(roundRecords, updates) : roundRecords,
+      ballot,
+    );
+    if (decided instanceof Promise) return decided.then(this.#onDecided.bind(this, ballot, updates));
+    return this.#onDecided(ballot, updates, decided);
   }
 
-  #onDecided(ballot: Ballot, changes: readonly PendingUpdate[], decided: DecideResult): StageResult {
+  #onDecided(ballot: Ballot, updates: readonly PendingUpdate[], decided: DecideResult): StageResult {
     const isPrepared = ballot.mode === 'prepared';
     const failed = failureOf(ballot);
     // If an update requested additional records, its next batch must lock those records too.
-    for (const change of changes) if (change.wanted.length > 0) change.want(change.wanted);
+    for (const update of updates) if (update.missingKeys.length > 0) update.addRecords(update.missingKeys);
     if (decided === 'unfinished') return decided;
     if (decided === undefined) this.#nodeContext.observer.count('agreement.pages-missed');
     if (decided === undefined) return failed;
-    const only = decided.parts[0];
+    const only = decided.roundRecords[0];
     if (only === undefined) return 'done';
-    if (!isPrepared && needsCutoff(decided, changes)) return failed;
-    if (decided.parts.length === 1 && !only.isChanged) {
+    if (!isPrepared && needsCutoff(decided, updates)) return failed;
+    if (decided.roundRecords.length === 1 && !only.isChanged) {
       // All updates were refused, and there is no readable value to rewrite.
-      if (only.part.promised.isUnreadable === true) return this.#settle(decided, ballot);
-      if (!isPrepared && !this.#hasIntentCopy && !changes.some(isRewrite))
-        return this.#confirm(decided, only.part, ballot);
+      if (only.roundRecord.promised.isUnreadable === true) return this.#settle(decided, ballot);
+      if (!isPrepared && !this.#hasIntentCopy && !updates.some(isRewrite))
+        return this.#confirmNoOp(decided, only.roundRecord, ballot);
     }
     assertProposal(decided, ballot.dot);
-    const ledger = decided.isTransaction ? this.#options.ledgers.ledgerFor(only.part.key.token) : undefined;
+    const ledger = decided.isTransaction
+      ? this.#options.ledgers.ledgerFor(only.roundRecord.key.token)
+      : undefined;
     if (decided.isTransaction && ledger === undefined) return this.#refuseTransactions(decided);
     const proposal = { decided, ballot, ledger, pages: undefined };
     const isSmall = pagesFitInAccepts(decided, this.#nodeContext.config.valueBytesMax);
-    return isSmall ? this.#propose(proposal) : this.#sendAhead(proposal).then(this.#propose.bind(this));
+    return isSmall ? this.#propose(proposal) : this.#presendPages(proposal).then(this.#propose.bind(this));
   }
 
   #propose(proposal: Proposal): StageResult {
     const { decided, ballot } = proposal;
-    if (ballot.mode !== 'prepared' && !this.#promise(decided.parts, ballot)) return failureOf(ballot);
+    if (ballot.mode !== 'prepared' && !this.#promiseLocally(decided.roundRecords, ballot))
+      return failureOf(ballot);
     if (this.#unguarded === undefined) return this.#send(proposal);
-    return this.#promiseOnDisk(this.#unguarded, ballot).then(this.#send.bind(this, proposal));
+    return this.#persistPromise(this.#unguarded, ballot).then(this.#send.bind(this, proposal));
   }
 
   #send(proposal: Proposal, isPromiseKept = true): StageResult {
     const { decided, ballot, ledger } = proposal;
     // An update may have timed out meanwhile, and its client may have been told that nothing was changed. That update must not be applied
     // now, so the rest of the batch is retried without it.
-    if (!isPromiseKept || !this.#isValid(ballot) || decided.changes.some(isSettled))
+    if (!isPromiseKept || !this.#isValid(ballot) || decided.updates.some(isSettled))
       return this.#withdraw(proposal);
     return ledger === undefined ? this.#acceptRecords(proposal) : this.#runTransaction(proposal, ledger);
   }
 
-  #withdraw({ decided: { parts }, ballot }: Proposal): RoundEnd {
+  #withdraw({ decided: { roundRecords }, ballot }: Proposal): RoundResult {
     if (ballot.mode === 'prepared') return 'failed';
-    for (const { part } of parts) this.#nodeContext.replica.promises.endPromise(part.key, ballot.dot, false);
+    for (const { roundRecord } of roundRecords)
+      this.#nodeContext.replica.promises.endPromise(roundRecord.key, ballot.dot, false);
     return 'needs prepare';
   }
 
   /** Fails the multi-key updates before they write intents that nobody could resolve. The other updates run again. */
-  #refuseTransactions({ changes }: Decided): RoundEnd {
+  #refuseTransactions({ updates }: RoundProposal): RoundResult {
     const message = `no quorum: too few nodes are up to store the transaction records of ${this.#nodeContext.config.id}`;
-    for (const { change } of changes) {
-      change.isSolitary = true;
-      if (change.isOfSeveral) change.fail({ code: 'QUORUM_NOT_MET', message });
+    for (const { update } of updates) {
+      update.runsAlone = true;
+      if (update.isMultiRecord) update.fail({ code: 'QUORUM_NOT_MET', message });
     }
     return 'failed';
   }
 
-  #withLateWrites(parts: readonly Part[], changes: readonly PendingUpdate[]): readonly Part[] {
+  #applyLateWrites(
+    roundRecords: readonly RoundRecord[],
+    updates: readonly PendingUpdate[],
+  ): readonly RoundRecord[] {
     const { checksum, observer } = this.#nodeContext;
-    const writes = changes.flatMap(({ late }) => late ?? []);
-    const [part] = parts;
-    if (part === undefined || writes.length === 0) return parts;
-    assert(parts.length === 1, 'a round with a late write must have exactly one record');
-    const promised = writes.reduce((before, late) => withLateWrite(before, late, checksum), part.promised);
-    if (promised === part.promised) return parts;
+    const writes = updates.flatMap(({ lateWrite }) => lateWrite ?? []);
+    const [roundRecord] = roundRecords;
+    if (roundRecord === undefined || writes.length === 0) return roundRecords;
+    assert(roundRecords.length === 1, 'a round with a late write must have exactly one record');
+    const promised = writes.reduce(
+      (before, lateWrite) => applyLateWrite(before, lateWrite, checksum),
+      roundRecord.promised,
+    );
+    if (promised === roundRecord.promised) return roundRecords;
     observer.count('hints.adopted');
-    return [this.#partOf(part.key, promised)];
+    return [this.#toRoundRecord(roundRecord.key, promised)];
   }
 
   /** Returns the updates that have a prepare quorum for all of their records. */
-  #withPromises(parts: readonly Part[]): readonly PendingUpdate[] {
-    const promisedByName = new Map(parts.map(({ key, promised }) => [key.name, promised]));
-    return this.#batch.pending.filter((change) => {
-      const own = change.records.map(({ name }) => promisedByName.get(name));
-      if (own.includes(undefined)) return false;
-      if (!own.some((promised) => promised?.isUnreadable === true)) return true;
+  #filterPromised(roundRecords: readonly RoundRecord[]): readonly PendingUpdate[] {
+    const promisedByName = new Map(roundRecords.map(({ key, promised }) => [key.name, promised]));
+    return this.#batch.pending.filter((update) => {
+      const promises = update.records.map(({ name }) => promisedByName.get(name));
+      if (promises.includes(undefined)) return false;
+      if (!promises.some((promised) => promised?.isUnreadable === true)) return true;
       // An intent must store the key's old value, so a transaction can't use a key whose value is unreadable.
-      if (own.length > 1) change.fail(unreadable());
-      change.isSolitary = true;
+      if (promises.length > 1) update.fail(createUnreadableError());
+      update.runsAlone = true;
       // The history of an unreadable version can't be checked for earlier attempts. The update can still proceed if all replicas refused
       // those attempts. The promises for this ballot ensure that the attempts can't be accepted later.
-      if (parts.length > 1 || change.isSettled || change.attempts.some(({ isRefused }) => !isRefused))
+      if (roundRecords.length > 1 || update.isSettled || update.attempts.some(({ isRefused }) => !isRefused))
         return false;
-      change.attempts = [];
+      update.attempts = [];
       return true;
     });
   }
 
   #decide(
-    changes: readonly PendingUpdate[],
-    parts: readonly Part[],
+    updates: readonly PendingUpdate[],
+    roundRecords: readonly RoundRecord[],
     { dot }: Ballot,
   ): MaybePromise<DecideResult> {
-    const required = this.#phases.needed.toAccept;
+    const required = this.#phases.quorums.accept;
     const { isContended } = this.#options.leases;
-    return decide(changes, {
+    return decide(updates, {
       nodeContext: this.#nodeContext,
-      parts,
+      roundRecords,
       dot,
       required,
       isContended,
@@ -507,32 +526,40 @@ export class Round {
    * Confirms that updates which left the local copy unchanged really are no-ops. Reads the chosen version from a majority, and completes
    * the updates if they leave that version unchanged too.
    */
-  async #confirm(decided: Decided, { key, promised: { newest } }: Part, ballot: Ballot): Promise<RoundEnd> {
+  async #confirmNoOp(
+    decided: RoundProposal,
+    { key, promised: { newest } }: RoundRecord,
+    ballot: Ballot,
+  ): Promise<RoundResult> {
     const { clock, checksum } = this.#nodeContext;
     // Unlock the key's queue first, because the read may need its own Paxos round to clear an outstanding promise (P5).
-    this.#batch.free();
+    this.#batch.unlock();
     const read = await this.#options.read(key);
     if (read.kind === 'unavailable') return 'needs prepare';
-    const shown = read.record && plainRecordOf(read.record, clock.wallNow(), checksum);
+    const chosen = read.record && plainRecordOf(read.record, clock.wallNow(), checksum);
     const isSame =
-      shown === undefined || newest === undefined ? shown === newest : compareDots(shown, newest) === 0;
-    const changes = decided.changes.map(({ change }) => change);
-    const again = isSame
+      chosen === undefined || newest === undefined ? chosen === newest : compareDots(chosen, newest) === 0;
+    const updates = decided.updates.map(({ update }) => update);
+    const redecided = isSame
       ? decided
-      : await this.#decide(changes, [this.#partOf(key, { newest: shown, floorMs: 0 })], ballot);
-    if (again === undefined || again === 'unfinished' || again.parts.some(({ isChanged }) => isChanged))
+      : await this.#decide(updates, [this.#toRoundRecord(key, { newest: chosen, floorMs: 0 })], ballot);
+    if (
+      redecided === undefined ||
+      redecided === 'unfinished' ||
+      redecided.roundRecords.some(({ isChanged }) => isChanged)
+    )
       return 'needs prepare';
     // Nothing was written, so report the dot of the version that was read, not the ballot.
-    const dot = shown?.version.dot;
-    for (const { change, outcome } of again.changes)
-      change.settle(outcome.kind === 'done' ? { ...outcome, dot } : outcome);
+    const dot = chosen?.version.dot;
+    for (const { update, outcome } of redecided.updates)
+      update.settle(outcome.kind === 'done' ? { ...outcome, dot } : outcome);
     return 'done';
   }
 
   /** Sends the B+tree pages that do not fit in the accept RPCs. Resolves to the proposal with the remaining pages. */
-  async #sendAhead(proposal: Proposal): Promise<Proposal> {
-    const sent = proposal.decided.parts.map(({ part, added }) =>
-      this.#phases.sendAhead(added, this.#options.replicaSetOf(part.key.token)),
+  async #presendPages(proposal: Proposal): Promise<Proposal> {
+    const sent = proposal.decided.roundRecords.map(({ roundRecord, newPages }) =>
+      this.#phases.presendPages(newPages, this.#options.replicaSetOf(roundRecord.key.token)),
     );
     return { ...proposal, pages: await Promise.all(sent) };
   }
@@ -541,12 +568,12 @@ export class Round {
    * Promises the ballot locally for all records (F2). Returns false in `read-only` mode, or if any record has changed since its base was
    * read.
    */
-  #promise(parts: readonly DecidedPart[], { dot, mode }: Ballot): boolean {
+  #promiseLocally(roundRecords: readonly DecidedRecord[], { dot, mode }: Ballot): boolean {
     const { promises } = this.#nodeContext.replica;
     if (mode !== 'fast') return false;
-    for (const { part } of parts)
-      if (!promises.isNewest(part.key, part.promised.newest?.version.dot)) return false;
-    for (const { part } of parts) promises.promise(part.key, dot);
+    for (const { roundRecord } of roundRecords)
+      if (!promises.isNewest(roundRecord.key, roundRecord.promised.newest?.version.dot)) return false;
+    for (const { roundRecord } of roundRecords) promises.promise(roundRecord.key, dot);
     return true;
   }
 
@@ -555,76 +582,78 @@ export class Round {
    * violate a lost promise (F5). But it still accepts plain writes, to avoid blocking keys that never use Paxos. A key's first Paxos update
    * must therefore persist its promise before sending the accept.
    */
-  #promiseOnDisk(keys: readonly NamedKey[], { dot }: Ballot): Promise<boolean> {
+  #persistPromise(keys: readonly NamedKey[], { dot }: Ballot): Promise<boolean> {
     const { replica, checksum } = this.#nodeContext;
-    const preparing = replica.promises.prepare(
+    const persisted = replica.promises.prepare(
       keys.map(({ source: key, token }) => encodeRecord({ key, dot }, checksum, token)),
     );
-    return this.#isSoonOnDisk(preparing.then((results) => !results.some((result) => 'code' in result)));
+    return this.#awaitLocalWrite(persisted.then((results) => !results.some((result) => 'code' in result)));
   }
 
   /** Runs the accept phase outside a transaction: for one changed record, or for any number of unchanged records. */
   #acceptRecords(proposal: Proposal): 'accepting' {
     const { decided, ballot } = proposal;
-    for (const { change, outcome, changed } of decided.changes) {
-      const key = changed[0];
-      if (key !== undefined) change.addAttempt({ key, dot: ballot.dot, outcome, isRefused: false });
+    for (const { update, outcome, writtenKeys } of decided.updates) {
+      const key = writtenKeys[0];
+      if (key !== undefined) update.addAttempt({ key, dot: ballot.dot, outcome, isRefused: false });
     }
     this.#accept(proposal, (result) => this.#end(this.#onAccepted(proposal, result)));
     return 'accepting';
   }
 
-  #onAccepted({ decided, ballot }: Proposal, result: AcceptResult): RoundEnd {
+  #onAccepted({ decided, ballot }: Proposal, result: AcceptResult): RoundResult {
     try {
       if (result === 'chosen') return this.#settle(decided, ballot);
     } catch (error) {
       return this.#fail(error);
     }
-    for (const { change } of decided.changes) {
-      const attempt = change.attempts.at(-1);
+    for (const { update } of decided.updates) {
+      const attempt = update.attempts.at(-1);
       if (attempt?.dot === ballot.dot) attempt.isRefused = result === 'refused';
     }
     return 'failed';
   }
 
   /** Runs a transaction: writes an intent to every record (T1), then commits (T2). Clients don't wait for the intents to be resolved. */
-  async #runTransaction(proposal: Proposal, ledger: Uint8Array): Promise<RoundEnd> {
+  async #runTransaction(proposal: Proposal, ledger: Uint8Array): Promise<RoundResult> {
     const { decided, ballot } = proposal;
     const { clock, config, observer } = this.#nodeContext;
     const { ledgers } = this.#options;
-    const { changes, parts } = decided;
-    const keys = parts.map(({ part }) => part.key.source);
+    const { updates, roundRecords } = decided;
+    const keys = roundRecords.map(({ roundRecord }) => roundRecord.key.source);
     const transaction = { dot: ballot.dot, ledger, keys };
     ledgers.begin(transaction.dot);
     const result = await new Promise<AcceptResult>((resolve) => this.#accept(proposal, resolve));
-    if (result !== 'chosen' || changes.some(isSettled)) {
+    if (result !== 'chosen' || updates.some(isSettled)) {
       void ledgers.abort(transaction);
       return 'failed';
     }
-    const dots = new Map(parts.map(({ part, record }) => [part.key.name, record.version.dot]));
-    for (const { change, changed } of changes)
-      change.committing = [...new Set(changed.flatMap(({ name }) => dots.get(name) ?? []))];
+    const dots = new Map(
+      roundRecords.map(({ roundRecord, record }) => [roundRecord.key.name, record.version.dot]),
+    );
+    for (const { update, writtenKeys } of updates)
+      update.uncommittedDots = [...new Set(writtenKeys.flatMap(({ name }) => dots.get(name) ?? []))];
     // The client's request may have a longer timeout than the ledger update, so give the commit the extra time.
     const endMs = clock.monotonicNow() + config.timing.requestTimeoutMs;
     const isCommitted = await ledgers.commit({
       ...transaction,
       isValid: () => this.#isValid(ballot),
       graceMs: Math.max(
-        ...changes.flatMap(({ change }) => [change.request.graceMs ?? 0, change.leftMs(endMs)]),
+        ...updates.flatMap(({ update }) => [update.request.graceMs ?? 0, update.remainingMs(endMs)]),
       ),
     });
     if (isCommitted === true) {
-      const transactions = changes.filter(({ change }) => change.isOfSeveral).length;
+      const transactions = updates.filter(({ update }) => update.isMultiRecord).length;
       observer.count('steps.done', transactions);
       if (transactions > 1) observer.count('steps.shared', transactions);
       void ledgers.rollForward(transaction);
       return this.#settle(decided, ballot);
     }
-    for (const { change } of changes) {
+    for (const { update } of updates) {
       // If the commit's outcome is unknown, updates that wrote something fail. A client's retry can then learn the outcome from the
       // records' versions. Read-only updates run again.
-      if (isCommitted === undefined && change.committing.length > 0) change.fail(unanswered);
-      change.committing = [];
+      if (isCommitted === undefined && update.uncommittedDots.length > 0) update.fail(commitUnconfirmed);
+      update.uncommittedDots = [];
     }
     return 'failed';
   }
@@ -635,35 +664,41 @@ export class Round {
     const { dot, mode } = ballot;
     assert(mode !== 'read-only', 'a ballot must be prepared or promised before it is proposed');
     const span = this.#span;
-    let worst: AcceptResult = 'chosen';
-    let awaited = decided.parts.length;
-    let at = 0;
-    for (const { part, record, isChanged, added } of decided.parts) {
-      const { key, promised } = part;
-      const before = ledger && (promised.newest ?? tombstoneAtCutoff(key, promised, dot, checksum));
+    let overallResult: AcceptResult = 'chosen';
+    let pendingCount = decided.roundRecords.length;
+    let index = 0;
+    for (const { roundRecord, record, isChanged, newPages } of decided.roundRecords) {
+      const { key, promised } = roundRecord;
+      const before = ledger && (promised.newest ?? createCutoffTombstone(key, promised, dot, checksum));
       const after = isChanged ? record : before;
       const intent =
         ledger &&
         encodeIntent({ key: key.source, token: key.token, dot }, { ledger, before, after }, checksum);
       const onResult = (result: AcceptResult): void => {
         if (result !== 'chosen') {
-          worst = result;
-          this.#options.leases.note(key);
+          overallResult = result;
+          this.#options.leases.markContended(key);
           if (mode === 'fast') this.#nodeContext.observer.count('agreement.quick-missed');
         }
-        if (--awaited === 0) onAll(worst);
+        if (--pendingCount === 0) onAll(overallResult);
       };
       const replicaSet = this.#options.replicaSetOf(key.token);
-      const accept = { record: intent ?? record, pages: pages?.[at++] ?? added, replicaSet, span, onResult };
+      const accept = {
+        record: intent ?? record,
+        pages: pages?.[index++] ?? newPages,
+        replicaSet,
+        span,
+        onResult,
+      };
       this.#phases.accept(accept, mode === 'prepared' ? 'write' : 'change');
     }
   }
 
-  #settle({ changes, parts }: Decided, { mode }: Ballot): RoundEnd {
-    if (mode !== 'prepared') this.#nodeContext.observer.count('agreement.quick', changes.length);
-    for (const { part, added } of parts) part.pages?.remember(added);
-    const written: StoredRecord | undefined = parts.length === 1 ? parts[0]?.record : undefined;
-    for (const { change, outcome } of changes) change.settle(outcome, written);
+  #settle({ updates, roundRecords }: RoundProposal, { mode }: Ballot): RoundResult {
+    if (mode !== 'prepared') this.#nodeContext.observer.count('agreement.quick', updates.length);
+    for (const { roundRecord, newPages } of roundRecords) roundRecord.pages?.remember(newPages);
+    const written: StoredRecord | undefined = roundRecords.length === 1 ? roundRecords[0]?.record : undefined;
+    for (const { update, outcome } of updates) update.settle(outcome, written);
     return 'done';
   }
 }
@@ -674,7 +709,7 @@ type Records = readonly NamedKey[];
 type Pages = readonly (readonly RunPage[])[];
 
 interface Proposal {
-  readonly decided: Decided;
+  readonly decided: RoundProposal;
   readonly ballot: Ballot;
   /** The key of the ledger, if the round is a transaction. */
   readonly ledger: Uint8Array | undefined;
@@ -682,16 +717,16 @@ interface Proposal {
   readonly pages: Pages | undefined;
 }
 
-const unanswered = {
+const commitUnconfirmed = {
   code: 'QUORUM_NOT_MET',
   message: 'the commit of the transaction was not confirmed',
 } as const;
 
 /** How a round ends if it cannot propose. Without a prepare phase nothing was sent, so the next round can follow at once. */
-function failureOf({ mode }: Ballot): RoundEnd {
+function failureOf({ mode }: Ballot): RoundResult {
   return mode === 'prepared' ? 'failed' : 'needs prepare';
 }
 
-function isSettled({ change }: Decided['changes'][number]): boolean {
-  return change.isSettled;
+function isSettled({ update }: RoundProposal['updates'][number]): boolean {
+  return update.isSettled;
 }

@@ -5,9 +5,9 @@
 import { StoreError } from '../../core/errors.ts';
 import { compareTimes } from '../../core/clock/hybrid-logical-clock.ts';
 import { pageLimits } from '../../core/pages/page-tree.ts';
-import { writtenOf } from '../../core/record/history.ts';
+import { lastWriteTime } from '../../core/record/history.ts';
 import type { StoredRecord, Version } from '../../core/record/record.ts';
-import { heldValueOf } from '../consensus/key-state.ts';
+import { toCurrentValue } from '../consensus/key-state.ts';
 import { withPages, type TreePages } from '../pages/tree-pages.ts';
 import { replicaLimits } from '../replica-limits.ts';
 import { GroupTree } from './group-tree.ts';
@@ -26,7 +26,7 @@ export async function supersedesOutside(
   outside: StoredRecord,
 ): Promise<boolean> {
   const read = await withPages(pages, () => treeIn(record, pages).placeOf(outside.key).times);
-  return read?.result !== undefined && compareTimes(read.result.written, writtenOf(outside)) > 0;
+  return read?.result !== undefined && compareTimes(read.result.written, lastWriteTime(outside)) > 0;
 }
 
 /**
@@ -46,7 +46,7 @@ export async function adoptsLateWrite(
 }
 
 function treeIn(record: StoredRecord, pages: TreePages): GroupTree {
-  return GroupTree.of(heldValueOf(record, 0, pages), record.key, pageLimits);
+  return GroupTree.of(toCurrentValue(record, 0, pages), record.key, pageLimits);
 }
 
 /** Lists all keys, including expired keys. Throws `RECORD_CORRUPT` if a page of the group can't be found. */

@@ -39,8 +39,8 @@ export interface Groups {
  * The result of a request. For a grouped key, `dot` is the key's own version id, which may differ from the version id of the group's
  * record.
  */
-export interface Told<Answer> {
-  readonly answer: Answer;
+export interface Told<Result> {
+  readonly answer: Result;
   readonly dot?: Dot | undefined;
 }
 
@@ -169,7 +169,7 @@ export class KeysInRecords {
   }
 
   /** Translates changes to keys into changes to their records. Throws if a value is not allowed in a group. */
-  translate<Answer>({ changes, answer }: DecisionOnKeys<Answer>, dot: Dot): DecisionOnKeys<Told<Answer>> {
+  translate<Result>({ changes, answer }: DecisionOnKeys<Result>, dot: Dot): DecisionOnKeys<Told<Result>> {
     const { key, group } = this.#request;
     const told = group && { answer, dot: isAnyChange(changes) ? dot : this.#held(key)?.dot };
     return { changes: this.#changesOf(changes, dot), answer: told ?? { answer } };

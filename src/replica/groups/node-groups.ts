@@ -87,7 +87,7 @@ export class NodeGroups extends GroupedKeys {
   }
 
   /** Also sends notifications about the changed keys to subscribed nodes (pubsub/key-notifications.ts). */
-  override changeTogether<Answer>(request: ChangeTogetherRequest<Answer>): Promise<ChangeOutcome<Answer>> {
+  override changeTogether<Result>(request: ChangeTogetherRequest<Result>): Promise<ChangeOutcome<Result>> {
     return this.#options.node.messages.keyNews.changeTogether(request, (told) => super.changeTogether(told));
   }
 

@@ -5,7 +5,7 @@ import { recordOf } from '../../../test/support/storage/store-contract-records.t
 import { pageLimits } from '../../core/pages/page-tree.ts';
 import { compareDots } from '../../core/record/dot.ts';
 import { exactTime } from '../../core/clock/time-bounds.ts';
-import { heldValueOf } from '../consensus/key-state.ts';
+import { toCurrentValue } from '../consensus/key-state.ts';
 import type { ReadOutcome } from '../requests/api/request-outcomes.ts';
 import type {
   ChangeOutcome,
@@ -33,7 +33,7 @@ test('a slow attempt to migrate a key does not restore an old value', async () =
     // The group's last update is older than the key's.
     const wallMs = isGroup && request.isLatest !== true && !isTakenIn ? 500 : 2_000;
     const dot = { wallMs, counter: ++counter, actor: 'n1.a' };
-    const lying = outside.kind === 'found' ? heldValueOf(outside.record, 5) : undefined;
+    const lying = outside.kind === 'found' ? toCurrentValue(outside.record, 5) : undefined;
     const run = request.decide(isGroup ? held : lying, exactTime(5), dot);
     assert.ok(run !== 'unfinished');
     const { change: made, answer } = run;

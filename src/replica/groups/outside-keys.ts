@@ -26,10 +26,10 @@ import type { PageLimits } from '../../core/pages/page-cut.ts';
 import type { HlcTime } from '../../core/clock/hybrid-logical-clock.ts';
 import { compareDots, type Dot } from '../../core/record/dot.ts';
 import { writtenTime } from '../../core/record/former-dot.ts';
-import { writeTimesOf } from '../../core/record/history.ts';
+import { getWriteTimes } from '../../core/record/history.ts';
 import { copyOf, keyBytes, keyOf, keyText } from '../../core/record/key-bytes.ts';
 import type { StoredRecord } from '../../core/record/record.ts';
-import { heldValueOf } from '../consensus/key-state.ts';
+import { toCurrentValue } from '../consensus/key-state.ts';
 import type { ReadOutcome } from '../requests/api/request-outcomes.ts';
 import type { NodeApi } from '../node-api.ts';
 import { replicaLimits } from '../replica-limits.ts';
@@ -168,7 +168,7 @@ export class OutsideKeys {
     if (problem !== undefined) return problem;
     // Keep the value's version id, since clients use it to identify the value.
     const value = content && { ...content, dot: last.answer ?? content.dot };
-    const times = records.storesWriteTimes() ? found.record && writeTimesOf(found.record) : undefined;
+    const times = records.storesWriteTimes() ? found.record && getWriteTimes(found.record) : undefined;
     const replaced = await this.#change<Pick<KeyPlace, 'times'>>(group, (tree, dot) => {
       const place = tree.placeOf(key);
       const isOurs = place.takenInAs !== undefined && compareDots(place.takenInAs, takenInAs) === 0;
@@ -213,10 +213,10 @@ export class OutsideKeys {
     return undefined;
   }
 
-  #change<Answer>(
+  #change<Result>(
     group: Uint8Array,
-    decide: (tree: GroupTree, dot: Dot) => { readonly change: Change; readonly answer: Answer },
-  ): Promise<ChangeOutcome<Answer>> {
+    decide: (tree: GroupTree, dot: Dot) => { readonly change: Change; readonly answer: Result },
+  ): Promise<ChangeOutcome<Result>> {
     const { treeOf, records } = this.#options;
     // `isLatest` ensures that later updates of the group get higher version ids than the migrated key's version id.
     return records.changeRecords({
@@ -229,7 +229,7 @@ export class OutsideKeys {
     });
   }
 
-  #changeRecord<Answer>(request: ChangeRequest<Answer>): Promise<ChangeOutcome<Answer>> {
+  #changeRecord<Result>(request: ChangeRequest<Result>): Promise<ChangeOutcome<Result>> {
     return this.#options.records.changeRecords(ofOneKey(request));
   }
 }
@@ -299,7 +299,7 @@ export function valueRead(
   nowMs: number,
   pages: TreePages | undefined,
 ): HeldValue | undefined {
-  const held = heldValueOf(read.record, nowMs, pages);
+  const held = toCurrentValue(read.record, nowMs, pages);
   if (held === undefined || read.kind !== 'found' || pages !== undefined) return held;
   const { value, contentType, expiresAtMs } = read.version;
   return { ...held, value, contentType, expiresAtMs };

@@ -3,7 +3,7 @@
  * not declare all its keys in advance. If it accesses a key that has not been read, all records are read again, and the request is rerun.
  */
 
-import { isValueOf } from '../../core/record/history.ts';
+import { hasValueOf } from '../../core/record/history.ts';
 import { copyOf, keyBytes, keyText } from '../../core/record/key-bytes.ts';
 import { exactTime } from '../../core/clock/time-bounds.ts';
 import type { ReadTogether } from '../node-api.ts';
@@ -146,5 +146,5 @@ function isSame(before: ReadOutcome | undefined, now: ReadOutcome): boolean {
   if (before === now) return true;
   if (before === undefined || before.kind === 'unavailable' || now.kind === 'unavailable') return false;
   if (before.record === undefined || now.record === undefined) return before.record === now.record;
-  return isValueOf(now.record, before.record.version.dot);
+  return hasValueOf(now.record, before.record.version.dot);
 }

@@ -37,7 +37,7 @@ async function write(store: LogStore, wallMs: number, limits = pageLimits): Prom
   });
   const added = new NewPages(dot);
   const value = encodeTreeValue(began, [PageTree.of(entries, noPages, limits).write(added)]);
-  const history = { ancestors: [], isWhole: true, repeats: false };
+  const history = { ancestors: [], isComplete: true, isRewrite: false };
   const root = encodeRecord({ key, dot, value, history, isTree: true }, crc32, murmur3);
   const pages = added.pages.map(({ name, bytes }) => ({
     tree: treeName(root.token, began),
@@ -49,7 +49,7 @@ async function write(store: LogStore, wallMs: number, limits = pageLimits): Prom
 
 /** A rewrite of a version, as a round makes it to confirm the newest version. */
 function recordAt({ version }: StoredRecord, wallMs: number): StoredRecord {
-  const history = { ancestors: [], isWhole: true, repeats: true };
+  const history = { ancestors: [], isComplete: true, isRewrite: true };
   const dot = { wallMs, counter: 0, actor: 'n1.a' };
   return encodeRecord({ key, dot, value: version.value, history, isTree: true }, crc32, murmur3);
 }
@@ -89,7 +89,7 @@ function sweepOf(
     observer: silentObserver,
     placement: { partitions: 16 },
     replica,
-    agreement: { settle: () => Promise.resolve(decided()) },
+    consensus: { settle: () => Promise.resolve(decided()) },
   } as unknown as NodeContext;
   const exchange = { store: store.pages, fetch: () => Promise.resolve([]) };
   const trees = new WholeTrees({ exchange, checksum: crc32 });

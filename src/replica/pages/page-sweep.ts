@@ -187,11 +187,11 @@ export class PageSweep {
    * one. A version is chosen as soon as a quorum has it, so it may not have reached the local disk yet.
    */
   async #decided(key: StoredRecord, signal: AbortSignal): Promise<StoredRecord | undefined> {
-    const { agreement, config, clock, homes } = this.#nodeContext;
+    const { consensus, config, clock, homes } = this.#nodeContext;
     // This region does not run consensus for the key. Later versions are blind writes or come from the key's home region, and bring their
     // own pages.
     if (homes?.isAgreedHere(key) === false) return key;
-    const written = await agreement.settle(key, config.timing.requestTimeoutMs, signal);
+    const written = await consensus.settle(key, config.timing.requestTimeoutMs, signal);
     if (written === undefined) return undefined;
     if (!(await this.#holds(written))) await sleep(clock, ownWriteMs, signal);
     return (await this.#holds(written)) ? written : undefined;

@@ -9,7 +9,7 @@ import { decodePage, namesIn, type Entry, type Page } from '../../core/btree/pag
 import { treeName, type TreeName } from '../../core/btree/tree-name.ts';
 import { decodeTreeValue, encodeTreeValue } from '../../core/btree/tree-value.ts';
 import type { Dot } from '../../core/record/dot.ts';
-import { historyAfter } from '../../core/record/history.ts';
+import { nextHistory } from '../../core/record/history.ts';
 import type { RunPage } from '../../core/record/entry-run.ts';
 import { encodeRecord, type StoredRecord } from '../../core/record/record.ts';
 import { SimDisk } from '../../sim/disk/sim-disk.ts';
@@ -45,7 +45,7 @@ function written(tree: PageTree, dot: Dot, before?: StoredRecord): LongValue {
     encodeRecord({ key: name, dot, value: bytes }, crc32, murmur3),
   );
   return {
-    root: encodeRecord({ key, dot, value, history: historyAfter(before), isTree: true }, crc32, murmur3),
+    root: encodeRecord({ key, dot, value, history: nextHistory(before), isTree: true }, crc32, murmur3),
     pages: new Map(pages.map((page) => [textOfName(page.key), page])),
   };
 }

@@ -19,7 +19,7 @@ import { decodeTreeValue, splitTreeValue } from '../../core/btree/tree-value.ts'
 import type { Checksum } from '../../core/bytes/crc32.ts';
 import type { Dot } from '../../core/record/dot.ts';
 import { runOf, type RunPage } from '../../core/record/entry-run.ts';
-import { fateOf } from '../../core/record/history.ts';
+import { determineOutcome } from '../../core/record/history.ts';
 import { possibleRecords } from '../../core/record/write-intent.ts';
 import type { StoredRecord } from '../../core/record/record.ts';
 import type { Token } from '../../core/ring/token.ts';
@@ -64,7 +64,8 @@ export class WholeTrees {
     const given = givenOf(name, pages);
     // If this version is derived from the stored version, the pages that it inherits are already present and need no check.
     const stored = this.#stored.get(name);
-    const from = stored !== undefined && fateOf(stored, record, 0) === 'took-effect' ? stored : undefined;
+    const from =
+      stored !== undefined && determineOutcome(stored, record, 0) === 'took-effect' ? stored : undefined;
     const isHere = (page: PageName): boolean => {
       const record = given.get(page);
       if (record === undefined) return this.#exchange.store.has(name, page);

@@ -172,19 +172,19 @@ export class KeyNews {
   }
 
   /** Runs an atomic update, and notifies interested nodes of it. */
-  changeTogether<Answer>(
-    request: ChangeTogetherRequest<Answer>,
-    run: (request: ChangeTogetherRequest<Answer>) => Promise<ChangeOutcome<Answer>>,
-  ): Promise<ChangeOutcome<Answer>> {
+  changeTogether<Result>(
+    request: ChangeTogetherRequest<Result>,
+    run: (request: ChangeTogetherRequest<Result>) => Promise<ChangeOutcome<Result>>,
+  ): Promise<ChangeOutcome<Result>> {
     return this.isWanted || this.usedKeys?.wantsAny === true
       ? this.#changeAndTell(request, run)
       : run(request);
   }
 
-  async #changeAndTell<Answer>(
-    request: ChangeTogetherRequest<Answer>,
-    run: (request: ChangeTogetherRequest<Answer>) => Promise<ChangeOutcome<Answer>>,
-  ): Promise<ChangeOutcome<Answer>> {
+  async #changeAndTell<Result>(
+    request: ChangeTogetherRequest<Result>,
+    run: (request: ChangeTogetherRequest<Result>) => Promise<ChangeOutcome<Result>>,
+  ): Promise<ChangeOutcome<Result>> {
     const { usedKeys } = this;
     let changed: readonly Changed[] = [];
     // Accumulate the reads of all calls of `decide`. A later call may resume unfinished work, and does not read the earlier keys again.

@@ -14,7 +14,7 @@ export class FormerOwners {
 
   /** `partitions` are the partitions that this node owns. */
   constructor(partitions: readonly number[], quorum: QuorumSettings) {
-    this.#needed = quorumSizes(quorum).toPrepare;
+    this.#needed = quorumSizes(quorum).prepare;
     this.#compared = new Map(partitions.map((partition) => [partition, new Set()]));
   }
 

@@ -92,8 +92,8 @@ export class HomeMoves {
       const condition = conditionOf(id);
       return condition?.epoch === version && (stage === 'applied' || condition.isMovingHomes !== true);
     };
-    const { toPrepare, toAccept } = quorumSizes(config.quorum);
-    const needed = Math.max(toPrepare, toAccept);
+    const { prepare, accept } = quorumSizes(config.quorum);
+    const needed = Math.max(prepare, accept);
     return (
       [...up].every(isDone) && owners.every((owning) => owning.filter((id) => up.has(id)).length >= needed)
     );

@@ -68,7 +68,7 @@ export class RegionArrivals {
    * overridden it.
    */
   async #store(arrived: readonly StoredRecord[], from: NodeId, pages?: readonly RunPage[]): Promise<Stored> {
-    const { homes, siblingKeys, agreement } = this.#nodeContext;
+    const { homes, siblingKeys, consensus } = this.#nodeContext;
     const late = arrived.map((record) => (siblingKeys.has(record) ? undefined : homes?.lateVersion(record)));
     const indexes = arrived.flatMap((record, index) => {
       const isKeptOut = !siblingKeys.has(record) && homes?.awaitsReconciliation(record) === true;
@@ -79,7 +79,7 @@ export class RegionArrivals {
     await Promise.all(
       arrived.map(async (record, index) => {
         const known = late[index];
-        if (known !== undefined && !(await agreement.adopt(record, known))) this.unsettled++;
+        if (known !== undefined && !(await consensus.adopt(record, known))) this.unsettled++;
       }),
     );
     const heldBy = new Map(indexes.map((index, at) => [index, holders[at] ?? 0]));
@@ -137,7 +137,7 @@ export class RegionArrivals {
     return new Promise((resolve) => {
       sendRecords(this.#nodeContext, {
         run: runOf(recordsOf(share), checksum),
-        holders: [replicaId],
+        nodeIds: [replicaId],
         hintFor: undefined,
         path: 'handoff',
         ageMsMax: undefined,

@@ -371,9 +371,9 @@ export class AntiEntropySession {
    */
   #awaitRound(key: StoredRecord, partition: number): void {
     if (!this.#vouchedByPeer.has(partition)) return;
-    const { agreement, config } = this.#parts.nodeContext;
+    const { consensus, config } = this.#parts.nodeContext;
     this.#fail(key.token);
-    void agreement.settle(key, config.timing.requestTimeoutMs);
+    void consensus.settle(key, config.timing.requestTimeoutMs);
   }
 
   #fail(token: Token): void {

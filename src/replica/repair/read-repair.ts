@@ -30,7 +30,7 @@ export class ReadRepair {
     this.#inFlight += replicaIds.length;
     sendRecords(this.#nodeContext, {
       run: runOf([record], checksum),
-      holders: replicaIds,
+      nodeIds: replicaIds,
       hintFor: undefined,
       path: 'read',
       ageMsMax: undefined,

@@ -4,10 +4,10 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { set, SplitReplicas } from '../../../test/support/replica/split-replicas.ts';
 import { bytes, kill, playOnStage } from '../../../test/support/replica/stage-harness-contract.ts';
-import { judgeRepair } from '../../core/consensus/acceptor.ts';
+import { checkRepair } from '../../core/consensus/acceptor.ts';
 import type { Dot } from '../../core/record/dot.ts';
 import { crc32 } from '../../core/bytes/crc32.ts';
-import { historyAfter } from '../../core/record/history.ts';
+import { nextHistory } from '../../core/record/history.ts';
 import { encodeRecord, type StoredRecord } from '../../core/record/record.ts';
 import { murmur3 } from '../../core/ring/partitioner.ts';
 import type { Store } from '../../storage/store.ts';
@@ -21,11 +21,11 @@ const obstacles: Record<string, (store: Store, versionAt: VersionAt) => Promise<
 
 test('a replica that is being rebuilt takes a later plain version over a consensus version', () => {
   const dotAt = (wallMs: number): Dot => ({ wallMs, counter: 0, actor: 'n1.a' });
-  const held = { dot: dotAt(10), agreed: true, isIntent: false };
-  const state = { held, promised: undefined, lostPromisesMs: 0, floorMs: 0, cutoffMs: 0 };
-  const plain = { dot: dotAt(20), agreed: false };
-  assert.equal(judgeRepair(state, plain)?.needsRound, true);
-  assert.equal(judgeRepair({ ...state, isRebuilding: true }, plain), undefined);
+  const stored = { dot: dotAt(10), isConsensus: true, isIntent: false };
+  const state = { stored, promised: undefined, lostPromisesMs: 0, floorMs: 0, cutoffMs: 0 };
+  const plain = { dot: dotAt(20), isConsensus: false };
+  assert.equal(checkRepair(state, plain)?.needsRound, true);
+  assert.equal(checkRepair({ ...state, isRebuilding: true }, plain), undefined);
 });
 
 for (const [obstacle, put] of Object.entries(obstacles)) {
@@ -36,7 +36,7 @@ for (const [obstacle, put] of Object.entries(obstacles)) {
       const nowMs = stage.node(1).wallNow();
       const versionAt: VersionAt = (laterMs, isAgreed = false) => {
         const dot = { wallMs: nowMs + laterMs, counter: 0, actor: 'n9.gone' };
-        const history = isAgreed ? historyAfter(undefined) : undefined;
+        const history = isAgreed ? nextHistory(undefined) : undefined;
         return encodeRecord(
           { key: replicas.key, dot, value: bytes(`at ${laterMs}`), history },
           crc32,

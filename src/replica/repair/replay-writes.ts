@@ -75,7 +75,7 @@ export async function replayWrites(
   { target, signal }: { readonly target?: NodeId; readonly signal: AbortSignal },
   writes: readonly StoredRecord[],
 ): Promise<Answers> {
-  const { config, placement, agreement, groupKeys, calls } = nodeContext;
+  const { config, placement, consensus, groupKeys, calls } = nodeContext;
   const replicaSetOf = ({ token }: StoredRecord): ReplicaSet =>
     getReplicaSet(placement, partitionOf(token, placement.partitions));
   const answers = await askReplicas(nodeContext, writes, replicaSetOf);
@@ -96,12 +96,12 @@ export async function replayWrites(
       countJointly(replicaSet, (replica) => refusalOf(replica) === undefined) >=
         plainWriteQuorum(config.quorum);
     // If the key has joined a key group (a set of keys stored in one record), clients read the key from the group's record. The write must
-    // then always go through `agreement.replay`.
+    // then always go through `consensus.replay`.
     if (!groupKeys.has(write) && ofTarget !== 'AGREED') {
       if (isTaken || !isSettled(ofTarget)) return ofTarget;
       if (!refusals.includes('AGREED') && !refusals.includes('STALE_VERSION')) return 'QUORUM_NOT_MET';
     }
-    return (await agreement.replay(write, signal)) ? undefined : 'QUORUM_NOT_MET';
+    return (await consensus.replay(write, signal)) ? undefined : 'QUORUM_NOT_MET';
   };
   return new Map(await Promise.all(writes.map(async (write) => [write, await settle(write)] as const)));
 }

@@ -17,7 +17,7 @@ import { keyBytes, type TokenKey } from '../../core/record/key-bytes.ts';
 import { decodeIntent } from '../../core/record/write-intent.ts';
 import { readsAsDeleted } from '../../core/record/record.ts';
 import { decodeLedger, type LedgerEntry } from '../../core/transactions/ledger.ts';
-import { agreedRead } from '../consensus/quorum-sizes.ts';
+import { majorityRead } from '../consensus/quorum-sizes.ts';
 import { ReadRepair } from '../repair/read-repair.ts';
 import type { NodeContext } from '../node-context.ts';
 import { reconcileRead } from '../requests/coordinator/reconcile-read.ts';
@@ -36,7 +36,7 @@ function readMajority(nodeContext: NodeContext, key: TokenKey, deadlineMs: numbe
     key,
     nodes: routes.nextOrder(route),
     replicaSet: route.replicaSet,
-    r: agreedRead(config).copies,
+    r: majorityRead(config).replicaCount,
     strict: true,
     timeoutMs: Math.max(1, deadlineMs - clock.monotonicNow()),
     deadlineMs,

@@ -113,10 +113,10 @@ export class TransactionLedgers {
    */
   ledgerFor(token: Token): Uint8Array | undefined {
     const { config, isUp } = this.#options.nodeContext();
-    const { toPrepare, toAccept } = quorumSizes(config.quorum);
+    const { prepare, accept } = quorumSizes(config.quorum);
     const ledgers = this.#ledgersNear(this.#options.replicaSetOf(token));
     const hasQuorum = ({ replicaSet }: PlacedLedger): boolean =>
-      countJointly(replicaSet, isUp) >= Math.max(toPrepare, toAccept);
+      countJointly(replicaSet, isUp) >= Math.max(prepare, accept);
     return ledgers.find(hasQuorum)?.key;
   }
 
@@ -236,11 +236,11 @@ export class TransactionLedgers {
     const record = decodeIntent(intent)[state === 'committed' || state === 'resolved' ? 'after' : 'before'];
     if (record !== undefined && compareDots(record, dot) === 0) return record;
     const nodeContext = this.#options.nodeContext();
-    return new KeyState({ newest: record, floorMs: 0 }, nodeContext.clock.wallNow()).record(
+    return new KeyState({ newest: record, floorMs: 0 }, nodeContext.clock.wallNow()).encode(
       intent,
       dot,
       nodeContext,
-    ).record;
+    ).encode;
   }
 
   /**

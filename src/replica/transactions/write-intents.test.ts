@@ -26,7 +26,7 @@ const bytes = (text: string): Uint8Array => new TextEncoder().encode(text);
 
 /** Leaves a transaction that sets both keys to `new`, and resolves to its dot. */
 async function leaveTransaction({ node, nodes }: Stage, isCommitted: boolean): Promise<Dot> {
-  const history = { ancestors: [], isWhole: true, repeats: false };
+  const history = { ancestors: [], isComplete: true, isRewrite: false };
   for (const key of keys) {
     const decide = (): object => ({ change: { kind: 'put', value: bytes('old') }, answer: undefined });
     assert.equal((await node(1).change({ key, decide: decide as never })).kind, 'done');
@@ -99,7 +99,7 @@ for (const isAborted of [false, true])
     return playOnStage({ aroundStore }, async ({ node, nodes, ...stage }) => {
       const left = await leaveTransaction({ node, nodes, ...stage }, true);
       const dot = { wallMs: node(1).wallNow() + 2, counter: 0, actor: 'n9.gone' };
-      const history = { ancestors: [], isWhole: false, repeats: false };
+      const history = { ancestors: [], isComplete: false, isRewrite: false };
       // A slow node records an abort for a transaction that it no longer finds.
       const entries = isAborted ? [{ dot: left, isCommitted: false, keys: [] }] : [];
       const closed = [

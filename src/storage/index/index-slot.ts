@@ -68,8 +68,8 @@ const occupiedFlag = 0x8000_0000;
 export const tombstoneFlag = 0x4000_0000;
 export const expiresFlag = 0x2000_0000;
 export const damagedFlag = 0x1000_0000;
-export const agreedFlag = 0x0800_0000;
-const intentFlags = tombstoneFlag | expiresFlag | agreedFlag;
+export const consensusFlag = 0x0800_0000;
+const intentFlags = tombstoneFlag | expiresFlag | consensusFlag;
 
 /** Fills the words of the slot at `at`. */
 export function writeSlot(words: Uint32Array, at: number, entry: SlotEntry): void {
@@ -93,7 +93,7 @@ export function writeSlot(words: Uint32Array, at: number, entry: SlotEntry): voi
     (entry.tombstone ? tombstoneFlag : 0) |
     (entry.expires ? expiresFlag : 0) |
     (entry.damaged ? damagedFlag : 0) |
-    (entry.agreed ? agreedFlag : 0) |
+    (entry.agreed ? consensusFlag : 0) |
     (entry.isIntent ? intentFlags : 0) |
     entry.length;
   writeExpiryAndBranch(words, at, entry.expiresAtMs, entry.branchOrdinal);
@@ -155,7 +155,7 @@ export function readSlot(words: Uint32Array, at: number): SlotEntry {
     expiresAtMs: expiryIn(words, at),
     branchOrdinal: branchIn(words, at),
     damaged: (word(7) & damagedFlag) !== 0,
-    agreed: (word(7) & agreedFlag) !== 0,
+    agreed: (word(7) & consensusFlag) !== 0,
     isIntent,
   };
 }

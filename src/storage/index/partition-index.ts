@@ -26,7 +26,7 @@ import { equalSums, RunningSum, subtractSums, type VersionSum } from '../../core
 import { blockSlots, BlockTimes } from './block-times.ts';
 import {
   addSlotRange,
-  agreedFlag,
+  consensusFlag,
   areSortedSlots,
   branchIn,
   copySlot,
@@ -402,7 +402,7 @@ export class PartitionIndex {
 
   /** Whether the version was written through consensus. */
   isAgreedAt(slot: number): boolean {
-    return (this.#wordOf(slot, flagsWord) & agreedFlag) !== 0;
+    return (this.#wordOf(slot, flagsWord) & consensusFlag) !== 0;
   }
 
   /** Whether the version is a write intent: a provisional write whose value depends on the outcome of its transaction. */

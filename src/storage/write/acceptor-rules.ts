@@ -7,15 +7,15 @@
  */
 
 import {
-  judgeAccept,
-  judgeFastAccept,
-  judgePlainWrite,
-  judgePrepare,
-  judgeRepair,
-  judgeWriteBack,
-  mayProposeFast,
+  checkAccept,
+  checkFastAccept,
+  checkPlainWrite,
+  checkPrepare,
+  checkRepair,
+  checkWriteBack,
+  canProposeFast,
   type AcceptorState,
-  type HeldVersion,
+  type StoredVersion,
   type Nack,
 } from '../../core/consensus/acceptor.ts';
 import { NackError } from '../../core/record/nack-error.ts';
@@ -27,21 +27,21 @@ import { partitionOf, type Token } from '../../core/ring/token.ts';
 import type { StabilityFloors } from '../floors/stability-floors.ts';
 import type { KeySpace, LogIndex } from '../index/log-index.ts';
 import type { MergePath } from '../store.ts';
-import { OwnPromises } from './own-promises.ts';
+import { InMemoryPromises } from './in-memory-promises.ts';
 
 export interface AcceptorRulesOptions {
   readonly index: LogIndex;
   readonly floors: StabilityFloors;
   readonly isStaged: (space: KeySpace, key: TokenKey) => boolean;
   /** Returns the newest version of a key, whether durable or staged. */
-  readonly heldOf: (space: KeySpace, key: TokenKey) => HeldVersion | undefined;
+  readonly newestVersion: (space: KeySpace, key: TokenKey) => StoredVersion | undefined;
   /** Stores a promise for the ballot `dot`. Called when this acceptor rejects a request and the key needs another consensus round. */
-  readonly note: (key: TokenKey, dot: Dot) => void;
+  readonly deferPromise: (key: TokenKey, dot: Dot) => void;
 }
 
 export class AcceptorRules {
   /** In-memory promises, for fast-path updates that this node coordinates. */
-  readonly promises = new OwnPromises();
+  readonly promises = new InMemoryPromises();
   readonly #options: AcceptorRulesOptions;
 
   constructor(options: AcceptorRulesOptions) {
@@ -50,62 +50,62 @@ export class AcceptorRules {
 
   /** Throws `CLAIMED` if this acceptor cannot promise the ballot of `prepare`. */
   checkPrepare(prepare: StoredRecord): void {
-    this.#obey(prepare, judgePrepare(this.#stateOf(prepare), prepare));
+    this.#throwIfNack(prepare, checkPrepare(this.#acceptorState(prepare), prepare));
   }
 
   /** Throws `NackError` if the acceptor rules forbid storing this version. */
   check(record: StoredRecord, path: MergePath): void {
-    this.#obey(record, judge(this.#stateOf(record), record, path));
+    this.#throwIfNack(record, checkByPath(this.#acceptorState(record), record, path));
   }
 
   /** See `Store.isNewest`. */
   isNewest(key: TokenKey, dot: Dot | undefined): boolean {
-    return mayProposeFast(this.#stateOf(key), dot);
+    return canProposeFast(this.#acceptorState(key), dot);
   }
 
   /** See `Store.holdsAgreed`. */
-  holdsAgreed(token: Token): boolean {
+  hasConsensusVersion(token: Token): boolean {
     const table = this.#options.index.own.table(token);
     const slot = table.find(token);
     return slot >= 0 && table.isAgreedAt(slot);
   }
 
-  #obey(key: TokenKey, nack: Nack | undefined): void {
+  #throwIfNack(key: TokenKey, nack: Nack | undefined): void {
     if (nack === undefined) return;
-    if (nack.needsRound === true) this.#options.note(key, nack.dot);
+    if (nack.needsRound === true) this.#options.deferPromise(key, nack.dot);
     throw new NackError(nack.code, nack.dot);
   }
 
-  #stateOf(key: TokenKey): AcceptorState {
-    const { index, floors, heldOf } = this.#options;
+  #acceptorState(key: TokenKey): AcceptorState {
+    const { index, floors, newestVersion } = this.#options;
     const partition = partitionOf(key.token, floors.partitions);
     const isRebuilding = !floors.isVouched(partition);
     return {
-      held: heldOf(index.own, key),
-      promised: this.#promised(key),
-      lostPromisesMs: isRebuilding ? 0 : this.promises.formerUntilMs,
+      stored: newestVersion(index.own, key),
+      promised: this.#highestPromise(key),
+      lostPromisesMs: isRebuilding ? 0 : this.promises.lostPromisesMs,
       isRebuilding,
       floorMs: floors.floorOf(partition),
       cutoffMs: index.cuts.cutoffFor(key),
     };
   }
 
-  #promised(key: TokenKey): Dot | undefined {
-    const promised = this.promises.of(key.token);
-    const stored = this.isStored(key)
-      ? this.#options.heldOf(this.#options.index.storedPromises, key)?.dot
+  #highestPromise(key: TokenKey): Dot | undefined {
+    const promised = this.promises.get(key.token);
+    const stored = this.hasStoredPromise(key)
+      ? this.#options.newestVersion(this.#options.index.storedPromises, key)?.dot
       : undefined;
     if (promised === undefined || stored === undefined) return promised ?? stored;
     return compareDots(promised, stored) > 0 ? promised : stored;
   }
 
   /** Whether the key may have a promise, either stored or in memory. */
-  isAny(key: TokenKey): boolean {
-    return this.promises.of(key.token) !== undefined || this.isStored(key);
+  hasPromise(key: TokenKey): boolean {
+    return this.promises.get(key.token) !== undefined || this.hasStoredPromise(key);
   }
 
   /** Whether the key may have a stored promise, either durable or staged. */
-  isStored(key: TokenKey): boolean {
+  hasStoredPromise(key: TokenKey): boolean {
     const { storedPromises } = this.#options.index;
     if (storedPromises.keys === 0 && storedPromises.stagedBytes === 0) return false;
     return (
@@ -114,23 +114,23 @@ export class AcceptorRules {
   }
 }
 
-function judge(state: AcceptorState, record: StoredRecord, path: MergePath): Nack | undefined {
+function checkByPath(state: AcceptorState, record: StoredRecord, path: MergePath): Nack | undefined {
   const { agreed } = record;
   const { dot } = record.version;
   switch (path) {
     case 'write':
     case 'replay':
-      return agreed ? judgeAccept(state, dot) : judgePlainWrite(state);
+      return agreed ? checkAccept(state, dot) : checkPlainWrite(state);
     case 'change':
-      return judgeFastAccept(state, {
+      return checkFastAccept(state, {
         ballot: dot,
         base: baseOf(record),
         mayKeepAbsent: record.isIntent || (record.tombstone && record.history?.written !== undefined),
       });
     case 'read':
-      return judgeWriteBack(state, { dot, agreed });
+      return checkWriteBack(state, { dot, isConsensus: agreed });
     case 'handoff':
     case 'return':
-      return judgeRepair(state, { dot, agreed });
+      return checkRepair(state, { dot, isConsensus: agreed });
   }
 }

@@ -15,8 +15,19 @@ import type { MergePath, Store } from '../store.ts';
 
 const wallMs = 1_000_000;
 
-function stamped(counter: number, actor: string, { agreed = true, ms = wallMs } = {}): StoredRecord {
-  return recordOf({ key: 'a', wallMs: ms, counter, actor, agreed, value: `${counter} of ${actor}` });
+function stamped(
+  counter: number,
+  actor: string,
+  { agreed: consensus = true, ms = wallMs } = {},
+): StoredRecord {
+  return recordOf({
+    key: 'a',
+    wallMs: ms,
+    counter,
+    actor,
+    agreed: consensus,
+    value: `${counter} of ${actor}`,
+  });
 }
 
 /** A store that holds a version of n1 with the counter 5. */

@@ -195,8 +195,8 @@ test('hints from before a key kept siblings are forgotten once delivered, unless
 test('a key that begins to keep siblings is no longer bound by earlier consensus', async () => {
   await withStore(async (store) => {
     siblings.follow([]);
-    const agreed = plainAt(5, 'agreed', { ancestors: [], isWhole: true, repeats: false });
-    await store.mergeRun(runOf([agreed], crc32), 'write');
+    const consensus = plainAt(5, 'agreed', { ancestors: [], isComplete: true, isRewrite: false });
+    await store.mergeRun(runOf([consensus], crc32), 'write');
     const prepare = encodeRecord({ key, dot: dotAt(90) }, crc32, murmur3);
     await store.prepare([prepare]);
     siblings.follow([{ prefix: 'cart/', redis: 'refuse' }]);
@@ -211,7 +211,7 @@ test('an earlier large collection stays whole until a writer has read it', async
     siblings.follow([]);
     const fields = { key, dot: dotAt(5), value: encoder.encode('top'), isTree: true };
     const tree = encodeRecord(
-      { ...fields, history: { ancestors: [], isWhole: true, repeats: false } },
+      { ...fields, history: { ancestors: [], isComplete: true, isRewrite: false } },
       crc32,
       murmur3,
     );

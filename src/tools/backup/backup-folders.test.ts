@@ -30,7 +30,7 @@ test('a backup has all of a multi-key transaction or none of it, as its transact
     durability: { mode: 'always' },
   });
   const bytes = (text: string): Uint8Array => new TextEncoder().encode(text);
-  const history = { ancestors: [], isWhole: true, repeats: false };
+  const history = { ancestors: [], isComplete: true, isRewrite: false };
   const ledger = ledgerKey('n1', 0);
   const at = (wallMs: number): { wallMs: number; counter: number; actor: string } => ({
     wallMs,

@@ -10,7 +10,7 @@ import { recordOf, type RecordSketch } from '../../../test/support/storage/store
 import type { NodeId } from '../../core/config.ts';
 import { crc32 } from '../../core/bytes/crc32.ts';
 import { pageLimits } from '../../core/pages/page-tree.ts';
-import { historyAfter } from '../../core/record/history.ts';
+import { nextHistory } from '../../core/record/history.ts';
 import { decodeRecord, encodeRecord } from '../../core/record/record.ts';
 import { seenOne } from '../../core/siblings/seen.ts';
 import { dotOf, recordOf as siblingRecord } from '../../core/siblings/sibling-record.ts';
@@ -188,7 +188,7 @@ test('the keys of a key group are written one by one, and keys that migrated int
   // The tombstone that a migration leaves is a consensus version.
   const moved = { key: Buffer.from('{shop}7'), dot: { ...dot, wallMs: 2_000 }, tombstone: true };
   await source.store.merge(
-    encodeRecord({ ...moved, history: historyAfter(undefined, false) }, crc32, murmur3),
+    encodeRecord({ ...moved, history: nextHistory(undefined, false) }, crc32, murmur3),
   );
   // Late writes: a delete that is newer than the group's entry and one that is older, a write that is older than a delete in the group,
   // and a write of the key with the group's name.

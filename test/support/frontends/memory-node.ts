@@ -49,11 +49,11 @@ import { joinRecords } from '../../../src/core/siblings/sibling-record.ts';
 import { SiblingKeys, type SiblingPrefix } from '../../../src/core/siblings/sibling-keys.ts';
 import { SiblingRequests } from '../../../src/replica/siblings/sibling-requests.ts';
 import { keyBytes, keyOf } from '../../../src/core/record/key-bytes.ts';
-import { heldValueOf, KeyState } from '../../../src/replica/consensus/key-state.ts';
+import { toCurrentValue, KeyState } from '../../../src/replica/consensus/key-state.ts';
 import { PagesOfStores } from '../../../src/replica/pages/pages-of-stores.ts';
 import type { TreePages } from '../../../src/replica/pages/tree-pages.ts';
 import type { PageName } from '../../../src/core/pages/page-name.ts';
-import { historyAfter } from '../../../src/core/record/history.ts';
+import { nextHistory } from '../../../src/core/record/history.ts';
 import {
   ofOneKey,
   type Change,
@@ -235,7 +235,7 @@ export class MemoryNode implements NodeApi {
     const { records } = this;
     const held = (key: Uint8Array): HeldValue | undefined => {
       const record = records.get(textOf(key));
-      return heldValueOf(record, this.wallMs, this.pagesOfRecord(record));
+      return toCurrentValue(record, this.wallMs, this.pagesOfRecord(record));
     };
     const attempt = retryOf.find((tried) => this.unanswered.some((dot) => compareDots(dot, tried) === 0));
     if (attempt !== undefined) return { kind: 'repeated', attempt, held: held(first) };
@@ -334,7 +334,7 @@ export class MemoryNode implements NodeApi {
   ): Promise<WriteOutcome> {
     const state = new KeyState({ newest: this.records.get(textOf(key)), floorMs: 0 }, this.wallMs, pages);
     state.apply(change, dot);
-    const { content, pages: added } = state.write(murmurHash(key), dot);
+    const { content, pages: added } = state.buildContent(murmurHash(key), dot);
     for (const { name, bytes } of added) {
       this.#pages.set(textOf(name), encodeRecord({ key: name, dot, value: bytes }, crc32, murmur3));
     }
@@ -342,7 +342,7 @@ export class MemoryNode implements NodeApi {
       {
         ...content,
         key,
-        history: { ...historyAfter(undefined), written: change.kind === 'keep' ? undefined : change.written },
+        history: { ...nextHistory(undefined), written: change.kind === 'keep' ? undefined : change.written },
       },
       dot,
     );

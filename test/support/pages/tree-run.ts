@@ -23,7 +23,7 @@ export function treeRun(
     began,
     trees.map((tree) => tree.write(added)),
   );
-  const history = { ancestors: [], isWhole: true, repeats: false };
+  const history = { ancestors: [], isComplete: true, isRewrite: false };
   const root = encodeRecord({ key, dot, value, contentType, history, isTree: true }, crc32, murmur3);
   const pages = added.pages.map(({ name, bytes }) => ({
     tree: treeName(root.token, began),

@@ -9,7 +9,7 @@
 import assert from 'node:assert/strict';
 import { crc32 } from '../../../src/core/bytes/crc32.ts';
 import type { Dot } from '../../../src/core/record/dot.ts';
-import { historyAfter } from '../../../src/core/record/history.ts';
+import { nextHistory } from '../../../src/core/record/history.ts';
 import { encodeRecord, type StoredRecord, type VersionDigest } from '../../../src/core/record/record.ts';
 import type { TokenRange } from '../../../src/core/ring/token.ts';
 import { murmur3 } from '../../../src/core/ring/partitioner.ts';
@@ -50,7 +50,7 @@ export function recordOf(sketch: RecordSketch): StoredRecord {
       contentType: sketch.contentType ?? '',
       history:
         sketch.agreed === true || sketch.from !== undefined
-          ? historyAfter(sketch.from && { ...sketch.from, history: undefined })
+          ? nextHistory(sketch.from && { ...sketch.from, history: undefined })
           : undefined,
     },
     crc32,

@@ -7,7 +7,7 @@ import { clientLimits } from '../../client-limits.ts';
 import { limits } from '../../../core/limits.ts';
 import type { ReadOutcome } from '../../../replica/requests/api/request-outcomes.ts';
 import { crc32 } from '../../../core/bytes/crc32.ts';
-import { historyAfter } from '../../../core/record/history.ts';
+import { nextHistory } from '../../../core/record/history.ts';
 import { keyOf } from '../../../core/record/key-bytes.ts';
 import { encodeRecord } from '../../../core/record/record.ts';
 import { murmur3 } from '../../../core/ring/partitioner.ts';
@@ -267,7 +267,7 @@ test('an ETag matches until the value changes, however often consensus rewrites 
   const { request, node } = await startHarness(t);
   const key = Buffer.from('a');
   const writeAgain = (wallMs: number, repeats: boolean): void => {
-    const history = historyAfter(node.records.get('a'), repeats);
+    const history = nextHistory(node.records.get('a'), repeats);
     const fields = { key, value: Buffer.from('x'), dot: { wallMs, counter: 0, actor: 'n2.x' }, history };
     node.records.set('a', encodeRecord(fields, crc32, murmur3));
   };

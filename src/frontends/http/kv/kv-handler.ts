@@ -17,7 +17,7 @@
 
 import { holdsSiblings } from '../../../core/siblings/sibling-record.ts';
 import { badRequest } from '../../../core/errors.ts';
-import { isValueOf } from '../../../core/record/history.ts';
+import { hasValueOf } from '../../../core/record/history.ts';
 import type { Token } from '../../../core/ring/token.ts';
 import type { Version } from '../../../core/record/record.ts';
 import { clientLimits } from '../../client-limits.ts';
@@ -391,5 +391,5 @@ function sendRead(reply: KeyExchange, outcome: ShownRead): void {
  */
 function isNamed({ version, record }: Extract<ReadOutcome, { kind: 'found' }>, header: string): boolean {
   if (namesVersion(header, version.dot)) return true;
-  return record !== undefined && dotsOfEntityTags(header)?.some((dot) => isValueOf(record, dot)) === true;
+  return record !== undefined && dotsOfEntityTags(header)?.some((dot) => hasValueOf(record, dot)) === true;
 }

@@ -134,12 +134,12 @@ async function startCoordinator(
     isUp: () => true,
     silentMs: () => 0,
     suspicion,
-    hedging: new HedgePacing({ delayMsMax: 50, usualMsMax: () => suspicion.usualMsMax }),
+    hedgePolicy: new HedgePacing({ delayMsMax: 50, usualMsMax: () => suspicion.usualMsMax }),
     hintAdmission: new HintAdmission(),
     writesUnderWay: new WritesUnderWay(),
     leases: new LeaseKeeper(clock, defaultTiming),
-    agreement: {
-      finish: () => assert.fail('nothing is agreed on here'),
+    consensus: {
+      completePlainWrite: () => assert.fail('nothing is agreed on here'),
       replay: () => assert.fail('there are no hints'),
       adopt: () => assert.fail('nothing comes from another region'),
       settle: () => assert.fail('nothing is agreed on here'),

@@ -31,7 +31,7 @@ import {
 import type { Dot } from '../../../core/record/dot.ts';
 import type { CancelTimer } from '../../../ports/clock.ts';
 import type { RefusedRecord, Reply } from '../../../protocol/messages.ts';
-import { preferenceOf, sendRecords, type NodeContext } from '../../node-context.ts';
+import { getPreferenceList, sendRecords, type NodeContext } from '../../node-context.ts';
 import type { QuorumFailure, WriteOutcome } from '../api/request-outcomes.ts';
 import type { CallResult } from '../../peers/rpc/remote-calls.ts';
 import { plainWriteQuorum } from '../../consensus/quorum-sizes.ts';
@@ -202,7 +202,7 @@ class CoordinatedWrites {
     const isSmall = run.end - run.start <= replicaLimits.lateReplyRecordBytesMax;
     sendRecords(this.#nodeContext, {
       run: records,
-      holders: nodeIds,
+      nodeIds,
       hintFor,
       path: 'write',
       ageMsMax: this.#isClockBehind ? undefined : timeoutMs + ageMs,
@@ -269,11 +269,11 @@ class CoordinatedWrites {
     if (this.#isAnswered[index] === true) return false;
     const isMet = this.#tallies.isMet(index);
     if (isMet && this.#isSafe(index)) {
-      const { regionSending } = this.#nodeContext;
+      const { regionSender } = this.#nodeContext;
       const { w: required, run } = this.#batch;
       this.#resolve(index, { kind: 'stored', dot: this.#dotOf(index), acknowledged: required, required });
-      const record = regionSending && run.records[index];
-      if (record !== undefined) regionSending?.send(record);
+      const record = regionSender && run.records[index];
+      if (record !== undefined) regionSender?.send(record);
       return true;
     }
     if (this.#needsConsensus?.has(index) === true && this.#tallies.isSettled(index))
@@ -430,7 +430,7 @@ class CoordinatedWrites {
       isUp,
       coordinator: config.id,
       strict: this.#batch.strict,
-      preference: preferenceOf(placement, token),
+      preference: getPreferenceList(placement, token),
     });
     if (nodeId === replicaId || (failed.hintFor !== undefined && nodeId === failed.nodeId)) {
       observer.count('hints.refused');
@@ -555,10 +555,10 @@ class CoordinatedWrites {
   #completeByConsensus(index: number): void {
     const write = this.#markAnswered(index);
     if (write === undefined) return;
-    const { observer, agreement } = this.#nodeContext;
+    const { observer, consensus } = this.#nodeContext;
     observer.count('puts.agreed');
-    void agreement
-      .finish(write, this.#dotOf(index), this.#remainingMs)
+    void consensus
+      .completePlainWrite(write, this.#dotOf(index), this.#remainingMs)
       .then((outcome) => this.#batch.onConsensusOutcome(write, outcome));
   }
 

@@ -75,12 +75,12 @@ export class ReadFanOut {
    * unless `isMinimal` is set. Also probes a suspect node if a probe is due.
    */
   start(required: number, kindForOthers: ReadKind): void {
-    const { random, suspicion, clock, hedging } = this.#nodeContext;
+    const { random, suspicion, clock, hedgePolicy } = this.#nodeContext;
     const { nodes, isMinimal = false } = this.#options;
     const queriesAll = !isMinimal && random.below(queryAllOneIn) === 0;
     const queried = queriesAll ? nodes : nodes.slice(0, required);
     this.#unqueried = nodes.slice(queried.length);
-    this.#scheduleCheck(hedging.startRead());
+    this.#scheduleCheck(hedgePolicy.startRead());
     // Register all queried nodes before any reply can arrive. Otherwise the first reply would be mistaken for the last outstanding reply.
     this.#register(queried, true);
     if (suspicion.anyDemoted) {
@@ -172,13 +172,13 @@ export class ReadFanOut {
 
   /** Checks for overdue replies, and queries another node if that is allowed. */
   #checkOverdue(dueAtMs: number): void {
-    const { clock, hedging, suspicion } = this.#nodeContext;
+    const { clock, hedgePolicy, suspicion } = this.#nodeContext;
     const nowMs = clock.monotonicNow();
     if (dueAtMs >= this.#options.deadlineMs) {
       this.#options.onDeadline();
       return;
     }
-    this.#scheduleCheck(hedging.nextLookMs);
+    this.#scheduleCheck(hedgePolicy.nextLookMs);
     // If this node stalled, replies may be waiting unread, so no peer is considered late.
     if (suspicion.timerFired({ dueAtMs, nowMs })) return;
     for (const { node, sentAtMs } of this.#outstanding) suspicion.waitedFor(node, { sentAtMs, nowMs });
@@ -187,14 +187,14 @@ export class ReadFanOut {
 
   /** True if one more node may be queried while replies are outstanding. */
   #canQueryAnother(): boolean {
-    const { suspicion, isUp, hedging, observer } = this.#nodeContext;
+    const { suspicion, isUp, hedgePolicy, observer } = this.#nodeContext;
     // A node that is suspect or down is unlikely to reply soon, so replacing it does not use the hedge budget.
     if (
       this.#outstanding.some(({ node, isNeeded }) => isNeeded && (suspicion.isSuspect(node) || !isUp(node)))
     ) {
       return true;
     }
-    const isHedged = hedging.takeHedge();
+    const isHedged = hedgePolicy.takeHedge();
     observer.count(isHedged ? 'reads.hedged' : 'reads.hedges-left-out');
     return isHedged;
   }

@@ -45,7 +45,7 @@ export async function reconcileRead(
   readRepair: ReadRepair,
   request: ReconcileRequest,
 ): Promise<ReadOutcome> {
-  const { clock, agreement } = nodeContext;
+  const { clock, consensus } = nodeContext;
   for (;;) {
     const outcome = await new ReconciledRead(nodeContext, readRepair, request).run();
     if (outcome === 'stale') {
@@ -57,7 +57,7 @@ export async function reconcileRead(
     // A Paxos promise blocks the write-back. Run a Paxos round that rewrites the value, which decides the winning version. Then read again
     // (P5).
     const remainingMs = request.deadlineMs - clock.monotonicNow();
-    if (remainingMs <= 0 || !(await agreement.settle(request.key, remainingMs))) {
+    if (remainingMs <= 0 || !(await consensus.settle(request.key, remainingMs))) {
       return createUnavailableOutcome({ answered: 0, required: request.r, timeoutMs: request.timeoutMs });
     }
   }
@@ -192,7 +192,7 @@ class ReconciledRead {
     if (record.isTree) this.#fanOut.queryNext();
     sendRecords(this.#nodeContext, {
       run: runOf([record], checksum),
-      holders: staleReplicas,
+      nodeIds: staleReplicas,
       hintFor: undefined,
       path: 'read',
       ageMsMax: undefined,

@@ -58,7 +58,7 @@ class Stage {
       observer: { count: () => undefined, log: () => undefined },
       isUp: () => true,
       writesUnderWay: new WritesUnderWay(),
-      agreement: { finish: () => new Promise((resolve) => this.finished.push(resolve)) },
+      consensus: { completePlainWrite: () => new Promise((resolve) => this.finished.push(resolve)) },
     } as unknown as NodeContext;
     this.#sender = new RequestSender(nodeContext, 'n1.a', { has: () => this.isInGroup });
     this.#changeOwners = () => this.#sender.moveTo({ ...nodeContext });

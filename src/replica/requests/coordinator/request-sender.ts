@@ -201,12 +201,14 @@ export class RequestSender {
     waitedMs: number,
     onDone: OnRequestDone<WriteRequest, WriteOutcome>,
   ): void {
-    const { clock, agreement, observer } = this.#nodeContext;
+    const { clock, consensus, observer } = this.#nodeContext;
     const sinceMs = clock.monotonicNow() - waitedMs;
     observer.count('puts.agreed');
     this.#order.whenIdle(write.token, () => {
       const { timeoutMs } = this.#resolveSettings(write.options, clock.monotonicNow() - sinceMs);
-      void agreement.finish(write, undefined, timeoutMs).then((outcome) => onDone(write, outcome));
+      void consensus
+        .completePlainWrite(write, undefined, timeoutMs)
+        .then((outcome) => onDone(write, outcome));
     });
   }
 
@@ -234,8 +236,8 @@ export class RequestSender {
           // The key has joined a key group in the meantime, but a replica may already hold the write outside the group. So complete the
           // write with a Paxos round.
           const { timeoutMs } = this.#resolveSettings(write.options, elapsedMs);
-          void this.#nodeContext.agreement
-            .finish(write, outcome.dot, timeoutMs)
+          void this.#nodeContext.consensus
+            .completePlainWrite(write, outcome.dot, timeoutMs)
             .then((finished) => onDone(write, finished));
         }
       };

@@ -4,7 +4,7 @@
  *
  * An in-memory promise works like a stored promise: this node rejects versions of the key with a lower ballot. The promise is released once
  * a version or a stored promise with at least that ballot is on disk. A crash loses all in-memory promises. After a restart, the node
- * therefore acts as if it had promised, for every key, all ballots with timestamps up to `formerUntilMs`.
+ * therefore acts as if it had promised, for every key, all ballots with timestamps up to `lostPromisesMs`.
  *
  * Keys with the same token share one promise, with the higher of their ballots. This can only cause a few unnecessary rejections.
  */
@@ -12,32 +12,33 @@
 import { compareDots, type Dot } from '../../core/record/dot.ts';
 import type { Token } from '../../core/ring/token.ts';
 
-export class OwnPromises {
+export class InMemoryPromises {
   /** Upper bound (wall ms) on the timestamps of ballots that this node may have promised in memory before it restarted. */
-  formerUntilMs = 0;
-  readonly #dots = new Map<number, Dot>();
+  lostPromisesMs = 0;
+  readonly #ballots = new Map<number, Dot>();
 
-  get isAny(): boolean {
-    return this.#dots.size > 0;
+  get hasAny(): boolean {
+    return this.#ballots.size > 0;
   }
 
-  of(token: Token): Dot | undefined {
-    return this.#dots.size === 0 ? undefined : this.#dots.get(numberOf(token));
+  get(token: Token): Dot | undefined {
+    return this.#ballots.size === 0 ? undefined : this.#ballots.get(tokenToNumber(token));
   }
 
-  make(token: Token, dot: Dot): void {
-    const known = this.of(token);
-    if (known === undefined || compareDots(dot, known) > 0) this.#dots.set(numberOf(token), dot);
+  add(token: Token, dot: Dot): void {
+    const existing = this.get(token);
+    if (existing === undefined || compareDots(dot, existing) > 0)
+      this.#ballots.set(tokenToNumber(token), dot);
   }
 
   /** Releases the promise for `token`, unless its ballot is higher than `dot`. */
-  end(token: Token, dot: Dot): void {
-    const known = this.of(token);
-    if (known !== undefined && compareDots(known, dot) <= 0) this.#dots.delete(numberOf(token));
+  release(token: Token, dot: Dot): void {
+    const existing = this.get(token);
+    if (existing !== undefined && compareDots(existing, dot) <= 0) this.#ballots.delete(tokenToNumber(token));
   }
 }
 
 /** The first 53 bits of a token. */
-function numberOf({ high, low }: Token): number {
+function tokenToNumber({ high, low }: Token): number {
   return high * 2 ** 21 + (low >>> 11);
 }
