@@ -111,7 +111,7 @@ export const redisMutations: readonly Mutation[] = [
     name: 'redis-watched-key',
     guarantee: 'EXEC changes nothing if the watched key has changed',
     file: 'src/frontends/redis/transactions/transaction.ts',
-    find: 'if (watched.some((seen) => !cell.beside(seen.key).isVersion(seen.dot))) return nullArray;',
+    find: 'if (watched.some((watchedKey) => !cell.beside(watchedKey.key).isVersion(watchedKey.dot)))\n      return nullArray;',
     replace: '',
     tests: [stories],
   },

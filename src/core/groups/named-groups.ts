@@ -12,7 +12,7 @@
 
 import type { KeyFilter } from '../keys/key-branch.ts';
 import { beginsWith, keyBytes, type KeyBytes } from '../record/key-bytes.ts';
-import { isLedger } from '../transactions/ledger.ts';
+import { isLedgerKey } from '../transactions/ledger.ts';
 import type { Partitioner } from '../ring/partitioner.ts';
 
 /** The name that creates a group for each hash tag. */
@@ -87,7 +87,7 @@ export class NamedGroups {
   }
 
   #namedFor(key: KeyBytes): Uint8Array | undefined {
-    if (this.#named.length === 0 || isLedger(key)) return undefined;
+    if (this.#named.length === 0 || isLedgerKey(key)) return undefined;
     const skippedBytes = databaseBytes(key);
     for (const { begins, record } of this.#named) if (beginsWith(key, begins, skippedBytes)) return record;
     return undefined;

@@ -10,7 +10,7 @@ import type { NodeId } from '../config.ts';
 import { nodeOfActor } from '../record/dot.ts';
 import { beginsWith, type KeyBytes } from '../record/key-bytes.ts';
 import type { StoredRecord } from '../record/record.ts';
-import { isOfStore, ledgerNodeOf } from '../transactions/ledger.ts';
+import { isInternalKey, parseLedgerNode } from '../transactions/ledger.ts';
 import { anyRegion, isReconcilingIn } from './prefix-homes.ts';
 import type { PrefixHome, Regions } from './regions.ts';
 
@@ -110,14 +110,14 @@ export class Homes {
     const regions = this.#regions;
     // Return early: this is a hot path, and most clusters have a single region.
     if (regions === undefined) return here;
-    const node = ledgerNodeOf(key);
+    const node = parseLedgerNode(key);
     // A ledger is the internal key that stores one node's transaction records. Its home region is that node's region.
     if (node !== undefined) {
       const other = regions.others.find(({ nodes }) => nodes.some(({ id }) => id === node));
       return other === undefined ? here : { kind: 'away', region: other.name };
     }
     const home = this.#entryOf(key)?.home ?? this.#ofOthers;
-    return home === free && isOfStore(key) ? this.#ofOthers : home;
+    return home === free && isInternalKey(key) ? this.#ofOthers : home;
   }
 
   #entryOf(key: KeyBytes): EntryHome | undefined {
@@ -131,7 +131,7 @@ export class Homes {
   lateVersion(
     version: KeyBytes & Pick<StoredRecord, 'wallMs' | 'actor' | 'isIntent' | 'history' | 'counter'>,
   ): LateVersion | undefined {
-    if (this.#prefixes.length === 0 || this.of(version) !== here || isOfStore(version)) return undefined;
+    if (this.#prefixes.length === 0 || this.of(version) !== here || isInternalKey(version)) return undefined;
     const entry = this.#entryOf(version);
     // A version can be late if any node outside this region wrote it, even an unknown node. Such a node may have joined and left the other
     // region during a network partition.

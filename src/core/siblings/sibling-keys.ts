@@ -2,7 +2,7 @@
 
 import { NamedGroups } from '../groups/named-groups.ts';
 import { beginsWith, type KeyBytes } from '../record/key-bytes.ts';
-import { isLedger } from '../transactions/ledger.ts';
+import { isLedgerKey } from '../transactions/ledger.ts';
 
 export interface SiblingPrefix {
   readonly prefix: string;
@@ -107,7 +107,7 @@ export class SiblingKeys {
   /** Returns the sibling prefix that covers the key; undefined for a last-write-wins key. */
   prefixOf(key: KeyBytes): SiblingPrefix | undefined {
     // Return early: this is a hot path, and most clusters have no sibling prefixes.
-    if (this.#parts.length === 0 || isLedger(key)) return undefined;
+    if (this.#parts.length === 0 || isLedgerKey(key)) return undefined;
     const at = this.#parts.findIndex(
       ({ bytes, groups }) => beginsWith(key, bytes) && groups.recordOf(key) === undefined,
     );

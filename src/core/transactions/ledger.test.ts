@@ -6,7 +6,7 @@ import fc from 'fast-check';
 import { keyBytes } from '../record/key-bytes.ts';
 import { SiblingKeys } from '../siblings/sibling-keys.ts';
 import { GroupKeys } from '../groups/group-keys.ts';
-import { decodeLedger, encodeLedger, isLedger, ledgerKey } from './ledger.ts';
+import { decodeLedger, encodeLedger, isLedgerKey, ledgerKey } from './ledger.ts';
 
 const entry = fc.record({
   dot: fc.record({
@@ -39,7 +39,7 @@ test('a ledger round-trips, and a corrupt ledger is refused', () => {
 
 test('a ledger is in no key group and keeps no siblings, whatever the settings', () => {
   const [ledger, other] = [keyBytes(ledgerKey('n1', 7)), keyBytes(new TextEncoder().encode('@db0/other'))];
-  assert.deepEqual([isLedger(ledger), isLedger(other)], [true, false]);
+  assert.deepEqual([isLedgerKey(ledger), isLedgerKey(other)], [true, false]);
   const siblings = new SiblingKeys([{ prefix: '', redis: 'refuse' }]);
   assert.deepEqual([siblings.has(ledger), siblings.has(other)], [false, true]);
   const groups = new GroupKeys(new SiblingKeys(), ['']);

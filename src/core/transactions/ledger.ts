@@ -29,8 +29,8 @@ export interface LedgerEntry {
 
 const format = 1;
 const encoder = new TextEncoder();
-const storePrefix = encoder.encode('@db0/');
-const prefix = encoder.encode('@db0/steps/');
+const internalPrefix = encoder.encode('@db0/');
+const ledgerPrefix = encoder.encode('@db0/steps/');
 /** Maximum number of transaction records in a ledger: far more than a node has in flight. */
 const entriesMax = 100_000;
 
@@ -42,23 +42,25 @@ export function ledgerKey(node: string, number: number): Uint8Array {
  * Whether a key is internal, that is, starts with `@db0/`. Client keys of database 0 are stored without that prefix, so they cannot collide
  * with internal keys.
  */
-export function isOfStore(key: KeyBytes): boolean {
-  return beginsWith(key, storePrefix);
+export function isInternalKey(key: KeyBytes): boolean {
+  return beginsWith(key, internalPrefix);
 }
 
-export function isLedger(key: KeyBytes): boolean {
-  return key.keyLength > prefix.length && beginsWith(key, prefix);
+export function isLedgerKey(key: KeyBytes): boolean {
+  return key.keyLength > ledgerPrefix.length && beginsWith(key, ledgerPrefix);
 }
 
 /** Returns the id of the node that owns a ledger; undefined if the key is not a ledger. */
-export function ledgerNodeOf(key: KeyBytes): string | undefined {
-  if (!isLedger(key)) return undefined;
+export function parseLedgerNode(key: KeyBytes): string | undefined {
+  if (!isLedgerKey(key)) return undefined;
   const { source, keyStart, keyLength } = key;
-  const name = new TextDecoder().decode(source.subarray(keyStart + prefix.length, keyStart + keyLength));
+  const name = new TextDecoder().decode(
+    source.subarray(keyStart + ledgerPrefix.length, keyStart + keyLength),
+  );
   return name.slice(0, Math.max(0, name.lastIndexOf('/')));
 }
 
-const entry: Field<LedgerEntry> = {
+const entryField: Field<LedgerEntry> = {
   bytes: ({ dot, keys }) =>
     8 + lengthOf(shortText, dot.actor) + 3 + keys.reduce((sum, key) => sum + 2 + key.length, 0),
   write: (writer, { dot, isCommitted, keys }) => {
@@ -73,11 +75,11 @@ const entry: Field<LedgerEntry> = {
     return { dot, isCommitted, keys };
   },
 };
-const entries = items(entry, entriesMax);
+const entriesField = items(entryField, entriesMax);
 
 export function encodeLedger(list: readonly LedgerEntry[]): Uint8Array {
-  const writer = new FieldWriter(new Uint8Array(1 + lengthOf(entries, list))).uint8(format);
-  entries.write(writer, list);
+  const writer = new FieldWriter(new Uint8Array(1 + lengthOf(entriesField, list))).uint8(format);
+  entriesField.write(writer, list);
   return writer.frame;
 }
 
@@ -89,7 +91,7 @@ export function decodeLedger(value: Uint8Array | undefined): readonly LedgerEntr
       'FORMAT_UNSUPPORTED',
       `transaction ledger has unsupported format ${value[0]}; this release reads only format 1`,
     );
-  return entries.read(
-    new FieldReader(value, 1, (fault) => new StoreError('RECORD_INVALID', `transaction ledger ${fault}`)),
+  return entriesField.read(
+    new FieldReader(value, 1, (problem) => new StoreError('RECORD_INVALID', `transaction ledger ${problem}`)),
   );
 }

@@ -15,7 +15,7 @@ import { compareTokens, tokenAfter, type Token, type TokenRange } from '../../co
 import { murmur3, type Partitioner } from '../../core/ring/partitioner.ts';
 import { readPartitioner } from '../../storage/node-files/partitioner-marker.ts';
 import { mergeHeld } from '../../core/siblings/sibling-record.ts';
-import { decodeLedger, isLedger } from '../../core/transactions/ledger.ts';
+import { decodeLedger, isLedgerKey } from '../../core/transactions/ledger.ts';
 import { treeRange, treeRoot } from '../../core/tree/hash-tree.ts';
 import type { Clock } from '../../ports/clock.ts';
 import type { Disk } from '../../ports/disk.ts';
@@ -111,7 +111,7 @@ export class BackupRecords implements AsyncDisposable {
    * outcomes).
    */
   async #resolveIntent(record: StoredRecord): Promise<StoredRecord | undefined> {
-    if (isLedger(record)) return undefined;
+    if (isLedgerKey(record)) return undefined;
     if (!record.isIntent) return record;
     const { ledger, before, after } = decodeIntent(record);
     const stored = await Promise.all(

@@ -74,7 +74,7 @@ export class AtomicUpdates implements Consensus {
   readonly #ledgers = new TransactionLedgers({
     nodeContext: () => this.#nodeContext,
     replicaSetOf: this.#replicaSetOf,
-    change: (key, decide, graceMs) => this.#propose(ofOneKey({ key, decide, graceMs }), 'ledger'),
+    update: (key, decide, graceMs) => this.#propose(ofOneKey({ key, decide, graceMs }), 'ledger'),
     replaceIntent: (key) => this.#replaceIntent(key),
   });
   /** The reads that Paxos rounds have requested in this event-loop tick. They are sent as one batch. */

@@ -265,7 +265,7 @@ export class Round {
     for (const key of records) {
       const index = roundRecords.length;
       const copy = replica.promises.onItsWay(key) ?? stored.records[index];
-      const newest = copy?.isIntent === true ? this.#options.ledgers.known(copy) : copy;
+      const newest = copy?.isIntent === true ? this.#options.ledgers.resolveLocally(copy) : copy;
       if (stored.unsure.has(index) || (copy !== undefined && (newest === undefined || holdsSiblings(newest))))
         return undefined;
       // The local copy is a plain write, but other replicas may store a key group in this record. Only a prepare phase would find that
@@ -426,7 +426,7 @@ export class Round {
     }
     assertProposal(decided, ballot.dot);
     const ledger = decided.isTransaction
-      ? this.#options.ledgers.ledgerFor(only.roundRecord.key.token)
+      ? this.#options.ledgers.chooseLedger(only.roundRecord.key.token)
       : undefined;
     if (decided.isTransaction && ledger === undefined) return this.#refuseTransactions(decided);
     const proposal = { decided, ballot, ledger, pages: undefined };

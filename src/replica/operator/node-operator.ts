@@ -7,7 +7,7 @@ import type { RepairReport } from '../repair/anti-entropy-status.ts';
 import type { NodeContext } from '../node-context.ts';
 import type { KeyTrace, KeyTracer } from './key-trace.ts';
 import type { OperatorApi } from '../node-api.ts';
-import type { CopiesWithOthers } from '../transactions/ledger-freeze.ts';
+import type { CoordinatedBackup } from '../transactions/ledger-freeze.ts';
 import { SpareCheck, type SpareCheckOptions, type SpareStatus } from './spare-check.ts';
 import { repair } from '../repair/manual-repair.ts';
 import { ScrubLoop, type ScrubStatus } from '../repair/scrub-loop.ts';
@@ -23,7 +23,7 @@ export interface NodeOperatorOptions extends Pick<SpareCheckOptions, 'store' | '
   };
 }
 
-export class NodeOperator implements OperatorApi, CopiesWithOthers {
+export class NodeOperator implements OperatorApi, CoordinatedBackup {
   readonly #options: NodeOperatorOptions;
   readonly #scrubs: ScrubLoop;
   readonly #stopping = new AbortController();
@@ -81,7 +81,7 @@ export class NodeOperator implements OperatorApi, CopiesWithOthers {
 
   async freezeLedgers(msMax: number): Promise<() => boolean> {
     const { replica, clock } = this.#options.present().nodeContext;
-    const release = await replica.ledgerFreeze.begin(clock, msMax);
+    const release = await replica.ledgerFreeze.freeze(clock, msMax);
     // A placement change replaces the `Replica`, and transaction commits are not frozen on the new instance. So report failure in that
     // case.
     return () => release() && this.#options.present().nodeContext.replica === replica;

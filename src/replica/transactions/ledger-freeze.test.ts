@@ -3,7 +3,7 @@ import { test } from 'node:test';
 
 import { bytes, playOnStage, second, textOf } from '../../../test/support/replica/stage-harness-contract.ts';
 import type { ChangeTogetherRequest } from '../requests/api/update-request.ts';
-import { copiesWithOthers } from './ledger-freeze.ts';
+import { supportsCoordinatedBackup } from './ledger-freeze.ts';
 
 for (const quorum of [
   { n: 3, r: 2, w: 2 },
@@ -25,7 +25,7 @@ for (const quorum of [
         Promise.all(
           [1, 2, 3].map((number) => {
             const { operator } = node(number);
-            assert.ok(copiesWithOthers(operator));
+            assert.ok(supportsCoordinatedBackup(operator));
             return operator.freezeLedgers(msMax);
           }),
         );

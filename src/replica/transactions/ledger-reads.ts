@@ -24,7 +24,7 @@ import { reconcileRead } from '../requests/coordinator/reconcile-read.ts';
 import { RequestRoutes } from '../requests/coordinator/request-routes.ts';
 import type { ReadOutcome } from '../requests/api/request-outcomes.ts';
 
-type Answered = Extract<ReadOutcome, { readonly kind: 'found' | 'missing' }>;
+type SuccessfulRead = Extract<ReadOutcome, { readonly kind: 'found' | 'missing' }>;
 
 /** Reads a key from a majority of its replicas, without counting hints. `deadlineMs` is in monotonic time. */
 function readMajority(nodeContext: NodeContext, key: TokenKey, deadlineMs: number): Promise<ReadOutcome> {
@@ -62,13 +62,13 @@ export async function readLedger(
 /** Resolves a write intent that a read found, and returns the read's final outcome. */
 export async function readIntent(
   nodeContext: NodeContext,
-  { answered, required }: Answered,
+  { answered, required }: SuccessfulRead,
   intent: StoredRecord,
   deadlineMs: number,
 ): Promise<ReadOutcome> {
   const { clock, observer } = nodeContext;
   observer.count('steps.met');
-  const outcomeOf = (record: StoredRecord | undefined): ReadOutcome => {
+  const toOutcome = (record: StoredRecord | undefined): ReadOutcome => {
     if (record === undefined || readsAsDeleted(record, clock.wallNow()))
       return { kind: 'missing', digest: record?.version, record, answered, required };
     return { kind: 'found', version: record.version, record, answered, required };
@@ -80,8 +80,8 @@ export async function readIntent(
       'could not reach a quorum to check whether a transaction on this key has committed. Try again when more nodes are up.';
     return { kind: 'unavailable', code: 'QUORUM_NOT_MET', answered, required, message };
   }
-  if (read.entry?.isCommitted === true) return outcomeOf(after);
-  const again = await readMajority(nodeContext, intent, deadlineMs);
-  if (again.kind === 'unavailable' || again.record?.isIntent !== true) return again;
-  return outcomeOf(decodeIntent(again.record).before);
+  if (read.entry?.isCommitted === true) return toOutcome(after);
+  const reread = await readMajority(nodeContext, intent, deadlineMs);
+  if (reread.kind === 'unavailable' || reread.record?.isIntent !== true) return reread;
+  return toOutcome(decodeIntent(reread.record).before);
 }

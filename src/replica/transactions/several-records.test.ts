@@ -12,7 +12,7 @@ import {
   type Stage,
 } from '../../../test/support/replica/stage-harness-contract.ts';
 import { keyBytes } from '../../core/record/key-bytes.ts';
-import { decodeLedger, isLedger, ledgerKey } from '../../core/transactions/ledger.ts';
+import { decodeLedger, isLedgerKey, ledgerKey } from '../../core/transactions/ledger.ts';
 import { sleep } from '../../ports/clock.ts';
 import { storeWith } from '../../sim/store-with.ts';
 import type { Store } from '../../storage/store.ts';
@@ -111,12 +111,12 @@ function playWithSlowLedgers(
     const isFirst = stores++ === 0;
     return storeWith(store, {
       get: (key, token) => {
-        if (!isFirst || delayMs === 0 || !isLedger(keyBytes(key))) return store.get(key, token);
+        if (!isFirst || delayMs === 0 || !isLedgerKey(keyBytes(key))) return store.get(key, token);
         const own = key.slice();
         return sleep(clock, delayMs).then(() => store.get(own, token));
       },
       prepare: async (prepares) => {
-        if (delayMs > 0 && prepares.some((prepare) => isLedger(prepare))) await sleep(clock, delayMs);
+        if (delayMs > 0 && prepares.some((prepare) => isLedgerKey(prepare))) await sleep(clock, delayMs);
         return await store.prepare(prepares);
       },
     });

@@ -5,7 +5,7 @@ import { test } from 'node:test';
 
 import { bytes, playOnStage, second, textOf } from '../../../test/support/replica/stage-harness-contract.ts';
 import { compareDots, formatDot } from '../../core/record/dot.ts';
-import { isLedger } from '../../core/transactions/ledger.ts';
+import { isLedgerKey } from '../../core/transactions/ledger.ts';
 import { sleep } from '../../ports/clock.ts';
 import { storeWith } from '../../sim/store-with.ts';
 import type { NodeApi } from '../node-api.ts';
@@ -100,7 +100,7 @@ test('each request finds its own transaction after a round with an unknown outco
         storeWith(store, {
           mergeRun: async (run, path) => {
             const results = await store.mergeRun(run, path);
-            if (delayMs > 0 && run.records.some((record) => isLedger(record))) await sleep(clock, delayMs);
+            if (delayMs > 0 && run.records.some((record) => isLedgerKey(record))) await sleep(clock, delayMs);
             return results;
           },
         }),

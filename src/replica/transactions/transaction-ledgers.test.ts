@@ -37,7 +37,7 @@ class OneLedger {
       nodeContext: () => nodeContext,
       replicaSetOf: () => jointReplicaSet([]),
       replaceIntent: () => Promise.resolve(this.canReplace),
-      change: (_, decide) => {
+      update: (_, decide) => {
         this.changes++;
         const { change, answer } = decide({ value: this.value } as never);
         if (change.kind === 'put') this.value = change.value;

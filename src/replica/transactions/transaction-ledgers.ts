@@ -23,7 +23,7 @@ import {
   decodeLedger,
   encodeLedger,
   ledgerKey,
-  ledgerNodeOf,
+  parseLedgerNode,
   type LedgerEntry,
 } from '../../core/transactions/ledger.ts';
 import { sleep } from '../../ports/clock.ts';
@@ -51,11 +51,11 @@ export interface TransactionLedgersOptions {
   readonly nodeContext: () => NodeContext;
   readonly replicaSetOf: (token: Token) => ReplicaSet;
   /** Runs an atomic update of a key, bypassing admission control. */
-  readonly change: <Answer>(
+  readonly update: <Result>(
     key: Uint8Array,
-    decide: (held: HeldValue | undefined) => Decision<Answer>,
+    decide: (current: HeldValue | undefined) => Decision<Result>,
     graceMs: number,
-  ) => Promise<ChangeOutcome<Answer>>;
+  ) => Promise<ChangeOutcome<Result>>;
   /** Resolves the intent on a key. Returns whether a Paxos accept quorum has stored the resolved version. */
   readonly replaceIntent: (key: Uint8Array) => Promise<boolean>;
 }
@@ -75,14 +75,14 @@ export interface CommittingTransaction extends Transaction {
 }
 
 /** Inspects the transaction records of a ledger, and may add a record. It may run several times, and only the last run takes effect. */
-type Edit = (entries: readonly LedgerEntry[]) => { readonly added?: LedgerEntry; readonly answer: unknown };
+type Edit = (entries: readonly LedgerEntry[]) => { readonly added?: LedgerEntry; readonly result: unknown };
 
 interface PlacedLedger {
   readonly key: Uint8Array;
   readonly replicaSet: ReplicaSet;
 }
 
-interface SharedChange {
+interface BatchedUpdate {
   readonly edits: Edit[];
   readonly graceMs: number;
   /** Resolves to the result of each edit, in order. */
@@ -99,9 +99,9 @@ export class TransactionLedgers {
   /** Ledgers for which a cleanup is scheduled. */
   readonly #cleaning = new Set<string>();
   /** Pending ledger updates that still accept more edits, by ledger name. */
-  readonly #shared = new Map<string, SharedChange>();
+  readonly #batches = new Map<string, BatchedUpdate>();
   #keys: readonly Uint8Array[] | undefined;
-  readonly #ledgersByHolders = new WeakMap<ReplicaSet, readonly PlacedLedger[]>();
+  readonly #ledgersByReplicaSet = new WeakMap<ReplicaSet, readonly PlacedLedger[]>();
 
   constructor(options: TransactionLedgersOptions) {
     this.#options = options;
@@ -111,31 +111,31 @@ export class TransactionLedgers {
    * Chooses the ledger for a transaction whose first key has this token. Of the ledgers that have a quorum, takes the one that shares
    * most replicas with that key. Returns undefined if there is none.
    */
-  ledgerFor(token: Token): Uint8Array | undefined {
+  chooseLedger(token: Token): Uint8Array | undefined {
     const { config, isUp } = this.#options.nodeContext();
     const { prepare, accept } = quorumSizes(config.quorum);
-    const ledgers = this.#ledgersNear(this.#options.replicaSetOf(token));
+    const ledgers = this.#rankLedgers(this.#options.replicaSetOf(token));
     const hasQuorum = ({ replicaSet }: PlacedLedger): boolean =>
       countJointly(replicaSet, isUp) >= Math.max(prepare, accept);
     return ledgers.find(hasQuorum)?.key;
   }
 
-  /** This node's ledgers, ordered by the number of replicas that they share with `near`. */
-  #ledgersNear(near: ReplicaSet): readonly PlacedLedger[] {
-    let ledgers = this.#ledgersByHolders.get(near);
+  /** This node's ledgers, ordered by the number of replicas that they share with `target`. */
+  #rankLedgers(target: ReplicaSet): readonly PlacedLedger[] {
+    let ledgers = this.#ledgersByReplicaSet.get(target);
     if (ledgers === undefined) {
       const { replicaSetOf, nodeContext } = this.#options;
-      const shared = ({ replicaSet }: PlacedLedger): number =>
-        replicaSet === near
+      const countShared = ({ replicaSet }: PlacedLedger): number =>
+        replicaSet === target
           ? Infinity
-          : replicaSet.replicaIds.filter((replicaId) => near.replicaIds.includes(replicaId)).length;
+          : replicaSet.replicaIds.filter((replicaId) => target.replicaIds.includes(replicaId)).length;
       this.#keys ??= Array.from({ length: replicaLimits.ledgersPerNode }, (_, number) =>
         ledgerKey(nodeContext().config.id, number),
       );
       ledgers = this.#keys
         .map((key) => ({ key, replicaSet: replicaSetOf(nodeContext().partitioner.tokenOf(key)) }))
-        .toSorted((left, right) => shared(right) - shared(left) || 0);
-      this.#ledgersByHolders.set(near, ledgers);
+        .toSorted((retained, right) => countShared(right) - countShared(retained) || 0);
+      this.#ledgersByReplicaSet.set(target, ledgers);
     }
     return ledgers;
   }
@@ -148,7 +148,7 @@ export class TransactionLedgers {
     this.#states.set(formatDot(dot), 'pending');
   }
 
-  giveUp(dot: Dot): void {
+  markAborted(dot: Dot): void {
     const state = this.#states.get(formatDot(dot));
     assert(state !== 'committed' && state !== 'resolved', 'a committed transaction must not be aborted');
     this.#states.delete(formatDot(dot));
@@ -168,38 +168,38 @@ export class TransactionLedgers {
   async abort({ dot, ledger, keys }: Transaction): Promise<void> {
     const name = formatDot(dot);
     this.#states.set(name, 'aborting');
-    const noting = this.#change(ledger, (entries) => {
+    const abortWrite = this.#update(ledger, (entries) => {
       const isKnown = entries.some((entry) => compareDots(entry.dot, dot) === 0);
-      if (isKnown || this.#states.get(name) !== 'aborting') return { answer: undefined };
-      return { added: { dot, isCommitted: false, keys: [] }, answer: undefined };
+      if (isKnown || this.#states.get(name) !== 'aborting') return { result: undefined };
+      return { added: { dot, isCommitted: false, keys: [] }, result: undefined };
     });
     await this.#replaceIntents(keys);
-    this.giveUp(dot);
-    await noting;
-    await this.#cleanSoon(ledger);
+    this.markAborted(dot);
+    await abortWrite;
+    await this.#scheduleCleanup(ledger);
   }
 
   /** Commits a transaction (T2). Resolves to whether it committed, or to undefined if the outcome is unknown. */
   async commit({ dot, ledger, keys, isValid, graceMs }: CommittingTransaction): Promise<boolean | undefined> {
-    const outcome = await this.#change(
+    const outcome = await this.#update(
       ledger,
       (entries) => {
-        const known = entries.find((entry) => compareDots(entry.dot, dot) === 0);
-        if (known !== undefined) return { answer: known.isCommitted };
-        if (!isValid()) return { answer: false };
-        return { added: { dot, isCommitted: true, keys }, answer: true };
+        const existing = entries.find((entry) => compareDots(entry.dot, dot) === 0);
+        if (existing !== undefined) return { result: existing.isCommitted };
+        if (!isValid()) return { result: false };
+        return { added: { dot, isCommitted: true, keys }, result: true };
       },
       graceMs,
     );
     if (outcome.kind === 'unknown') {
-      // If the commit succeeded after all, `#rollForgottenForward` finds it in the ledger.
+      // If the commit succeeded after all, `#recoverCommitted` finds it in the ledger.
       this.#states.delete(formatDot(dot));
       return undefined;
     }
-    const isCommitted = outcome.kind === 'done' && outcome.answer;
+    const isCommitted = outcome.kind === 'done' && outcome.result;
     if (isCommitted) this.#states.set(formatDot(dot), 'committed');
     else {
-      this.giveUp(dot);
+      this.markAborted(dot);
       void this.#replaceIntents(keys);
     }
     return isCommitted;
@@ -218,7 +218,7 @@ export class TransactionLedgers {
       return;
     }
     this.#states.set(name, 'resolved');
-    await this.#cleanSoon(ledger);
+    await this.#scheduleCleanup(ledger);
   }
 
   #replaceIntents(keys: readonly Uint8Array[]): Promise<readonly boolean[]> {
@@ -229,7 +229,7 @@ export class TransactionLedgers {
    * Resolves an intent without reading the ledger. Returns the value from before or after the transaction, with the intent's version id.
    * Returns undefined unless this node coordinated the transaction and knows its outcome.
    */
-  known(intent: StoredRecord): StoredRecord | undefined {
+  resolveLocally(intent: StoredRecord): StoredRecord | undefined {
     const { dot } = intent.version;
     const state = this.#states.get(formatDot(dot));
     if (state === undefined || state === 'pending') return undefined;
@@ -257,7 +257,7 @@ export class TransactionLedgers {
     const startedAtMs = clock.monotonicNow();
     const deadlineMs = startedAtMs + config.timing.requestTimeoutMs;
     const graceMs = Math.min(replicaLimits.transactionGraceMs, config.timing.requestTimeoutMs / 4);
-    const name = ledgerNodeOf(keyBytes(ledger));
+    const name = parseLedgerNode(keyBytes(ledger));
     const coordinator = config.members.find(({ id }) => id === name)?.id;
     for (;;) {
       const read = await readLedger(this.#options.nodeContext(), { ledger, dot }, deadlineMs);
@@ -270,74 +270,78 @@ export class TransactionLedgers {
       await sleep(clock, replicaLimits.transactionPollMs);
     }
     observer.count('steps.ended');
-    const outcome = await this.#change<Resolution>(ledger, (entries) => {
-      const known = entries.find((entry) => compareDots(entry.dot, dot) === 0);
-      if (known !== undefined) return { answer: known.isCommitted ? 'after' : 'before' };
-      return { added: { dot, isCommitted: false, keys: [] }, answer: 'before' };
+    const outcome = await this.#update<Resolution>(ledger, (entries) => {
+      const existing = entries.find((entry) => compareDots(entry.dot, dot) === 0);
+      if (existing !== undefined) return { result: existing.isCommitted ? 'after' : 'before' };
+      return { added: { dot, isCommitted: false, keys: [] }, result: 'before' };
     });
-    return outcome.kind === 'done' ? outcome.answer : undefined;
+    return outcome.kind === 'done' ? outcome.result : undefined;
   }
 
   /**
    * Updates a ledger, and resolves to the result of `decide` or to the kind of failure. Edits that arrive before the ledger is read are
    * batched into one update, since each update reads and writes all transaction records.
    */
-  async #change<Answer>(
+  async #update<Result>(
     ledger: Uint8Array,
-    decide: (entries: readonly LedgerEntry[]) => { readonly added?: LedgerEntry; readonly answer: Answer },
+    decide: (entries: readonly LedgerEntry[]) => { readonly added?: LedgerEntry; readonly result: Result },
     graceMs = 0,
-  ): Promise<{ readonly kind: 'done'; readonly answer: Answer } | { readonly kind: 'unknown' | 'refused' }> {
+  ): Promise<{ readonly kind: 'done'; readonly result: Result } | { readonly kind: 'unknown' | 'refused' }> {
     const name = keyText(keyBytes(ledger));
-    let shared = this.#shared.get(name);
+    let batch = this.#batches.get(name);
     const edit: Edit = decide;
-    if (shared === undefined || shared.graceMs < graceMs) {
+    if (batch === undefined || batch.graceMs < graceMs) {
       const edits = [edit];
       const onRead = (): void => {
-        if (this.#shared.get(name)?.edits === edits) this.#shared.delete(name);
+        if (this.#batches.get(name)?.edits === edits) this.#batches.delete(name);
       };
-      const outcome = Promise.resolve().then(() => this.#changeOnce(ledger, { edits, graceMs, onRead }));
-      this.#shared.set(name, (shared = { edits, graceMs, outcome }));
-    } else shared.edits.push(edit);
-    const at = shared.edits.length - 1;
-    const outcome = await shared.outcome;
-    if (outcome.kind === 'done') return { kind: 'done', answer: outcome.answer[at] as Answer };
+      const outcome = Promise.resolve().then(() => this.#applyEdits(ledger, { edits, graceMs, onRead }));
+      this.#batches.set(name, (batch = { edits, graceMs, outcome }));
+    } else batch.edits.push(edit);
+    const index = batch.edits.length - 1;
+    const outcome = await batch.outcome;
+    if (outcome.kind === 'done') return { kind: 'done', result: outcome.answer[index] as Result };
     return { kind: outcome.kind === 'unknown' ? 'unknown' : 'refused' };
   }
 
   /** Applies the edits. If this node owns the ledger, also removes the transaction records that are no longer needed. */
-  async #changeOnce(
+  async #applyEdits(
     ledger: Uint8Array,
-    { edits, graceMs, onRead }: Omit<SharedChange, 'outcome'> & { readonly onRead: () => void },
-  ): SharedChange['outcome'] {
-    const isOwn = this.#isOwn(ledger);
-    let left: LedgerEntry[] = [];
-    let gone: LedgerEntry[] = [];
-    const decide = (held: HeldValue | undefined): Decision<readonly unknown[]> => {
+    { edits, graceMs, onRead }: Omit<BatchedUpdate, 'outcome'> & { readonly onRead: () => void },
+  ): BatchedUpdate['outcome'] {
+    const isLocal = this.#isLocalLedger(ledger);
+    let retained: LedgerEntry[] = [];
+    let obsolete: LedgerEntry[] = [];
+    const decide = (current: HeldValue | undefined): Decision<readonly unknown[]> => {
       onRead();
-      const entries = [...decodeLedger(held?.value)];
-      const before = entries.length;
-      [left, gone] = [[], []];
-      for (const entry of entries) (!isOwn || this.#isNeeded(entry) ? left : gone).push(entry);
-      const answer = edits.map((edit) => {
-        const { added, answer: own } = edit(entries);
+      const entries = [...decodeLedger(current?.value)];
+      const countBefore = entries.length;
+      [retained, obsolete] = [[], []];
+      for (const entry of entries) (!isLocal || this.#isNeeded(entry) ? retained : obsolete).push(entry);
+      const result = edits.map((edit) => {
+        const { added, result: editResult } = edit(entries);
         if (added !== undefined) entries.push(added);
-        return own;
+        return editResult;
       });
-      if (entries.length === before && gone.length === 0) return { change: { kind: 'keep' }, answer };
-      return { change: { kind: 'put', value: encodeLedger([...left, ...entries.slice(before)]) }, answer };
+      if (entries.length === countBefore && obsolete.length === 0)
+        return { change: { kind: 'keep' }, answer: result };
+      return {
+        change: { kind: 'put', value: encodeLedger([...retained, ...entries.slice(countBefore)]) },
+        answer: result,
+      };
     };
-    const outcome = await this.#options.change(ledger, decide, graceMs);
+    const outcome = await this.#options.update(ledger, decide, graceMs);
     onRead();
-    if (!isOwn || outcome.kind !== 'done') return outcome;
-    for (const { dot, isCommitted } of gone) if (isCommitted) this.#states.delete(formatDot(dot));
-    this.#rollForgottenForward(ledger, left);
+    if (!isLocal || outcome.kind !== 'done') return outcome;
+    for (const { dot, isCommitted } of obsolete) if (isCommitted) this.#states.delete(formatDot(dot));
+    this.#recoverCommitted(ledger, retained);
     return outcome;
   }
 
-  #isOwn(ledger: Uint8Array): boolean {
+  #isLocalLedger(ledger: Uint8Array): boolean {
     const { config } = this.#options.nodeContext();
-    const own = ledgerKey(config.id, 0).subarray(0, -1);
-    return own.every((byte, index) => ledger[index] === byte);
+    const prefix = ledgerKey(config.id, 0).subarray(0, -1);
+    return prefix.every((byte, index) => ledger[index] === byte);
   }
 
   /**
@@ -350,22 +354,22 @@ export class TransactionLedgers {
   }
 
   /** Rolls forward transactions that committed before a restart, and transactions whose earlier roll-forward failed. */
-  #rollForgottenForward(ledger: Uint8Array, entries: readonly LedgerEntry[]): void {
+  #recoverCommitted(ledger: Uint8Array, entries: readonly LedgerEntry[]): void {
     for (const { dot, isCommitted, keys } of entries) {
       if (!isCommitted || this.#states.has(formatDot(dot))) continue;
-      const own = keys.map(copyOf);
-      void this.rollForward({ dot: { ...dot }, ledger, keys: own });
+      const keyCopies = keys.map(copyOf);
+      void this.rollForward({ dot: { ...dot }, ledger, keys: keyCopies });
     }
   }
 
   /** Schedules the removal of obsolete transaction records, in case the ledger becomes idle. On a busy ledger, each commit removes them. */
-  async #cleanSoon(ledger: Uint8Array): Promise<void> {
+  async #scheduleCleanup(ledger: Uint8Array): Promise<void> {
     const name = keyText(keyBytes(ledger));
     if (this.#cleaning.has(name)) return;
     this.#cleaning.add(name);
     const { clock } = this.#options.nodeContext();
     await sleep(clock, replicaLimits.ledgerIdleMs);
     this.#cleaning.delete(name);
-    await this.#change(ledger, () => ({ answer: undefined }));
+    await this.#update(ledger, () => ({ result: undefined }));
   }
 }

@@ -14,7 +14,7 @@ import type { Dot } from '../../core/record/dot.ts';
 import { keyBytes } from '../../core/record/key-bytes.ts';
 import { encodeIntent } from '../../core/record/write-intent.ts';
 import { encodeRecord } from '../../core/record/record.ts';
-import { encodeLedger, isLedger, ledgerKey } from '../../core/transactions/ledger.ts';
+import { encodeLedger, isLedgerKey, ledgerKey } from '../../core/transactions/ledger.ts';
 import { murmur3 } from '../../core/ring/partitioner.ts';
 import { murmurHash } from '../../core/ring/token.ts';
 import { storeWith } from '../../sim/store-with.ts';
@@ -92,7 +92,7 @@ for (const isAborted of [false, true])
     const aroundStore = (store: Store): Store =>
       storeWith(store, {
         get: async (key, token) => {
-          if (isLedger(keyBytes(key))) await onLedger?.();
+          if (isLedgerKey(keyBytes(key))) await onLedger?.();
           return await store.get(key, token);
         },
       });

@@ -11,7 +11,7 @@ import type { CacheCut } from '../../core/caches/cache-limits.ts';
 import { StoreError } from '../../core/errors.ts';
 import { beginsWith, type KeyBytes } from '../../core/record/key-bytes.ts';
 import { murmurHash, textOfToken } from '../../core/ring/token.ts';
-import { isOfStore } from '../../core/transactions/ledger.ts';
+import { isInternalKey } from '../../core/transactions/ledger.ts';
 
 interface KnownCache extends CacheCut {
   readonly bytes: Uint8Array;
@@ -57,7 +57,8 @@ export class CacheCuts {
   /** The name of the longest known prefix that matches a key; empty if none matches. */
   nameOf(key: KeyBytes): string {
     // Internal keys, such as the key that stores Redis function libraries, are never evicted.
-    for (const { bytes, name } of this.#known) if (beginsWith(key, bytes)) return isOfStore(key) ? '' : name;
+    for (const { bytes, name } of this.#known)
+      if (beginsWith(key, bytes)) return isInternalKey(key) ? '' : name;
     return '';
   }
 

@@ -52,7 +52,7 @@ test('a backup from 300 ms away marks all copies while all nodes hold their tran
       folder,
       operator: {
         freezeLedgers: async (msMax) => {
-          const release = await hold.begin(new SystemClock(), msMax);
+          const release = await hold.freeze(new SystemClock(), msMax);
           holding.add(id);
           return () => holding.delete(id) && release();
         },

@@ -10,7 +10,7 @@ import { readManifest, type BackupManifest } from '../../../src/tools/backup/bac
 import { takeBackup } from '../../../src/tools/backup/take-backup.ts';
 import { FileDisk } from '../../../src/platform/disk/file-disk.ts';
 import { StoreCopies } from '../../../src/platform/disk/store-copies.ts';
-import type { CopiesWithOthers } from '../../../src/replica/transactions/ledger-freeze.ts';
+import type { CoordinatedBackup } from '../../../src/replica/transactions/ledger-freeze.ts';
 import type { Store } from '../../../src/storage/store.ts';
 import { openTestStore } from '../storage/log-store-harness-contract.ts';
 import { memoryMembers } from './memory-members.ts';
@@ -56,7 +56,7 @@ export async function startStoredNode(
     /** The ids of the cluster's members; n1, n2 and n3 by default. */
     readonly members?: readonly string[];
     /** Overrides the node's backup operations. */
-    readonly operator?: Partial<CopiesWithOthers>;
+    readonly operator?: Partial<CoordinatedBackup>;
   },
 ): Promise<StoredNode> {
   const { id, folder, isRemote = false, segmentBytesMax = 4_000, partitioner } = options;

@@ -14,7 +14,7 @@
 import * as z from 'zod';
 import { recordForCommands } from '../../../core/ring/cluster-record-text.ts';
 import type { NodeApi } from '../../../replica/node-api.ts';
-import { copiesWithOthers } from '../../../replica/transactions/ledger-freeze.ts';
+import { supportsCoordinatedBackup } from '../../../replica/transactions/ledger-freeze.ts';
 import { checkedInput, nothing } from '../checked-input.ts';
 import { CommonMoment, momentRequests } from './consistent-cut.ts';
 import { MaintenanceJob } from './maintenance-job.ts';
@@ -53,7 +53,7 @@ const fileQuery = z.strictObject({
 export function backupRoutes(node: NodeApi, copies: CopiesOfStore): readonly Route[] {
   const job = new MaintenanceJob<CopyOfStore>('backup copy');
   const { operator } = node;
-  const moment = copiesWithOthers(operator) ? new CommonMoment(operator) : undefined;
+  const moment = supportsCoordinatedBackup(operator) ? new CommonMoment(operator) : undefined;
   const copyJson = ({ name, folder, files }: CopyOfStore): Record<string, unknown> => ({
     copy: name,
     folder,

@@ -13,14 +13,14 @@
  */
 
 import { StoreError } from '../../../core/errors.ts';
-import type { CopiesWithOthers } from '../../../replica/transactions/ledger-freeze.ts';
+import type { CoordinatedBackup } from '../../../replica/transactions/ledger-freeze.ts';
 import { clientLimits } from '../../client-limits.ts';
 
 export const momentRequests = ['meet', 'hold', 'mark', 'release', 'finish'] as const;
 export type MomentRequest = (typeof momentRequests)[number];
 
 export class CommonMoment {
-  readonly #operator: CopiesWithOthers;
+  readonly #operator: CoordinatedBackup;
   #mark: (() => void) | undefined;
   #finish: () => void = () => undefined;
   /** Whether the `finish` request has arrived. If it arrives before this node's copy is ready, the copy completes without waiting. */
@@ -29,7 +29,7 @@ export class CommonMoment {
   /** A timer that aborts the copy if the backup command stops sending requests. */
   #silence: NodeJS.Timeout | undefined;
 
-  constructor(operator: CopiesWithOthers) {
+  constructor(operator: CoordinatedBackup) {
     this.#operator = operator;
   }
 

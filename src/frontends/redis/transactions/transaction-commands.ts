@@ -31,7 +31,7 @@ export const transactionCommands: readonly Command[] = [
       runsInTransaction: true,
       run: (session) => {
         const { watched } = session;
-        const transaction = end(session, 'EXEC');
+        const transaction = takeTransaction(session, 'EXEC');
         if (watched instanceof CommandError) throw watched;
         return transaction.runNoted(session, watched);
       },
@@ -44,7 +44,7 @@ export const transactionCommands: readonly Command[] = [
     {
       runsInTransaction: true,
       run: (session) => {
-        end(session, 'DISCARD');
+        takeTransaction(session, 'DISCARD');
         return okReply;
       },
     },
@@ -68,7 +68,7 @@ export const transactionCommands: readonly Command[] = [
   ),
 ];
 
-function end(session: Session, name: string): OpenTransaction {
+function takeTransaction(session: Session, name: string): OpenTransaction {
   const { transaction } = session;
   if (transaction === undefined) throw new CommandError(`ERR ${name} without MULTI`);
   session.transaction = undefined;
@@ -81,26 +81,26 @@ async function watch(session: Session, words: readonly Buffer[]): Promise<Reply>
   const { watched = [] } = session;
   if (watched instanceof CommandError) throw watched;
   const keys = distinct([...watched.map(({ key }) => key), ...words.slice(1)]);
-  const refusal = refusalOfWatch(session, keys);
+  const refusal = checkWatchable(session, keys);
   if (refusal !== undefined) {
     // Make the next `EXEC` fail too, since some clients send it without checking the reply to `WATCH`.
     session.watched = refusal;
     throw refusal;
   }
   const added = await forEachKey(keys.slice(watched.length), async (key) => {
-    const seen = await runOperation(session.server, [session], {
+    const result = await runOperation(session.server, [session], {
       way: 'look',
       keys: [key],
       work: ({ dot }) => ({ key, dot }),
     });
-    if ('kind' in seen) throw new CommandError(seen.text);
-    return seen;
+    if ('kind' in result) throw new CommandError(result.text);
+    return result;
   });
   session.watched = [...watched, ...added];
   return okReply;
 }
 
-function refusalOfWatch(session: Session, keys: readonly Buffer[]): CommandError | undefined {
+function checkWatchable(session: Session, keys: readonly Buffer[]): CommandError | undefined {
   if (keys.some((key) => session.keepsSiblings(key))) {
     return new CommandError(
       'ERR cannot WATCH a key that is configured to keep siblings (concurrent versions)',

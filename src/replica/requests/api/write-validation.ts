@@ -5,7 +5,7 @@ import { errorCodeOf, errorMessageOf, type ErrorCode } from '../../../core/error
 import type { KeyBytes } from '../../../core/record/key-bytes.ts';
 import type { Home } from '../../../core/ring/homes.ts';
 import { checkExtras } from '../../../core/record/record-fields.ts';
-import { isLedger } from '../../../core/transactions/ledger.ts';
+import { isLedgerKey } from '../../../core/transactions/ledger.ts';
 import { sizeText } from '../../../core/text/format-size.ts';
 import type { Change } from './update-request.ts';
 
@@ -17,7 +17,7 @@ export interface Refusal {
 
 /** Returns a refusal if the key is reserved for internal use, and undefined otherwise. */
 export function validateKey(key: KeyBytes): Refusal | undefined {
-  if (!isLedger(key)) return undefined;
+  if (!isLedgerKey(key)) return undefined;
   return { code: 'BAD_REQUEST', message: 'keys with the prefix @db0/steps/ are reserved for internal use' };
 }
 
