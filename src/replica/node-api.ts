@@ -27,10 +27,10 @@ import type { RegionsApi } from './regions/regions-api.ts';
 import type { Readiness } from './operator/readiness.ts';
 import type { SpareStatus } from './operator/spare-check.ts';
 import type {
-  ChangeOutcome,
-  ChangeRequest,
-  ChangeTogetherRequest,
-  HeldKeys,
+  UpdateOutcome,
+  UpdateRequest,
+  MultiKeyUpdateRequest,
+  KeyValues,
 } from './requests/api/update-request.ts';
 import type { ClientRequests, KeyRequest } from './requests/api/client-request.ts';
 import type {
@@ -48,10 +48,10 @@ import type { WorkersApi } from './workers/worker-requests.ts';
 import type { RequestDurations } from './requests/coordinator/request-durations.ts';
 
 /** A consistent snapshot of several keys. Use `withPages` to read their values, since large values are loaded on demand. */
-export type ReadTogether =
+export type SnapshotOutcome =
   | {
       readonly kind: 'read';
-      readonly held: HeldKeys;
+      readonly stored: KeyValues;
       readonly pages: LoadedPages | undefined;
       readonly answered: number;
       readonly required: number;
@@ -120,7 +120,7 @@ export interface KeyPlacement {
 /** The stability floors of the partitions that a node owns. Times are wall-clock milliseconds. */
 export interface FloorStatus {
   /** The closed timestamp: the node refuses new writes and hints with timestamps up to this time. */
-  readonly promiseMs: number;
+  readonly closedTimestampMs: number;
   readonly partitions: readonly {
     readonly partition: number;
     /** The partition's floor; 0 if it has none yet. */
@@ -159,9 +159,9 @@ export interface HintStatus {
   readonly cancelled: number;
   /** Hints dropped because their target refused them as older than the stability floor. */
   readonly stale: number;
-  /** `refused` counts hints that no node could store. `leftOut` counts hints skipped because their target was up but overloaded. */
+  /** `refused` counts hints that no node could store. `skipped` counts hints skipped because their target was up but overloaded. */
   readonly refused: number;
-  readonly leftOut: number;
+  readonly skipped: number;
   /** Hints refused here because the size limit was reached. Anti-entropy repairs those writes. */
   readonly full: number;
   readonly lastError: string;
@@ -170,9 +170,9 @@ export interface HintStatus {
 /** Operator actions: explain a key, check whether the node may be stopped, and maintain stored data. */
 export interface OperatorApi {
   /** Reports whether this node can safely be stopped now. Queries every other member. Never rejects. */
-  spare(): Promise<SpareStatus>;
+  checkSafeToStop(): Promise<SpareStatus>;
   /** Shows every member's versions and hints of a key, and how each arrived. Never rejects. */
-  why(key: Uint8Array): Promise<KeyTrace>;
+  traceKey(key: Uint8Array): Promise<KeyTrace>;
   /**
    * Runs a two-way repair with every live peer that shares partitions with this node. It runs even if anti-entropy is disabled, or if the
    * Merkle hashes in heartbeats match. `partitions` limits the repair to those partitions. Resolves when all peers are done. Never rejects.
@@ -184,7 +184,7 @@ export interface OperatorApi {
   /** Reads and verifies all stored data now, faster than an automatic scrub. Rejects with `OVERLOADED` if a scrub is already running. */
   scrub(onProgress?: (report: ScrubReport) => void): Promise<ScrubReport>;
   /** The state of this node's scrubs, automatic and requested. */
-  scrubbing(): ScrubStatus;
+  scrubStatus(): ScrubStatus;
   /** Frees the disk space of superseded and purged versions. */
   compact(): Promise<void>;
   /** Uses hard links to create a consistent copy of the store in a new folder of the data directory. */
@@ -194,18 +194,18 @@ export interface OperatorApi {
 /** A member as this node and the other members see it. */
 export interface MemberStatus {
   readonly member: ClusterMember;
-  readonly owns: number;
+  readonly partitionCount: number;
   readonly isUp: boolean;
   /** Milliseconds since this node's last contact with the member; undefined if there was none. */
   readonly silentMs: number | undefined;
   /** The other members that can reach this member. */
-  readonly heardBy: readonly NodeId[];
+  readonly reachableBy: readonly NodeId[];
   /** The number of partitions that the member still has to fetch; undefined if it has not reported the number. */
   readonly toFetch: number | undefined;
   /** The member's software version; undefined if it has not reported a version. */
-  readonly program: string | undefined;
+  readonly softwareVersion: string | undefined;
   /** The highest compatibility level that both the member and this node support; undefined while the member is down. */
-  readonly speaks: number | undefined;
+  readonly maxLevel: number | undefined;
 }
 
 /** A member that was removed from the cluster. If it comes back, it hands over the records that no other node has. */
@@ -233,7 +233,7 @@ export interface MembersApi {
   plan(): Plan;
   /** Adds members, which initially own no partitions. Resolves to the cluster record that they need to start. */
   join(members: readonly ClusterMember[]): Promise<ClusterRecord>;
-  wish(wishes: ReadonlyMap<NodeId, MemberWish>): Promise<ClusterRecord>;
+  wish(changes: ReadonlyMap<NodeId, MemberWish>): Promise<ClusterRecord>;
   /** Starts the rebalance that `plan` shows for the given version of the cluster record. */
   apply(options: { readonly version: number; readonly acceptLoss: boolean }): Promise<ClusterRecord>;
   cancel(): Promise<ClusterRecord>;
@@ -241,16 +241,16 @@ export interface MembersApi {
   readonly settings: Required<SharedSettings>;
   /**
    * Changes cluster-wide settings; omitted settings keep their values. A changed setting overrides the value in each node's configuration
-   * file. With `from`, this is a compare-and-set: it takes effect only if the current settings still equal `from.settings`.
+   * file. With `expected`, this is a compare-and-set: it takes effect only if the current settings still equal `expected.settings`.
    */
-  set(settings: SharedSettings, from?: Pick<ClusterRecord, 'settings'>): Promise<ClusterRecord>;
+  set(settings: SharedSettings, expected?: Pick<ClusterRecord, 'settings'>): Promise<ClusterRecord>;
   /** Raises the compatibility level to the highest that all members support; see `core/ring/cluster-level.ts`. */
   upgrade(): Promise<ClusterRecord>;
   /**
    * Removes members that are permanently lost, even if the remaining members do not form a majority. Records that existed only on those
    * members are lost. If such a member turns out to be running, the remaining members reject it.
    */
-  giveUp(lost: readonly NodeId[]): Promise<ClusterRecord>;
+  forceRemove(lost: readonly NodeId[]): Promise<ClusterRecord>;
 }
 
 /** The node's clocks. */
@@ -280,17 +280,17 @@ export interface KeyValueApi {
   readonly siblings: SiblingsApi;
 
   /**
-   * Calls `onNews` as soon as a replica of the key holds a version other than `known`, and again after each later version. Some calls are
-   * spurious. To miss no change, read the key before watching it, and again whenever `onNews` is called. Returns a function that cancels
+   * Calls `onChange` as soon as a replica of the key holds a version other than `knownVersion`, and again after each later version. Some calls are
+   * spurious. To miss no change, read the key before watching it, and again whenever `onChange` is called. Returns a function that cancels
    * the watch.
    */
-  watch(key: Uint8Array, known: VersionDigest | undefined, onNews: () => void): () => void;
+  watch(key: Uint8Array, knownVersion: VersionDigest | undefined, onChange: () => void): () => void;
 
   /**
    * The number of watched keys. A watch long-polls the key's replicas, so after a key's last watch is cancelled, the key is counted until
    * those polls return.
    */
-  watchedKeys(): number;
+  watchedKeyCount(): number;
 
   /** If the read returned a large collection, gives access to its B+tree pages. Returns undefined for any other value. */
   pagesOf(outcome: ReadOutcome): TreePages | undefined;
@@ -301,7 +301,7 @@ export interface KeyValueApi {
    * Resolves to undefined once W replicas in another region hold the key's current version or a later version. Resolves to a refusal if
    * this can't be confirmed before the timeout.
    */
-  reachRegion(
+  waitForRemoteRegion(
     request: Pick<RequestOptions, 'timeoutMs'> & { readonly key: Uint8Array },
   ): Promise<Refusal | undefined>;
 
@@ -320,13 +320,13 @@ export interface KeyValueApi {
 /** Atomic updates and snapshot reads, and what the frontends must know to plan them. */
 export interface UpdateApi {
   /** An atomic read-modify-write of one key, by consensus among its replicas. */
-  change<Result>(request: ChangeRequest<Result>): Promise<ChangeOutcome<Result>>;
+  update<Result>(request: UpdateRequest<Result>): Promise<UpdateOutcome<Result>>;
   /** An atomic update of several keys. */
-  changeTogether<Result>(request: ChangeTogetherRequest<Result>): Promise<ChangeOutcome<Result>>;
+  updateKeys<Result>(request: MultiKeyUpdateRequest<Result>): Promise<UpdateOutcome<Result>>;
   /** Reads a consistent snapshot of several keys. `key` is any one of them, and `keys` lists the others that are known in advance. */
-  readTogether(request: KeyRequest & Pick<ChangeTogetherRequest<unknown>, 'keys'>): Promise<ReadTogether>;
+  readSnapshot(request: KeyRequest & Pick<MultiKeyUpdateRequest<unknown>, 'keys'>): Promise<SnapshotOutcome>;
   /**
-   * True if every member supports transactions. `changeTogether` and `readTogether` then accept keys that are not in the same key group.
+   * True if every member supports transactions. `updateKeys` and `readSnapshot` then accept keys that are not in the same key group.
    */
   readonly supportsTransactions: boolean;
   /**
@@ -338,12 +338,12 @@ export interface UpdateApi {
   groupOf(key: Uint8Array): Uint8Array | undefined;
 
   /** True for an active-active key, which every region writes independently. `change` refuses such a key. */
-  isFree(key: Uint8Array): boolean;
+  isActiveActive(key: Uint8Array): boolean;
   /** True if this node is a replica of the key and all writes of the key need consensus. An atomic update is then as fast as a write. */
   isUnderConsensus(key: Uint8Array): boolean;
 
   /** The size above which a collection is stored as a B+tree of pages; `Infinity` until every member can read that format. */
-  readonly treesFromBytes: number;
+  readonly treeThresholdBytes: number;
   /** True once every member can read hashes with per-field expiries. */
   readonly storesFieldExpiries: boolean;
 }
@@ -353,14 +353,14 @@ export interface AdmissionApi {
   /** The client requests in flight and queued, and the concurrency limit. */
   admission(): AdmissionStatus;
   /** True if so many requests are queued that frontends should stop reading from connections with a pending request. */
-  readonly isCrowded: boolean;
+  readonly isSaturated: boolean;
   /** Calls `listener` with the number of times that this process has stalled: once immediately, and again after each stall. */
   followStalls(listener: (stalls: number) => void): void;
   /**
    * True if the client has disconnected, and may have sent its request before or during a recent stall of this process. Such a request must
    * not be executed, because the client may since have written a newer value through another node.
    */
-  isLeftBehind(client: WaitingClient): boolean;
+  isAbandoned(client: WaitingClient): boolean;
 }
 
 /** The node's status, for monitoring and diagnosis. It never contacts another node. */
@@ -393,7 +393,7 @@ export interface NodeApi extends ClockApi, KeyValueApi, UpdateApi, AdmissionApi,
   readonly messages: MessagesApi;
 
   /** Selects the node that the cluster advertises to clients that need a single address. */
-  readonly naming: MasterApi;
+  readonly master: MasterApi;
 
   /** Forwarding of updates among the workers of this node; undefined if the node has only one worker. */
   readonly workers?: WorkersApi | undefined;

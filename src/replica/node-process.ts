@@ -192,7 +192,7 @@ export class NodeProcess {
   async stop(): Promise<void> {
     this.#isStopping = true;
     await this.#changing;
-    await this.#node?.naming.handOver();
+    await this.#node?.master.handOver();
     await this.#processParts.closeAll();
   }
 

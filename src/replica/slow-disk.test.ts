@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { ChangeRequest } from './requests/api/update-request.ts';
+import type { UpdateRequest } from './requests/api/update-request.ts';
 import { bytes, keyOf, playOnStage, second } from '../../test/support/replica/stage-harness-contract.ts';
 
 const slowDisk = { operationMicrosMax: 100, syncMicrosMin: 1_500_000, syncMicrosMax: 1_500_001 };
@@ -18,11 +18,11 @@ test('clients of a node with a slow disk are answered as soon as the others have
     for (let index = 0; index < 20; index++) {
       const value = bytes(`value ${index}`);
       await answeredSoon(node(3).put({ key: keyOf(index), value }), 'stored');
-      const decide = (): ReturnType<ChangeRequest<number>['decide']> => ({
-        change: { kind: 'put', value },
-        answer: index,
+      const decide = (): ReturnType<UpdateRequest<number>['decide']> => ({
+        mutation: { kind: 'put', value },
+        result: index,
       });
-      await answeredSoon(node(3).change({ key: keyOf(-1), decide }), 'done');
+      await answeredSoon(node(3).update({ key: keyOf(-1), decide }), 'done');
       // The last writes come after long pauses.
       await world.sleep(index < 15 ? second / 10 : 40 * second);
     }

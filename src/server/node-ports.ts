@@ -274,7 +274,7 @@ export class NodePorts {
       (port) => this.#forClients(sentinel.protocols, port, []),
       reusesPorts(settings),
     );
-    node.naming.advertiseSentinelPort(sentinelPort);
+    node.master.advertiseSentinelPort(sentinelPort);
   }
 
   /** Returns the function that opens the ports of one incarnation. It adds each port to `openPorts`. */

@@ -24,7 +24,7 @@ export function narratedStore(node: NodeId, store: Store, { narrator, traceLog }
     traceLog.add('store', node, { key: keyText(key), text: what, value });
   };
   const tellMerged = ({ key, version }: StoredRecord, result: MergeResult): void => {
-    const held = result.changed ? 'kept' : `superseded by ${describeVersion(result.held)}`;
+    const held = result.changed ? 'kept' : `superseded by ${describeVersion(result.stored)}`;
     tell(key, `${describeVersion(version)} merged and durable: ${held}`, version);
   };
   return storeWith(store, {

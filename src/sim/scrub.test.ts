@@ -79,7 +79,7 @@ describe('a record that is corrupt on one disk', () => {
       for (const name of names) {
         assert.deepEqual(await rawRecord(rotten, name), await rawRecord(healthy, name), name);
       }
-      const why = await rotten.api?.operator.why(bytes('key-17'));
+      const why = await rotten.api?.operator.traceKey(bytes('key-17'));
       assert.equal(why?.isInSync, true);
       const own = why.nodes.find(({ id }) => id === rotten.id)?.answer?.copy?.arrival;
       assert.equal(own?.path, 'anti-entropy');
@@ -93,7 +93,7 @@ describe('a record that is corrupt on one disk', () => {
     play({ scrubMs: 20_000 }, async ({ world, healthy, rotten }) => {
       assert.equal(flipBits(rotten, rotting), true);
       await world.sleep(45 * second);
-      const { completed } = rotten.api?.operator.scrubbing() ?? {};
+      const { completed } = rotten.api?.operator.scrubStatus() ?? {};
       assert.ok(completed === 1 || completed === 2, String(completed));
       assert.equal(rotten.api?.counters()['scrub.corrupt'], rotting.length);
       for (const name of rotting) {

@@ -237,7 +237,7 @@ describe('a flipped bit', () => {
     await assert.rejects(Promise.resolve(store.get(newest.key, newest.token)), { code: 'RECORD_CORRUPT' });
     const older = await store.merge(recordOf({ key: 'a', value: 'older', wallMs: 1_000 }));
     assert.equal(older.changed, false);
-    assert.deepEqual(digestOf(older.held), digestOf(newest.version));
+    assert.deepEqual(digestOf(older.stored), digestOf(newest.version));
     await assert.rejects(Promise.resolve(store.get(newest.key, newest.token)), { code: 'RECORD_CORRUPT' });
     await store.merge(newest);
     assert.equal((await store.get(newest.key, newest.token))?.version.checksum, newest.version.checksum);

@@ -48,9 +48,9 @@ function longStream(): Stream {
 }
 
 async function write({ node }: Harness, value: Collection): Promise<void> {
-  const change = storedOf(value, 0);
-  assert.ok('trees' in change);
-  await node.change({ key: Buffer.from(value.kind), decide: () => ({ change, answer: undefined }) });
+  const mutation = storedOf(value, 0);
+  assert.ok('trees' in mutation);
+  await node.update({ key: Buffer.from(value.kind), decide: () => ({ mutation, result: undefined }) });
 }
 
 /** The content of a key, in an order that does not depend on how it came there. */
@@ -128,7 +128,7 @@ async function imported(
 
 async function start(t: Parameters<typeof startHarness>[0]): Promise<Harness> {
   const harness = await startHarness(t);
-  harness.node.treesFromBytes = 8_192;
+  harness.node.treeThresholdBytes = 8_192;
   return harness;
 }
 

@@ -11,7 +11,7 @@ import { test, type TestContext } from 'node:test';
 import { commands } from '../../src/frontends/redis/command/command-table.ts';
 import type { Command } from '../../src/frontends/redis/command/command.ts';
 import { seededRandom } from '../../src/frontends/redis/engine/seeded-random.ts';
-import { treesFromBytes } from '../../src/replica/pages/tree-pages.ts';
+import { treeThresholdBytes } from '../../src/replica/pages/tree-pages.ts';
 import { valueOfReply } from '../support/redis/command-keys.ts';
 import { oneOf, randomCall, type Vocabulary } from '../support/redis/random-calls.ts';
 import { connectToReferenceRedis, withoutReferenceRedis } from '../support/redis/reference-redis.ts';
@@ -111,7 +111,7 @@ async function startBoth(
   const theirs = await connectToReferenceRedis(context);
   const harness = await startRedisHarness(context, { groups: ['{}'] });
   harness.node.wallMs = Date.now();
-  harness.node.treesFromBytes = treesFromBytes;
+  harness.node.treeThresholdBytes = treeThresholdBytes;
   // Like a real node, and unlike the double, it runs the updates of one group one after the other.
   const change = harness.node.changeRecords.bind(harness.node);
   let last: Promise<unknown> = Promise.resolve();

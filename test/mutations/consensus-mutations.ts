@@ -64,7 +64,7 @@ export const agreementMutations: readonly Mutation[] = [
     name: 'agreement-clients-retry-once',
     guarantee: 'an update that a client retries is not applied again',
     file: 'src/replica/consensus/decide.ts',
-    find: "if (statuses.includes('took-effect')) return { kind: 'repeated', attempt, held: only?.current };",
+    find: "if (statuses.includes('took-effect')) return { kind: 'repeated', attempt, stored: only?.current };",
     replace: '',
     tests: [round],
   },

@@ -118,7 +118,7 @@ export const groupMutations: readonly Mutation[] = [
     name: 'groups-delete-outside',
     guarantee: 'a deleted key is gone, also where it lay before its group was named',
     file: 'src/replica/groups/outside-keys.ts',
-    find: 'if (ends(change) && tree.placeOf(key).mayBeOutside) this.#doubt(key, true);',
+    find: 'if (ends(mutation) && tree.placeOf(key).mayBeOutside) this.#doubt(key, true);',
     replace: '',
     tests: [grouped, hinted],
   },

@@ -49,7 +49,7 @@ export const namingMutations: readonly Mutation[] = [
     name: 'named-node-hands-over',
     guarantee: 'a node that is stopped on purpose hands over first',
     file: 'src/replica/node-process.ts',
-    find: 'await this.#node?.naming.handOver();',
+    find: 'await this.#node?.master.handOver();',
     replace: '',
     tests,
   },

@@ -127,7 +127,7 @@ export const overloadMutations: readonly Mutation[] = [
     name: 'crowded-pipelines-wait',
     guarantee: 'a connection that pipelines starts no second request while many wait',
     file: 'src/frontends/redis/connection/redis-connection.ts',
-    find: 'if (this.session.node.isCrowded) return false;',
+    find: 'if (this.session.node.isSaturated) return false;',
     replace: '',
     tests: ['src/frontends/http/crowded-node.test.ts'],
   },

@@ -27,7 +27,7 @@ export const transactionMutations: readonly Mutation[] = [
     guarantee: 'a transaction that is aborted by a temporary error does not fail the others of its batch',
     file: 'src/frontends/redis/engine/operation-queues.ts',
     find: 'failed.length > 1 && !this.#isUnavailable &&',
-    replace: "failed.length > 1 && !answer.text.startsWith('TRYAGAIN') &&",
+    replace: "failed.length > 1 && !result.text.startsWith('TRYAGAIN') &&",
     tests: [aborted],
   },
   {

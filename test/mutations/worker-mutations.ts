@@ -97,7 +97,7 @@ export const workerMutations: readonly Mutation[] = [
     name: 'workers-stalled-sender',
     guarantee: 'a worker that has stalled does not forward the requests of clients that may have left',
     file: 'src/replica/workers/worker-requests.ts',
-    find: 'standstill().isLeftBehind(request.client)',
+    find: 'standstill().isAbandoned(request.client)',
     replace: 'false',
     tests: forwarding,
   },

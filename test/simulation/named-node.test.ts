@@ -39,7 +39,7 @@ class Stage {
 
   /** The different answers of these nodes. */
   answersOf(nodes: readonly SimNode[]): readonly (NodeId | undefined)[] {
-    return [...new Set(nodes.map(({ api }) => api?.naming.getMaster()))];
+    return [...new Set(nodes.map(({ api }) => api?.master.getMaster()))];
   }
 
   /** Waits until all these nodes name the same node, and not `former`. */
@@ -166,7 +166,7 @@ test('a node is still named when two of nine are down, and so none is ready', as
     for (const id of lost) stage.node(id).crash({ kind: 'killed', unsynced: 'lose' });
     await stage.keep(stage.others(...lost), 3_000, named);
     assert.equal(stage.node(named).api?.readiness().ready, false);
-    for (const { api } of stage.others(...lost)) assert.equal(api?.naming.unhealthyReason(), undefined);
+    for (const { api } of stage.others(...lost)) assert.equal(api?.master.unhealthyReason(), undefined);
   });
 });
 
@@ -206,7 +206,7 @@ test('a node without a quorum disconnects its clients, but only where Sentinel i
 for (const nodes of [3, 9]) {
   test(`forced failovers move the master through all ${nodes} nodes, and each former master disconnects its clients once`, async () => {
     await play({ nodes }, async (stage, first) => {
-      const naming = stage.node('n2').api?.naming ?? assert.fail();
+      const naming = stage.node('n2').api?.master ?? assert.fail();
       const hungUp: string[] = [];
       for (const node of stage.cluster.nodes) stage.connect(node).session.hangUp = () => hungUp.push(node.id);
       const former: NodeId[] = [];
@@ -227,7 +227,7 @@ for (const nodes of [3, 9]) {
 
 test('a forced failover skips unhealthy nodes, and is refused without a quorum', async () => {
   await play({ nodes: 3 }, async (stage, named) => {
-    const naming = stage.node(named).api?.naming ?? assert.fail();
+    const naming = stage.node(named).api?.master ?? assert.fail();
     const [lost, other] = stage.others(named);
     lost?.crash({ kind: 'killed', unsynced: 'lose' });
     await stage.world.sleep(1e6);
@@ -243,13 +243,13 @@ test('a forced failover skips unhealthy nodes, and is refused without a quorum',
 test('the term keeps rising across a restart of the whole cluster', async () => {
   await play({ nodes: 3 }, async (stage) => {
     const { cluster } = stage;
-    stage.node('n1').api?.naming.failOver();
-    const before = stage.node('n1').api?.naming.term ?? assert.fail();
+    stage.node('n1').api?.master.failOver();
+    const before = stage.node('n1').api?.master.term ?? assert.fail();
     for (const node of cluster.nodes) node.crash({ kind: 'killed', unsynced: 'lose' });
     await stage.world.sleep(2e6);
     assert.ok(await cluster.startAll(60e6));
     await stage.agree(cluster.nodes, 1_000);
-    for (const { api } of cluster.nodes) assert.ok((api?.naming.term ?? 0) > before);
+    for (const { api } of cluster.nodes) assert.ok((api?.master.term ?? 0) > before);
   });
 });
 
@@ -272,11 +272,11 @@ test('a follower node that alone has lost its link to the home region is not nam
     eu.network.partition([named], idsOf(eu.nodes));
     const next = await stage.agree(us.nodes, 7_000, named);
     await stage.keep(us.nodes, 3_000, next);
-    assert.match(stage.node(named).api?.naming.unhealthyReason() ?? '', /home region/);
+    assert.match(stage.node(named).api?.master.unhealthyReason() ?? '', /home region/);
     assert.ok(hangUps > 0);
     assert.equal(await stage.connect(stage.node(next)).ask('INCR counter'), 1);
     regions.mend();
-    await regions.until(() => stage.node(next).api?.naming.healthyNodes.length === 3);
+    await regions.until(() => stage.node(next).api?.master.healthyNodes.length === 3);
     assert.equal(await stage.agree(us.nodes, 0), next);
   }));
 
@@ -299,7 +299,7 @@ test('below level 5 nothing new is sent, and all name the first node that is up'
   await play({ nodes: 5, config: { foundingLevel: 4, upgrade: 'manual' } }, async (stage, named) => {
     const { cluster } = stage;
     assert.equal(named, 'n1');
-    assert.equal(stage.node('n2').api?.naming.failOver(), 'level-too-low');
+    assert.equal(stage.node('n2').api?.master.failOver(), 'level-too-low');
     const events = await stage.follow(stage.node('n1'));
     cluster.network.beforeSend = (_, frame) =>
       assert.doesNotMatch(JSON.stringify(decodeMessage(frame, murmur3)), /naming|rumours/);

@@ -43,7 +43,7 @@ class Clients {
     const json = (value: unknown): Response =>
       answer(200, { 'Content-Type': 'application/json' }, JSON.stringify(value));
     if (pathname === '/ready')
-      return answer(apiOf(node).naming.unhealthyReason() === undefined ? 200 : 503, {}, '');
+      return answer(apiOf(node).master.unhealthyReason() === undefined ? 200 : 503, {}, '');
     if (pathname === '/ring') {
       const { record, settings } = apiOf(node).members;
       const { partitioner } = apiOf(node);

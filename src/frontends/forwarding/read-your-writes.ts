@@ -8,7 +8,7 @@
 import { compareDots, type Dot } from '../../core/record/dot.ts';
 import { keyBytes, keyText } from '../../core/record/key-bytes.ts';
 import { newestVersionOf, type ReadOutcome } from '../../replica/requests/api/request-outcomes.ts';
-import type { Store } from '../operations/execute-operation.ts';
+import type { NodeAccess } from '../operations/execute-operation.ts';
 import { clientLimits } from '../client-limits.ts';
 
 /** A key's state after a write. */
@@ -25,7 +25,7 @@ export interface ChangedKey {
 
 /** Resolves once local reads return these versions or later ones, or after the timeout. */
 export async function untilShownHere(
-  { node, after }: Pick<Store, 'node' | 'after'>,
+  { node, after }: Pick<NodeAccess, 'node' | 'after'>,
   changes: readonly ChangedKey[],
 ): Promise<void> {
   /** Waiting for one key per record is enough, since all keys of a key group arrive in one record. */

@@ -63,7 +63,7 @@ test('waiting requests see that their client has disconnected: Redis', async (t)
 test('on a crowded node pipelined HTTP requests start one by one, and none is lost', async (t) => {
   const harness = await startHarness(t);
   const reads = heldReads(harness.node);
-  harness.node.isCrowded = true;
+  harness.node.isSaturated = true;
   const client = await harness.connect();
   client.send(Buffer.concat([...pair, requestText('GET', '/kv/c')]));
   await until(() => reads.waiting() === 1 && harness.frontend.load.requests === 3);
@@ -79,7 +79,7 @@ test('on a crowded node pipelined HTTP requests start one by one, and none is lo
 test('on a crowded node pipelined Redis requests start one by one, and little more is read', async (t) => {
   const harness = await startRedisHarness(t);
   const reads = heldReads(harness.node);
-  harness.node.isCrowded = true;
+  harness.node.isSaturated = true;
   const client = await harness.connect();
   // More than 16 KiB, up to which the end of a connection would still be seen.
   const keys = ['a', 'b', 'c', 'd', 'e', 'f', 'g', 'h'].map((letter) => letter.repeat(4_000));

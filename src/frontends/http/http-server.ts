@@ -12,7 +12,7 @@ import { Access } from '../access/access.ts';
 import { permissionForKey } from '../access/permission.ts';
 import type { User } from '../access/users.ts';
 import type { CommandsByHttp } from '../operations/redis-gateway.ts';
-import { storeOf, type Store } from '../operations/execute-operation.ts';
+import { createNodeAccess, type NodeAccess } from '../operations/execute-operation.ts';
 import { clientLimits } from '../client-limits.ts';
 import { processReplyBudget, type ReplyBudget } from '../memory/reply-budget.ts';
 import { requestMemoryOf, type RequestMemory } from '../recent/request-memory.ts';
@@ -122,7 +122,7 @@ export function createHttpFrontend(options: {
   const bodyBytesInFlightMax = config.limits?.bodyBytesInFlightMax ?? clientLimits.bodyBytesInFlightMax;
   const load: FrontendLoad = { requests: 0, outputBytes: 0, bodyBytes: 0, stopping: false };
   const bodyLimits = { bodyBytesMax: valueBytesMax, bodyBytesInFlightMax };
-  const store = storeOf(node, wallNow);
+  const store = createNodeAccess(node, wallNow);
   const keys = new KeyHandler({ ...store, load, bodyLimits, tracing: config.tracing });
   answerForwardedRequests(store, keys, replyBudget);
   const operator = new OperatorRoutes({ ...settings, node, store, load, observer, bodyBytesInFlightMax });
@@ -182,7 +182,7 @@ export function createHttpFrontend(options: {
       replyBudget,
       observer,
       notes: new NotedReplies(memory, node.partitioner),
-      isCrowded: () => node.isCrowded,
+      isCrowded: () => node.isSaturated,
       serve,
     },
     timeouts,
@@ -244,7 +244,7 @@ function withDefaults(
   };
 }
 
-function answerForwardedRequests(store: Store, keys: KeyHandler, budget: ReplyBudget): void {
+function answerForwardedRequests(store: NodeAccess, keys: KeyHandler, budget: ReplyBudget): void {
   serveForwardedRequests(store.node, budget, (exchange, target) => {
     if (isKeyPath(target.path)) keys.handleHere(exchange, target);
     else void answerTogether(store, exchange);

@@ -11,13 +11,13 @@ import { storedOf } from '../values/key-value.ts';
 test('a large collection looks the same over HTTP as a small collection', async (t) => {
   const { node, request } = await startHarness(t);
   const items = Array.from({ length: 2_000 }, (_, index) => `item ${index}`);
-  const change = storedOf(new List(items), 0);
-  assert.ok('trees' in change);
-  await node.change({ key: Buffer.from('list'), decide: () => ({ change, answer: undefined }) });
+  const mutation = storedOf(new List(items), 0);
+  assert.ok('trees' in mutation);
+  await node.update({ key: Buffer.from('list'), decide: () => ({ mutation, result: undefined }) });
   const reply = await request('GET', '/kv/list');
   assert.deepEqual([reply.status, reply.headers['content-type']], [200, 'application/json']);
   assert.deepEqual(JSON.parse(reply.body.toString()), items);
-  const { contentType } = change;
+  const { contentType } = mutation;
   const whole = await request('GET', '/kv/list', { headers: { accept: contentType } });
   const decoded = decodeCollection({ value: Buffer.from(whole.body), contentType });
   assert.deepEqual(decoded?.kind === 'list' && [...decoded], items);
@@ -51,9 +51,9 @@ test('the JSON of a large collection is built in time slices, so that the node s
     [new SortedSet(new Map(binary.map((name) => [name, 1]))), (name: string) => [name, 1]],
   ] as const;
   for (const [value, entryOf] of values) {
-    const change = storedOf(value, 0);
-    assert.ok('trees' in change);
-    await node.change({ key: Buffer.from('long'), decide: () => ({ change, answer: undefined }) });
+    const mutation = storedOf(value, 0);
+    assert.ok('trees' in mutation);
+    await node.update({ key: Buffer.from('long'), decide: () => ({ mutation, result: undefined }) });
     const pagesOf = node.pagesOf.bind(node);
     let isStillAtIt = false;
     node.pagesOf = (outcome) => {
@@ -71,9 +71,9 @@ test('the JSON of a large collection is built in time slices, so that the node s
 test('range reads honour conditions, even with a tag that a proxy has changed', async (t) => {
   const { node, request } = await startHarness(t);
   const write = async (length: number): Promise<void> => {
-    const change = storedOf(new List(Array.from({ length }, (_, index) => `${index}`)), 0);
-    assert.ok('trees' in change);
-    await node.change({ key: Buffer.from('list'), decide: () => ({ change, answer: undefined }) });
+    const mutation = storedOf(new List(Array.from({ length }, (_, index) => `${index}`)), 0);
+    assert.ok('trees' in mutation);
+    await node.update({ key: Buffer.from('list'), decide: () => ({ mutation, result: undefined }) });
   };
   const ask = async (from: number, headers: Readonly<Record<string, string>> = {}): Promise<string> => {
     const reply = await request('GET', '/kv/list', { headers: { range: `items=${from}-`, ...headers } });

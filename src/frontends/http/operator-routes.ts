@@ -7,7 +7,7 @@
 import { badRequest, StoreError } from '../../core/errors.ts';
 import type { Access } from '../access/access.ts';
 import type { Permission } from '../access/permission.ts';
-import type { Store } from '../operations/execute-operation.ts';
+import type { NodeAccess } from '../operations/execute-operation.ts';
 import { clientLimits } from '../client-limits.ts';
 import type { Observer } from '../../ports/observer.ts';
 import type { NodeApi } from '../../replica/node-api.ts';
@@ -53,7 +53,7 @@ import {
 
 export interface OperatorOptions {
   readonly node: NodeApi;
-  readonly store: Store;
+  readonly store: NodeAccess;
   readonly load: FrontendLoad;
   readonly observer: Observer;
   readonly access: Access;

@@ -5,40 +5,46 @@ import { test } from 'node:test';
 
 import { MemoryNode, tooFewAnswered } from '../../../test/support/frontends/memory-node.ts';
 import { noDot } from '../../core/record/dot.ts';
-import type { Change, ChangeOutcome } from '../../replica/requests/api/update-request.ts';
+import type { Mutation, UpdateOutcome } from '../../replica/requests/api/update-request.ts';
 import type { WriteOutcome } from '../../replica/requests/api/request-outcomes.ts';
-import { carryOut, storeOf, type Store, type Way, type Work } from './execute-operation.ts';
+import {
+  executeOperation,
+  createNodeAccess,
+  type NodeAccess,
+  type AccessMode,
+  type Operation,
+} from './execute-operation.ts';
 
 const key = Buffer.from('cart');
-const put: Change = { kind: 'put', value: Buffer.from('new'), expiresAtMs: 2e12 };
+const put: Mutation = { kind: 'put', value: Buffer.from('new'), expiresAtMs: 2e12 };
 
-async function storeWithCart(): Promise<Store & { readonly node: MemoryNode }> {
+async function storeWithCart(): Promise<NodeAccess & { readonly node: MemoryNode }> {
   const node = new MemoryNode();
   await node.put({ key, value: Buffer.from('old'), contentType: 'text/plain' });
   node.wallMs += 60_000;
-  const after: Store['after'] = (delayMs, callback) => {
+  const after: NodeAccess['after'] = (delayMs, callback) => {
     const timer = setTimeout(callback, delayMs);
     return () => clearTimeout(timer);
   };
-  return { ...storeOf(node, () => node.wallMs), node, after };
+  return { ...createNodeAccess(node, () => node.wallMs), node, after };
 }
 
 /** An operation that returns the value that it reads. */
-function workOf(way: Way, change?: Change): Work<string> {
-  const changes = change === undefined ? [] : [{ key, change }];
+function workOf(mode: AccessMode, mutation?: Mutation): Operation<string> {
+  const mutations = mutation === undefined ? [] : [{ key, mutation }];
   return {
-    way,
+    mode,
     key,
-    decide: (held) => ({ changes, answer: Buffer.from(held(key)?.value ?? []).toString() }),
+    decide: (held) => ({ mutations, result: Buffer.from(held(key)?.value ?? []).toString() }),
   };
 }
 
-const answerOf = (outcome: ChangeOutcome<string>): string =>
-  outcome.kind === 'done' ? outcome.answer : outcome.kind;
+const answerOf = (outcome: UpdateOutcome<string>): string =>
+  outcome.kind === 'done' ? outcome.result : outcome.kind;
 
 test('each mode reads and writes as specified', async () => {
   for (const [way, change, seen, left, asked] of [
-    ['change', put, 'old', 'new', { changes: 1, gets: 0 }],
+    ['update', put, 'old', 'new', { changes: 1, gets: 0 }],
     ['read', undefined, 'old', 'old', { changes: 0, gets: 1 }],
     ['plain read', undefined, 'old', 'old', { changes: 0, gets: 1 }],
     ['plain write', put, '', 'new', { changes: 0, gets: 0 }],
@@ -48,7 +54,7 @@ test('each mode reads and writes as specified', async () => {
   ] as const) {
     const store = await storeWithCart();
     const { node } = store;
-    assert.equal(answerOf(await carryOut(store, workOf(way, change))), seen, way);
+    assert.equal(answerOf(await executeOperation(store, workOf(way, change))), seen, way);
     assert.deepEqual({ changes: node.changes.length, gets: node.gets.length }, asked, way);
     const version = node.records.get('cart')?.version;
     assert.equal(Buffer.from(version?.value ?? []).toString(), left, way);
@@ -57,32 +63,32 @@ test('each mode reads and writes as specified', async () => {
 });
 
 test('an unfinished operation continues in every mode', async () => {
-  for (const way of ['change', 'read', 'plain read', 'plain write', 'no key'] as const) {
+  for (const mode of ['update', 'read', 'plain read', 'plain write', 'no key'] as const) {
     let parts = 3;
-    const { decide } = workOf(way);
-    const work: Work<string> = {
-      way,
+    const { decide } = workOf(mode);
+    const work: Operation<string> = {
+      mode,
       key,
       decide: (...run) => (parts-- > 0 ? 'unfinished' : decide(...run)),
     };
-    assert.equal((await carryOut(await storeWithCart(), work)).kind, 'done', way);
-    assert.ok(parts < 0, way);
+    assert.equal((await executeOperation(await storeWithCart(), work)).kind, 'done', mode);
+    assert.ok(parts < 0, mode);
   }
 });
 
 test('nothing is decided or written after a read that too few replicas answered', async () => {
-  for (const way of ['read', 'plain read', 'plain delete', 'touch'] as const) {
+  for (const mode of ['read', 'plain read', 'plain delete', 'touch'] as const) {
     const store = await storeWithCart();
     store.node.read = () => Promise.resolve(tooFewAnswered);
-    const outcome = await carryOut(store, { way, key, decide: () => assert.fail('it was decided') });
-    assert.equal(outcome.kind === 'refused' && outcome.code, 'QUORUM_NOT_MET', way);
+    const outcome = await executeOperation(store, { mode, key, decide: () => assert.fail('it was decided') });
+    assert.equal(outcome.kind === 'refused' && outcome.code, 'QUORUM_NOT_MET', mode);
   }
 });
 
 test('a plain write on which the node has thrown may have been stored', async () => {
   const store = await storeWithCart();
   store.node.write = () => assert.fail('broken');
-  assert.equal(answerOf(await carryOut(store, workOf('plain write', put))), 'unknown');
+  assert.equal(answerOf(await executeOperation(store, workOf('plain write', put))), 'unknown');
 });
 
 test('no other frontend file calls the node for an atomic update or a multi-key read', () => {
@@ -104,12 +110,12 @@ test('plain writes of several keys share a batch, each has its own outcome, and 
     c: { kind: 'stored', dot: noDot, acknowledged: 2, required: 2 },
   };
   store.node.write = (request) => Promise.resolve(outcomes[String(request.key)] ?? assert.fail());
-  const changes = Object.keys(outcomes).map((name) => ({ key: Buffer.from(name), change: put }));
+  const mutations = Object.keys(outcomes).map((name) => ({ key: Buffer.from(name), mutation: put }));
   const told: WriteOutcome[] = [];
-  const outcome = await carryOut(store, {
-    way: 'plain write',
+  const outcome = await executeOperation(store, {
+    mode: 'plain write',
     key,
-    decide: () => ({ changes, answer: '' }),
+    decide: () => ({ mutations, result: '' }),
     onWritten: (written, at) => void (told[at] = written),
   });
   assert.deepEqual([outcome.kind, told, store.node.gathered], ['unknown', Object.values(outcomes), [3]]);

@@ -1,9 +1,9 @@
 /**
  * Executes operations on the values of keys. Redis commands, transactions and scripts, blocking commands, and conditional HTTP writes all
  * reach the store through this file. The only exception is simple quorum reads and writes, which a frontend passes straight from its parser
- * to `RequestGathering`.
+ * to `RequestBatcher`.
  *
- * An operation (`Work`) has one function that computes a result from the values. The operation's mode (`Way`) selects how the values are
+ * An operation (`Operation`) has one function that computes a result from the values. The operation's mode (`AccessMode`) selects how the values are
  * read and how the result is written.
  */
 
@@ -15,19 +15,19 @@ import type { Partitioner } from '../../core/ring/partitioner.ts';
 import type { NodeApi } from '../../replica/node-api.ts';
 import { PagesBehind, restIsAway, withPages, type LoadedPages } from '../../replica/pages/tree-pages.ts';
 import {
-  heldOf,
-  type ChangeOutcome,
-  type ChangeTogetherRequest,
-  type DecisionOnKeys,
-  type HeldKeys,
-  type HeldValue,
-  type KeyChange,
-  type KeysToChange,
+  createCurrentValue,
+  type UpdateOutcome,
+  type MultiKeyUpdateRequest,
+  type MultiKeyDecision,
+  type KeyValues,
+  type CurrentValue,
+  type KeyMutation,
+  type UpdateInput,
 } from '../../replica/requests/api/update-request.ts';
 import {
-  deleteFor,
-  readFor,
-  writeFor,
+  createDelete,
+  createRead,
+  createWrite,
   type WriteRequest,
 } from '../../replica/requests/api/client-request.ts';
 import {
@@ -37,16 +37,16 @@ import {
   type WriteOutcome,
 } from '../../replica/requests/api/request-outcomes.ts';
 import { toRefusal } from '../../replica/requests/api/write-validation.ts';
-import { RequestGathering } from './request-batcher.ts';
+import { RequestBatcher } from './request-batcher.ts';
 import { nextSlice } from './time-slices.ts';
 
 /**
  * The execution mode. The `plain` modes use quorum reads and writes without consensus. These modes access each key separately, so an
  * operation can use only the keys that it declares.
  */
-export type Way =
+export type AccessMode =
   /** An atomic update of all keys, under consensus. */
-  | 'change'
+  | 'update'
   /** Reads all keys at one point in time. */
   | 'read'
   /** Reads from R replicas. */
@@ -66,22 +66,22 @@ export type Way =
   /** Accesses no key. */
   | 'no key';
 
-export interface Work<Answer> extends Omit<ChangeTogetherRequest<Answer>, 'decide'> {
-  readonly way: Way;
-  /** Computes the reply and the writes. It may be called more than once; see `RepeatedDecision`. */
-  readonly decide: (held: KeysToChange, time: TimeBounds) => DecisionOnKeys<Answer> | 'unfinished';
+export interface Operation<Result> extends Omit<MultiKeyUpdateRequest<Result>, 'decide'> {
+  readonly mode: AccessMode;
+  /** Computes the reply and the writes. It may be called more than once; see `UpdateFunction`. */
+  readonly decide: (current: UpdateInput, time: TimeBounds) => MultiKeyDecision<Result> | 'unfinished';
   /** Request options for reads and blind writes. */
   readonly options?: Pick<RequestOptions, 'quorumMode' | 'context' | 'memory'> | undefined;
   /** Called with the outcome of each quorum read. It returns that outcome, or a refusal that replaces it. */
   onRead?(read: ReadOutcome): ReadOutcome;
   /** Called with the outcome of each quorum write and its index in `changes`. Some writes may succeed while others fail. */
-  onWritten?(outcome: WriteOutcome, at: number): void;
+  onWritten?(outcome: WriteOutcome, index: number): void;
 }
 
 /** A frontend's access to the node. */
-export interface Store {
+export interface NodeAccess {
   readonly node: NodeApi;
-  readonly gathering: RequestGathering;
+  readonly batcher: RequestBatcher;
   /** Returns the wall-clock time in milliseconds. */
   readonly wallNow: () => number;
   /** Calls `callback` after at least `delayMs`, which is at most 2^31 - 1; returns a function that cancels the timer. */
@@ -90,169 +90,208 @@ export interface Store {
   readonly nextSlice?: () => Promise<void>;
 }
 
-/** Creates a `Store` that uses real timers. Quorum reads and writes are sent to `requests`. */
-export function storeOf(node: NodeApi, wallNow: () => number, requests = node.requests): Store {
-  const after: Store['after'] = (delayMs, callback) => {
+/** Creates a `NodeAccess` that uses real timers. Quorum reads and writes are sent to `requests`. */
+export function createNodeAccess(node: NodeApi, wallNow: () => number, requests = node.requests): NodeAccess {
+  const after: NodeAccess['after'] = (delayMs, callback) => {
     // The timer must not keep the process alive.
     const timer = setTimeout(callback, delayMs).unref();
     return () => clearTimeout(timer);
   };
-  return { node, gathering: new RequestGathering(requests, node.partitioner), wallNow, after, nextSlice };
+  return { node, batcher: new RequestBatcher(requests, node.partitioner), wallNow, after, nextSlice };
 }
 
 /** Executes an operation. If `decide` throws during an atomic update, the outcome is `refused`. In any other mode, the promise rejects. */
-export function carryOut<Answer>(store: Store, work: Work<Answer>): Promise<ChangeOutcome<Answer>> {
-  switch (work.way) {
-    case 'change':
-      return (work.retryOf?.length ?? 0) > 0 ? changeAgain(store, work) : store.node.changeTogether(work);
+export function executeOperation<Result>(
+  access: NodeAccess,
+  operation: Operation<Result>,
+): Promise<UpdateOutcome<Result>> {
+  switch (operation.mode) {
+    case 'update':
+      return (operation.retryOf?.length ?? 0) > 0
+        ? retryUpdate(access, operation)
+        : access.node.updateKeys(operation);
     case 'read':
-      return readTogether(store, work);
+      return executeSnapshotRead(access, operation);
     default:
-      return plainly(store, work);
+      return executeByQuorum(access, operation);
   }
 }
 
-async function changeAgain<Answer>({ node }: Store, work: Work<Answer>): Promise<ChangeOutcome<Answer>> {
+async function retryUpdate<Result>(
+  { node }: NodeAccess,
+  operation: Operation<Result>,
+): Promise<UpdateOutcome<Result>> {
   let isDecided = false;
-  const decide: typeof work.decide = (held, time) => {
+  const decide: typeof operation.decide = (current, time) => {
     isDecided = true;
-    return work.decide(held, time);
+    return operation.decide(current, time);
   };
-  const outcome = await node.changeTogether({ ...work, decide });
+  const outcome = await node.updateKeys({ ...operation, decide });
   // If the retry was refused before it could check for earlier attempts, the outcome of those attempts is still unknown.
   const mayBeApplied = outcome.kind === 'refused' && !isDecided;
-  return mayBeApplied ? { ...outcome, kind: 'unknown', attempts: work.retryOf ?? [] } : outcome;
+  return mayBeApplied ? { ...outcome, kind: 'unknown', attempts: operation.retryOf ?? [] } : outcome;
 }
 
-const withoutPages = { kind: 'refused', ...restIsAway } as const;
+const pagesUnavailableOutcome = { kind: 'refused', ...restIsAway } as const;
 
-async function readTogether<Answer>(store: Store, work: Work<Answer>): Promise<ChangeOutcome<Answer>> {
-  const { key, keys = [], client } = work;
-  const read = await store.node.readTogether({ key, keys, client, memory: work.options?.memory });
+async function executeSnapshotRead<Result>(
+  access: NodeAccess,
+  operation: Operation<Result>,
+): Promise<UpdateOutcome<Result>> {
+  const { key, keys = [], client } = operation;
+  const read = await access.node.readSnapshot({ key, keys, client, memory: operation.options?.memory });
   if (read.kind === 'unavailable') return { ...read, kind: 'refused' };
-  const decision = await decided(store, work, read);
-  return decision === undefined ? withoutPages : done(decision);
+  const decision = await runDecide(access, operation, read);
+  return decision === undefined ? pagesUnavailableOutcome : toDoneOutcome(decision);
 }
 
-async function plainly<Answer>(store: Store, work: Work<Answer>, tries = 2): Promise<ChangeOutcome<Answer>> {
-  const { way, key, keys: others = [] } = work;
-  const keys = way === 'plain write' || way === 'no key' ? [] : [key, ...others];
-  const reads = keys.length === 0 ? [] : await readEach(store, work, keys);
+async function executeByQuorum<Result>(
+  access: NodeAccess,
+  operation: Operation<Result>,
+  attemptsLeft = 2,
+): Promise<UpdateOutcome<Result>> {
+  const { mode, key, keys: otherKeys = [] } = operation;
+  const keys = mode === 'plain write' || mode === 'no key' ? [] : [key, ...otherKeys];
+  const reads = keys.length === 0 ? [] : await readEach(access, operation, keys);
   const failed = reads.find(
-    (read) => read.kind === 'unavailable' && !(read.code === 'SIBLINGS' && way === 'plain delete'),
+    (read) => read.kind === 'unavailable' && !(read.code === 'SIBLINGS' && mode === 'plain delete'),
   );
   if (failed?.kind === 'unavailable') return { ...failed, kind: 'refused' };
-  const trees = reads.map((read) => store.node.pagesOf(read));
+  const trees = reads.map((read) => access.node.pagesOf(read));
   // `decide` usually passes the same array objects that the operation declared, so compare by identity before comparing bytes.
-  const placeOf = (each: Uint8Array): number =>
-    keys.includes(each) ? keys.indexOf(each) : keys.findIndex((named) => equalBytes(named, each));
-  const held = (each: Uint8Array): HeldValue | undefined => {
-    const at = placeOf(each);
-    const read = reads[at];
-    if (read?.kind === 'unavailable') return several;
-    return read?.kind === 'found' ? heldOf(read.version, trees[at]?.trees) : undefined;
+  const indexOfKey = (storedKey: Uint8Array): number =>
+    keys.includes(storedKey)
+      ? keys.indexOf(storedKey)
+      : keys.findIndex((declared) => equalBytes(declared, storedKey));
+  const getValue = (storedKey: Uint8Array): CurrentValue | undefined => {
+    const index = indexOfKey(storedKey);
+    const read = reads[index];
+    if (read?.kind === 'unavailable') return siblingsPlaceholder;
+    return read?.kind === 'found' ? createCurrentValue(read.version, trees[index]?.trees) : undefined;
   };
   const pages = trees.filter((tree) => tree !== undefined);
-  const decision = await decided(store, work, { held, pages: pages[0] && PagesBehind.all(pages) });
+  const decision = await runDecide(access, operation, {
+    stored: getValue,
+    pages: pages[0] && PagesBehind.all(pages),
+  });
   // A page of a large collection could not be fetched, so retry once. A membership change may have aborted the RPC. Or a write may have
   // replaced the version that was read, and freed that version's pages.
-  if (decision === undefined) return tries > 1 ? await plainly(store, work, tries - 1) : withoutPages;
-  if (decision.changes.length === 0) return done(decision);
-  if (way === 'touch' && pages.length > 0) return notTouched;
-  const failure = await writeEach(store, work, decision.changes, (each) => reads[placeOf(each)]);
-  return failure ?? done(decision);
+  if (decision === undefined)
+    return attemptsLeft > 1
+      ? await executeByQuorum(access, operation, attemptsLeft - 1)
+      : pagesUnavailableOutcome;
+  if (decision.mutations.length === 0) return toDoneOutcome(decision);
+  if (mode === 'touch' && pages.length > 0) return touchRefusal;
+  const failure = await writeEach(
+    access,
+    operation,
+    decision.mutations,
+    (storedKey) => reads[indexOfKey(storedKey)],
+  );
+  return failure ?? toDoneOutcome(decision);
 }
 
 /** A placeholder value for a key with siblings. */
-const several = heldOf({ value: new Uint8Array(0), contentType: '', expiresAtMs: 0, dot: noDot });
+const siblingsPlaceholder = createCurrentValue({
+  value: new Uint8Array(0),
+  contentType: '',
+  expiresAtMs: 0,
+  dot: noDot,
+});
 
-const notTouched = {
+const touchRefusal = {
   kind: 'refused',
   code: 'NOT_SUPPORTED',
   message: 'this key is active-active, and active-active keys cannot hold large collections',
 } as const;
 
 function readEach(
-  { node, gathering }: Store,
-  work: Work<unknown>,
+  { node, batcher }: NodeAccess,
+  operation: Operation<unknown>,
   keys: readonly Uint8Array[],
 ): Promise<readonly ReadOutcome[]> {
-  const { client, options } = work;
+  const { client, options } = operation;
   const reads = new Array<ReadOutcome>(keys.length);
-  let missing = keys.length;
+  let remaining = keys.length;
   return new Promise((resolve, onThrown) => {
-    for (const [at, key] of keys.entries()) {
-      const read = readFor(node.partitioner, { key, client, ...options }, (outcome) => {
-        reads[at] = work.onRead?.(outcome) ?? outcome;
-        if (--missing === 0) resolve(reads);
+    for (const [index, key] of keys.entries()) {
+      const read = createRead(node.partitioner, { key, client, ...options }, (outcome) => {
+        reads[index] = operation.onRead?.(outcome) ?? outcome;
+        if (--remaining === 0) resolve(reads);
       });
-      gathering.read(Object.assign(read, { onThrown }));
+      batcher.read(Object.assign(read, { onThrown }));
     }
   });
 }
 
 /**
- * Applies changes as quorum writes. Resolves to the most severe failure, or undefined if all succeed. `readOf` returns the earlier read of
+ * Applies changes as quorum writes. Resolves to the most severe failure, or undefined if all succeed. `findRead` returns the earlier read of
  * a key.
  */
 function writeEach(
-  { node, gathering }: Store,
-  work: Work<unknown>,
-  changes: readonly KeyChange[],
-  readOf: (key: Uint8Array) => ReadOutcome | undefined,
-): Promise<ChangeOutcome<never> | undefined> {
-  let missing = changes.length;
-  let failure: ChangeOutcome<never> | undefined;
+  { node, batcher }: NodeAccess,
+  operation: Operation<unknown>,
+  changes: readonly KeyMutation[],
+  findRead: (key: Uint8Array) => ReadOutcome | undefined,
+): Promise<UpdateOutcome<never> | undefined> {
+  let remaining = changes.length;
+  let failure: UpdateOutcome<never> | undefined;
   return new Promise((resolve) => {
     // The write had already been passed to the node when the exception was thrown, so its outcome is unknown.
     const onThrown = (error: unknown): void =>
       resolve({ kind: 'unknown', ...toRefusal(error), attempts: [] });
-    for (const [at, changed] of changes.entries()) {
+    for (const [index, keyChange] of changes.entries()) {
       const onOutcome = (outcome: WriteOutcome): void => {
-        work.onWritten?.(outcome, at);
+        operation.onWritten?.(outcome, index);
         if (outcome.kind === 'unknown' && failure?.kind !== 'unknown') failure = { ...outcome, attempts: [] };
         if (outcome.kind === 'refused') failure ??= outcome;
-        if (--missing === 0) resolve(failure);
+        if (--remaining === 0) resolve(failure);
       };
-      const write = plainWriteOf(node.partitioner, work, changed, readOf(changed.key), onOutcome);
-      gathering.write(Object.assign(write, { onThrown }));
+      const write = createPlainWrite(
+        node.partitioner,
+        operation,
+        keyChange,
+        findRead(keyChange.key),
+        onOutcome,
+      );
+      batcher.write(Object.assign(write, { onThrown }));
     }
   });
 }
 
-function plainWriteOf(
+function createPlainWrite(
   partitioner: Partitioner,
-  { client, options }: Work<unknown>,
-  { key, change }: KeyChange,
+  { client, options }: Operation<unknown>,
+  { key, mutation }: KeyMutation,
   read: ReadOutcome | undefined,
   onOutcome: (outcome: WriteOutcome) => void,
 ): WriteRequest {
   // The context makes the write supersede the version that was read, even if the clocks are skewed.
   const context = options?.context ?? (read && newestVersionOf(read)?.dot);
-  if (change.kind === 'delete') return deleteFor(partitioner, { key, client, context }, onOutcome);
+  if (mutation.kind === 'delete') return createDelete(partitioner, { key, client, context }, onOutcome);
   // Only a `touch` writes a value after a read, and it rewrites the value that it read.
   const version = read?.kind === 'found' ? read.version : undefined;
-  const content = version ?? change;
-  assert('value' in content && change.kind !== 'keep', 'expected an inline value in a plain write');
-  const [{ value, contentType }, { expiresAtMs }, writtenAs] = [content, change, version?.dot];
-  return writeFor(
+  const content = version ?? mutation;
+  assert('value' in content && mutation.kind !== 'keep', 'expected an inline value in a plain write');
+  const [{ value, contentType }, { expiresAtMs }, writtenAs] = [content, mutation, version?.dot];
+  return createWrite(
     partitioner,
     { key, client, context, value, contentType, expiresAtMs, writtenAs },
     onOutcome,
   );
 }
 
-function done<Answer>({ answer }: DecisionOnKeys<Answer>): ChangeOutcome<Answer> {
-  return { kind: 'done', answer, dot: undefined, acknowledged: 0, required: 0 };
+function toDoneOutcome<Result>({ result }: MultiKeyDecision<Result>): UpdateOutcome<Result> {
+  return { kind: 'done', result, dot: undefined, acknowledged: 0, required: 0 };
 }
 
 /**
  * Returns the current time for an operation that runs without consensus: this node's wall clock. For reads, `latestMs` comes from the
  * node's time bounds, so that a read reports the same TTL as an atomic update would.
  */
-function timeWithoutRound({ node, wallNow }: Store, way: Way): TimeBounds {
+function getLocalTime({ node, wallNow }: NodeAccess, mode: AccessMode): TimeBounds {
   const time = exactTime(wallNow());
-  if (way !== 'read' && way !== 'plain read') return time;
+  if (mode !== 'read' && mode !== 'plain read') return time;
   const { nowMs, latestMs } = node.timeBounds();
   return latestMs === nowMs || latestMs === Infinity
     ? time
@@ -263,11 +302,11 @@ function timeWithoutRound({ node, wallNow }: Store, way: Way): TimeBounds {
  * Runs `decide` on the values that were read, yielding between time slices. Resolves to undefined if a page of a large collection cannot be
  * fetched. Throws if the request has no memory for the pages.
  */
-async function decided<Answer>(
-  store: Store,
-  { decide, way, options }: Work<Answer>,
-  { held, pages }: { readonly held: HeldKeys; readonly pages: LoadedPages | undefined },
-): Promise<DecisionOnKeys<Answer> | undefined> {
+async function runDecide<Result>(
+  access: NodeAccess,
+  { decide, mode, options }: Operation<Result>,
+  { stored, pages }: { readonly stored: KeyValues; readonly pages: LoadedPages | undefined },
+): Promise<MultiKeyDecision<Result> | undefined> {
   let loads = 0;
   const load = (): Promise<boolean> => {
     const refusal = options?.memory?.admit('pages', pages?.bytes ?? 0);
@@ -275,19 +314,19 @@ async function decided<Answer>(
     loads++;
     return pages?.load() ?? Promise.resolve(false);
   };
-  const loaded = pages && new PagesBehind(() => pages.isLacking, load);
+  const loader = pages && new PagesBehind(() => pages.isLacking, load);
   const run = (): ReturnType<typeof decide> => {
     // Newly loaded pages may be from another point in time. Changing the version after each load makes a long-running `decide` restart.
     const version = String(loads);
-    const now = Object.assign((key: Uint8Array) => held(key), {
-      keysAfter: held.keysAfter,
-      versionOf: () => version,
+    const versionedKeys = Object.assign((key: Uint8Array) => stored(key), {
+      keysAfter: stored.keysAfter,
+      fingerprint: () => version,
     });
-    return decide(now, timeWithoutRound(store, way));
+    return decide(versionedKeys, getLocalTime(access, mode));
   };
   for (;;) {
-    const result = (await withPages(loaded, run))?.result;
+    const result = (await withPages(loader, run))?.result;
     if (result !== 'unfinished') return result;
-    await (store.nextSlice?.() ?? new Promise<void>((resolve) => store.after(0, resolve)));
+    await (access.nextSlice?.() ?? new Promise<void>((resolve) => access.after(0, resolve)));
   }
 }

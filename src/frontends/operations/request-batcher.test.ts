@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { readFor, writeFor } from '../../replica/requests/api/client-request.ts';
-import { RequestGathering } from './request-batcher.ts';
+import { createRead, createWrite } from '../../replica/requests/api/client-request.ts';
+import { RequestBatcher } from './request-batcher.ts';
 import { murmur3 } from '../../core/ring/partitioner.ts';
 
 test('all requests of a tick are passed in one batch, and the node then flushes at once', async () => {
   const calls: string[] = [];
-  const gathering = new RequestGathering(
+  const gathering = new RequestBatcher(
     {
       put: (writes) => void calls.push(`put ${writes.length}`),
       get: (reads) => void calls.push(`get ${reads.length}`),
@@ -20,9 +20,9 @@ test('all requests of a tick are passed in one batch, and the node then flushes 
   );
   const key = new TextEncoder().encode('key');
   const onThrown = (error: unknown): void => assert.fail(String(error));
-  gathering.read({ ...readFor(murmur3, { key }, () => {}), onThrown });
-  gathering.write({ ...writeFor(murmur3, { key, value: key }, () => {}), onThrown });
-  gathering.read({ ...readFor(murmur3, { key }, () => {}), onThrown });
+  gathering.read({ ...createRead(murmur3, { key }, () => {}), onThrown });
+  gathering.write({ ...createWrite(murmur3, { key, value: key }, () => {}), onThrown });
+  gathering.read({ ...createRead(murmur3, { key }, () => {}), onThrown });
   assert.deepEqual(calls, []);
   await new Promise((resolve) => setImmediate(resolve));
   assert.deepEqual(calls, ['begin', 'put 1', 'get 2', 'flush']);

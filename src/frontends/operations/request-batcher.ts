@@ -9,7 +9,7 @@ import { limits } from '../../core/limits.ts';
 import type { Partitioner } from '../../core/ring/partitioner.ts';
 import type { KeyValueApi } from '../../replica/node-api.ts';
 import {
-  readFor,
+  createRead,
   type KeyRequest,
   type ReadRequest,
   type WriteRequest,
@@ -19,34 +19,34 @@ import type { ReadOutcome } from '../../replica/requests/api/request-outcomes.ts
 /** Cached in a constant for speed: `limits` has so many fields that one property lookup takes as long as the rest of the `read` method. */
 const { keysAtOnceMax } = limits;
 
-interface Gathered {
+interface BatchedRequest {
   /** Called if the node threw an exception. The outcome of a write is then unknown. Does nothing if the request has already completed. */
   onThrown(error: unknown): void;
 }
 
-export type GatheredRead = ReadRequest & Gathered;
-export type GatheredWrite = WriteRequest & Gathered;
+export type BatchedRead = ReadRequest & BatchedRequest;
+export type BatchedWrite = WriteRequest & BatchedRequest;
 
-export class RequestGathering {
+export class RequestBatcher {
   readonly #requests: KeyValueApi['requests'];
   readonly #partitioner: Partitioner;
-  readonly #atEndOfTurn: (send: () => void) => unknown;
-  readonly #reads: GatheredRead[] = [];
-  readonly #writes: GatheredWrite[] = [];
-  #isDue = false;
+  readonly #scheduleFlush: (send: () => void) => unknown;
+  readonly #reads: BatchedRead[] = [];
+  readonly #writes: BatchedWrite[] = [];
+  #isScheduled = false;
 
   constructor(
     requests: KeyValueApi['requests'],
     partitioner: Partitioner,
-    atEndOfTurn: (send: () => void) => unknown = setImmediate,
+    scheduleFlush: (send: () => void) => unknown = setImmediate,
   ) {
     this.#requests = requests;
     this.#partitioner = partitioner;
-    this.#atEndOfTurn = atEndOfTurn;
+    this.#scheduleFlush = scheduleFlush;
   }
 
   /** Queues a read until the end of this tick, or until the batch is large enough to fill an RPC. */
-  read(read: GatheredRead): void {
+  read(read: BatchedRead): void {
     if (this.#reads.push(read) >= keysAtOnceMax) this.#sendReads();
     else this.#sendLater();
   }
@@ -54,21 +54,21 @@ export class RequestGathering {
   /** Promise-based variant of `read`. */
   get(request: KeyRequest): Promise<ReadOutcome> {
     return new Promise((onOutcome, onThrown) =>
-      this.read(Object.assign(readFor(this.#partitioner, request, onOutcome), { onThrown })),
+      this.read(Object.assign(createRead(this.#partitioner, request, onOutcome), { onThrown })),
     );
   }
 
   /** Queues a write, like `read`. */
-  write(write: GatheredWrite): void {
+  write(write: BatchedWrite): void {
     if (this.#writes.push(write) >= keysAtOnceMax) this.#sendWrites();
     else this.#sendLater();
   }
 
   #sendLater(): void {
-    if (this.#isDue) return;
-    this.#isDue = true;
-    this.#atEndOfTurn(() => {
-      this.#isDue = false;
+    if (this.#isScheduled) return;
+    this.#isScheduled = true;
+    this.#scheduleFlush(() => {
+      this.#isScheduled = false;
       this.#requests.flushAfter(this.#send);
     });
   }
@@ -79,15 +79,18 @@ export class RequestGathering {
   };
 
   #sendReads(): void {
-    passOn(this.#reads.splice(0), (reads) => this.#requests.get(reads));
+    sendBatch(this.#reads.splice(0), (reads) => this.#requests.get(reads));
   }
 
   #sendWrites(): void {
-    passOn(this.#writes.splice(0), (writes) => this.#requests.put(writes));
+    sendBatch(this.#writes.splice(0), (writes) => this.#requests.put(writes));
   }
 }
 
-function passOn<Request extends Gathered>(requests: Request[], send: (requests: Request[]) => void): void {
+function sendBatch<Request extends BatchedRequest>(
+  requests: Request[],
+  send: (requests: Request[]) => void,
+): void {
   try {
     if (requests.length > 0) send(requests);
   } catch (error) {

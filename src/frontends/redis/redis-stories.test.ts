@@ -18,7 +18,7 @@ import path from 'node:path';
 import { test, type TestContext } from 'node:test';
 import { tooFewAnswered } from '../../../test/support/frontends/memory-node.ts';
 import type { WriteOutcome } from '../../replica/requests/api/request-outcomes.ts';
-import { treesFromBytes } from '../../replica/pages/tree-pages.ts';
+import { treeThresholdBytes } from '../../replica/pages/tree-pages.ts';
 import { parseStory, renderStory } from '../../sim/stories/story-script.ts';
 import { splitInlineArguments } from './protocol/inline-arguments.ts';
 import {
@@ -77,7 +77,7 @@ async function playRedisStory(test: TestContext, text: string): Promise<string> 
       { prefix: 'profile/', redis: 'newest' },
     ],
   });
-  harness.node.treesFromBytes = treesFromBytes;
+  harness.node.treeThresholdBytes = treeThresholdBytes;
   const client = await harness.connect();
   const lines = parseStory(text);
   const outputs: string[][] = [];

@@ -17,7 +17,7 @@ import type { Span } from '../../ports/tracing.ts';
 import { isAllowed, type Access } from '../access/access.ts';
 import type { Permission } from '../access/permission.ts';
 import type { User, Users } from '../access/users.ts';
-import type { Store } from '../operations/execute-operation.ts';
+import type { NodeAccess } from '../operations/execute-operation.ts';
 import type { ReplyBudget } from '../memory/reply-budget.ts';
 import type { NodeApi } from '../../replica/node-api.ts';
 import type { ReadOutcome } from '../../replica/requests/api/request-outcomes.ts';
@@ -47,7 +47,7 @@ import type { Want } from './blocking/take-request.ts';
  * The server state that commands can access, scoped to one database. Plain reads and writes through this view return or store one value per
  * key, even for keys with siblings.
  */
-export interface ServerView extends Store, KeyFollowers {
+export interface ServerView extends NodeAccess, KeyFollowers {
   readonly database: Database;
   /** The views of all databases. */
   readonly databases: { at(index: number): ServerView | undefined };
@@ -309,7 +309,7 @@ export class Session implements WaitingClient {
 
   /** Whether a key is active-active: each region writes it independently. */
   isFree(key: Buffer): boolean {
-    return this.node.isFree(this.storedKeyOf(key));
+    return this.node.isActiveActive(this.storedKeyOf(key));
   }
 
   /** The stored name of a key in the client's database. User permissions apply to this name. */

@@ -54,17 +54,17 @@ export function decodeValue(stored: StoredValue): KeyValue {
 }
 
 /**
- * Converts a value to its stored form. A collection larger than `treesFromBytes` is stored as B+trees. If `treesFromBytes` is omitted, a
+ * Converts a value to its stored form. A collection larger than `treeThresholdBytes` is stored as B+trees. If `treeThresholdBytes` is omitted, a
  * collection that exceeds the size limit causes `VALUE_TOO_LARGE`.
  */
-export function storedOf(value: KeyValue, treesFromBytes = Infinity): StoredValue | LaterTrees {
+export function storedOf(value: KeyValue, treeThresholdBytes = Infinity): StoredValue | LaterTrees {
   if (value.kind === 'string') return encodeValue(value);
-  // `treesFromBytes` is Infinity as long as any node may be running an older release. Such a node would mistake a stream for a string.
-  if (value.kind === 'stream' && treesFromBytes === Infinity) throw tooEarly();
-  // Each element takes at least one byte, so skip encoding if the element count alone exceeds `treesFromBytes`.
-  if (!value.isLong && value.size <= treesFromBytes) {
-    const stored = encodeCollection(value, treesFromBytes === Infinity ? undefined : Infinity);
-    if (stored.value.length <= treesFromBytes) return stored;
+  // `treeThresholdBytes` is Infinity as long as any node may be running an older release. Such a node would mistake a stream for a string.
+  if (value.kind === 'stream' && treeThresholdBytes === Infinity) throw tooEarly();
+  // Each element takes at least one byte, so skip encoding if the element count alone exceeds `treeThresholdBytes`.
+  if (!value.isLong && value.size <= treeThresholdBytes) {
+    const stored = encodeCollection(value, treeThresholdBytes === Infinity ? undefined : Infinity);
+    if (stored.value.length <= treeThresholdBytes) return stored;
   }
   return new LaterTrees(value);
 }

@@ -12,7 +12,7 @@ const names = Array.from({ length: 600 }, (_, at) => `"],"last_id":${at}`.padEnd
 
 test('a collection that is converted part by part waits for memory, and equals one that is converted whole', async (context) => {
   const [node, replyBudget] = [new MemoryNode(), budgetOf(4 << 20)];
-  node.treesFromBytes = 4_096;
+  node.treeThresholdBytes = 4_096;
   const redis = await startRedisHarness(context, { node, replyBudget });
   const http = await startHarness(context, { node, replyBudget, redis: redis.frontend.byHttp });
   const client = await redis.connect();

@@ -73,9 +73,9 @@ test('an old key that is read is not evicted', () =>
   playOnStage({ caches: [{ prefix: '', bytes: 50_000 }] }, async (stage) => {
     const { world } = stage;
     await stage.node(1).put({ key: bytes('used'), value });
-    const counted = await stage.node(2).change({
+    const counted = await stage.node(2).update({
       key: bytes('counter'),
-      decide: () => ({ change: { kind: 'put', value: bytes('1') }, answer: 1 }),
+      decide: () => ({ mutation: { kind: 'put', value: bytes('1') }, result: 1 }),
     });
     assert.equal(counted.kind, 'done');
     for (let round = 0; round < 8; round++) {

@@ -58,7 +58,7 @@ for (const nodes of [3, 5, 9]) {
         await stage.world.sleep(at * 100);
         const deleted = await stage
           .node(2)
-          .change({ key, decide: () => ({ change: { kind: 'delete' }, answer: 0 }) });
+          .update({ key, decide: () => ({ mutation: { kind: 'delete' }, result: 0 }) });
         assert.equal(deleted.kind, 'done');
       }
       await stage.world.sleep(5 * second);
@@ -123,12 +123,12 @@ for (const [path, isLatest] of [
       // Otherwise its trimmer would learn the cutoff within a second.
       await c.caches?.stop();
       await key.split([b]);
-      const outcome = await apiOf(c).change({
+      const outcome = await apiOf(c).update({
         key: key.key,
         isLatest,
-        decide: (held) => ({ change: set('new')(), answer: held !== undefined }),
+        decide: (held) => ({ mutation: set('new')(), result: held !== undefined }),
       });
-      assert.deepEqual(outcome.kind === 'done' && outcome.answer, false);
+      assert.deepEqual(outcome.kind === 'done' && outcome.result, false);
     }));
 }
 
@@ -169,10 +169,10 @@ for (const isKnown of [true, false]) {
       for (const node of stage.nodes) await node.caches?.stop();
       await evict([a]);
       await key.split([a, b], [c]);
-      const outcome = await apiOf(isKnown ? a : b).changeTogether({
+      const outcome = await apiOf(isKnown ? a : b).updateKeys({
         key: other,
         keys: [key.key],
-        decide: (held) => ({ changes: [{ key: other, change: set('new')() }], answer: held(key.key) }),
+        decide: (held) => ({ mutations: [{ key: other, mutation: set('new')() }], result: held(key.key) }),
       });
       assert.equal(outcome.kind, 'done');
       await stage.world.sleep(second);

@@ -16,12 +16,12 @@ test('a renewal loses to a write that its reader did not see', () =>
     await stage.world.sleep(60 * second);
     const used = new UsedKeys({
       node: {
-        isCrowded: false,
+        isSaturated: false,
         groupOf: () => undefined,
         // Another client writes after the read.
-        change: async (request) => {
+        update: async (request) => {
           await stage.node(2).put({ key, value: bytes('new') });
-          return await node.change(request);
+          return await node.update(request);
         },
       },
       trimmer: { hasOldValues: true, oldBefore: () => node.wallNow() },
@@ -39,15 +39,15 @@ test('a key counts as used when an update only reads it, and when an atomic read
     for (let round = 0; round < 60; round++) {
       await node(1).put({ key: bytes(`other ${round}`), value: new Uint8Array(1_000) });
       await world.sleep(second);
-      const read = await node(2).readTogether({ key: first });
-      assert.ok(read.kind === 'read' && read.held(first) !== undefined, `${round}`);
+      const read = await node(2).readSnapshot({ key: first });
+      assert.ok(read.kind === 'read' && read.stored(first) !== undefined, `${round}`);
       let isHeld = false;
-      await node(3).changeTogether({
+      await node(3).updateKeys({
         key: second_,
         decide: (held) => {
           // Redis commands look a key up once, and reuse the value in later runs.
           isHeld ||= held(second_) !== undefined;
-          return { changes: [], answer: undefined };
+          return { mutations: [], result: undefined };
         },
       });
       assert.ok(isHeld, `${round}`);

@@ -16,11 +16,11 @@ import { copyOf, keyOf, keyText, type KeyBytes } from '../../core/record/key-byt
 import type { Observer } from '../../ports/observer.ts';
 import type { UsedKeysListener } from '../pubsub/key-notifications.ts';
 import type { NodeApi } from '../node-api.ts';
-import { changeTo } from '../requests/api/update-request.ts';
+import { toPutMutation } from '../requests/api/update-request.ts';
 import type { CacheTrimmer } from './cache-trimmer.ts';
 
 export interface UsedKeysOptions {
-  readonly node: Pick<NodeApi, 'change' | 'groupOf' | 'isCrowded'>;
+  readonly node: Pick<NodeApi, 'update' | 'groupOf' | 'isSaturated'>;
   readonly trimmer: Pick<CacheTrimmer, 'oldBefore' | 'hasOldValues'>;
   readonly observer: Observer;
 }
@@ -47,7 +47,7 @@ export class UsedKeys implements UsedKeysListener {
   onUse(key: KeyBytes, dot: Dot): void {
     const { node, trimmer } = this.#options;
     if (dot.wallMs >= trimmer.oldBefore(key)) return;
-    if (node.isCrowded || this.#underWay.size >= underWayMax) return;
+    if (node.isSaturated || this.#underWay.size >= underWayMax) return;
     const name = keyText(key);
     if (this.#underWay.has(name)) return;
     this.#underWay.add(name);
@@ -61,17 +61,17 @@ export class UsedKeys implements UsedKeysListener {
     // A key group stores several keys in one record. Rewriting that record would not advance the key's own version id. So a key in a group
     // is renewed by setting it to its current value.
     const isInGroup = node.groupOf(key) !== undefined;
-    const outcome = await node.change({
+    const outcome = await node.update({
       key,
       isRewrite: !isInGroup,
       decide: (held) => {
         const isUsed = held?.isVersion(dot) === true;
         return {
-          change: isUsed && isInGroup ? changeTo(held, writtenTime(held.dot)) : { kind: 'keep' },
-          answer: isUsed,
+          mutation: isUsed && isInGroup ? toPutMutation(held, writtenTime(held.dot)) : { kind: 'keep' },
+          result: isUsed,
         };
       },
     });
-    observer.count(outcome.kind === 'done' && outcome.answer ? 'caches.kept' : 'caches.not-kept');
+    observer.count(outcome.kind === 'done' && outcome.result ? 'caches.kept' : 'caches.not-kept');
   }
 }

@@ -23,16 +23,16 @@ import { sleep } from '../../ports/clock.ts';
 import type { TreePages } from '../pages/tree-pages.ts';
 import { notMeasured } from '../requests/admission/admission-gate.ts';
 import {
-  changeOfWrite,
-  changeTo,
-  ofOneKey,
-  type Change,
-  type ChangeOutcome,
-  type ChangeTogetherRequest,
+  writeToMutation,
+  toPutMutation,
+  toMultiKeyRequest,
+  type Mutation,
+  type UpdateOutcome,
+  type MultiKeyUpdateRequest,
   type Decision,
-  type DecisionOnKeys,
+  type MultiKeyDecision,
 } from '../requests/api/update-request.ts';
-import { readFor, readOnce, type ReadRequest, type WriteRequest } from '../requests/api/client-request.ts';
+import { createRead, readOnce, type ReadRequest, type WriteRequest } from '../requests/api/client-request.ts';
 import type { Consensus, NodeContext } from '../node-context.ts';
 import type { Coordinator } from '../requests/coordinator/coordinator.ts';
 import {
@@ -74,7 +74,7 @@ export class AtomicUpdates implements Consensus {
   readonly #ledgers = new TransactionLedgers({
     nodeContext: () => this.#nodeContext,
     replicaSetOf: this.#replicaSetOf,
-    update: (key, decide, graceMs) => this.#propose(ofOneKey({ key, decide, graceMs }), 'ledger'),
+    update: (key, decide, graceMs) => this.#propose(toMultiKeyRequest({ key, decide, graceMs }), 'ledger'),
     replaceIntent: (key) => this.#replaceIntent(key),
   });
   /** The reads that Paxos rounds have requested in this event-loop tick. They are sent as one batch. */
@@ -124,7 +124,7 @@ export class AtomicUpdates implements Consensus {
   }
 
   /** Runs a client's atomic update. Updating several records requires a compatibility level that supports transactions. Never rejects. */
-  update<Result>(request: ChangeTogetherRequest<Result>): Promise<ChangeOutcome<Result>> {
+  update<Result>(request: MultiKeyUpdateRequest<Result>): Promise<UpdateOutcome<Result>> {
     const { config, clock, nodeClock } = this.#nodeContext;
     const { client, timeoutMs = config.timing.requestTimeoutMs } = request;
     const startedAtMs = clock.monotonicNow();
@@ -139,11 +139,11 @@ export class AtomicUpdates implements Consensus {
   }
 
   async #awaitAdmission<Result>(
-    request: ChangeTogetherRequest<Result>,
+    request: MultiKeyUpdateRequest<Result>,
     admission: Promise<Refusal | undefined>,
     startedAtMs: number,
     timeoutMs: number,
-  ): Promise<ChangeOutcome<Result>> {
+  ): Promise<UpdateOutcome<Result>> {
     const refusal = await admission;
     const waitedMs = this.#nodeContext.clock.monotonicNow() - startedAtMs;
     const remainingMs = Math.max((1 - admissionWaitFraction) * timeoutMs, timeoutMs - waitedMs);
@@ -151,11 +151,11 @@ export class AtomicUpdates implements Consensus {
   }
 
   #onAdmission<Result>(
-    request: ChangeTogetherRequest<Result>,
+    request: MultiKeyUpdateRequest<Result>,
     refusal: Refusal | undefined,
     startedAtMs: number,
     timeoutMs: number,
-  ): Promise<ChangeOutcome<Result>> {
+  ): Promise<UpdateOutcome<Result>> {
     return new Promise((resolve) => {
       if (refusal !== undefined) return resolve(this.#measure({ kind: 'refused', ...refusal }, startedAtMs));
       this.#enqueue(request, 'request', timeoutMs, (outcome) => {
@@ -165,7 +165,7 @@ export class AtomicUpdates implements Consensus {
     });
   }
 
-  #measure<Result>(outcome: ChangeOutcome<Result>, startedAtMs: number): ChangeOutcome<Result> {
+  #measure<Result>(outcome: UpdateOutcome<Result>, startedAtMs: number): UpdateOutcome<Result> {
     const { clock, observer } = this.#nodeContext;
     this.#coordinator.durations.forUpdate(outcome).add(clock.monotonicNow() - startedAtMs);
     if ('code' in outcome && outcome.code === 'QUORUM_NOT_MET') observer.count('changes.unavailable');
@@ -196,13 +196,13 @@ export class AtomicUpdates implements Consensus {
     const { groupKeys } = this.#nodeContext;
     const { value, contentType, expiresAtMs } = extractPlainWrite(write);
     const { tombstone = false, options } = write;
-    const mutation = changeOfWrite({ value, contentType, expiresAtMs, tombstone, options });
+    const mutation = writeToMutation({ value, contentType, expiresAtMs, tombstone, options });
     const decide = (): Decision<undefined> => {
       if (groupKeys.has(write)) throw new StoreError('BAD_REQUEST', 'the key now belongs to a key group');
-      return { change: mutation, answer: undefined };
+      return { mutation, result: undefined };
     };
     const client = { isGone: false, waitsUntilMs: write.client?.waitsUntilMs, span: write.span };
-    const request = ofOneKey({
+    const request = toMultiKeyRequest({
       key: copyOf(keyOf(write)),
       decide,
       retryOf: earlierAttempt && [earlierAttempt],
@@ -252,7 +252,7 @@ export class AtomicUpdates implements Consensus {
   ): Promise<StoredRecord | undefined> {
     if (!this.#homes.isAgreedHere(key)) return undefined;
     const chosen = new Promise<StoredRecord | undefined>((resolve) => {
-      const onOutcome = ({ kind }: ChangeOutcome<unknown>, written?: StoredRecord): void =>
+      const onOutcome = ({ kind }: UpdateOutcome<unknown>, written?: StoredRecord): void =>
         resolve(kind === 'done' ? written : undefined);
       const request = { key: keyOf(key), decide: decideNoChange };
       this.#queues.add(
@@ -289,22 +289,22 @@ export class AtomicUpdates implements Consensus {
     const base = read.record;
     const fate = decideFailoverOutcome(record, base, failover);
     if (fate === 'superseded') return 'settled';
-    const change =
+    const mutation =
       fate === 'override' ? noChange : createAdoption(record, pages.pagesOf(record), clock.wallNow());
-    const decide: ChangeTogetherRequest<boolean>['decide'] = (getValue) => {
+    const decide: MultiKeyUpdateRequest<boolean>['decide'] = (getValue) => {
       const written = getValue.writeTimesOf?.(key)?.written ?? noDot;
       const isSame =
         base === undefined
           ? getValue(key) === undefined && written.wallMs <= failover.sinceMs
           : compareTimes(written, lastWriteTime(base)) === 0;
-      return { changes: isSame ? [{ key, change }] : [], answer: isSame };
+      return { mutations: isSame ? [{ key, mutation }] : [], result: isSame };
     };
     const outcome = await this.#propose({ key, decide }, 'settling');
     // A value above this region's size limit can never be adopted, and must not hold up the reconciliation of the other keys.
     if (outcome.kind === 'refused' && outcome.code === 'VALUE_TOO_LARGE') return 'settled';
     if (outcome.kind !== 'done') return 'failed';
-    if (outcome.answer) observer.count('regions.adopted');
-    return outcome.answer ? 'settled' : 'changed';
+    if (outcome.result) observer.count('regions.adopted');
+    return outcome.result ? 'settled' : 'changed';
   }
 
   /**
@@ -320,21 +320,21 @@ export class AtomicUpdates implements Consensus {
   }
 
   #propose<Result>(
-    request: ChangeTogetherRequest<Result>,
+    request: MultiKeyUpdateRequest<Result>,
     purpose: Purpose,
     timeoutMs = this.#nodeContext.config.timing.requestTimeoutMs,
-  ): Promise<ChangeOutcome<Result>> {
+  ): Promise<UpdateOutcome<Result>> {
     return new Promise((resolve) => this.#enqueue(request, purpose, timeoutMs, resolve));
   }
 
   #enqueue<Result>(
-    request: ChangeTogetherRequest<Result>,
+    request: MultiKeyUpdateRequest<Result>,
     purpose: Purpose,
     timeoutMs: number,
-    callback: (outcome: ChangeOutcome<Result>) => void,
+    callback: (outcome: UpdateOutcome<Result>) => void,
   ): void {
     // The cast is safe because the outcome carries the result of `decide`, which has type `Result`.
-    const onOutcome = callback as (outcome: ChangeOutcome<unknown>) => void;
+    const onOutcome = callback as (outcome: UpdateOutcome<unknown>) => void;
     this.#queues.add(new PendingUpdate({ request, purpose, timeoutMs, onOutcome }, this.#updateContext));
   }
 
@@ -345,7 +345,7 @@ export class AtomicUpdates implements Consensus {
     if (this.#reads.length === 0) void Promise.resolve().then(() => this.#coordinator.flushAfter(send));
     return new Promise((resolve) =>
       this.#reads.push(
-        readFor(this.#nodeContext.partitioner, { key, ...majorityRead(config).options }, resolve),
+        createRead(this.#nodeContext.partitioner, { key, ...majorityRead(config).options }, resolve),
       ),
     );
   }
@@ -357,20 +357,20 @@ export class AtomicUpdates implements Consensus {
   }
 }
 
-function decideNoChange(): DecisionOnKeys<undefined> {
-  return { changes: [], answer: undefined };
+function decideNoChange(): MultiKeyDecision<undefined> {
+  return { mutations: [], result: undefined };
 }
 
-const noChange: Change = { kind: 'keep' };
+const noChange: Mutation = { kind: 'keep' };
 
 /** Each replica of the key may be adopting at the same time. After this many tries, anti-entropy fetches the version again. */
 const adoptionAttemptsMax = 3;
 
-/** Returns the `Change` that sets a key to the value of another region's record. A large collection keeps its B+tree. */
-function createAdoption(record: StoredRecord, pages: TreePages | undefined, nowMs: number): Change {
+/** Returns the `Mutation` that sets a key to the value of another region's record. A large collection keeps its B+tree. */
+function createAdoption(record: StoredRecord, pages: TreePages | undefined, nowMs: number): Mutation {
   const [value, written] = [toCurrentValue(record, nowMs, pages), lastWriteTime(record)];
   if (value === undefined) return { kind: 'delete', written };
-  const change = changeTo(value, written);
+  const change = toPutMutation(value, written);
   return change.kind === 'put-trees' ? { ...change, createdBy: pages?.value.began } : change;
 }
 

@@ -9,7 +9,7 @@ import { murmurHash } from '../../core/ring/token.ts';
 import { murmur3 } from '../../core/ring/partitioner.ts';
 import type { NodeApi } from '../node-api.ts';
 import { getPreferenceList } from '../node-context.ts';
-import type { ChangeOutcome, Decision, HeldValue } from '../requests/api/update-request.ts';
+import type { UpdateOutcome, Decision, CurrentValue } from '../requests/api/update-request.ts';
 import { newMember } from '../../../test/support/replica/members-stage.ts';
 import {
   keyOf,
@@ -21,23 +21,23 @@ import {
 
 const key = keyOf(1);
 const bytes = (text: string): Uint8Array => new TextEncoder().encode(text);
-const textOf = (held: HeldValue | undefined): string | undefined =>
+const textOf = (held: CurrentValue | undefined): string | undefined =>
   held === undefined ? undefined : new TextDecoder().decode(held.value);
 
-function increment(node: NodeApi): Promise<ChangeOutcome<number>> {
-  const decide = (held: HeldValue | undefined): Decision<number> => {
+function increment(node: NodeApi): Promise<UpdateOutcome<number>> {
+  const decide = (held: CurrentValue | undefined): Decision<number> => {
     const next = Number(textOf(held) ?? 0) + 1;
-    return { change: { kind: 'put', value: bytes(String(next)) }, answer: next };
+    return { mutation: { kind: 'put', value: bytes(String(next)) }, result: next };
   };
-  return node.change({ key, decide });
+  return node.update({ key, decide });
 }
 
-function setIfAbsent(node: NodeApi, value: string): Promise<ChangeOutcome<boolean>> {
-  const decide = (held: HeldValue | undefined): Decision<boolean> =>
+function setIfAbsent(node: NodeApi, value: string): Promise<UpdateOutcome<boolean>> {
+  const decide = (held: CurrentValue | undefined): Decision<boolean> =>
     held === undefined
-      ? { change: { kind: 'put', value: bytes(value) }, answer: true }
-      : { change: { kind: 'keep' }, answer: false };
-  return node.change({ key, decide });
+      ? { mutation: { kind: 'put', value: bytes(value) }, result: true }
+      : { mutation: { kind: 'keep' }, result: false };
+  return node.update({ key, decide });
 }
 
 async function valueAt(node: NodeApi): Promise<string | undefined> {
@@ -58,7 +58,7 @@ test('concurrent increments through all nodes are all counted, and each gets a d
     const outcomes = await Promise.all(
       Array.from({ length: 60 }, (_, index) => increment(stage.node((index % 3) + 1))),
     );
-    const answers = outcomes.map((outcome) => (outcome.kind === 'done' ? outcome.answer : outcome.kind));
+    const answers = outcomes.map((outcome) => (outcome.kind === 'done' ? outcome.result : outcome.kind));
     assert.deepEqual(new Set(answers), new Set(Array.from({ length: 60 }, (_, index) => index + 1)));
     assert.equal(await valueAt(stage.node(2)), '60');
     await stage.world.sleep(second);
@@ -68,23 +68,23 @@ test('concurrent increments through all nodes are all counted, and each gets a d
 test('few updates of a large value share a round, and none is lost or applied twice', () =>
   playOnStage({}, async (stage) => {
     let [last, inRound, most] = [0, 0, 0];
-    const append = (node: NodeApi): Promise<ChangeOutcome<number>> => {
-      const decide = (held: HeldValue | undefined): Decision<number> => {
+    const append = (node: NodeApi): Promise<UpdateOutcome<number>> => {
+      const decide = (held: CurrentValue | undefined): Decision<number> => {
         const next = (held?.value[0] ?? 0) + 1;
         // A round applies its updates in sequence, and each sees the result of the previous one.
         inRound = next === last + 1 ? inRound + 1 : 1;
         most = Math.max(most, inRound);
         last = next;
         queueMicrotask(() => (last = 0));
-        return { change: { kind: 'put', value: new Uint8Array(90_000).fill(next) }, answer: next };
+        return { mutation: { kind: 'put', value: new Uint8Array(90_000).fill(next) }, result: next };
       };
-      return node.change({ key, decide, timeoutMs: 60_000 });
+      return node.update({ key, decide, timeoutMs: 60_000 });
     };
     assert.equal((await append(stage.node(1))).kind, 'done');
     const outcomes = await Promise.all(
       Array.from({ length: 120 }, (_, index) => append(stage.node((index % 2) + 1))),
     );
-    const answers = outcomes.map((outcome) => (outcome.kind === 'done' ? outcome.answer : outcome.kind));
+    const answers = outcomes.map((outcome) => (outcome.kind === 'done' ? outcome.result : outcome.kind));
     assert.deepEqual(new Set(answers), new Set(Array.from({ length: 120 }, (_, index) => index + 2)));
     assert.ok(most < 50, `${most} changes in one round`);
   }));
@@ -108,14 +108,14 @@ test('exactly one concurrent set-if-absent wins, and a plain write is ordered be
       Array.from({ length: 9 }, (_, index) => setIfAbsent(stage.node((index % 3) + 1), String(index))),
     );
     const winners = outcomes.flatMap((outcome, index) =>
-      outcome.kind === 'done' && outcome.answer ? [String(index)] : [],
+      outcome.kind === 'done' && outcome.result ? [String(index)] : [],
     );
     assert.equal(winners.length, 1);
     assert.equal(await valueAt(stage.node(1)), winners[0]);
     const written = await stage.node(3).put({ key, value: bytes('7') });
     assert.equal(written.kind, 'stored');
     const outcome = await increment(stage.node(2));
-    assert.equal(outcome.kind === 'done' && outcome.answer, 8);
+    assert.equal(outcome.kind === 'done' && outcome.result, 8);
     assert.equal((await stage.node(1).delete({ key })).kind, 'stored');
     assert.equal(await valueAt(stage.node(2)), undefined);
     assert.equal((await setIfAbsent(stage.node(3), 'again')).kind, 'done');
@@ -126,20 +126,20 @@ test('each client gets a version that identifies its value, whatever else was in
   playOnStage({}, async (stage) => {
     const node = stage.node(1);
     const isStill = async (dot: Dot | undefined): Promise<boolean> => {
-      const decide = (held: HeldValue | undefined): Decision<boolean> => {
-        const answer = dot !== undefined && held?.isVersion(dot) === true;
-        return { change: { kind: 'keep' }, answer };
+      const decide = (held: CurrentValue | undefined): Decision<boolean> => {
+        const result = dot !== undefined && held?.isVersion(dot) === true;
+        return { mutation: { kind: 'keep' }, result };
       };
-      const outcome = await node.change({ key, decide });
-      return outcome.kind === 'done' && outcome.answer;
+      const outcome = await node.update({ key, decide });
+      return outcome.kind === 'done' && outcome.result;
     };
     // The first update runs alone, and the rest follow as one batch.
-    const remove = (): Promise<ChangeOutcome<undefined>> =>
-      node.change({ key, decide: () => ({ change: { kind: 'delete' }, answer: undefined }) });
+    const remove = (): Promise<UpdateOutcome<undefined>> =>
+      node.update({ key, decide: () => ({ mutation: { kind: 'delete' }, result: undefined }) });
     const [, ...outcomes] = await Promise.all([remove(), setIfAbsent(node, 'a'), setIfAbsent(node, 'b')]);
     for (const outcome of outcomes) {
       assert.ok(outcome.kind === 'done');
-      assert.ok(await isStill(outcome.dot), outcome.answer ? 'who won' : 'who was told what is there');
+      assert.ok(await isStill(outcome.dot), outcome.result ? 'who won' : 'who was told what is there');
     }
     const [, ...counted] = await Promise.all([remove(), increment(node), increment(node)]);
     const known = counted.map(async (outcome) => outcome.kind === 'done' && (await isStill(outcome.dot)));
@@ -154,7 +154,7 @@ test('updates work with one node down; with two down they are refused, and the e
     await increment(stage.node(1));
     stage.machine(3).crash({ kind: 'killed', unsynced: 'lose' });
     const counted = await increment(stage.node(2));
-    assert.equal(counted.kind === 'done' && counted.answer, 2);
+    assert.equal(counted.kind === 'done' && counted.result, 2);
     stage.machine(2).crash({ kind: 'killed', unsynced: 'lose' });
     await stage.world.sleep(4 * second);
     const alone = await increment(stage.node(1));
@@ -200,7 +200,7 @@ test('a replica that has lost its disk does not vote until it is rebuilt', () =>
     await stage.machine(2).start();
     await stage.world.sleep(20 * second);
     const counted = await increment(stage.node(3));
-    assert.ok(counted.kind === 'done' && counted.answer >= 2);
+    assert.ok(counted.kind === 'done' && counted.result >= 2);
   }));
 
 test('a promise whose proposer has crashed is cleared', () =>
@@ -233,7 +233,7 @@ test('a replica updates its key on the fast path, even after updates by other no
     const counts: unknown[] = [];
     for (const number of [1, 1, 2, 3, 1]) {
       const outcome = await increment(node(number));
-      counts.push(outcome.kind === 'done' && outcome.answer);
+      counts.push(outcome.kind === 'done' && outcome.result);
       await world.sleep(second / 20);
     }
     assert.deepEqual(counts, [4, 5, 6, 7, 8]);
@@ -288,9 +288,9 @@ test('a hint does not acknowledge a plain write that replicas refuse because the
   playOnStage(
     { nodes: 4, quorum: { n: 3, r: 3, w: 1 }, quorumMode: 'sloppy' },
     async ({ node, nodes, world }) => {
-      await node(1).change({
+      await node(1).update({
         key,
-        decide: () => ({ change: { kind: 'put', value: bytes('agreed') }, answer: 0 }),
+        decide: () => ({ mutation: { kind: 'put', value: bytes('agreed') }, result: 0 }),
       });
       const [away, present] = node(1)
         .placementOf(key)

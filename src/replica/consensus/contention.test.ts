@@ -78,8 +78,8 @@ test('a transaction succeeds while nodes that hold none of its keys are down', (
     );
     for (const [at, key] of keys.slice(1).entries()) {
       const both = [key, keys[at] ?? key];
-      const changes = both.map((each) => ({ key: each, change: { kind: 'put', value: hits } as const }));
-      const outcome = await node.changeTogether({ key, keys: both, decide: () => ({ changes, answer: 0 }) });
+      const mutations = both.map((each) => ({ key: each, mutation: { kind: 'put', value: hits } as const }));
+      const outcome = await node.updateKeys({ key, keys: both, decide: () => ({ mutations, result: 0 }) });
       assert.equal(outcome.kind, 'done');
     }
   }));

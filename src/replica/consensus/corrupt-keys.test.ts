@@ -11,22 +11,22 @@ import {
   type Stage,
 } from '../../../test/support/replica/stage-harness-contract.ts';
 import type { NodeApi } from '../node-api.ts';
-import type { Change, HeldValue } from '../requests/api/update-request.ts';
+import type { Mutation, CurrentValue } from '../requests/api/update-request.ts';
 
 const key = keyOf(1);
 const bytes = (text: string): Uint8Array => new TextEncoder().encode(text);
 const textOf = (value: Uint8Array | undefined): string => new TextDecoder().decode(value);
 
 /** Runs an update, and returns its outcome or the code of its refusal. */
-async function change(node: NodeApi, decide: (held: HeldValue | undefined) => Change): Promise<string> {
-  const outcome = await node.change({
+async function change(node: NodeApi, decide: (held: CurrentValue | undefined) => Mutation): Promise<string> {
+  const outcome = await node.update({
     key,
-    decide: (held) => ({ change: decide(held), answer: undefined }),
+    decide: (held) => ({ mutation: decide(held), result: undefined }),
   });
   return outcome.kind === 'refused' ? outcome.code : outcome.kind;
 }
 
-const append = (held: HeldValue | undefined): Change => ({
+const append = (held: CurrentValue | undefined): Mutation => ({
   kind: 'put',
   value: bytes(`${textOf(held?.value)}+`),
 });
@@ -89,17 +89,17 @@ describe('a value that no majority of the replicas can read', () => {
         await world.sleep(2 * second);
         const refused = [
           append,
-          (held: HeldValue | undefined): Change =>
+          (held: CurrentValue | undefined): Mutation =>
             held === undefined ? { kind: 'put', value } : { kind: 'keep' },
-          (held: HeldValue | undefined): Change =>
+          (held: CurrentValue | undefined): Mutation =>
             held === undefined ? { kind: 'keep' } : { kind: 'put', value },
         ];
         for (const decide of refused) assert.equal(await change(node(1), decide), 'RECORD_CORRUPT');
         const retryOf = [{ wallMs: 1, counter: 0, actor: 'n1.x' }];
-        const again = await node(1).change({
+        const again = await node(1).update({
           key,
           retryOf,
-          decide: () => ({ change: { kind: 'delete' }, answer: undefined }),
+          decide: () => ({ mutation: { kind: 'delete' }, result: undefined }),
         });
         assert.deepEqual(again.kind === 'unknown' && again.attempts, retryOf, 'can be asked again');
         assert.match(await replace(), /stored|done/);

@@ -20,7 +20,7 @@ import { expiryHorizonMs } from '../floor/expiry-horizon.ts';
 import type { NodeContext } from '../node-context.ts';
 import { PagesBehind, withPages, type LoadedPages, type TreePages } from '../pages/tree-pages.ts';
 import { replicaLimits } from '../replica-limits.ts';
-import type { HeldValue, KeyChange, KeysToChange } from '../requests/api/update-request.ts';
+import type { CurrentValue, KeyMutation, UpdateInput } from '../requests/api/update-request.ts';
 import {
   validateMutation,
   toRefusal,
@@ -256,7 +256,7 @@ function findEarlierOutcome(update: PendingUpdate, states: KeyStates): Outcome |
     const recordStates = update.records.map((key) => states.get(key));
     const statuses = recordStates.map(({ promised }) => findRetryStatus(attempt, promised, update));
     const [only] = recordStates.length === 1 ? recordStates : [];
-    if (statuses.includes('took-effect')) return { kind: 'repeated', attempt, held: only?.current };
+    if (statuses.includes('took-effect')) return { kind: 'repeated', attempt, stored: only?.current };
     if (statuses.includes('unknown'))
       return only?.promised.isUnreadable === true
         ? update.toFailureOutcome(createUnreadableError())
@@ -318,15 +318,15 @@ function apply(
   if (resultIfAbsent === 'unfinished') return resultIfAbsent;
   const decision = request.decide(values, time, dot);
   if (decision === 'unfinished') return decision;
-  const { changes, answer } = decision;
-  if (resultIfAbsent !== undefined) checkBlind(changes, resultIfAbsent.changes);
-  for (const { key } of changes) update.findOrRequestRecord(key);
+  const { mutations, result } = decision;
+  if (resultIfAbsent !== undefined) checkBlind(mutations, resultIfAbsent.mutations);
+  for (const { key } of mutations) update.findOrRequestRecord(key);
   if (update.missingKeys.length > 0) return undefined;
-  for (const keyMutation of changes) {
-    const problem = validateMutation(nodeContext.config, keyMutation.change);
+  for (const keyMutation of mutations) {
+    const problem = validateMutation(nodeContext.config, keyMutation.mutation);
     if (problem !== undefined) return { kind: 'refused', ...problem };
   }
-  for (const { key, change: mutation } of changes) {
+  for (const { key, mutation } of mutations) {
     const record = update.findOrRequestRecord(key);
     if (record === undefined || mutation.kind === 'keep') continue;
     const state = states.get(record);
@@ -334,7 +334,7 @@ function apply(
     state.apply(mutation, dot);
     applying.writtenKeys = append(applying.writtenKeys, record);
   }
-  return { kind: 'done', answer, dot: only === undefined ? dot : only.dot, acknowledged: required, required };
+  return { kind: 'done', result, dot: only === undefined ? dot : only.dot, acknowledged: required, required };
 }
 
 function noValues(): undefined {
@@ -342,19 +342,19 @@ function noValues(): undefined {
 }
 
 /** The values that an update function sees: the bases, as changed by the earlier updates of the batch. */
-function valuesFor(update: PendingUpdate, { states, time }: ApplyContext): KeysToChange {
+function valuesFor(update: PendingUpdate, { states, time }: ApplyContext): UpdateInput {
   const { records } = update;
   let areStored = true;
   for (const key of records) {
     const { isChanged, isUnreadable } = states.get(key);
     areStored &&= !isChanged && !isUnreadable;
   }
-  const getValue = (key: Uint8Array): HeldValue | undefined => {
+  const getValue = (key: Uint8Array): CurrentValue | undefined => {
     const record = update.findOrRequestRecord(key);
     return record && states.get(record).current;
   };
   return Object.assign(getValue, {
-    versionOf: () => (areStored ? computeFingerprint(records, states, time.earliestMs) : undefined),
+    fingerprint: () => (areStored ? computeFingerprint(records, states, time.earliestMs) : undefined),
     writeTimesOf: (key: Uint8Array) => {
       const record = update.findOrRequestRecord(key);
       return record && states.get(record).writeTimes;
@@ -377,8 +377,8 @@ function computeFingerprint(records: readonly NamedKey[], states: KeyStates, now
  * Throws unless the update is a blind write, the only kind allowed on an unreadable value. A delete is blind. A put is blind if the update
  * function also returns a put when the key is absent.
  */
-function checkBlind([mutation]: readonly KeyChange[], [mutationIfAbsent]: readonly KeyChange[]): void {
-  const [kind, kindIfAbsent] = [mutation?.change.kind, mutationIfAbsent?.change.kind];
+function checkBlind([mutation]: readonly KeyMutation[], [mutationIfAbsent]: readonly KeyMutation[]): void {
+  const [kind, kindIfAbsent] = [mutation?.mutation.kind, mutationIfAbsent?.mutation.kind];
   if (kind !== 'delete' && !(kind === 'put' && kindIfAbsent === 'put')) throw createUnreadableError();
 }
 

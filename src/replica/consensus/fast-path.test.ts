@@ -18,16 +18,16 @@ import { murmurHash } from '../../core/ring/token.ts';
 import { sleep } from '../../ports/clock.ts';
 import { storeWith } from '../../sim/store-with.ts';
 import type { NodeApi } from '../node-api.ts';
-import type { ChangeOutcome } from '../requests/api/update-request.ts';
+import type { UpdateOutcome } from '../requests/api/update-request.ts';
 
 const key = keyOf(1);
 
-function increment(node: NodeApi): Promise<ChangeOutcome<number>> {
-  return node.change({
+function increment(node: NodeApi): Promise<UpdateOutcome<number>> {
+  return node.update({
     key,
     decide: (held) => {
       const next = Number(new TextDecoder().decode(held?.value)) + 1;
-      return { change: { kind: 'put', value: bytes(String(next)) }, answer: next };
+      return { mutation: { kind: 'put', value: bytes(String(next)) }, result: next };
     },
   });
 }
@@ -80,7 +80,7 @@ test('an update without a reply is looked up, and not applied twice', () => {
       delayMs = 3_000;
       const outcome = await increment(stage.node(1));
       delayMs = 0;
-      assert.equal(outcome.kind === 'done' && outcome.answer, 4);
+      assert.equal(outcome.kind === 'done' && outcome.result, 4);
       assert.equal(textOf(await stage.node(2).get({ key })), '4');
     },
   );
@@ -121,14 +121,14 @@ test('nodes that contend for a key take leases, under which their updates use th
 test('a change function that takes several ticks still uses the fast path', () =>
   playOnStage({}, async ({ node }) => {
     let parts = 5;
-    const outcome = await node(1).change({
+    const outcome = await node(1).update({
       key,
       decide: () => {
         if (--parts > 0) return 'unfinished';
-        return { change: { kind: 'put', value: bytes('done') }, answer: 'all' };
+        return { mutation: { kind: 'put', value: bytes('done') }, result: 'all' };
       },
     });
-    assert.equal(outcome.kind === 'done' && outcome.answer, 'all');
+    assert.equal(outcome.kind === 'done' && outcome.result, 'all');
     assert.equal(node(1).counters()['agreement.quick'], 1);
     assert.equal(node(1).counters()['agreement.rounds'] ?? 0, 0);
   }));
@@ -210,11 +210,11 @@ test('a condition is confirmed even if its read must clear the promise of anothe
     cluster.network.heal();
     await stage.world.sleep(second);
     const tookMs = await timeMs(async () => {
-      const outcome = await node(1).change({
+      const outcome = await node(1).update({
         key,
-        decide: (held) => ({ change: { kind: 'keep' }, answer: new TextDecoder().decode(held?.value) }),
+        decide: (held) => ({ mutation: { kind: 'keep' }, result: new TextDecoder().decode(held?.value) }),
       });
-      assert.equal(outcome.kind === 'done' && outcome.answer, '4');
+      assert.equal(outcome.kind === 'done' && outcome.result, '4');
     });
     assert.ok(tookMs < 500, `${tookMs} ms`);
   }));

@@ -32,7 +32,7 @@ import { encodeRecord, readsAsDeleted, type StoredRecord } from '../../core/reco
 import type { VersionFields } from '../../core/record/record-fields.ts';
 import type { Token } from '../../core/ring/token.ts';
 import type { Partitioner } from '../../core/ring/partitioner.ts';
-import { heldOf, type Change, type HeldValue } from '../requests/api/update-request.ts';
+import { createCurrentValue, type Mutation, type CurrentValue } from '../requests/api/update-request.ts';
 import type { TreePages } from '../pages/tree-pages.ts';
 import type { PrepareResult } from './paxos-phases.ts';
 
@@ -55,7 +55,7 @@ export function toCurrentValue(
   record: StoredRecord | undefined,
   nowMs: number,
   pages?: TreePages,
-): HeldValue | undefined {
+): CurrentValue | undefined {
   if (record === undefined || readsAsDeleted(record, nowMs)) return undefined;
   const { value, contentType, expiresAtMs, dot } = record.version;
   return {
@@ -65,7 +65,7 @@ export function toCurrentValue(
     expiresAtMs,
     dot,
     isVersion: (versionId) => hasValueOf(record, versionId),
-    isFrom: (version) => {
+    isImportedFrom: (version) => {
       const time = record.history?.written;
       return compareWritten(time === undefined ? dot : { ...time, actor: '' }, version) === 0;
     },
@@ -73,7 +73,7 @@ export function toCurrentValue(
 }
 
 /** A placeholder for a value that too few replicas can read. Any access throws `RECORD_CORRUPT`. */
-class UnreadableValue implements HeldValue {
+class UnreadableValue implements CurrentValue {
   readonly isUnreadable = true;
   get value(): never {
     throw createUnreadableError();
@@ -110,9 +110,9 @@ export class KeyState {
   readonly #newest: StoredRecord | undefined;
   /** True if too few replicas can read the value, and no update has replaced it yet. */
   #isUnreadable: boolean;
-  #current: HeldValue | undefined;
+  #current: CurrentValue | undefined;
   /** The value that the last update wrote. It becomes `#current` only if a later update reads it. */
-  #put: Omit<HeldValue, 'isVersion'> | undefined;
+  #put: Omit<CurrentValue, 'isVersion'> | undefined;
   /** The id of the key's current version, which may be a tombstone. */
   #dot: Dot | undefined;
   /** The id of the version that created the key's B+tree; undefined if the value is not a tree. */
@@ -138,8 +138,8 @@ export class KeyState {
   }
 
   /** The current value; undefined if the key has none. */
-  get current(): HeldValue | undefined {
-    return (this.#current ??= this.#put && heldOf(this.#put, this.#put.trees));
+  get current(): CurrentValue | undefined {
+    return (this.#current ??= this.#put && createCurrentValue(this.#put, this.#put.trees));
   }
 
   get isChanged(): boolean {
@@ -171,12 +171,12 @@ export class KeyState {
   }
 
   /** Whether `mutation` restores a version older than the last write of the key. Such a change must have no effect. */
-  supersedes(mutation: Change): boolean {
+  supersedes(mutation: Mutation): boolean {
     if (mutation.kind === 'keep' || mutation.written === undefined || this.#dot === undefined) return false;
     return compareTimes(this.#lastWritten, mutation.written) > 0;
   }
 
-  apply(mutation: Change, dot: Dot): void {
+  apply(mutation: Mutation, dot: Dot): void {
     if (mutation.kind === 'keep') return;
     const isExpiryOnly = mutation.kind !== 'delete' && mutation.isExpiryOnly === true;
     const valueWritten =
@@ -259,7 +259,7 @@ export class KeyState {
 
   #writeTrees(
     trees: readonly PageTree[],
-    { contentType, expiresAtMs }: Pick<HeldValue, 'contentType' | 'expiresAtMs'>,
+    { contentType, expiresAtMs }: Pick<CurrentValue, 'contentType' | 'expiresAtMs'>,
     token: Token,
     dot: Dot,
   ): ReturnType<KeyState['buildContent']> {

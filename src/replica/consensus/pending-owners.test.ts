@@ -11,7 +11,7 @@ import {
   type Stage,
 } from '../../../test/support/replica/stage-harness-contract.ts';
 import type { NodeApi } from '../node-api.ts';
-import type { Decision, HeldValue } from '../requests/api/update-request.ts';
+import type { Decision, CurrentValue } from '../requests/api/update-request.ts';
 
 const counters = 8;
 const textOf = (value: Uint8Array | undefined): string =>
@@ -19,12 +19,12 @@ const textOf = (value: Uint8Array | undefined): string =>
 
 /** Adds 1 to a counter; the new count, or why there is none. */
 async function increment(node: NodeApi, index: number): Promise<number | string> {
-  const decide = (held: HeldValue | undefined): Decision<number> => {
+  const decide = (held: CurrentValue | undefined): Decision<number> => {
     const next = Number(textOf(held?.value)) + 1;
-    return { change: { kind: 'put', value: new TextEncoder().encode(String(next)) }, answer: next };
+    return { mutation: { kind: 'put', value: new TextEncoder().encode(String(next)) }, result: next };
   };
-  const outcome = await node.change({ key: keyOf(index), decide });
-  return outcome.kind === 'done' ? outcome.answer : outcome.kind;
+  const outcome = await node.update({ key: keyOf(index), decide });
+  return outcome.kind === 'done' ? outcome.result : outcome.kind;
 }
 
 async function incrementAll(node: NodeApi): Promise<Set<number | string>> {

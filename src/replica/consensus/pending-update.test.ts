@@ -17,7 +17,7 @@ for (const [behind, waitMs] of [
     const clock = new ManualClock();
     const outcomes: Outcome[] = [];
     let [timeouts, waitedMs] = [0, 0];
-    const request = { key: Uint8Array.of(1), decide: () => ({ changes: [], answer: undefined }) };
+    const request = { key: Uint8Array.of(1), decide: () => ({ mutations: [], result: undefined }) };
     const change = new PendingUpdate(
       { request, purpose: 'request', timeoutMs, onOutcome: (outcome) => outcomes.push(outcome) },
       {

@@ -16,11 +16,11 @@ import type { Partitioner } from '../../core/ring/partitioner.ts';
 import type { CancelTimer, Clock } from '../../ports/clock.ts';
 import type { LoadedPages } from '../pages/tree-pages.ts';
 import { replicaLimits } from '../replica-limits.ts';
-import type { ChangeOutcome, ChangeTogetherRequest } from '../requests/api/update-request.ts';
+import type { UpdateOutcome, MultiKeyUpdateRequest } from '../requests/api/update-request.ts';
 import type { QuorumFailure } from '../requests/api/request-outcomes.ts';
 import type { Refusal } from '../requests/api/write-validation.ts';
 
-export type Outcome = ChangeOutcome<unknown>;
+export type Outcome = UpdateOutcome<unknown>;
 
 /** The key of a record. `source` is a private copy of the key's bytes, and `name` is the key as a string. */
 export interface NamedKey extends TokenKey {
@@ -41,7 +41,7 @@ export type Purpose = 'request' | 'plain write' | 'ledger' | 'resolve intent' | 
 
 export interface UpdateOptions {
   /** The update to run. Its keys identify stored records, so a key in a key group is replaced by the key of the group's record. */
-  readonly request: ChangeTogetherRequest<unknown>;
+  readonly request: MultiKeyUpdateRequest<unknown>;
   readonly purpose: Purpose;
   readonly timeoutMs: number;
   /**
@@ -82,7 +82,7 @@ export interface UpdateContext {
 const none: readonly never[] = [];
 
 export class PendingUpdate {
-  readonly request: ChangeTogetherRequest<unknown>;
+  readonly request: MultiKeyUpdateRequest<unknown>;
   readonly purpose: Purpose;
   readonly lateWrite: StoredRecord | undefined;
   /** The distinct records that the update is known to need, sorted by name. */

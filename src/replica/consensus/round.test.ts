@@ -18,11 +18,11 @@ import { ManualClock } from '../../../test/support/sim/manual-clock.ts';
 import { WritesUnderWay } from '../floor/floor-promise.ts';
 import { NodeClock } from '../peers/clock/node-clock.ts';
 import {
-  ofOneKey,
-  type ChangeOutcome,
-  type ChangeRequest,
+  toMultiKeyRequest,
+  type UpdateOutcome,
+  type UpdateRequest,
   type Decision,
-  type HeldValue,
+  type CurrentValue,
 } from '../requests/api/update-request.ts';
 import type { NodeContext } from '../node-context.ts';
 import type { TreePages } from '../pages/tree-pages.ts';
@@ -43,7 +43,7 @@ const timeoutMs = 1_000;
 /** The fate of an accept: the replicas store it, they store it but their reply is lost, or it never arrives. */
 type Fate = 'chosen' | 'held unheard' | 'lost';
 
-type WaitingChange = Omit<ChangeRequest<unknown>, 'key'> & Pick<UpdateOptions, 'timeoutMs' | 'onOutcome'>;
+type WaitingChange = Omit<UpdateRequest<unknown>, 'key'> & Pick<UpdateOptions, 'timeoutMs' | 'onOutcome'>;
 
 class ScriptedOwners {
   readonly clock = new ManualClock();
@@ -166,7 +166,7 @@ class ScriptedOwners {
   }
 
   add(change: WaitingChange): void {
-    const wanted = { ...change, request: ofOneKey({ ...change, key }), purpose: 'request' } as const;
+    const wanted = { ...change, request: toMultiKeyRequest({ ...change, key }), purpose: 'request' } as const;
     this.#queues.add(
       new PendingUpdate(wanted, {
         clock: this.clock,
@@ -191,10 +191,10 @@ class ScriptedOwners {
 
   /** Adds one to the number, and lets time pass until the queue is empty. */
   async increment(
-    retryOf: HeldValue['dot'][] = [],
+    retryOf: CurrentValue['dot'][] = [],
     others: Partial<WaitingChange> = {},
-  ): Promise<ChangeOutcome<unknown>> {
-    let outcome: ChangeOutcome<unknown> | undefined;
+  ): Promise<UpdateOutcome<unknown>> {
+    let outcome: UpdateOutcome<unknown> | undefined;
     this.add({
       decide: addOne,
       retryOf,
@@ -210,16 +210,16 @@ class ScriptedOwners {
   }
 }
 
-function addOne(held: HeldValue | undefined): Decision<number> {
+function addOne(held: CurrentValue | undefined): Decision<number> {
   const next = Number(held === undefined ? 0 : new TextDecoder().decode(held.value)) + 1;
-  return { change: { kind: 'put', value: new TextEncoder().encode(String(next)) }, answer: next };
+  return { mutation: { kind: 'put', value: new TextEncoder().encode(String(next)) }, result: next };
 }
 
 test('a chosen write whose reply was lost is found, and not applied again', async () => {
   const scripted = new ScriptedOwners();
   scripted.fates = ['held unheard', 'held unheard', 'chosen'];
   const outcome = await scripted.increment();
-  assert.equal(outcome.kind === 'done' && outcome.answer, 1);
+  assert.equal(outcome.kind === 'done' && outcome.result, 1);
   assert.equal(scripted.value, '1');
   // Only a prepared round finds the earlier attempt.
   assert.equal(scripted.fastPathTries, 1);
@@ -244,7 +244,7 @@ test('a write that never arrived is applied again, on top of the updates of othe
   scripted.fates = ['lost', 'chosen'];
   scripted.addByOthers();
   const outcome = await scripted.increment();
-  assert.equal(outcome.kind === 'done' && outcome.answer, 2);
+  assert.equal(outcome.kind === 'done' && outcome.result, 2);
   assert.equal(scripted.value, '2');
 });
 
@@ -258,7 +258,7 @@ test('a write that other nodes have built on is found in the history, and return
   };
   scripted.beforePromise = buildOn;
   const outcome = await scripted.increment();
-  assert.equal(outcome.kind === 'done' && outcome.answer, 1);
+  assert.equal(outcome.kind === 'done' && outcome.result, 1);
   assert.equal(scripted.value, '6');
 });
 
@@ -278,15 +278,15 @@ test('a retry that lists its earlier attempts is applied once', async () => {
   const lost = await other.increment();
   other.fates = [];
   const again = await other.increment(lost.kind === 'unknown' ? [...lost.attempts] : []);
-  assert.equal(again.kind === 'done' && again.answer, 1);
+  assert.equal(again.kind === 'done' && again.result, 1);
 });
 
 test('a request that changed nothing is not reported as applied, although other updates in its round changed the key', async () => {
   const scripted = new ScriptedOwners();
   scripted.fates = Array.from({ length: 2_000 }, (_, index) => (index === 0 ? 'held unheard' : 'lost'));
   const waiting = { retryOf: [], timeoutMs };
-  let asked: ChangeOutcome<unknown> | undefined;
-  const decide = (): Decision<boolean> => ({ change: { kind: 'keep' }, answer: false });
+  let asked: UpdateOutcome<unknown> | undefined;
+  const decide = (): Decision<boolean> => ({ mutation: { kind: 'keep' }, result: false });
   scripted.add({ ...waiting, decide, onOutcome: (told) => (asked = told) });
   const changed = await scripted.increment();
   assert.equal(changed.kind, 'unknown');
@@ -304,12 +304,12 @@ test('an update with more pages than a version can reference does not fail other
       limits,
     ),
   ];
-  let long: ChangeOutcome<unknown> | undefined;
+  let long: UpdateOutcome<unknown> | undefined;
   const incremented = scripted.increment();
   scripted.add({
     retryOf: [],
     timeoutMs,
-    decide: () => ({ change: { kind: 'put-trees', trees, contentType: 'list' }, answer: undefined }),
+    decide: () => ({ mutation: { kind: 'put-trees', trees, contentType: 'list' }, result: undefined }),
     onOutcome: (told) => (long = told),
   });
   assert.equal((await incremented).kind, 'done');
@@ -332,13 +332,13 @@ test('an update that is reported as "nothing was changed" is never applied', asy
 test('an update that was refused while its round waited for pages is never applied', async () => {
   const scripted = new ScriptedOwners();
   scripted.addByOthers();
-  let early: ChangeOutcome<unknown> | undefined;
+  let early: UpdateOutcome<unknown> | undefined;
   const change = { decide: addOne, retryOf: [], timeoutMs: 100 };
   scripted.add({ ...change, onOutcome: (told) => (early = told) });
   scripted.whileLacking = () => scripted.clock.advance(100);
   const outcome = await scripted.increment();
   assert.equal(early?.kind, 'refused');
-  assert.equal(outcome.kind === 'done' && outcome.answer, 2);
+  assert.equal(outcome.kind === 'done' && outcome.result, 2);
   assert.equal(scripted.value, '2');
 });
 
@@ -346,8 +346,8 @@ test('a failed condition is reported only after its rewrite is chosen', async ()
   const scripted = new ScriptedOwners();
   scripted.addByOthers();
   scripted.fates = ['lost', 'lost', 'chosen'];
-  let outcome: ChangeOutcome<unknown> | undefined;
-  const decide = (): Decision<boolean> => ({ change: { kind: 'keep' }, answer: false });
+  let outcome: UpdateOutcome<unknown> | undefined;
+  const decide = (): Decision<boolean> => ({ mutation: { kind: 'keep' }, result: false });
   scripted.add({
     decide,
     retryOf: [],
@@ -368,8 +368,8 @@ test('an answer from before other updates of its round carries the version that 
   const scripted = new ScriptedOwners();
   scripted.addByOthers();
   const before = scripted.newest?.version.dot;
-  const ask = (): Decision<undefined> => ({ change: { kind: 'keep' }, answer: undefined });
-  let asked: ChangeOutcome<unknown> | undefined;
+  const ask = (): Decision<undefined> => ({ mutation: { kind: 'keep' }, result: undefined });
+  let asked: UpdateOutcome<unknown> | undefined;
   const waiting = { retryOf: [], timeoutMs };
   scripted.add({ ...waiting, decide: ask, onOutcome: (told) => (asked = told) });
   await scripted.increment();
@@ -396,7 +396,7 @@ function inParts(
   let [base, left] = ['', 0];
   const long = {
     begun: 0,
-    decide: (held: HeldValue | undefined): Decision<number> | 'unfinished' => {
+    decide: (held: CurrentValue | undefined): Decision<number> | 'unfinished' => {
       const value = new TextDecoder().decode(held?.value);
       if (long.begun === 0 || base !== value) [base, left, long.begun] = [value, parts, long.begun + 1];
       if (left === 0) return addOne(held);
@@ -419,7 +419,7 @@ test('an update may take several request timeouts, and so may the updates queued
     scripted.increment(),
   ]);
   assert.deepEqual(
-    outcomes.map((outcome) => outcome.kind === 'done' && outcome.answer),
+    outcomes.map((outcome) => outcome.kind === 'done' && outcome.result),
     [2, 3, 4],
   );
   assert.ok(scripted.clock.monotonicNow() - before > 2 * timeoutMs);
@@ -452,8 +452,8 @@ test('only stored values have a version by which a change function may resume', 
   const versions: (string | undefined)[] = [];
   const note = (): void =>
     scripted.addTogether((held) => {
-      versions.push(held.versionOf?.());
-      return { changes: [], answer: undefined };
+      versions.push(held.fingerprint?.());
+      return { mutations: [], result: undefined };
     });
   note();
   const incremented = scripted.increment();

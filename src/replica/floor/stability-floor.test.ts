@@ -163,7 +163,7 @@ describe('a replica', () => {
     playOnStage({ timing: { ...timing, floorMs: 3_600_000 } }, async (stage) => {
       await writeAll(stage.node(1));
       await deleteAll(stage.node(2));
-      const floorMs = stage.node(1).floor().promiseMs + Date.UTC(2100, 0);
+      const floorMs = stage.node(1).floor().closedTimestampMs + Date.UTC(2100, 0);
       const floors = stage
         .node(1)
         .floor()
@@ -197,12 +197,12 @@ describe('a replica', () => {
   test('refuses a new hint at or below its closed timestamp', () =>
     playOnStage({ timing }, async (stage) => {
       await stage.world.sleep(6 * second);
-      const { promiseMs } = stage.node(1).floor();
-      assert.ok(promiseMs > 0);
+      const { closedTimestampMs } = stage.node(1).floor();
+      assert.ok(closedTimestampMs > 0);
       const fields = {
         key: keyOf(3),
         value: someValue,
-        wallMs: promiseMs,
+        wallMs: closedTimestampMs,
         counter: 0,
         writerId: 'n2',
         deleted: false,

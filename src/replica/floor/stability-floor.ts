@@ -117,7 +117,7 @@ export class StabilityFloor {
       reason: this.#reasonOf(partition),
     }));
     return {
-      promiseMs: closedTimestamp.closedMs,
+      closedTimestampMs: closedTimestamp.closedMs,
       partitions,
       blockingKeys: nodeContext.blockingKeys?.list() ?? [],
       straysRefused: counters.read('floor.strays-refused'),

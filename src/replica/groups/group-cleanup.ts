@@ -11,7 +11,7 @@ import { pageLimits } from '../../core/pages/page-tree.ts';
 import { keyBytes } from '../../core/record/key-bytes.ts';
 import type { Partitioner } from '../../core/ring/partitioner.ts';
 import { replicaLimits } from '../replica-limits.ts';
-import { ofOneKey, type Change } from '../requests/api/update-request.ts';
+import { toMultiKeyRequest, type Mutation } from '../requests/api/update-request.ts';
 import type { KeyEntry, ScanPosition } from '../requests/api/request-outcomes.ts';
 import { GroupTree } from './group-tree.ts';
 import type { RecordRequests } from './outside-keys.ts';
@@ -69,20 +69,20 @@ async function cleanUpAll(options: GroupCleanupOptions): Promise<boolean> {
 async function cleanUp({ records, keys }: GroupCleanupOptions, group: Uint8Array): Promise<boolean> {
   for (;;) {
     const outcome = await records.changeRecords(
-      ofOneKey({
+      toMultiKeyRequest({
         key: group,
         decide: (held, { earliestMs }) => {
           // Skip the group if another migration has started. That migration will trigger its own cleanup.
-          const change: Change =
+          const change: Mutation =
             keys.isWhole && held?.contentType === groupType
               ? GroupTree.of(held, group, pageLimits).cleaned(held, earliestMs)
               : { kind: 'keep' };
-          return { change, answer: change.kind === 'put-trees' };
+          return { mutation: change, result: change.kind === 'put-trees' };
         },
       }),
     );
     // `HOME_AWAY` counts as done: the group belongs to another region, and only that region can update it.
     if (outcome.kind !== 'done') return 'code' in outcome && outcome.code === 'HOME_AWAY';
-    if (!outcome.answer) return true;
+    if (!outcome.result) return true;
   }
 }

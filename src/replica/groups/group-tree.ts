@@ -40,7 +40,12 @@ import { keyBytes, keyText } from '../../core/record/key-bytes.ts';
 import type { Version } from '../../core/record/record.ts';
 import { actorTexts, contentTypes, readText, writeText } from '../../core/record/record-text.ts';
 import { replicaLimits } from '../replica-limits.ts';
-import { heldOf, type Change, type HeldValue, type KeyChange } from '../requests/api/update-request.ts';
+import {
+  createCurrentValue,
+  type Mutation,
+  type CurrentValue,
+  type KeyMutation,
+} from '../requests/api/update-request.ts';
 
 const headBytes = 11;
 const maybeOutside = 1;
@@ -107,7 +112,7 @@ export class GroupTree {
    * updates must keep the write times of all keys, pass the record's write times as `ofRecord`.
    */
   static of(
-    held: HeldValue | undefined,
+    held: CurrentValue | undefined,
     record: Uint8Array,
     limits: PageLimits,
     ofRecord?: WriteTimes,
@@ -130,7 +135,7 @@ export class GroupTree {
   }
 
   /** The value of a key; undefined if it has none. The pages of a large collection are not needed until its contents are read. */
-  held(key: Uint8Array, nowMs: number): HeldValue | undefined {
+  held(key: Uint8Array, nowMs: number): CurrentValue | undefined {
     const entry = this.#tree.find(key);
     if (entry === undefined || hasExpired(entry, nowMs) || isHidden(entry)) return undefined;
     return new GroupedValue(this.#tree, entry);
@@ -153,13 +158,13 @@ export class GroupTree {
   }
 
   /** Marks a key as being migrated. `dot` is the id of the migration attempt. */
-  marked(key: Uint8Array, dot: Dot): Change {
+  marked(key: Uint8Array, dot: Dot): Mutation {
     const marker = entryOf(key, { value: noValue, expiresAtMs: takenInMs }, dot, maybeOutside);
     return this.#changeTo(this.#tree.put(marker));
   }
 
   /** Stores a key that was written outside the group, with its original write times. `held` is undefined if the key has no value. */
-  takenIn(key: Uint8Array, held: HeldValue | undefined, dot: Dot, times?: WriteTimes): Change {
+  takenIn(key: Uint8Array, held: CurrentValue | undefined, dot: Dot, times?: WriteTimes): Mutation {
     if (held === undefined && !this.#keepsWriteTimes) return this.#changeTo(this.#tree.edit([{ key }]));
     const entry = entryOf(key, held ?? tombstone, held?.dot ?? dot, maybeOutside, times);
     return this.#changeTo(this.#tree.put(entry));
@@ -174,7 +179,7 @@ export class GroupTree {
     late: Version,
     dot: Dot,
     { storesTimes }: { readonly storesTimes: boolean },
-  ): Change {
+  ): Mutation {
     const { times } = this.placeOf(key);
     if (times === undefined) return { kind: 'keep' };
     const written = writtenTime(late.dot);
@@ -182,7 +187,9 @@ export class GroupTree {
     const outlastsExpiryUpdates =
       late.tombstone && compareTimes(written, times.valueWritten ?? times.written) > 0;
     if (!isLatest && !outlastsExpiryUpdates) return { kind: 'keep' };
-    const value = late.tombstone ? undefined : { ...heldOf(late), dot: storesTimes ? dot : late.dot };
+    const value = late.tombstone
+      ? undefined
+      : { ...createCurrentValue(late), dot: storesTimes ? dot : late.dot };
     // A key's write time must never decrease.
     return this.takenIn(
       key,
@@ -195,7 +202,7 @@ export class GroupTree {
   /**
    * Appends a batch of entries to a large collection that is being migrated. Does nothing unless the batch belongs to the current attempt.
    */
-  copied(key: Uint8Array, part: CopiedPart, limits: PageLimits): Change {
+  copied(key: Uint8Array, part: CopiedPart, limits: PageLimits): Mutation {
     const { takenInAs, copied = [] } = this.placeOf(key);
     if (takenInAs === undefined || compareDots(takenInAs, part.takenInAs) !== 0) return { kind: 'keep' };
     const tree = copied[part.index] ?? PageTree.of([], noPages, limits);
@@ -221,8 +228,8 @@ export class GroupTree {
     return this.#tree.rankOf(key);
   }
 
-  /** Combines changes of distinct keys into one `Change` of the group's record. `dot` is the record's new version. */
-  changed(changes: readonly KeyChange[], { dot, nowMs, mayBeOutside, absent }: ChangedAt): Change {
+  /** Combines changes of distinct keys into one `Mutation` of the group's record. `dot` is the record's new version. */
+  changed(changes: readonly KeyMutation[], { dot, nowMs, mayBeOutside, absent }: ChangedAt): Mutation {
     const edits = new Map<string, KeyEdit>();
     // Remove expired entries only after the migration, because keys that are being migrated also look expired.
     const isWhole = mayBeOutside === undefined;
@@ -231,12 +238,15 @@ export class GroupTree {
       edits.set(keyText(keyBytes(key)), { key });
     }
     let isChanged = false;
-    for (const { key, change } of changes) {
-      if (change.kind === 'keep') continue;
+    for (const { key, mutation } of changes) {
+      if (mutation.kind === 'keep') continue;
       isChanged = true;
-      if (isWhole && change.kind === 'delete' && absent?.has(key) === true) continue;
+      if (isWhole && mutation.kind === 'delete' && absent?.has(key) === true) continue;
       const flags = mayBeOutside?.(key) === true ? maybeOutside : 0;
-      edits.set(keyText(keyBytes(key)), { key, entry: this.#entryAfter({ key, change }, dot, flags) });
+      edits.set(keyText(keyBytes(key)), {
+        key,
+        entry: this.#entryAfter({ key, change: mutation }, dot, flags),
+      });
     }
     if (!isChanged) return { kind: 'keep' };
     // A delete of a missing key also counts as a change: it must win over an earlier write that is still in flight.
@@ -248,7 +258,7 @@ export class GroupTree {
    * Removes a limited number of expired entries and tombstones, and sets the record's expiry to the latest expiry of its keys. The first
    * argument is the record's current value.
    */
-  cleaned({ expiresAtMs }: HeldValue, nowMs: number): Change {
+  cleaned({ expiresAtMs }: CurrentValue, nowMs: number): Mutation {
     const expired = this.#tree.expired(nowMs, replicaLimits.expiredPerUpdate);
     if (expired.length === 0 && expiresAtMs === this.#tree.endsAtMs) return { kind: 'keep' };
     return this.#changeTo(this.#tree.edit(expired.map(({ key }) => ({ key }))));
@@ -258,7 +268,7 @@ export class GroupTree {
     {
       key,
       change,
-    }: { readonly key: Uint8Array; readonly change: Exclude<Change, { readonly kind: 'keep' }> },
+    }: { readonly key: Uint8Array; readonly change: Exclude<Mutation, { readonly kind: 'keep' }> },
     dot: Dot,
     flags: number,
   ): Entry | undefined {
@@ -270,7 +280,7 @@ export class GroupTree {
     return entryOf(key, change, dot, flags, before && timesAfter(readEntry(this.#tree, before), change, dot));
   }
 
-  #changeTo(tree: PageTree): Change {
+  #changeTo(tree: PageTree): Mutation {
     if (tree.length === 0) return { kind: 'delete' };
     // The record must not expire while write times are kept, or while a key is being migrated.
     const expiresAtMs = this.#keepsWriteTimes || tree.expiresAtMs === takenInMs ? 0 : tree.endsAtMs;
@@ -281,7 +291,7 @@ export class GroupTree {
 /** The write times to store in an entry after a change; undefined if the entry's new dot serves as its write time. */
 function timesAfter(
   { dot: held, times }: ReadEntry,
-  { isExpiryOnly, written }: Exclude<Change, { readonly kind: 'keep' | 'delete' }>,
+  { isExpiryOnly, written }: Exclude<Mutation, { readonly kind: 'keep' | 'delete' }>,
   dot: Dot,
 ): WriteTimes | undefined {
   if (isExpiryOnly === true) return { written: dot, valueWritten: times.valueWritten ?? times.written };
@@ -303,7 +313,7 @@ function hasExpired({ expiresAtMs }: ListedKey, nowMs: number): boolean {
   return expiresAtMs !== 0 && expiresAtMs <= nowMs;
 }
 
-type Content = Pick<HeldValue, 'value' | 'trees'> & {
+type Content = Pick<CurrentValue, 'value' | 'trees'> & {
   readonly contentType?: string;
   readonly expiresAtMs?: number;
   readonly written?: undefined;
@@ -316,7 +326,7 @@ function dotOfFormer(written: HlcTime, { wallMs, actor }: Dot): Dot {
 
 function entryOf(
   key: Uint8Array,
-  change: Content | Exclude<Change, { readonly kind: 'keep' | 'delete' }>,
+  change: Content | Exclude<Mutation, { readonly kind: 'keep' | 'delete' }>,
   dot: Dot,
   flags = 0,
   times?: WriteTimes,
@@ -367,7 +377,7 @@ function readTime(source: Uint8Array, at: number): HlcTime {
   return { wallMs: readUint48(source, at), counter: readUint16(source, at + 6) };
 }
 
-interface ReadEntry extends Pick<HeldValue, 'value' | 'trees' | 'contentType' | 'dot'> {
+interface ReadEntry extends Pick<CurrentValue, 'value' | 'trees' | 'contentType' | 'dot'> {
   readonly mayBeOutside: boolean;
   readonly times: WriteTimes;
 }
@@ -394,7 +404,7 @@ function readEntry(tree: PageTree, entry: Entry): ReadEntry {
 }
 
 /** The value of a key, decoded on first use. */
-class GroupedValue implements HeldValue {
+class GroupedValue implements CurrentValue {
   readonly expiresAtMs: number;
   readonly #tree: PageTree;
   readonly #entry: Entry;

@@ -15,14 +15,14 @@ import { pageLimits } from '../../core/pages/page-tree.ts';
 import { copyOf as copyOfKey, keyBytes, keyOf, keyText } from '../../core/record/key-bytes.ts';
 import type { WriteOutcome } from '../requests/api/request-outcomes.ts';
 import {
-  changeOfWrite,
-  type ChangeOutcome,
-  type ChangeTogetherRequest,
-  type DecisionOnKeys,
-  type HeldKeys,
-  type KeyChange,
+  writeToMutation,
+  type UpdateOutcome,
+  type MultiKeyUpdateRequest,
+  type MultiKeyDecision,
+  type KeyValues,
+  type KeyMutation,
 } from '../requests/api/update-request.ts';
-import { writeToldTo, type WriteRequest } from '../requests/api/client-request.ts';
+import { withWriteCallback, type WriteRequest } from '../requests/api/client-request.ts';
 import { validateVersion, toRefusal } from '../requests/api/write-validation.ts';
 
 /** Measures how long writes are queued, and counts the writes that time out in the queue. */
@@ -36,7 +36,7 @@ export interface GroupWritesOptions {
   /** Returns true once all keys have been migrated into their groups. */
   readonly areWhole: () => boolean;
   readonly clock: QueueClock;
-  readonly change: (request: ChangeTogetherRequest<Dots>) => Promise<ChangeOutcome<Dots>>;
+  readonly change: (request: MultiKeyUpdateRequest<Dots>) => Promise<UpdateOutcome<Dots>>;
 }
 
 type QueuedWrite = WriteRequest & { readonly queuedAtMs: number };
@@ -126,19 +126,19 @@ function bytesOf({ value, keyLength }: WriteRequest): number {
 /** Copies a write for the queue. The key is copied too, because the caller may reuse its buffer before the write starts. */
 function queued(write: WriteRequest, queuedAtMs: number): QueuedWrite {
   return {
-    ...writeToldTo(write, (outcome) => write.onOutcome(outcome)),
+    ...withWriteCallback(write, (outcome) => write.onOutcome(outcome)),
     ...keyBytes(copyOfKey(keyOf(write))),
     queuedAtMs,
   };
 }
 
-function decisionOn(held: HeldKeys, writes: readonly WriteRequest[], dot: Dot): DecisionOnKeys<Dots> {
-  const last = new Map<string, KeyChange & { readonly write: WriteRequest }>();
+function decisionOn(held: KeyValues, writes: readonly WriteRequest[], dot: Dot): MultiKeyDecision<Dots> {
+  const last = new Map<string, KeyMutation & { readonly write: WriteRequest }>();
   const dots = new Map<WriteRequest, Dot>();
   for (const write of writes) {
     const key = keyOf(write);
     const newer = newerThan(write, held);
-    if (newer === undefined) last.set(keyText(write), { key, change: changeOfWrite(write), write });
+    if (newer === undefined) last.set(keyText(write), { key, mutation: writeToMutation(write), write });
     else dots.set(write, newer);
   }
   const answer = writes.map((write) => {
@@ -147,7 +147,7 @@ function decisionOn(held: HeldKeys, writes: readonly WriteRequest[], dot: Dot): 
     const isLast = last.get(keyText(write))?.write === write;
     return dots.get(write) ?? (isLast ? dot : dotBefore(dot));
   });
-  return { changes: [...last.values()], answer };
+  return { mutations: [...last.values()], result: answer };
 }
 
 function dotBefore({ wallMs, counter, actor }: Dot): Dot {
@@ -160,7 +160,7 @@ function dotBefore({ wallMs, counter, actor }: Dot): Dot {
  * For a write that imports data, returns the id of the version that supersedes it. Returns undefined if the write should be applied. An
  * import must have no effect if the key was written or deleted after the importing client read it.
  */
-function newerThan(write: WriteRequest, heldOf: HeldKeys): Dot | undefined {
+function newerThan(write: WriteRequest, heldOf: KeyValues): Dot | undefined {
   const { options } = write;
   if (options?.writtenAs === undefined) return undefined;
   const held = heldOf(keyOf(write))?.dot;
@@ -170,11 +170,11 @@ function newerThan(write: WriteRequest, heldOf: HeldKeys): Dot | undefined {
   return isSeen || compareWritten(held, writtenAs) < 0 ? undefined : held;
 }
 
-function outcomeOf(outcome: ChangeOutcome<Dots>, index: number): WriteOutcome {
+function outcomeOf(outcome: UpdateOutcome<Dots>, index: number): WriteOutcome {
   switch (outcome.kind) {
     case 'done': {
       const { acknowledged, required } = outcome;
-      return { kind: 'stored', dot: outcome.answer[index] ?? noDot, acknowledged, required };
+      return { kind: 'stored', dot: outcome.result[index] ?? noDot, acknowledged, required };
     }
     case 'unknown': {
       const { message, attempts } = outcome;

@@ -17,8 +17,8 @@ import { murmur3 } from '../../core/ring/partitioner.ts';
 import type { NodeApi } from '../node-api.ts';
 import type { WriteOutcome } from '../requests/api/request-outcomes.ts';
 import { withPages } from '../pages/tree-pages.ts';
-import type { ChangeOutcome, HeldKeys, KeyChange } from '../requests/api/update-request.ts';
-import { writeFor } from '../requests/api/client-request.ts';
+import type { UpdateOutcome, KeyValues, KeyMutation } from '../requests/api/update-request.ts';
+import { createWrite } from '../requests/api/client-request.ts';
 
 const encoder = new TextEncoder();
 const decoder = new TextDecoder();
@@ -39,20 +39,20 @@ async function textAt(node: NodeApi, key: string): Promise<string | undefined> {
 }
 
 /** Moves an amount from one key to another, if there is enough. */
-function move(node: NodeApi, from: string, to: string, amount: number): Promise<ChangeOutcome<boolean>> {
-  const numberAt = (held: HeldKeys, key: string): number => {
+function move(node: NodeApi, from: string, to: string, amount: number): Promise<UpdateOutcome<boolean>> {
+  const numberAt = (held: KeyValues, key: string): number => {
     const value = held(bytes(key))?.value;
     return value === undefined ? 0 : Number(decoder.decode(value));
   };
-  const change = (key: string, value: number): KeyChange => ({
+  const change = (key: string, value: number): KeyMutation => ({
     key: bytes(key),
-    change: { kind: 'put', value: bytes(String(value)) },
+    mutation: { kind: 'put', value: bytes(String(value)) },
   });
-  return node.changeTogether({
+  return node.updateKeys({
     key: bytes(from),
     decide: (held) => {
       const [left, right] = [numberAt(held, from) - amount, numberAt(held, to) + amount];
-      return { changes: left < 0 ? [] : [change(from, left), change(to, right)], answer: left >= 0 };
+      return { mutations: left < 0 ? [] : [change(from, left), change(to, right)], result: left >= 0 };
     },
   });
 }
@@ -124,18 +124,18 @@ test(
       move(node(1 + (number % 3)), '{bank}ada', '{bank}bob', 10),
     );
     const outcomes = await Promise.all(moves);
-    const made = outcomes.filter((outcome) => outcome.kind === 'done' && outcome.answer);
+    const made = outcomes.filter((outcome) => outcome.kind === 'done' && outcome.result);
     assert.equal(made.length, 10);
-    const read = await node(2).readTogether({ key: bytes('{bank}any') });
+    const read = await node(2).readSnapshot({ key: bytes('{bank}any') });
     assert.ok(read.kind === 'read');
     const sums = await withPages(read.pages, () =>
       ['{bank}ada', '{bank}bob', '{bank}cy'].map((key) => {
-        const held = read.held(bytes(key));
+        const held = read.stored(bytes(key));
         return held && decoder.decode(held.value);
       }),
     );
     assert.deepEqual(sums?.result, ['0', '100', undefined]);
-    assert.throws(() => read.held(bytes('{shop}a')), { code: 'BAD_REQUEST' });
+    assert.throws(() => read.stored(bytes('{shop}a')), { code: 'BAD_REQUEST' });
   }),
 );
 
@@ -164,7 +164,7 @@ test(
     const outcomes: WriteOutcome[] = await new Promise((resolve) => {
       const got: WriteOutcome[] = [];
       const writes = Array.from({ length: 40 }, (_, number) =>
-        writeFor(
+        createWrite(
           murmur3,
           { key: bytes(`bull:${number % 4}`), value: bytes(String(number)), client },
           (outcome) => {
@@ -197,7 +197,7 @@ test(
       // Adjacent keys are written far apart in time, so later writes change most pages.
       const writes = Array.from({ length: count }, (_, number) => {
         const key = bytes(`bull:${10_000 + ((number * 7) % count)}`);
-        return writeFor(murmur3, { key, value: bytes('x'.repeat(100)), client }, (outcome) => {
+        return createWrite(murmur3, { key, value: bytes('x'.repeat(100)), client }, (outcome) => {
           if (got.push(outcome) === count) resolve(got);
         });
       });
@@ -232,25 +232,25 @@ test('keys from before their group was configured stay available, and are migrat
       })),
       noPages,
     );
-    const change = { kind: 'put-trees', trees: [long], contentType: 'list' } as const;
-    await node(1).change({ key: bytes('{shop}long'), decide: () => ({ change, answer: 0 }) });
+    const mutation = { kind: 'put-trees', trees: [long], contentType: 'list' } as const;
+    await node(1).update({ key: bytes('{shop}long'), decide: () => ({ mutation, result: 0 }) });
     await beginGroups(stage);
     assert.equal(await textAt(node(2), '{shop}a'), 'old {shop}a');
     await put(node(3), '{shop}b', 'new');
     assert.equal((await node(1).delete({ key: bytes('{shop}b') })).kind, 'stored');
     assert.equal((await node(1).delete({ key: bytes('{shop}c') })).kind, 'stored');
     for (const name of ['{shop}b', '{shop}c']) assert.equal(await textAt(node(2), name), 'missing');
-    const moved = await node(2).changeTogether({
+    const moved = await node(2).updateKeys({
       key: bytes('{shop}d'),
       decide: (held) => ({
-        changes: [
-          { key: bytes('{shop}d'), change: { kind: 'delete' } },
+        mutations: [
+          { key: bytes('{shop}d'), mutation: { kind: 'delete' } },
           {
             key: bytes('{shop}e'),
-            change: { kind: 'put', value: held(bytes('{shop}d'))?.value ?? bytes('none') },
+            mutation: { kind: 'put', value: held(bytes('{shop}d'))?.value ?? bytes('none') },
           },
         ],
-        answer: undefined,
+        result: undefined,
       }),
     });
     assert.equal(moved.kind, 'done');
@@ -279,12 +279,12 @@ test('a collection that exceeds one update is still migrated into its group', ()
       const added = items.slice(start, start + 4_000).map((item) => {
         return { key: new Uint8Array(0), value: bytes(item), expiresAtMs: 0 };
       });
-      const outcome = await node(1).change({
+      const outcome = await node(1).update({
         key,
         decide: (held) => {
           const tree = held?.trees?.[0] ?? PageTree.of([], noPages);
           const trees = [tree.insertAt(tree.length, added)];
-          return { change: { kind: 'put-trees', trees, contentType: 'list' }, answer: undefined };
+          return { mutation: { kind: 'put-trees', trees, contentType: 'list' }, result: undefined };
         },
       });
       assert.equal(outcome.kind, 'done');
@@ -307,25 +307,25 @@ test('updates in flight while their keys join a group are applied once', () =>
       at: number,
       key: string,
       retryOf: readonly Dot[] = [],
-    ): Promise<ChangeOutcome<number>> =>
-      node(at).change({
+    ): Promise<UpdateOutcome<number>> =>
+      node(at).update({
         key: bytes(key),
         retryOf,
         decide: (held) => {
           const next = Number(held === undefined ? 0 : decoder.decode(held.value)) + 1;
-          return { change: { kind: 'put', value: bytes(String(next)) }, answer: next };
+          return { mutation: { kind: 'put', value: bytes(String(next)) }, result: next };
         },
       });
     const earlier = await increment(1, '{retried}hits');
     assert.ok(earlier.kind === 'done' && earlier.dot !== undefined);
-    const append = (at: number, retryOf: readonly Dot[] = []): Promise<ChangeOutcome<undefined>> => {
+    const append = (at: number, retryOf: readonly Dot[] = []): Promise<UpdateOutcome<undefined>> => {
       const key = bytes('{retried}list');
-      return node(at).changeTogether({
+      return node(at).updateKeys({
         key,
         retryOf,
         decide: (held) => {
           const value = bytes(`${decoder.decode(held(key)?.value)}x`);
-          return { changes: [{ key, change: { kind: 'put', value } }], answer: undefined };
+          return { mutations: [{ key, mutation: { kind: 'put', value } }], result: undefined };
         },
       });
     };
@@ -351,7 +351,7 @@ test('updates in flight while their keys join a group are applied once', () =>
     const counted = await Promise.all(keys.map((key) => textAt(node(2), key)));
     assert.deepEqual(counted, [...made.values()].map(String));
     const again = await increment(2, '{retried}hits', [earlier.dot]);
-    assert.equal(again.kind === 'repeated' && decoder.decode(again.held?.value), '1');
+    assert.equal(again.kind === 'repeated' && decoder.decode(again.stored?.value), '1');
     assert.equal((await append(2, [appended.dot])).kind, 'repeated');
     assert.equal(await textAt(node(3), '{retried}list'), 'x');
   }));
@@ -369,23 +369,23 @@ test(
       noPages,
     );
     await put(node(1), '{queue}other', 'x');
-    const change = { kind: 'put-trees', trees: [list], contentType: 'list' } as const;
-    const made = await node(1).change({ key: bytes('{queue}a'), decide: () => ({ change, answer: 0 }) });
+    const mutation = { kind: 'put-trees', trees: [list], contentType: 'list' } as const;
+    const made = await node(1).update({ key: bytes('{queue}a'), decide: () => ({ mutation, result: 0 }) });
     assert.equal(made.kind, 'done');
-    const moved = await node(2).changeTogether({
+    const moved = await node(2).updateKeys({
       key: bytes('{queue}a'),
       decide: (held) => {
         const { trees = [], contentType = '' } = held(bytes('{queue}a')) ?? {};
         return {
-          changes: [
-            { key: bytes('{queue}a'), change: { kind: 'delete' } },
-            { key: bytes('{queue}b'), change: { kind: 'put-trees', trees, contentType } },
+          mutations: [
+            { key: bytes('{queue}a'), mutation: { kind: 'delete' } },
+            { key: bytes('{queue}b'), mutation: { kind: 'put-trees', trees, contentType } },
           ],
-          answer: trees[0]?.length,
+          result: trees[0]?.length,
         };
       },
     });
-    assert.deepEqual(moved.kind === 'done' && moved.answer, 5_000);
+    assert.deepEqual(moved.kind === 'done' && moved.result, 5_000);
     const read = await node(3).get({ key: bytes('{queue}b') });
     assert.ok(read.kind === 'found' && read.version.isTree === true);
     const pages = node(3).pagesOf(read);

@@ -25,7 +25,7 @@ export interface GroupedRequestsOptions {
   readonly keys: Pick<GroupKeys, 'isAny'>;
   readonly writes: GroupWrites;
   readonly groupOf: (key: KeyBytes) => Uint8Array | undefined;
-  readonly readKeys: (request: Parameters<NodeApi['readTogether']>[0]) => ReturnType<typeof readTogether>;
+  readonly readKeys: (request: Parameters<NodeApi['readSnapshot']>[0]) => ReturnType<typeof readTogether>;
 }
 
 interface OfGroup<Request> {
@@ -138,7 +138,7 @@ function hasOwnQuorum({ r, timeoutMs }: RequestOptions = {}): boolean {
 /**
  * Looks up a key in a snapshot of its group. If a B+tree page is not loaded, the caller must load the page and call this function again.
  */
-function keyIn({ held: valueOf, pagesOf, answered, required }: KeysRead, key: Uint8Array): ReadOutcome {
+function keyIn({ stored: valueOf, pagesOf, answered, required }: KeysRead, key: Uint8Array): ReadOutcome {
   try {
     const held = valueOf(key);
     if (held === undefined) return { kind: 'missing', digest: undefined, answered, required };

@@ -34,8 +34,8 @@ test('no key is lost when the sibling prefixes change after groups were enabled'
     assert.deepEqual(node(1).members.settings.wholeGroups, [], 'some key may lie outside now');
     await world.sleep(second / 10);
     assert.deepEqual([await textOf(inCart), await textOf(inNotes)], ['apples', 'buy pears']);
-    const both = await node(2).readTogether({ key: inNotes });
-    assert.ok(both.kind === 'read' && both.held(inNotes) !== undefined);
+    const both = await node(2).readSnapshot({ key: inNotes });
+    assert.ok(both.kind === 'read' && both.stored(inNotes) !== undefined);
     await world.sleep(60 * second);
     assert.deepEqual(node(2).members.settings.wholeGroups, ['{}']);
     assert.deepEqual([await textOf(inCart), await textOf(inNotes)], ['apples', 'buy pears']);
@@ -117,6 +117,6 @@ test('a key that no longer keeps siblings shows its newest value, also in a mult
     await node(1).siblings.write({ key: inCart, value: Buffer.from('apples') });
     await node(1).members.set({ siblings: [] });
     await world.sleep(second / 10);
-    const read = await node(2).readTogether({ key: inCart });
-    assert.equal(read.kind === 'read' && textIn(read.held(inCart)?.value), 'apples');
+    const read = await node(2).readSnapshot({ key: inCart });
+    assert.equal(read.kind === 'read' && textIn(read.stored(inCart)?.value), 'apples');
   }));

@@ -16,8 +16,8 @@ import { GroupKeys } from '../../core/groups/group-keys.ts';
 import { readsAsDeleted } from '../../core/record/record.ts';
 import { murmur3 } from '../../core/ring/partitioner.ts';
 import type { NodeApi } from '../node-api.ts';
-import type { ChangeOutcome } from '../requests/api/update-request.ts';
-import { deleteFor, readFor } from '../requests/api/client-request.ts';
+import type { UpdateOutcome } from '../requests/api/update-request.ts';
+import { createDelete, createRead } from '../requests/api/client-request.ts';
 import type { ReadOutcome, WriteOutcome } from '../requests/api/request-outcomes.ts';
 import { withPages } from '../pages/tree-pages.ts';
 import { GroupedKeys } from './grouped-keys.ts';
@@ -45,13 +45,13 @@ async function findAtLast(stage: Stage, keys: readonly string[]): Promise<void> 
   const [first = '', ...others] = keys;
   const [read, together, page, ...written] = await Promise.all([
     askAtLast(stage, (api) => api.get({ key: bytes(first) })),
-    askAtLast(stage, (api) => api.readTogether({ key: bytes(first) })),
+    askAtLast(stage, (api) => api.readSnapshot({ key: bytes(first) })),
     askAtLast(stage, (api) => api.scan({ from: { high: 0, low: 0 }, limit: 100 })),
     ...others.map((key) => askAtLast(stage, (api) => api.put({ key: bytes(key), value: bytes('new') }))),
   ]);
   assert.equal(textOf(read), 'old');
   assert.ok(together.kind === 'read' && page.kind === 'page');
-  const held = await withPages(together.pages, () => together.held(bytes(first))?.value);
+  const held = await withPages(together.pages, () => together.stored(bytes(first))?.value);
   assert.deepEqual(held?.result, bytes('old'));
   const live = page.entries.filter(({ digest }) => !readsAsDeleted(digest, stage.node(3).wallNow()));
   const listed = new Set(live.map(({ key }) => new TextDecoder().decode(key)));
@@ -107,8 +107,8 @@ test('the last write of a client wins, even if the group of the key was enabled 
     const client = { isGone: false };
     const outcomes: Promise<WriteOutcome>[] = [];
     // From then on the key is under consensus.
-    const change = { kind: 'put', value: bytes('0') } as const;
-    await node(1).change({ key: bytes('a:2'), decide: () => ({ change, answer: undefined }) });
+    const mutation = { kind: 'put', value: bytes('0') } as const;
+    await node(1).update({ key: bytes('a:2'), decide: () => ({ mutation, result: undefined }) });
     const naming = node(1).members.set({ groups: ['{}', 'a:'] });
     for (let number = 1; number <= 100; number++) {
       const request = { key: bytes('a:1'), value: bytes(String(number)), client };
@@ -142,8 +142,8 @@ test('a write that must first migrate its key does not overwrite a later write o
 test('a plain write that goes through consensus is not lost while other nodes look for its key in the group', () =>
   playOnStage({ groups: ['{}'] }, async ({ node, world, slowDown, cluster }) => {
     const keys = Array.from({ length: 40 }, (_, at) => bytes(`a:${at}`));
-    const change = { kind: 'put', value: bytes('old') } as const;
-    for (const key of keys) await node(1).change({ key, decide: () => ({ change, answer: undefined }) });
+    const mutation = { kind: 'put', value: bytes('old') } as const;
+    for (const key of keys) await node(1).update({ key, decide: () => ({ mutation, result: undefined }) });
     slowDown(1, 150);
     const naming = node(2).members.set({ groups: ['{}', 'a:'] });
     const asking = keys.map(async (key, at) => {
@@ -160,14 +160,14 @@ test('a plain write that goes through consensus is not lost while other nodes lo
   }));
 
 /** Writes the same value to two keys atomically. */
-async function putBoth(node: NodeApi, value: string): Promise<ChangeOutcome<undefined>> {
-  const changes = ['{m}1', '{m}2'].map((key) => ({
+async function putBoth(node: NodeApi, value: string): Promise<UpdateOutcome<undefined>> {
+  const mutations = ['{m}1', '{m}2'].map((key) => ({
     key: bytes(key),
-    change: { kind: 'put', value: bytes(value) } as const,
+    mutation: { kind: 'put', value: bytes(value) } as const,
   }));
-  const outcome = await node.changeTogether({
+  const outcome = await node.updateKeys({
     key: bytes('{m}1'),
-    decide: () => ({ changes, answer: undefined }),
+    decide: () => ({ mutations, result: undefined }),
   });
   if (outcome.kind === 'done') assert.deepEqual(node.members.settings.groups, ['{}']);
   return outcome;
@@ -220,10 +220,12 @@ test('keys of groups are unavailable until a new cluster is founded', async () =
   });
   const key = bytes('{m}1');
   const outcomes = [
-    await groups.changeTogether({ key, decide: () => ({ changes: [], answer: undefined }) }),
-    await groups.readTogether({ key }),
-    await new Promise<WriteOutcome>((resolve) => groups.requests.put([deleteFor(murmur3, { key }, resolve)])),
-    await new Promise<ReadOutcome>((resolve) => groups.requests.get([readFor(murmur3, { key }, resolve)])),
+    await groups.updateKeys({ key, decide: () => ({ mutations: [], result: undefined }) }),
+    await groups.readSnapshot({ key }),
+    await new Promise<WriteOutcome>((resolve) =>
+      groups.requests.put([createDelete(murmur3, { key }, resolve)]),
+    ),
+    await new Promise<ReadOutcome>((resolve) => groups.requests.get([createRead(murmur3, { key }, resolve)])),
   ];
   for (const outcome of outcomes) assert.equal('code' in outcome && outcome.code, 'NOT_READY');
 });

@@ -21,7 +21,7 @@ import { latestLevel, levelFor } from '../../core/ring/cluster-level.ts';
 import { murmurHash } from '../../core/ring/token.ts';
 import { murmur3 } from '../../core/ring/partitioner.ts';
 import type { SimNode } from '../../sim/sim-node.ts';
-import { changeTo, type Change } from '../requests/api/update-request.ts';
+import { toPutMutation, type Mutation } from '../requests/api/update-request.ts';
 
 type Story = (key: SplitReplicas, stage: Stage) => Promise<void>;
 
@@ -103,7 +103,7 @@ describe('a hinted write of a key that has joined a group since', () => {
       await key.write(key.other(0), 'new');
       await key.rewrite(a);
       await defineGroup(key);
-      await key.update(a, (held) => (held ? changeTo(held, writtenTime(held.dot)) : { kind: 'keep' }));
+      await key.update(a, (held) => (held ? toPutMutation(held, writtenTime(held.dot)) : { kind: 'keep' }));
       assert.equal(await key.settled(), 'new');
     }));
 
@@ -163,22 +163,22 @@ describe('a hinted write of a key that has joined a group since', () => {
       }, options));
   }
 
-  const failing: readonly (readonly [string, Change])[] = [
+  const failing: readonly (readonly [string, Mutation])[] = [
     ['delete', { kind: 'delete' }],
     ['write with a TTL', { kind: 'put', value: bytes('failed'), expiresAtMs: 2 ** 44 }],
   ];
-  for (const [name, change] of failing) {
+  for (const [name, mutation] of failing) {
     test(`wins over a later ${name} that misses its quorum`, () =>
       play(async (key, { cluster }) => {
         const [a, b, c] = key.replicas;
         await hintThenGroup(key, 'new');
         let runs = 0;
-        const outcome = await apiOf(a).change({
+        const outcome = await apiOf(a).update({
           key: key.key,
           decide: () => {
             // The first run only finds out that the key may be outside of its group.
             if (++runs === 2) cluster.network.partition([a.id], [b.id, c.id]);
-            return { change, answer: 0 };
+            return { mutation, result: 0 };
           },
         });
         assert.notEqual(outcome.kind, 'done');

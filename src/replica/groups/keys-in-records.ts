@@ -11,11 +11,11 @@ import type { Dot } from '../../core/record/dot.ts';
 import { keyBytes, keyText } from '../../core/record/key-bytes.ts';
 import { hasPassed, type TimeBounds } from '../../core/clock/time-bounds.ts';
 import {
-  isAnyChange,
-  type DecisionOnKeys,
-  type HeldValue,
-  type KeyChange,
-  type KeysToChange,
+  hasMutation,
+  type MultiKeyDecision,
+  type CurrentValue,
+  type KeyMutation,
+  type UpdateInput,
 } from '../requests/api/update-request.ts';
 import { validateMutation, type Refusal } from '../requests/api/write-validation.ts';
 import type { GroupTree } from './group-tree.ts';
@@ -32,7 +32,7 @@ export interface Groups {
   readonly groupOf: (key: Uint8Array) => Uint8Array | undefined;
   readonly config: () => Pick<NodeConfig, 'valueBytesMax'>;
   readonly outside: Pick<OutsideKeys, 'takeInForRequest'>;
-  readonly treeOf: (records: KeysToChange, group: Uint8Array) => GroupTree;
+  readonly treeOf: (records: UpdateInput, group: Uint8Array) => GroupTree;
 }
 
 /**
@@ -129,29 +129,29 @@ export class RecordsOfRequest {
 
 /** A snapshot of the keys in the records of a request. */
 export class KeysInRecords {
-  readonly held: KeysToChange;
+  readonly held: UpdateInput;
   readonly #request: RecordsOfRequest;
-  readonly #valueOf: KeysToChange;
+  readonly #valueOf: UpdateInput;
   readonly #time: TimeBounds;
   #trees: Map<GroupOfRequest, GroupTree> | undefined;
 
   /** `valueOf` returns the value of a whole record, given the record's key. */
-  constructor(request: RecordsOfRequest, valueOf: KeysToChange, time: TimeBounds) {
+  constructor(request: RecordsOfRequest, valueOf: UpdateInput, time: TimeBounds) {
     this.#request = request;
     this.#valueOf = valueOf;
     this.#time = time;
-    const keysAfter: KeysToChange['keysAfter'] = (after, limit) => {
+    const keysAfter: UpdateInput['keysAfter'] = (after, limit) => {
       const group = request.groupOf(request.key);
       const entries = group === undefined ? [] : this.#treeOf(group).keysAfter(after, limit);
       return entries.map(({ key }) => key);
     };
     this.held = Object.assign((key: Uint8Array) => this.#held(key), {
       keysAfter,
-      versionOf: valueOf.versionOf,
+      fingerprint: valueOf.fingerprint,
     });
   }
 
-  #held(key: Uint8Array): HeldValue | undefined {
+  #held(key: Uint8Array): CurrentValue | undefined {
     const group = this.#request.groupOf(key);
     if (group === undefined) return this.#unexpired(this.#valueOf(key));
     const tree = this.#treeOf(group);
@@ -163,35 +163,38 @@ export class KeysInRecords {
   }
 
   /** Returns the value unless it has expired. Throws `NOT_READY` if clock uncertainty makes that impossible to decide. */
-  #unexpired(value: HeldValue | undefined): HeldValue | undefined {
+  #unexpired(value: CurrentValue | undefined): CurrentValue | undefined {
     if (value === undefined || value.isUnreadable === true || value.expiresAtMs === 0) return value;
     return hasPassed(value.expiresAtMs, this.#time) ? undefined : value;
   }
 
   /** Translates changes to keys into changes to their records. Throws if a value is not allowed in a group. */
-  translate<Result>({ changes, answer }: DecisionOnKeys<Result>, dot: Dot): DecisionOnKeys<Told<Result>> {
+  translate<Result>(
+    { mutations, result }: MultiKeyDecision<Result>,
+    dot: Dot,
+  ): MultiKeyDecision<Told<Result>> {
     const { key, group } = this.#request;
-    const told = group && { answer, dot: isAnyChange(changes) ? dot : this.#held(key)?.dot };
-    return { changes: this.#changesOf(changes, dot), answer: told ?? { answer } };
+    const told = group && { answer: result, dot: hasMutation(mutations) ? dot : this.#held(key)?.dot };
+    return { mutations: this.#changesOf(mutations, dot), result: told ?? { answer: result } };
   }
 
-  #changesOf(changes: readonly KeyChange[], dot: Dot): readonly KeyChange[] {
+  #changesOf(changes: readonly KeyMutation[], dot: Dot): readonly KeyMutation[] {
     const request = this.#request;
     // Looking up a key's group also sets `hasOthers`.
     for (const { key } of changes) request.groupOf(key);
     return request.group === undefined && !request.hasOthers ? changes : this.#changesOfRecords(changes, dot);
   }
 
-  #changesOfRecords(changes: readonly KeyChange[], dot: Dot): readonly KeyChange[] {
+  #changesOfRecords(changes: readonly KeyMutation[], dot: Dot): readonly KeyMutation[] {
     const request = this.#request;
-    const ofRecords: KeyChange[] = [];
-    const ofGroups = new Map<GroupOfRequest, KeyChange[]>();
+    const ofRecords: KeyMutation[] = [];
+    const ofGroups = new Map<GroupOfRequest, KeyMutation[]>();
     for (const moved of changes) {
       const group = request.groupOf(moved.key);
       const each = request.hasOthers ? this.#atHome(moved, group?.record ?? moved.key) : moved;
       if (group === undefined) ofRecords.push(each);
       else if (ofGroups.get(group)?.push(each) === undefined) ofGroups.set(group, [each]);
-      const problem = validateMutation(request.groups.config(), each.change);
+      const problem = validateMutation(request.groups.config(), each.mutation);
       if (problem !== undefined) throw new StoreError(problem.code, problem.message);
     }
     for (const [group, own] of ofGroups) {
@@ -203,7 +206,7 @@ export class KeysInRecords {
         mayBeOutside,
         absent: group.absent,
       });
-      ofRecords.push({ key: group.record, change });
+      ofRecords.push({ key: group.record, mutation: change });
     }
     return ofRecords;
   }
@@ -212,10 +215,10 @@ export class KeysInRecords {
    * Prepares a change to be stored in `record`. The B+tree pages of a large collection belong to one record, so a collection that moves to
    * another record has all its pages copied.
    */
-  #atHome({ key, change }: KeyChange, record: Uint8Array): KeyChange {
-    if (change.kind !== 'put-trees') return { key, change };
+  #atHome({ key, mutation }: KeyMutation, record: Uint8Array): KeyMutation {
+    if (mutation.kind !== 'put-trees') return { key, mutation };
     const [home] = this.#valueOf(record)?.trees ?? [];
-    return { key, change: { ...change, trees: change.trees.map((tree) => tree.within(home)) } };
+    return { key, mutation: { ...mutation, trees: mutation.trees.map((tree) => tree.within(home)) } };
   }
 
   #treeOf(group: GroupOfRequest): GroupTree {

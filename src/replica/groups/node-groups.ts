@@ -13,11 +13,11 @@ import { nextTurn, type Clock } from '../../ports/clock.ts';
 import type { Observer } from '../../ports/observer.ts';
 import type { Store } from '../../storage/store.ts';
 import { BackgroundTask } from '../background-task.ts';
-import type { NodeApi, ReadTogether } from '../node-api.ts';
+import type { NodeApi, SnapshotOutcome } from '../node-api.ts';
 import type { NodeContext } from '../node-context.ts';
 import { coordinateBranches } from '../requests/coordinator/coordinate-branches.ts';
 import { replicaLimits } from '../replica-limits.ts';
-import type { ChangeOutcome, ChangeTogetherRequest } from '../requests/api/update-request.ts';
+import type { UpdateOutcome, MultiKeyUpdateRequest } from '../requests/api/update-request.ts';
 import type { StoredRecord } from '../../core/record/record.ts';
 import { allTokens } from '../../core/ring/token.ts';
 import { GroupCleanup } from './group-cleanup.ts';
@@ -87,15 +87,15 @@ export class NodeGroups extends GroupedKeys {
   }
 
   /** Also sends notifications about the changed keys to subscribed nodes (pubsub/key-notifications.ts). */
-  override changeTogether<Result>(request: ChangeTogetherRequest<Result>): Promise<ChangeOutcome<Result>> {
-    return this.#options.node.messages.keyNews.changeTogether(request, (told) => super.changeTogether(told));
+  override updateKeys<Result>(request: MultiKeyUpdateRequest<Result>): Promise<UpdateOutcome<Result>> {
+    return this.#options.node.messages.keyNews.updateKeys(request, (told) => super.updateKeys(told));
   }
 
   /** Also marks the keys that are read as recently used. */
-  override async readTogether(request: Parameters<NodeApi['readTogether']>[0]): Promise<ReadTogether> {
-    const read = await super.readTogether(request);
+  override async readSnapshot(request: Parameters<NodeApi['readSnapshot']>[0]): Promise<SnapshotOutcome> {
+    const read = await super.readSnapshot(request);
     if (read.kind !== 'read') return read;
-    return { ...read, held: this.#options.node.messages.keyNews.notingUses(read.held) };
+    return { ...read, stored: this.#options.node.messages.keyNews.notingUses(read.stored) };
   }
 
   /**
@@ -141,7 +141,7 @@ export class NodeGroups extends GroupedKeys {
   async #isSettled(): Promise<boolean> {
     const { node } = this.#options;
     if (!this.#hasWaited()) return false;
-    const { spare, possible } = await node.operator.spare();
+    const { spare, possible } = await node.operator.checkSafeToStop();
     return possible ? spare : node.peers().every(({ up, hintsPending }) => up && hintsPending === 0);
   }
 

@@ -8,10 +8,10 @@ import { exactTime } from '../../core/clock/time-bounds.ts';
 import { toCurrentValue } from '../consensus/key-state.ts';
 import type { ReadOutcome } from '../requests/api/request-outcomes.ts';
 import type {
-  ChangeOutcome,
-  ChangeRequest,
-  HeldValue,
-  KeysToChange,
+  UpdateOutcome,
+  UpdateRequest,
+  CurrentValue,
+  UpdateInput,
 } from '../requests/api/update-request.ts';
 import { GroupTree } from './group-tree.ts';
 import type { RecordRequests } from './outside-keys.ts';
@@ -24,11 +24,11 @@ test('a slow attempt to migrate a key does not restore an old value', async () =
   const record = recordOf({ key: '{shop}a', value: 'old', wallMs: 1_000 });
   const asked = { answered: 2, required: 2 };
   let outside = { kind: 'found', version: record.version, record, ...asked } as ReadOutcome;
-  let held: HeldValue | undefined;
+  let held: CurrentValue | undefined;
   let counter = 0;
   let isTakenIn = false;
-  const treeOf = (value: HeldValue | undefined): GroupTree => GroupTree.of(value, group, pageLimits);
-  const change = <Answer>(request: ChangeRequest<Answer>): Promise<ChangeOutcome<Answer>> => {
+  const treeOf = (value: CurrentValue | undefined): GroupTree => GroupTree.of(value, group, pageLimits);
+  const change = <Answer>(request: UpdateRequest<Answer>): Promise<UpdateOutcome<Answer>> => {
     const isGroup = group.equals(request.key);
     // The group's last update is older than the key's.
     const wallMs = isGroup && request.isLatest !== true && !isTakenIn ? 500 : 2_000;
@@ -36,13 +36,13 @@ test('a slow attempt to migrate a key does not restore an old value', async () =
     const lying = outside.kind === 'found' ? toCurrentValue(outside.record, 5) : undefined;
     const run = request.decide(isGroup ? held : lying, exactTime(5), dot);
     assert.ok(run !== 'unfinished');
-    const { change: made, answer } = run;
+    const { mutation: made, result } = run;
     if (!isGroup && made.kind === 'delete') outside = { kind: 'missing', digest: undefined, ...asked };
     else if (made.kind === 'put-trees') {
       const { trees, contentType } = made;
       held = { value: new Uint8Array(0), trees, contentType, expiresAtMs: 0, dot, isVersion: () => true };
     }
-    return Promise.resolve({ kind: 'done', answer, dot, acknowledged: 2, required: 2 });
+    return Promise.resolve({ kind: 'done', result, dot, acknowledged: 2, required: 2 });
   };
   let letGo = (): void => {};
   let reads = 0;
@@ -59,7 +59,7 @@ test('a slow attempt to migrate a key does not restore an old value', async () =
         const run = request.decide(() => value, ...now);
         return run === 'unfinished'
           ? run
-          : { change: run.changes[0]?.change ?? { kind: 'keep' }, answer: run.answer };
+          : { mutation: run.mutations[0]?.mutation ?? { kind: 'keep' }, result: run.result };
       },
     });
   const records = {
@@ -72,7 +72,7 @@ test('a slow attempt to migrate a key does not restore an old value', async () =
     records,
     limits: () => pageLimits,
     valueBytesMax: () => 100,
-    treeOf: (of: KeysToChange) => treeOf(of(group)),
+    treeOf: (of: UpdateInput) => treeOf(of(group)),
   };
   const late = new OutsideKeys({ ...options, read: slowRead }).takeIn(group, key);
   while (reads < 2) await Promise.resolve();
@@ -82,12 +82,12 @@ test('a slow attempt to migrate a key does not restore an old value', async () =
   const { dot } = treeOf(held).held(key, 5) ?? {};
   assert.ok(dot && held && compareDots(held.dot, dot) > 0, 'its next version is a later one');
   isTakenIn = true;
-  const put = { key, change: { kind: 'put', value: Buffer.from('new') } } as const;
+  const put = { key, mutation: { kind: 'put', value: Buffer.from('new') } } as const;
   await change({
     key: group,
     decide: (value, { nowMs }, dot) => ({
-      change: treeOf(value).changed([put], { dot, nowMs }),
-      answer: undefined,
+      mutation: treeOf(value).changed([put], { dot, nowMs }),
+      result: undefined,
     }),
   });
   letGo();

@@ -35,13 +35,13 @@ import type { NodeApi } from '../node-api.ts';
 import { replicaLimits } from '../replica-limits.ts';
 import { restIsAway, withPages, type TreePages } from '../pages/tree-pages.ts';
 import {
-  ofOneKey,
-  type Change,
-  type ChangeOutcome,
-  type ChangeRequest,
-  type HeldValue,
-  type KeyChange,
-  type KeysToChange,
+  toMultiKeyRequest,
+  type Mutation,
+  type UpdateOutcome,
+  type UpdateRequest,
+  type CurrentValue,
+  type KeyMutation,
+  type UpdateInput,
 } from '../requests/api/update-request.ts';
 import type { ClientRequests, KeyRequest } from '../requests/api/client-request.ts';
 import type { Refusal } from '../requests/api/write-validation.ts';
@@ -50,7 +50,7 @@ import type { ChangedAt, GroupTree, KeyPlace } from './group-tree.ts';
 /** Requests on whole records, below the layer that implements key groups. */
 export interface RecordRequests extends Pick<NodeApi, 'scan' | 'watch' | 'wallNow'> {
   readonly requests: ClientRequests;
-  readonly changeRecords: NodeApi['changeTogether'];
+  readonly changeRecords: NodeApi['updateKeys'];
   /** See `NodeApi.supportsTransactions`. While it returns false, an update may access only one record. */
   readonly supportsTransactions: () => boolean;
   /** Whether the cluster's compatibility level allows group entries to store write times. */
@@ -64,7 +64,7 @@ export interface OutsideKeysOptions {
   readonly valueBytesMax: () => number;
   /** Reads from a majority of the replicas. */
   readonly read: (request: KeyRequest) => Promise<ReadOutcome>;
-  readonly treeOf: (records: KeysToChange, group: Uint8Array) => GroupTree;
+  readonly treeOf: (records: UpdateInput, group: Uint8Array) => GroupTree;
 }
 
 /** The write times of a key's entry after its migration, or why the migration failed. */
@@ -114,7 +114,7 @@ export class OutsideKeys {
         answer: tree.placeOf(key),
       }));
       if (replayed.kind !== 'done') return false;
-      const { takenInAs, isHere } = replayed.answer;
+      const { takenInAs, isHere } = replayed.result;
       if (takenInAs === undefined) {
         // The group's entry now contains or supersedes the write. Delete the outside copy, so that scans do not list it.
         const isCopied = isHere && !write.tombstone && !equalBytes(key, group);
@@ -127,12 +127,12 @@ export class OutsideKeys {
 
   /** Deletes the key's outside record, unless the record was written after the time `written`. */
   async #deleteOutside(key: Uint8Array, written: HlcTime | 'now' | undefined): Promise<Refusal | undefined> {
-    const deletion = (held: HeldValue | undefined): Change => {
+    const deletion = (held: CurrentValue | undefined): Mutation => {
       if (written === 'now') return { kind: 'delete' };
       return held === undefined || written === undefined ? { kind: 'keep' } : { kind: 'delete', written };
     };
     return problemOf(
-      await this.#changeRecord({ key, decide: (held) => ({ change: deletion(held), answer: undefined }) }),
+      await this.#changeRecord({ key, decide: (held) => ({ mutation: deletion(held), result: undefined }) }),
     );
   }
 
@@ -144,8 +144,8 @@ export class OutsideKeys {
       return { change: tree.marked(key, dot), answer: { ...place, takenInAs: dot } };
     });
     if (noted.kind !== 'done') return refusalFor(noted);
-    const { takenInAs } = noted.answer;
-    return takenInAs === undefined ? noted.answer : await this.#replaceNote(group, key, takenInAs);
+    const { takenInAs } = noted.result;
+    return takenInAs === undefined ? noted.result : await this.#replaceNote(group, key, takenInAs);
   }
 
   /** Replaces the migration marker with the value that is stored outside. */
@@ -154,20 +154,20 @@ export class OutsideKeys {
     const last = await this.#changeRecord({
       key,
       isRewrite: true,
-      decide: (held) => ({ change: { kind: 'keep' }, answer: held?.dot }),
+      decide: (held) => ({ mutation: { kind: 'keep' }, result: held?.dot }),
     });
     if (last.kind !== 'done') return refusalFor(last);
     const found = await read({ key });
     if (found.kind === 'unavailable') return refusalFor(found);
     // Migrate the value even if it has expired by this node's clock. The clock may be ahead, and the value may be a lease that is still
     // held.
-    const isThere = found.kind === 'found' || last.answer !== undefined;
+    const isThere = found.kind === 'found' || last.result !== undefined;
     const content = isThere ? valueRead(found, 0, records.pagesOf(found.record)) : undefined;
     const problem =
       content !== undefined ? await this.#copyTrees(group, key, takenInAs, found.record) : undefined;
     if (problem !== undefined) return problem;
     // Keep the value's version id, since clients use it to identify the value.
-    const value = content && { ...content, dot: last.answer ?? content.dot };
+    const value = content && { ...content, dot: last.result ?? content.dot };
     const times = records.storesWriteTimes() ? found.record && getWriteTimes(found.record) : undefined;
     const replaced = await this.#change<Pick<KeyPlace, 'times'>>(group, (tree, dot) => {
       const place = tree.placeOf(key);
@@ -178,7 +178,7 @@ export class OutsideKeys {
       const change = tree.takenIn(key, { ...value, trees: place.copied }, dot, times);
       return { change, answer: { times: times ?? { written: writtenTime(value.dot) } } };
     });
-    return replaced.kind === 'done' ? replaced.answer : refusalFor(replaced);
+    return replaced.kind === 'done' ? replaced.result : refusalFor(replaced);
   }
 
   /**
@@ -215,8 +215,8 @@ export class OutsideKeys {
 
   #change<Result>(
     group: Uint8Array,
-    decide: (tree: GroupTree, dot: Dot) => { readonly change: Change; readonly answer: Result },
-  ): Promise<ChangeOutcome<Result>> {
+    decide: (tree: GroupTree, dot: Dot) => { readonly change: Mutation; readonly answer: Result },
+  ): Promise<UpdateOutcome<Result>> {
     const { treeOf, records } = this.#options;
     // `isLatest` ensures that later updates of the group get higher version ids than the migrated key's version id.
     return records.changeRecords({
@@ -224,13 +224,13 @@ export class OutsideKeys {
       isLatest: true,
       decide: (held, _, dot) => {
         const { change, answer } = decide(treeOf(held, group), dot);
-        return { changes: [{ key: group, change }], answer };
+        return { mutations: [{ key: group, mutation: change }], result: answer };
       },
     });
   }
 
-  #changeRecord<Result>(request: ChangeRequest<Result>): Promise<ChangeOutcome<Result>> {
-    return this.#options.records.changeRecords(ofOneKey(request));
+  #changeRecord<Result>(request: UpdateRequest<Result>): Promise<UpdateOutcome<Result>> {
+    return this.#options.records.changeRecords(toMultiKeyRequest(request));
   }
 }
 
@@ -258,16 +258,16 @@ export class OutsideDoubts {
   }
 
   /** Registers changed keys for migration where necessary. Returns the `mayBeOutside` callback for `GroupTree.changed`. */
-  onChange(tree: GroupTree, changes: readonly KeyChange[]): ChangedAt['mayBeOutside'] {
+  onChange(tree: GroupTree, changes: readonly KeyMutation[]): ChangedAt['mayBeOutside'] {
     if (this.#isWhole) return undefined;
     // A read that found no outside value does not clear the `mayBeOutside` flag, since a hint may still write to the outside record.
     const mayBeOutside = (key: Uint8Array): boolean =>
       this.#isOpen(key, true) && tree.placeOf(key).mayBeOutside;
     // An old outside value must not reappear when the key is deleted, or when the key and its whole group expire.
-    const ends = (change: Change): boolean =>
+    const ends = (change: Mutation): boolean =>
       change.kind === 'delete' || (change.kind !== 'keep' && (change.expiresAtMs ?? 0) > 0);
-    for (const { key, change } of changes)
-      if (ends(change) && tree.placeOf(key).mayBeOutside) this.#doubt(key, true);
+    for (const { key, mutation } of changes)
+      if (ends(mutation) && tree.placeOf(key).mayBeOutside) this.#doubt(key, true);
     return mayBeOutside;
   }
 
@@ -298,7 +298,7 @@ export function valueRead(
   read: Exclude<ReadOutcome, { readonly kind: 'unavailable' }>,
   nowMs: number,
   pages: TreePages | undefined,
-): HeldValue | undefined {
+): CurrentValue | undefined {
   const held = toCurrentValue(read.record, nowMs, pages);
   if (held === undefined || read.kind !== 'found' || pages !== undefined) return held;
   const { value, contentType, expiresAtMs } = read.version;
@@ -320,7 +320,7 @@ function entriesFrom(tree: PageTree, start: number, bytesMax: number): readonly 
 
 const noValue = new Uint8Array(0);
 
-function problemOf(outcome: ReadOutcome | ChangeOutcome<unknown>): Refusal | undefined {
+function problemOf(outcome: ReadOutcome | UpdateOutcome<unknown>): Refusal | undefined {
   const hasFailed =
     outcome.kind === 'unavailable' || outcome.kind === 'refused' || outcome.kind === 'unknown';
   return hasFailed ? refusalFor(outcome) : undefined;

@@ -6,10 +6,10 @@
 import { hasValueOf } from '../../core/record/history.ts';
 import { copyOf, keyBytes, keyText } from '../../core/record/key-bytes.ts';
 import { exactTime } from '../../core/clock/time-bounds.ts';
-import type { ReadTogether } from '../node-api.ts';
+import type { SnapshotOutcome } from '../node-api.ts';
 import { PagesBehind, type TreePages } from '../pages/tree-pages.ts';
 import { replicaLimits } from '../replica-limits.ts';
-import type { HeldKeys, HeldValue } from '../requests/api/update-request.ts';
+import type { KeyValues, CurrentValue } from '../requests/api/update-request.ts';
 import type { ReadOutcome } from '../requests/api/request-outcomes.ts';
 import { KeysInRecords, type RecordsOfRequest } from './keys-in-records.ts';
 import { valueRead, type RecordRequests } from './outside-keys.ts';
@@ -17,9 +17,9 @@ import { valueRead, type RecordRequests } from './outside-keys.ts';
 type Unavailable = Extract<ReadOutcome, { readonly kind: 'unavailable' }>;
 type Found = Exclude<ReadOutcome, Unavailable>;
 
-export type KeysRead = Extract<ReadTogether, { readonly kind: 'read' }> & {
+export type KeysRead = Extract<SnapshotOutcome, { readonly kind: 'read' }> & {
   /** Returns the B+tree pages of a large collection. The collection must be stored in the first record that was read. */
-  readonly pagesOf: (held: HeldValue) => TreePages | undefined;
+  readonly pagesOf: (held: CurrentValue) => TreePages | undefined;
 };
 
 export interface ReadingOptions {
@@ -63,7 +63,7 @@ export async function readTogether(
     const names = [...wanted.keys()];
     const trees = found.map(({ record }) => records.pagesOf(record));
     const values = new Map(found.map((each, at) => [names[at], valueRead(each, nowMs, trees[at])]));
-    const valueOf = (record: Uint8Array): HeldValue | undefined => {
+    const valueOf = (record: Uint8Array): CurrentValue | undefined => {
       const name = keyText(keyBytes(record));
       return values.has(name) ? values.get(name) : want(record);
     };
@@ -88,12 +88,12 @@ export async function readTogether(
     view = viewOf(next);
     return true;
   };
-  const keysAfter: HeldKeys['keysAfter'] = (after, limit) => view.held.keysAfter?.(after, limit) ?? [];
+  const keysAfter: KeyValues['keysAfter'] = (after, limit) => view.held.keysAfter?.(after, limit) ?? [];
   const held = Object.assign((key: Uint8Array) => view.held(key), { keysAfter });
   const { answered = 0, required = 0 } = first[0] ?? {};
   return {
     kind: 'read',
-    held,
+    stored: held,
     pages: new PagesBehind(
       () => isOutdated() || view.pages.isLacking,
       load,

@@ -72,13 +72,15 @@ export class MembersRequests implements MembersApi {
     };
     return members.map((member) => ({
       member,
-      owns: ownedBy(owners, member.id),
+      partitionCount: ownedBy(owners, member.id),
       isUp: isUp(member.id),
       silentMs: silentMs(member.id),
-      heardBy: members.map(({ id }) => id).filter((id) => told.get(id)?.hears.includes(member.id) === true),
+      reachableBy: members
+        .map(({ id }) => id)
+        .filter((id) => told.get(id)?.hears.includes(member.id) === true),
       toFetch: toFetch(member.id),
-      program: member.id === config.id ? program : told.get(member.id)?.program,
-      speaks: spokenBy(member.id),
+      softwareVersion: member.id === config.id ? program : told.get(member.id)?.program,
+      maxLevel: spokenBy(member.id),
     }));
   }
 
@@ -121,9 +123,9 @@ export class MembersRequests implements MembersApi {
   async wish(wishes: ReadonlyMap<NodeId, MemberWish>): Promise<ClusterRecord> {
     const removed = [...wishes].flatMap(([id, { go }]) => (go === 'remove' ? [id] : []));
     const status = removed.length === 0 ? [] : await this.status();
-    for (const { member, isUp, heardBy } of status) {
-      if (!removed.includes(member.id) || (!isUp && heardBy.length === 0)) continue;
-      const by = isUp ? this.#options.config.id : heardBy.join(', ');
+    for (const { member, isUp, reachableBy } of status) {
+      if (!removed.includes(member.id) || (!isUp && reachableBy.length === 0)) continue;
+      const by = isUp ? this.#options.config.id : reachableBy.join(', ');
       throw badRequest(
         `${member.id} is alive (reachable from ${by}) and can't be removed. Use "leave" instead, so that it hands over its data`,
       );
@@ -219,10 +221,10 @@ export class MembersRequests implements MembersApi {
     return await this.#options.membership.levelRise.now();
   }
 
-  async giveUp(lost: readonly NodeId[]): Promise<ClusterRecord> {
+  async forceRemove(lost: readonly NodeId[]): Promise<ClusterRecord> {
     const { membership, config } = this.#options;
     const alive = (await this.status())
-      .filter(({ member, isUp, heardBy }) => lost.includes(member.id) && (isUp || heardBy.length > 0))
+      .filter(({ member, isUp, reachableBy }) => lost.includes(member.id) && (isUp || reachableBy.length > 0))
       .map(({ member }) => member.id);
     if (alive.length > 0)
       throw badRequest(`can't declare nodes lost while they are still reachable: ${alive.join(', ')}`);

@@ -205,12 +205,12 @@ test('after most members are permanently lost, the rest continue with the data t
   playWritten({ nodes: 5 }, async (stage) => {
     const { members } = stage.node(4);
     const lost = [1, 2, 3].map(id);
-    await assert.rejects(members.giveUp(lost), /still reachable: n1, n2, n3/);
+    await assert.rejects(members.forceRemove(lost), /still reachable: n1, n2, n3/);
     for (const number of [1, 2, 3]) stage.machine(number).crash({ kind: 'powerLost', unsynced: 'lose' });
     await stage.world.sleep(4 * second);
     const wish = members.wish(new Map([[id(4), { weight: 2 }]]));
     await assert.rejects(wish, (error) => errorCodeOf(error) === 'NO_MAJORITY');
-    await members.giveUp(lost);
+    await members.forceRemove(lost);
     await stage.world.sleep(30 * second);
     assert.deepEqual([stage.node(5).members.record, members.record.members.length], [members.record, 2]);
     assert.equal(stage.node(5).readiness().ready, true);

@@ -31,7 +31,7 @@ describe('why', () => {
       await put(nodes[0]);
       await world.sleep(second);
       for (const node of nodes) {
-        const trace = await apiOf(node).operator.why(key);
+        const trace = await apiOf(node).operator.traceKey(key);
         assert.equal(trace.nodes.length, 5);
         assert.equal(trace.isInSync, true);
         const owners = trace.nodes.filter(({ role }) => role === 'owner').map(({ id }) => id);
@@ -47,7 +47,7 @@ describe('why', () => {
       kill(nodes[2]);
       await world.sleep(3 * second);
       await put(nodes[0]);
-      const away = await apiOf(nodes[1]).operator.why(key);
+      const away = await apiOf(nodes[1]).operator.traceKey(key);
       assert.equal(away.isInSync, false);
       assert.equal(ways(away)['n3'], 'down');
       const hints = away.nodes.flatMap(({ id, answer }) =>
@@ -56,7 +56,7 @@ describe('why', () => {
       assert.deepEqual(hints, [`n1 for n3 at ${away.newest?.dot.wallMs}`]);
       cluster.start(nodes[2]);
       await world.sleep(5 * second);
-      const back = await apiOf(nodes[2]).operator.why(key);
+      const back = await apiOf(nodes[2]).operator.traceKey(key);
       assert.equal(back.isInSync, true);
       assert.deepEqual(ways(back), { n1: 'write from n1', n2: 'write from n1', n3: 'handoff from n1' });
       assert.ok(back.nodes.every(({ answer }) => answer?.hints.length === 0));
@@ -70,11 +70,11 @@ describe('why', () => {
       await put(nodes[0]);
       cluster.start(n3);
       await world.sleep(5 * second);
-      assert.match(ways(await apiOf(n3).operator.why(key))['n3'] ?? '', /^anti-entropy from n[12]$/);
+      assert.match(ways(await apiOf(n3).operator.traceKey(key))['n3'] ?? '', /^anti-entropy from n[12]$/);
       kill(n3);
       cluster.start(n3);
       await world.sleep(5 * second);
-      const trace = await apiOf(n3).operator.why(key);
+      const trace = await apiOf(n3).operator.traceKey(key);
       assert.equal(ways(trace)['n3'], 'answered');
       assert.equal(trace.isInSync, true);
     }));
@@ -87,17 +87,17 @@ describe('why', () => {
       await put(nodes[0]);
       cluster.start(n3);
       await world.sleep(5 * second);
-      const before = await apiOf(nodes[1]).operator.why(key);
+      const before = await apiOf(nodes[1]).operator.traceKey(key);
       assert.equal(before.isInSync, false);
       assert.equal(before.nodes.find(({ id }) => id === 'n3')?.answer?.copy, undefined);
       await apiOf(nodes[1]).get({ key, r: 3 });
       await world.sleep(second);
-      assert.equal(ways(await apiOf(nodes[0]).operator.why(key))['n3'], 'read from n2');
+      assert.equal(ways(await apiOf(nodes[0]).operator.traceKey(key))['n3'], 'read from n2');
     }));
 
   test('a key that no node has is in sync, and has no newest version', () =>
     playOnStage({}, async ({ nodes }) => {
-      const trace = await apiOf(nodes[0]).operator.why(key);
+      const trace = await apiOf(nodes[0]).operator.traceKey(key);
       assert.equal(trace.newest, undefined);
       assert.equal(trace.isInSync, true);
     }));
@@ -109,7 +109,7 @@ test('the siblings of a key are listed, with how each arrived', () => {
     await apiOf(nodes[0]).siblings.write({ key, value: new Uint8Array(3) });
     await apiOf(nodes[1]).siblings.write({ key, value: new Uint8Array(4) });
     await world.sleep(second);
-    const { nodes: traced, isInSync: areInSync } = await apiOf(nodes[2]).operator.why(key);
+    const { nodes: traced, isInSync: areInSync } = await apiOf(nodes[2]).operator.traceKey(key);
     assert.equal(areInSync, true);
     for (const { answer } of traced) {
       const { siblings = [], arrival: last } = answer?.copy ?? {};

@@ -44,13 +44,13 @@ export class NodeOperator implements OperatorApi, CoordinatedBackup {
     await this.#scrubs.stop();
   }
 
-  spare(): Promise<SpareStatus> {
+  checkSafeToStop(): Promise<SpareStatus> {
     const { store, readinessWith, present } = this.#options;
     const { nodeContext, takesRecords } = present();
     return new SpareCheck({ store, readinessWith, nodeContext, takesRecords }).run();
   }
 
-  why(key: Uint8Array): Promise<KeyTrace> {
+  traceKey(key: Uint8Array): Promise<KeyTrace> {
     return this.#options.present().tracer.trace(key);
   }
 
@@ -67,7 +67,7 @@ export class NodeOperator implements OperatorApi, CoordinatedBackup {
     return this.#scrubs.runNow(onProgress);
   }
 
-  scrubbing(): ScrubStatus {
+  scrubStatus(): ScrubStatus {
     return this.#scrubs.status();
   }
 

@@ -99,7 +99,7 @@ export function hintStatusOf(
     cancelled: counters.read('hints.cancelled'),
     stale: counters.read('hints.stale'),
     refused: counters.read('hints.refused'),
-    leftOut: counters.read('hints.left-out'),
+    skipped: counters.read('hints.left-out'),
     full: counters.read('refused.HINTS_FULL'),
     lastError,
   };

@@ -47,7 +47,7 @@ test('a rolling restart under steady writes loses no write and refuses none', ()
     const writing = writeSteadily(stage, () => isOver);
     for (const machine of cluster.nodes) {
       let waits = 0;
-      for (; (await machine.api?.operator.spare())?.spare !== true; waits++) {
+      for (; (await machine.api?.operator.checkSafeToStop())?.spare !== true; waits++) {
         assert.ok(waits < 200, `${machine.id} may go within twenty seconds`);
         await world.sleep(second / 10);
       }
@@ -63,11 +63,11 @@ test('a rolling restart under steady writes loses no write and refuses none', ()
 test('a node may stop only when all others are up and have received their hints', () =>
   playOnStage({}, async ({ cluster, machine, node, slowDown, world }) => {
     const everybody = { spare: true, possible: true, waitingFor: [] };
-    assert.deepEqual(await node(1).operator.spare(), everybody);
+    assert.deepEqual(await node(1).operator.checkSafeToStop(), everybody);
     machine(3).crash({ kind: 'killed', unsynced: 'lose' });
     await world.sleep(2 * second);
     for (let index = 0; index < 500; index++) await node(1).put({ key: keyOf(index), value: someValue });
-    assert.deepEqual((await node(2).operator.spare()).waitingFor, ['n3 is down']);
+    assert.deepEqual((await node(2).operator.checkSafeToStop()).waitingFor, ['n3 is down']);
     await world.sleep(5 * second);
     slowDown(3, 300);
     cluster.start(machine(3));
@@ -78,10 +78,12 @@ test('a node may stop only when all others are up and have received their hints'
       ),
       true,
     );
-    assert.deepEqual((await node(2).operator.spare()).waitingFor, ['n1 has undelivered hints for n3']);
+    assert.deepEqual((await node(2).operator.checkSafeToStop()).waitingFor, [
+      'n1 has undelivered hints for n3',
+    ]);
     slowDown(3, 0);
     await world.sleep(20 * second);
-    assert.deepEqual(await node(2).operator.spare(), everybody);
+    assert.deepEqual(await node(2).operator.checkSafeToStop(), everybody);
   }));
 
 test('a node may not stop while the disk of another node is full or slow', () =>
@@ -92,19 +94,19 @@ test('a node may not stop while the disk of another node is full or slow', () =>
     for (let index = 0; node(1).health().ok; index++)
       await node(1).put({ key: keyOf(index), value: longValue });
     // No heartbeat has reported it yet.
-    assert.deepEqual((await node(2).operator.spare()).waitingFor, ['n1 cannot write to its disk']);
+    assert.deepEqual((await node(2).operator.checkSafeToStop()).waitingFor, ['n1 cannot write to its disk']);
     await world.sleep(20 * second);
-    assert.deepEqual((await node(2).operator.spare()).waitingFor, ['n1 cannot write to its disk']);
-    assert.equal((await node(1).operator.spare()).spare, true);
+    assert.deepEqual((await node(2).operator.checkSafeToStop()).waitingFor, ['n1 cannot write to its disk']);
+    assert.equal((await node(1).operator.checkSafeToStop()).spare, true);
     disk.capacityBytes = Number.POSITIVE_INFINITY;
     await world.sleep(20 * second);
-    assert.equal((await node(2).operator.spare()).spare, true);
+    assert.equal((await node(2).operator.checkSafeToStop()).spare, true);
     machine(3).latency = { operationMicrosMax: 100, syncMicrosMin: 900_000, syncMicrosMax: 900_001 };
     for (let index = 0; index < 50; index++) {
       void node(1).put({ key: keyOf(index), value: someValue });
       await world.sleep(second / 5);
     }
-    const { waitingFor } = await node(2).operator.spare();
+    const { waitingFor } = await node(2).operator.checkSafeToStop();
     assert.deepEqual(waitingFor, ['the disk of n3 is slow']);
     const health = node(3).health();
     assert.match(
@@ -128,12 +130,12 @@ test('a slow disk keeps other nodes from stopping, even while it is idle', () =>
     for (let asked = 0; asked < 5; asked++) {
       await world.sleep(2 * second);
       assert.equal(node(3).health().ok, false);
-      assert.deepEqual((await node(2).operator.spare()).waitingFor, ['the disk of n3 is slow']);
+      assert.deepEqual((await node(2).operator.checkSafeToStop()).waitingFor, ['the disk of n3 is slow']);
     }
-    assert.equal((await node(3).operator.spare()).spare, true, 'the slow node itself may go');
+    assert.equal((await node(3).operator.checkSafeToStop()).spare, true, 'the slow node itself may go');
     slow.latency = usual;
     await writeSome();
-    assert.equal((await node(2).operator.spare()).spare, true);
+    assert.equal((await node(2).operator.checkSafeToStop()).spare, true);
   }));
 
 test('a node whose disk was lost keeps other nodes from stopping until it is in sync', () =>
@@ -150,16 +152,16 @@ test('a node whose disk was lost keeps other nodes from stopping until it is in 
     );
     // By then the node has learned from its peers that its disk was rolled back.
     await world.sleep(second);
-    const { waitingFor } = await node(2).operator.spare();
+    const { waitingFor } = await node(2).operator.checkSafeToStop();
     assert.match(waitingFor.join(), /^n3 is still syncing \d+ of its partitions$/);
     await world.sleep(20 * second);
-    assert.equal((await node(2).operator.spare()).spare, true);
+    assert.equal((await node(2).operator.checkSafeToStop()).spare, true);
   }));
 
 test('if quorums need every node, none may ever stop, and the reason says so', () =>
   playOnStage({ quorum: { n: 3, r: 1, w: 3 } }, async ({ node }) => {
     const status = { spare: false, possible: false, waitingFor: ['writes (w = 3 of 3) need every node'] };
-    assert.deepEqual(await node(1).operator.spare(), status);
+    assert.deepEqual(await node(1).operator.checkSafeToStop(), status);
   }));
 
 test('a node may not stop while the other nodes cannot reach each other', () =>
@@ -167,11 +169,11 @@ test('a node may not stop while the other nodes cannot reach each other', () =>
     const [, n2, n3] = cluster.nodes.map(({ id }) => [id]);
     cluster.network.partition(n2 ?? [], n3 ?? []);
     await world.sleep(10 * second);
-    assert.deepEqual((await node(1).operator.spare()).waitingFor, [
+    assert.deepEqual((await node(1).operator.checkSafeToStop()).waitingFor, [
       'n2 cannot reach n3',
       'n3 cannot reach n2',
     ]);
     cluster.network.heal();
     await world.sleep(5 * second);
-    assert.equal((await node(1).operator.spare()).spare, true);
+    assert.equal((await node(1).operator.checkSafeToStop()).spare, true);
   }));

@@ -14,7 +14,7 @@ import { storeWith } from '../../sim/store-with.ts';
 import type { PageStore } from '../../storage/pages/page-store.ts';
 import type { Store } from '../../storage/store.ts';
 import type { NodeApi } from '../node-api.ts';
-import type { ChangeOutcome, Decision, HeldValue } from '../requests/api/update-request.ts';
+import type { UpdateOutcome, Decision, CurrentValue } from '../requests/api/update-request.ts';
 import { withPages } from './tree-pages.ts';
 
 const key = new TextEncoder().encode('log');
@@ -37,13 +37,13 @@ async function tryToAppend(
   node: NodeApi,
   numbers: readonly number[],
   to = key,
-): Promise<ChangeOutcome<number>> {
-  const decide = (held: HeldValue | undefined): Decision<number> => {
+): Promise<UpdateOutcome<number>> {
+  const decide = (held: CurrentValue | undefined): Decision<number> => {
     const tree = held?.trees?.[0] ?? PageTree.of([], noPages);
     const next = tree.insertAt(tree.length, numbers.map(line));
-    return { change: { kind: 'put-trees', trees: [next], contentType: '' }, answer: next.length };
+    return { mutation: { kind: 'put-trees', trees: [next], contentType: '' }, result: next.length };
   };
-  return await node.change({ key: to, decide });
+  return await node.update({ key: to, decide });
 }
 
 async function lengthAt(node: NodeApi, of = key): Promise<number | undefined> {
@@ -68,7 +68,7 @@ function pagesWith(pages: PageStore, get: PageStore['get']): PageStore {
     has: (...page) => pages.has(...page),
     put: (run) => pages.put(run),
     roots: (...place) => pages.roots(...place),
-    held: () => pages.held(),
+    stored: () => pages.stored(),
     keyState: (tree) => pages.keyState(tree),
     forget: (...tree) => pages.forget(...tree),
   };
@@ -82,7 +82,7 @@ async function disk(
   const { store } = machine(number);
   assert.ok(store !== undefined);
   const { torn, wasteful } = await treesOf(store.pages, partitions);
-  const pages = store.pages.held().reduce((sum, held) => sum + held.pages, 0);
+  const pages = store.pages.stored().reduce((sum, held) => sum + held.pages, 0);
   return { pages, torn: torn.length, wasteful: wasteful.length };
 }
 
@@ -126,8 +126,8 @@ test('names that do not fit into the uppermost pages are refused at once', () =>
     // Two of them are longer than the longest value.
     const name = new Uint8Array(60_000);
     const tree = PageTree.of([{ key: name, value: new Uint8Array(0), expiresAtMs: 0 }], noPages);
-    const change = { kind: 'put-trees', trees: [tree, tree], contentType: '' } as const;
-    const outcome = await node(1).change({ key, decide: () => ({ change, answer: undefined }) });
+    const mutation = { kind: 'put-trees', trees: [tree, tree], contentType: '' } as const;
+    const outcome = await node(1).update({ key, decide: () => ({ mutation, result: undefined }) });
     assert.ok(outcome.kind === 'refused' && outcome.code === 'VALUE_TOO_LARGE');
   }));
 

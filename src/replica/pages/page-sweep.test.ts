@@ -99,7 +99,7 @@ function sweepOf(
 test('pages are deleted only up to a chosen version that this node holds', async () => {
   const store = await openTestStore(new SimDisk().session());
   const [first, second, last] = [await write(store, 10), await write(store, 20), await write(store, 30)];
-  const pages = (): number => store.pages.held()[0]?.pages ?? 0;
+  const pages = (): number => store.pages.stored()[0]?.pages ?? 0;
   const ofVersion = pages() / 3;
   await sweep(store, undefined);
   assert.equal(pages(), 3 * ofVersion, 'the owners did not agree');
@@ -118,7 +118,7 @@ test('a node whose disk is the slowest of all replicas deletes pages too', async
   const store = await openTestStore(new SimDisk().session());
   await write(store, 10);
   const decided = recordAt(await write(store, 20), 30);
-  const pages = (): number => store.pages.held()[0]?.pages ?? 0;
+  const pages = (): number => store.pages.stored()[0]?.pages ?? 0;
   const ofVersion = pages() / 2;
   await sweep(store, decided, { meanwhile: () => store.mergeRun(runOf([decided], crc32), 'write') });
   assert.equal(pages(), ofVersion);
@@ -129,13 +129,13 @@ test('a version that the disk refuses to read for a moment keeps its pages', asy
   const store = await openTestStore(disk.session());
   const { token } = await write(store, 10);
   await store.raiseFloors([{ partition: partitionOf(token, 16), floorMs: 20 }]);
-  const held = store.pages.held();
+  const held = store.pages.stored();
   disk.beforeOperation = (operation) => {
     if (operation === 'read') throw new StoreError('DISK_READ_FAILED', 'i/o error');
   };
   for (const isOwner of [true, false]) {
     await sweep(store, undefined, { replica: { ...owner, owns: () => isOwner } });
-    assert.deepEqual(store.pages.held(), held);
+    assert.deepEqual(store.pages.stored(), held);
   }
 });
 
@@ -149,7 +149,7 @@ test('pages from below the stability floor are kept while their version comes', 
     exchange: {
       store: store.pages,
       fetch: async (tree, names) => {
-        if (store.pages.held().length > 0) {
+        if (store.pages.stored().length > 0) {
           sweeps++;
           await sweep(store, undefined, { replica });
         }
@@ -162,7 +162,7 @@ test('pages from below the stability floor are kept while their version comes', 
   const replica: Replica = replicaOn(store, { trees });
   assert.deepEqual(await replica.putDurably(runOf([root], crc32), { origin: 0, path: 'return' }), []);
   assert.ok(sweeps > 0);
-  assert.deepEqual(store.pages.held(), giver.pages.held());
+  assert.deepEqual(store.pages.stored(), giver.pages.stored());
 });
 
 test('a tree is read again only after its pages, its key or the floor that it waits for have changed', async () => {
@@ -175,14 +175,14 @@ test('a tree is read again only after its pages, its key or the floor that it wa
     return reads();
   };
   const { token } = await write(store, 10);
-  const held = store.pages.held();
+  const held = store.pages.stored();
   assert.deepEqual([await readsOfSweep(), await readsOfSweep()], [1, 0]);
   await store.raiseFloors([{ partition: partitionOf(token, 16), floorMs: 5 }]);
   assert.equal(await readsOfSweep(), 0);
 
   const decided = await write(store, 20);
   await readsOfSweep();
-  assert.deepEqual(store.pages.held(), held, 'the pages of the first version are gone');
+  assert.deepEqual(store.pages.stored(), held, 'the pages of the first version are gone');
   assert.deepEqual([await readsOfSweep(), await readsOfSweep()], [1, 0]);
 
   // Only the key changes, and the pages wait for the floor.
@@ -193,5 +193,5 @@ test('a tree is read again only after its pages, its key or the floor that it wa
   assert.deepEqual([await readsOfSweep(), await readsOfSweep()], [1, 0]);
   await store.raiseFloors([{ partition: partitionOf(token, 16), floorMs: 40 }]);
   await readsOfSweep();
-  assert.deepEqual(store.pages.held(), []);
+  assert.deepEqual(store.pages.stored(), []);
 });

@@ -102,7 +102,7 @@ export class PageSweep {
     const { clock, placement } = this.#nodeContext;
     const settled = new Map<TreeName, SettledTree>();
     const horizonMs = expiryHorizonMs(this.#nodeContext);
-    for (const [number, held] of this.#store.pages.held().entries()) {
+    for (const [number, held] of this.#store.pages.stored().entries()) {
       if (number % treesPerTurn === treesPerTurn - 1) await nextTurn(clock);
       if (signal.aborted) return 0;
       const { tree, pages, damaged } = held;

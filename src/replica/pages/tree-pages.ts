@@ -23,7 +23,7 @@ import type { PageCache } from './page-cache.ts';
  * The size in bytes above which a collection is stored as a B+tree. A smaller collection is stored as a single value, since writing it
  * whole costs no more than writing a few pages.
  */
-export const treesFromBytes = 8_192;
+export const treeThresholdBytes = 8_192;
 
 /**
  * The maximum number of decoded pages to keep for reuse. Commands read some pages several times, but a scan of a large collection reads

@@ -95,7 +95,7 @@ test('wherever a fetch is interrupted, no page is stored without the pages below
     assert.equal(trees.isWhole(root), isFilled);
     if (!isFilled) continue;
     assert.ok(answers > 2);
-    assert.deepEqual(store.held(), [{ tree: name, pages: pages.size, damaged: 0 }]);
+    assert.deepEqual(store.stored(), [{ tree: name, pages: pages.size, damaged: 0 }]);
     return;
   }
 });

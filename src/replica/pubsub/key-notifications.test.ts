@@ -30,11 +30,11 @@ test('a node is notified of each change at any node, for single keys and for key
       await node.put({ key: encoder.encode(`put ${number}`), value, expiresAtMs: 9_000_000_000_000 });
       await node.delete({ key: encoder.encode(`put ${number}`) });
       const key = encoder.encode(`change ${number}`);
-      await node.change({ key, decide: () => ({ change: { kind: 'put', value }, answer: 1 }) });
-      await node.change({ key, decide: () => ({ change: { kind: 'keep' }, answer: 1 }) });
-      await node.changeTogether({
+      await node.update({ key, decide: () => ({ mutation: { kind: 'put', value }, result: 1 }) });
+      await node.update({ key, decide: () => ({ mutation: { kind: 'keep' }, result: 1 }) });
+      await node.updateKeys({
         key,
-        decide: () => ({ changes: [{ key, change: { kind: 'delete' } }], answer: 1 }),
+        decide: () => ({ mutations: [{ key, mutation: { kind: 'delete' } }], result: 1 }),
       });
     }
     await stage.world.sleep(second / 10);

@@ -14,15 +14,15 @@ import type { Dot } from '../../core/record/dot.ts';
 import { copyOf, keyBytes, keyText, type KeyBytes } from '../../core/record/key-bytes.ts';
 import type { CancelTimer, Clock } from '../../ports/clock.ts';
 import type {
-  ChangeOutcome,
-  ChangeTogetherRequest,
-  HeldKeys,
-  HeldValue,
-  KeyChange,
+  UpdateOutcome,
+  MultiKeyUpdateRequest,
+  KeyValues,
+  CurrentValue,
+  KeyMutation,
 } from '../requests/api/update-request.ts';
 import {
-  readToldTo,
-  writeToldTo,
+  withReadCallback,
+  withWriteCallback,
   type ClientRequests,
   type ReadRequest,
   type WriteRequest,
@@ -164,7 +164,7 @@ export class KeyNews {
 
   /** Returns a copy of the write that notifies the interested nodes once it may have taken effect. */
   withNotification(write: WriteRequest): WriteRequest {
-    return writeToldTo(write, (outcome) => {
+    return withWriteCallback(write, (outcome) => {
       const { tombstone = false, expiresAtMs = 0 } = write;
       if (outcome.kind !== 'refused') this.#tell([[keyText(write), tombstone ? null : expiresAtMs]]);
       write.onOutcome(outcome);
@@ -172,19 +172,19 @@ export class KeyNews {
   }
 
   /** Runs an atomic update, and notifies interested nodes of it. */
-  changeTogether<Result>(
-    request: ChangeTogetherRequest<Result>,
-    run: (request: ChangeTogetherRequest<Result>) => Promise<ChangeOutcome<Result>>,
-  ): Promise<ChangeOutcome<Result>> {
+  updateKeys<Result>(
+    request: MultiKeyUpdateRequest<Result>,
+    run: (request: MultiKeyUpdateRequest<Result>) => Promise<UpdateOutcome<Result>>,
+  ): Promise<UpdateOutcome<Result>> {
     return this.isWanted || this.usedKeys?.wantsAny === true
       ? this.#changeAndTell(request, run)
       : run(request);
   }
 
   async #changeAndTell<Result>(
-    request: ChangeTogetherRequest<Result>,
-    run: (request: ChangeTogetherRequest<Result>) => Promise<ChangeOutcome<Result>>,
-  ): Promise<ChangeOutcome<Result>> {
+    request: MultiKeyUpdateRequest<Result>,
+    run: (request: MultiKeyUpdateRequest<Result>) => Promise<UpdateOutcome<Result>>,
+  ): Promise<UpdateOutcome<Result>> {
     const { usedKeys } = this;
     let changed: readonly Changed[] = [];
     // Accumulate the reads of all calls of `decide`. A later call may resume unfinished work, and does not read the earlier keys again.
@@ -198,7 +198,7 @@ export class KeyNews {
       ...request,
       decide: (held, ...others) => {
         const decision = request.decide(usedKeys === undefined ? held : noting(held, note), ...others);
-        if (decision !== 'unfinished') changed = decision.changes.flatMap(changedBy);
+        if (decision !== 'unfinished') changed = decision.mutations.flatMap(changedBy);
         return decision;
       },
     });
@@ -210,7 +210,7 @@ export class KeyNews {
   }
 
   /** Wraps a snapshot of keys, so that each lookup that finds a value is reported to `usedKeys`. */
-  notingUses(read: HeldKeys): HeldKeys {
+  notingUses(read: KeyValues): KeyValues {
     const { usedKeys } = this;
     return usedKeys === undefined ? read : noting(read, (key, dot) => usedKeys.onUse(keyBytes(key), dot));
   }
@@ -347,8 +347,8 @@ export class NotifyingRequests implements ClientRequests {
 }
 
 /** Wraps a key lookup function, so that `note` is called for each value that is found. */
-function noting<Held extends HeldKeys>(held: Held, note: (key: Uint8Array, dot: Dot) => void): Held {
-  const noted = (key: Uint8Array): HeldValue | undefined => {
+function noting<Held extends KeyValues>(held: Held, note: (key: Uint8Array, dot: Dot) => void): Held {
+  const noted = (key: Uint8Array): CurrentValue | undefined => {
     const value = held(key);
     if (value !== undefined) note(key, value.dot);
     return value;
@@ -358,15 +358,15 @@ function noting<Held extends HeldKeys>(held: Held, note: (key: Uint8Array, dot: 
 
 function notingUse(read: ReadRequest, usedKeys: UsedKeysListener): ReadRequest {
   if (!usedKeys.wants(read)) return read;
-  return readToldTo(read, (outcome) => {
+  return withReadCallback(read, (outcome) => {
     if (outcome.kind === 'found') usedKeys.onUse(read, outcome.version.dot);
     read.onOutcome(outcome);
   });
 }
 
-function changedBy({ key, change }: KeyChange): readonly Changed[] {
-  if (change.kind === 'keep') return [];
-  return [[keyText(keyBytes(key)), change.kind === 'delete' ? null : (change.expiresAtMs ?? 0)]];
+function changedBy({ key, mutation }: KeyMutation): readonly Changed[] {
+  if (mutation.kind === 'keep') return [];
+  return [[keyText(keyBytes(key)), mutation.kind === 'delete' ? null : (mutation.expiresAtMs ?? 0)]];
 }
 
 function bytesOf(text: string): Uint8Array {

@@ -163,7 +163,7 @@ test('short watches are forgotten after ten seconds, however many there were', (
   playOnStage({}, async (stage) => {
     const node = stage.node(1);
     for (let index = 0; index < 2_000; index++) node.watch(keyOf(index), undefined, () => {})();
-    assert.equal(node.watchedKeys(), 2_000);
+    assert.equal(node.watchedKeyCount(), 2_000);
     await stage.world.sleep(11 * second);
-    assert.equal(node.watchedKeys(), 0);
+    assert.equal(node.watchedKeyCount(), 0);
   }));

@@ -43,15 +43,15 @@ describe('active-active keys', () => {
   test('keep the consensus values of their former home region, and refuse atomic updates from then on', () =>
     playInRegions({}, async (regions) => {
       const { eu, us, until } = regions;
-      const add = (cluster: SimCluster): ReturnType<ReturnType<typeof first>['change']> =>
-        first(cluster).change({
+      const add = (cluster: SimCluster): ReturnType<ReturnType<typeof first>['update']> =>
+        first(cluster).update({
           key: session,
           decide: (held) => ({
-            change: {
+            mutation: {
               kind: 'put',
               value: bytes(`${held === undefined ? '' : new TextDecoder().decode(held.value)}.`),
             },
-            answer: undefined,
+            result: undefined,
           }),
         });
       await regions.join();
@@ -61,10 +61,10 @@ describe('active-active keys', () => {
         const refused = await add(cluster);
         assert.equal(refused.kind === 'refused' && refused.code, 'NO_HOME');
       }
-      const transaction = await first(eu).changeTogether({
+      const transaction = await first(eu).updateKeys({
         key: bytes('order'),
         keys: [bytes('other')],
-        decide: (held) => ({ changes: [], answer: held(session)?.dot }),
+        decide: (held) => ({ mutations: [], result: held(session)?.dot }),
       });
       assert.equal(transaction.kind === 'refused' && transaction.code, 'NO_HOME');
       assert.equal((await first(us).put({ key: session, value: bytes('plain') })).kind, 'stored');
@@ -109,16 +109,16 @@ describe('active-active keys', () => {
       await first(us).put({ key: session, value: bytes('soon') });
       await world.sleep(second / 4);
       assert.equal(textOf(await first(eu).get({ key: session })), 'soon');
-      assert.equal(await first(us).reachRegion({ key: session }), undefined);
+      assert.equal(await first(us).waitForRemoteRegion({ key: session }), undefined);
       regions.cut();
       assert.equal((await first(us).put({ key: session, value: bytes('late') })).kind, 'stored');
-      assert.equal((await first(us).reachRegion({ key: session }))?.code, 'QUORUM_NOT_MET');
+      assert.equal((await first(us).waitForRemoteRegion({ key: session }))?.code, 'QUORUM_NOT_MET');
       regions.mend();
       await until(() => areInSync(regions));
       const others = eu.nodes.slice(1);
       for (const node of others) node.crash({ kind: 'killed', unsynced: 'lose' });
       assert.equal(
-        (await first(us).reachRegion({ key: session }))?.code,
+        (await first(us).waitForRemoteRegion({ key: session }))?.code,
         'QUORUM_NOT_MET',
         'one owner is not enough',
       );

@@ -82,7 +82,7 @@ describe('a region that another region has removed', () => {
       await until(() => areInSync(regions));
       await first(eu).members.regions.giveKeys(new Map([['cart:', 'any']]));
       const isFree = ({ nodes }: SimCluster): boolean =>
-        nodes.every(({ api }) => api?.isFree(bytes('cart:1')) === true);
+        nodes.every(({ api }) => api?.isActiveActive(bytes('cart:1')) === true);
       await until(() => isFree(eu) && isFree(us));
       for (const node of eu.nodes) node.replaceDisk();
       await takeOver(regions);

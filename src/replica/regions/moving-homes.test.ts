@@ -8,39 +8,39 @@ import { bytes } from '../../../test/support/replica/stage-harness-contract.ts';
 import { areInSync, first, playInRegions, second } from '../../../test/support/sim/two-regions.ts';
 import type { SimCluster } from '../../sim/sim-cluster.ts';
 import type { NodeApi } from '../node-api.ts';
-import type { ChangeOutcome } from '../requests/api/update-request.ts';
+import type { UpdateOutcome } from '../requests/api/update-request.ts';
 
 const order = bytes('order:7');
 
 /** Adds 1 to the number that the key holds; answers the sum. */
-async function add(node: NodeApi | undefined, key = order): Promise<ChangeOutcome<number>> {
+async function add(node: NodeApi | undefined, key = order): Promise<UpdateOutcome<number>> {
   assert.ok(node);
-  return await node.change<number>({
+  return await node.update<number>({
     key,
     decide: (held) => {
       const sum = 1 + Number(held === undefined ? 0 : new TextDecoder().decode(held.value));
-      return { change: { kind: 'put', value: bytes(String(sum)) }, answer: sum };
+      return { mutation: { kind: 'put', value: bytes(String(sum)) }, result: sum };
     },
   });
 }
 
 async function sumIn(cluster: SimCluster, key = order): Promise<number | string> {
   const outcome = await add(first(cluster), key);
-  return outcome.kind === 'done' ? outcome.answer : outcome.kind === 'refused' ? outcome.code : outcome.kind;
+  return outcome.kind === 'done' ? outcome.result : outcome.kind === 'refused' ? outcome.code : outcome.kind;
 }
 
 /** Adds ten to several keys atomically. */
 async function move(cluster: SimCluster, [key = order, ...keys]: readonly Uint8Array[]): Promise<string> {
-  const outcome = await first(cluster).changeTogether({
+  const outcome = await first(cluster).updateKeys({
     key,
     keys,
     decide: (heldBy) => ({
-      changes: [key, ...keys].map((each) => {
+      mutations: [key, ...keys].map((each) => {
         const { value } = heldBy(each) ?? {};
         const sum = 10 + Number(value === undefined ? 0 : new TextDecoder().decode(value));
-        return { key: each, change: { kind: 'put', value: bytes(String(sum)) } };
+        return { key: each, mutation: { kind: 'put', value: bytes(String(sum)) } };
       }),
-      answer: undefined,
+      result: undefined,
     }),
   });
   return outcome.kind;

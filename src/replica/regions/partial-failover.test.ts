@@ -112,11 +112,8 @@ test('a write of the former home is applied although the new home has rewritten 
     await ask(eu.nodes[0], 'INCR order:late', 'INCR order:new');
     await world.sleep(second);
     for (const key of keys) {
-      const decide = () => ({ changes: [], answer: undefined });
-      assert.equal(
-        (await first(us).changeTogether({ key: bytes(key), decide, isLatest: true })).kind,
-        'done',
-      );
+      const decide = () => ({ mutations: [], result: undefined });
+      assert.equal((await first(us).updateKeys({ key: bytes(key), decide, isLatest: true })).kind, 'done');
     }
     await reconcile(regions);
     for (const { nodes } of [us, eu])
@@ -152,7 +149,7 @@ test('EXPIRE on an active-active key succeeds at any age of the value, and loses
     const { eu, us, until, world } = regions;
     const ask = await linked(regions);
     await first(eu).members.regions.giveKeys(new Map([['session:', 'any']]));
-    await until(() => [...eu.nodes, ...us.nodes].every(({ api }) => api?.isFree(bytes('session:1'))));
+    await until(() => [...eu.nodes, ...us.nodes].every(({ api }) => api?.isActiveActive(bytes('session:1'))));
     const sessions = Array.from({ length: 60 }, async (_, at) => {
       const [key, later] = [`session:${at}`, at % 3 === 0 ? 'again' : null];
       await world.sleep(at * 37_000);

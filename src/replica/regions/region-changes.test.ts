@@ -26,13 +26,13 @@ describe('a region that follows, while things change', () => {
         assert.ok(await eu.startAll(10 * second));
         await until(() => eu.isConnected);
         coordinator?.armCrash(operations, { kind: 'killed', unsynced: 'lose' });
-        const change = { kind: 'put', value: bytes(`by ${operations}`) } as const;
-        void first(eu).changeTogether({
+        const mutation = { kind: 'put', value: bytes(`by ${operations}`) } as const;
+        void first(eu).updateKeys({
           key: keyOf(1),
           keys: [keyOf(2)],
           decide: () => ({
-            changes: [1, 2].map((index) => ({ key: keyOf(index), change })),
-            answer: undefined,
+            mutations: [1, 2].map((index) => ({ key: keyOf(index), mutation })),
+            result: undefined,
           }),
         });
         await world.sleep(second / 2);

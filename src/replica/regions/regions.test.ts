@@ -31,9 +31,9 @@ describe('a region that follows', () => {
       for (const write of [
         await first(us).put({ key: keyOf(3), value: someValue }),
         await first(us).delete({ key: keyOf(3) }),
-        await first(us).change({
+        await first(us).update({
           key: keyOf(3),
-          decide: () => ({ change: { kind: 'delete' }, answer: undefined }),
+          decide: () => ({ mutation: { kind: 'delete' }, result: undefined }),
         }),
       ]) {
         assert.equal(write.kind === 'refused' && write.code, 'HOME_AWAY');

@@ -88,7 +88,7 @@ describe('a corrupt version that was never acknowledged and has no other copy', 
         true,
       );
       assert.equal(await valueAt(n1), 'everywhere');
-      const why = await n1.api?.operator.why(key);
+      const why = await n1.api?.operator.traceKey(key);
       assert.equal(why?.isInSync, true);
       kill(n1);
       assert.equal(await cluster.startAll(10 * second), true);
@@ -146,7 +146,7 @@ describe('a version that may have been acknowledged', () => {
       assert.ok((n1.api?.counters()['damage.inquiries'] ?? 0) > 3, 'they were asked');
       assert.deepEqual([replacedAt(n1), replacedAt(n2)], [0, 0]);
       assert.deepEqual([await valueAt(n1), await valueAt(n2)], ['unreadable', 'unreadable']);
-      const why = await n3.api?.operator.why(key);
+      const why = await n3.api?.operator.traceKey(key);
       assert.deepEqual(
         why?.nodes.map(({ answer }) => answer?.failure).filter((failure) => failure !== undefined),
         ['RECORD_CORRUPT', 'RECORD_CORRUPT'],

@@ -165,7 +165,7 @@ test('a promise at a remaining owner does not keep new owners from voting for ev
     const touchAll = (): Promise<readonly { readonly kind: string }[]> =>
       Promise.all(
         keys.map((key) =>
-          node(1).change({ key, decide: () => ({ change: { kind: 'put', value: key }, answer: 0 }) }),
+          node(1).update({ key, decide: () => ({ mutation: { kind: 'put', value: key }, result: 0 }) }),
         ),
       );
     // Where two owners are new, these rounds fail, and leave a promise at the third.

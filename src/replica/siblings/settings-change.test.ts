@@ -112,9 +112,9 @@ test('keys that no longer keep siblings show the newest value, and do not lose a
     stage.machine(3).crash({ kind: 'killed', unsynced: 'lose' });
     await stage.world.sleep(5 * second);
     await put(stage, 'plain');
-    const added = await stage.node(1).change({
+    const added = await stage.node(1).update({
       key: encoder.encode('cart/count'),
-      decide: () => ({ change: { kind: 'put', value: encoder.encode('1') }, answer: 'agreed' }),
+      decide: () => ({ mutation: { kind: 'put', value: encoder.encode('1') }, result: 'agreed' }),
     });
     assert.equal(added.kind, 'done');
     await stage.node(1).members.set({ siblings });

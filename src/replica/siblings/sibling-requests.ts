@@ -25,7 +25,7 @@ import { sizeText } from '../../core/text/format-size.ts';
 import { storageLimits } from '../../storage/storage-limits.ts';
 import type { NodeApi } from '../node-api.ts';
 import type { WriteOutcome } from '../requests/api/request-outcomes.ts';
-import { writeFor } from '../requests/api/client-request.ts';
+import { createWrite } from '../requests/api/client-request.ts';
 import { LastWrites } from './last-writes.ts';
 import type { SiblingsApi, SiblingsOutcome, SiblingWriteOutcome } from './siblings-api.ts';
 
@@ -135,7 +135,7 @@ export class SiblingRequests implements SiblingsApi {
     );
     let previousWrite: HlcTime | undefined;
     const outcome = await new Promise<WriteOutcome>((resolve) => {
-      const write = writeFor(
+      const write = createWrite(
         this.#node.partitioner,
         {
           ...options,

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 
 import { bytes, playOnStage, second, textOf } from '../../../test/support/replica/stage-harness-contract.ts';
-import type { ChangeTogetherRequest } from '../requests/api/update-request.ts';
+import type { MultiKeyUpdateRequest } from '../requests/api/update-request.ts';
 import { supportsCoordinatedBackup } from './ledger-freeze.ts';
 
 for (const quorum of [
@@ -12,15 +12,15 @@ for (const quorum of [
   test(`while all nodes freeze their ledgers no transaction commits, and none is lost (N = ${quorum.n})`, () =>
     playOnStage({ quorum }, async ({ node, world }) => {
       const keys = [bytes('a'), bytes('b')] as const;
-      const request = (text: string): ChangeTogetherRequest<undefined> => ({
+      const request = (text: string): MultiKeyUpdateRequest<undefined> => ({
         key: keys[0],
         keys,
         decide: () => ({
-          changes: keys.map((key) => ({ key, change: { kind: 'put', value: bytes(text) } })),
-          answer: undefined,
+          mutations: keys.map((key) => ({ key, mutation: { kind: 'put', value: bytes(text) } })),
+          result: undefined,
         }),
       });
-      assert.equal((await node(1).changeTogether(request('1'))).kind, 'done');
+      assert.equal((await node(1).updateKeys(request('1'))).kind, 'done');
       const freeze = (msMax: number): Promise<readonly (() => boolean)[]> =>
         Promise.all(
           [1, 2, 3].map((number) => {
@@ -32,7 +32,7 @@ for (const quorum of [
       const releases = await freeze(500);
       // A replica of the ledger, which updates it on the fast path.
       const [owner = ''] = node(1).placementOf(keys[0]).owners;
-      const changing = node(Number(owner.slice(1))).changeTogether(request('2'));
+      const changing = node(Number(owner.slice(1))).updateKeys(request('2'));
       await world.sleep(second / 10);
       const held = await Promise.all(keys.map((key) => node(3).get({ key })));
       assert.deepEqual(held.map(textOf), ['1', '1']);
@@ -45,6 +45,6 @@ for (const quorum of [
       // The node that froze the ledgers may have crashed.
       const [late] = await freeze(100);
       await world.sleep(second / 5);
-      assert.equal((await node(2).changeTogether(request('3'))).kind, 'done');
+      assert.equal((await node(2).updateKeys(request('3'))).kind, 'done');
       assert.equal(late?.(), false);
     }));

@@ -18,18 +18,18 @@ import { storeWith } from '../../sim/store-with.ts';
 import type { Store } from '../../storage/store.ts';
 import type { NodeApi } from '../node-api.ts';
 import { withPages } from '../pages/tree-pages.ts';
-import type { ChangeOutcome, HeldKeys, HeldValue, KeyChange } from '../requests/api/update-request.ts';
+import type { UpdateOutcome, KeyValues, CurrentValue, KeyMutation } from '../requests/api/update-request.ts';
 
 const names = ['apples', 'pears', 'plums'] as const;
 const keys = names.map(bytes);
 const amountAtFirst = 100;
 
-function numberIn(held: HeldValue | undefined): number {
+function numberIn(held: CurrentValue | undefined): number {
   return held === undefined ? amountAtFirst : Number(new TextDecoder().decode(held.value));
 }
 
-function put(key: Uint8Array, value: number | string): KeyChange {
-  return { key, change: { kind: 'put', value: bytes(String(value)) } };
+function put(key: Uint8Array, value: number | string): KeyMutation {
+  return { key, mutation: { kind: 'put', value: bytes(String(value)) } };
 }
 
 /** Moves an amount from one key to another. */
@@ -38,20 +38,20 @@ function move(
   from: Uint8Array,
   to: Uint8Array,
   amount = 1,
-): Promise<ChangeOutcome<undefined>> {
-  return node.changeTogether({
+): Promise<UpdateOutcome<undefined>> {
+  return node.updateKeys({
     key: from,
     decide: (held) => ({
-      changes: [put(from, numberIn(held(from)) - amount), put(to, numberIn(held(to)) + amount)],
-      answer: undefined,
+      mutations: [put(from, numberIn(held(from)) - amount), put(to, numberIn(held(to)) + amount)],
+      result: undefined,
     }),
   });
 }
 
 async function amountsAt(node: NodeApi): Promise<readonly number[]> {
-  const read = await node.readTogether({ key: keys[0] ?? bytes(''), keys });
+  const read = await node.readSnapshot({ key: keys[0] ?? bytes(''), keys });
   assert.equal(read.kind, 'read');
-  const found = await withPages(read.pages, () => keys.map((key) => numberIn(read.held(key))));
+  const found = await withPages(read.pages, () => keys.map((key) => numberIn(read.stored(key))));
   return found?.result ?? [];
 }
 
@@ -132,9 +132,9 @@ test('a transaction that other nodes have aborted has no effect, and is retried 
     slow(600);
     const moving = move(node(1), from, to, 10);
     await world.sleep(second / 10);
-    const added = await node(2).change({
+    const added = await node(2).update({
       key: from,
-      decide: (held) => ({ change: put(from, numberIn(held) + 5).change, answer: undefined }),
+      decide: (held) => ({ mutation: put(from, numberIn(held) + 5).mutation, result: undefined }),
     });
     assert.equal(added.kind, 'done');
     assert.equal(sum(await amountsAt(node(3))) % 10, 5);
@@ -146,14 +146,14 @@ test('a transaction that other nodes have aborted has no effect, and is retried 
 test('a key that a transaction only reads stays unchanged until the transaction commits or aborts', () =>
   playWithSlowLedgers(async ({ node, world }, slow) => {
     const [from = bytes(''), to = bytes('')] = keys;
-    const set = (at: NodeApi, key: Uint8Array, value: number): Promise<ChangeOutcome<undefined>> =>
-      at.change({ key, decide: () => ({ change: put(key, value).change, answer: undefined }) });
+    const set = (at: NodeApi, key: Uint8Array, value: number): Promise<UpdateOutcome<undefined>> =>
+      at.update({ key, decide: () => ({ mutation: put(key, value).mutation, result: undefined }) });
     assert.equal((await set(node(1), to, 1)).kind, 'done');
     slow(600);
-    const copying = node(1).changeTogether({
+    const copying = node(1).updateKeys({
       key: to,
       keys: [from],
-      decide: (held) => ({ changes: [put(to, numberIn(held(from)))], answer: undefined }),
+      decide: (held) => ({ mutations: [put(to, numberIn(held(from)))], result: undefined }),
     });
     await world.sleep(second / 10);
     assert.equal((await set(node(2), from, 7)).kind, 'done');
@@ -222,18 +222,18 @@ test('a retry finds its transaction, and a refused key leaves the other keys unc
     const [from = bytes(''), to = bytes('')] = keys;
     const first = await move(node(1), from, to);
     assert.ok(first.kind === 'done' && first.dot !== undefined);
-    const again = await node(2).changeTogether({
+    const again = await node(2).updateKeys({
       key: from,
       keys: [to],
       retryOf: [first.dot],
-      decide: () => ({ changes: [put(from, 'twice')], answer: undefined }),
+      decide: () => ({ mutations: [put(from, 'twice')], result: undefined }),
     });
     assert.equal(again.kind, 'repeated');
-    const long = await node(2).changeTogether({
+    const long = await node(2).updateKeys({
       key: from,
-      decide: (held: HeldKeys) => {
+      decide: (held: KeyValues) => {
         held(to);
-        return { changes: [put(from, 1), put(to, 'x'.repeat(100_001))], answer: undefined };
+        return { mutations: [put(from, 1), put(to, 'x'.repeat(100_001))], result: undefined };
       },
     });
     assert.ok(long.kind === 'refused' && long.code === 'VALUE_TOO_LARGE');
@@ -264,14 +264,14 @@ test('ledgers are hidden from clients: lists leave them out, and writes to them 
     const listed = page.entries.map(({ key }) => new TextDecoder().decode(key));
     assert.deepEqual(listed.sort(), ['apples', 'pears']);
     const key = ledgerKey('n1', 0);
-    const decide = (): { change: { kind: 'delete' }; answer: undefined } => ({
-      change: { kind: 'delete' },
-      answer: undefined,
+    const decide = (): { mutation: { kind: 'delete' }; result: undefined } => ({
+      mutation: { kind: 'delete' },
+      result: undefined,
     });
     const outcomes = [
       await node(1).put({ key, value: bytes('x') }),
       await node(1).delete({ key }),
-      await node(1).change({ key, decide }),
+      await node(1).update({ key, decide }),
     ];
     assert.deepEqual(new Set(outcomes.map(({ kind }) => kind)), new Set(['refused']));
   }));
@@ -317,23 +317,23 @@ test('a change function that asks for another key once, and then repeats its res
     const [first = bytes(''), further = bytes('')] = keys;
     await node(1).put({ key: further, value: bytes('7') });
     let known: { readonly version: string | undefined; readonly answer: number } | undefined;
-    const asking = node(1).changeTogether({
+    const asking = node(1).updateKeys({
       key: first,
       decide: (held) => {
-        const version = held.versionOf?.();
+        const version = held.fingerprint?.();
         if (known?.version !== version) known = { version, answer: numberIn(held(further)) };
-        return { changes: [], answer: known?.answer };
+        return { mutations: [], result: known?.answer };
       },
     });
     // This update makes the round run the change functions again.
     let parts = 2;
-    const long = node(1).changeTogether({
+    const long = node(1).updateKeys({
       key: first,
       decide: () => {
         if (--parts > 0) return 'unfinished';
-        return { changes: [], answer: undefined };
+        return { mutations: [], result: undefined };
       },
     });
     const [outcome] = await Promise.all([asking, long]);
-    assert.equal(outcome.kind === 'done' && outcome.answer, 7);
+    assert.equal(outcome.kind === 'done' && outcome.result, 7);
   }));

@@ -9,24 +9,24 @@ import { isLedgerKey } from '../../core/transactions/ledger.ts';
 import { sleep } from '../../ports/clock.ts';
 import { storeWith } from '../../sim/store-with.ts';
 import type { NodeApi } from '../node-api.ts';
-import type { ChangeOutcome, ChangeTogetherRequest, HeldKeys } from '../requests/api/update-request.ts';
+import type { UpdateOutcome, MultiKeyUpdateRequest, KeyValues } from '../requests/api/update-request.ts';
 
 /** Adds a letter to some keys, and answers with their new values. */
 function add(
   node: NodeApi,
   names: string,
   letter: string,
-  options: Partial<ChangeTogetherRequest<string>> = {},
-): Promise<ChangeOutcome<string>> {
+  options: Partial<MultiKeyUpdateRequest<string>> = {},
+): Promise<UpdateOutcome<string>> {
   const keys = names.split('').map(bytes);
-  const textIn = (held: HeldKeys, key: Uint8Array): string =>
+  const textIn = (held: KeyValues, key: Uint8Array): string =>
     new TextDecoder().decode(held(key)?.value) + letter;
-  return node.changeTogether({
+  return node.updateKeys({
     key: keys[0] ?? bytes('a'),
     keys,
     decide: (held) => ({
-      changes: keys.map((key) => ({ key, change: { kind: 'put', value: bytes(textIn(held, key)) } })),
-      answer: keys.map((key) => textIn(held, key)).join(' '),
+      mutations: keys.map((key) => ({ key, mutation: { kind: 'put', value: bytes(textIn(held, key)) } })),
+      result: keys.map((key) => textIn(held, key)).join(' '),
     }),
     ...options,
   });
@@ -40,7 +40,7 @@ test('transactions that wait for the same keys run in order in one round, and ea
     const done = outcomes.flatMap((outcome) => (outcome.kind === 'done' ? [outcome] : []));
     const texts = letters.map((_, index) => letters.slice(0, index + 1).join(''));
     assert.deepEqual(
-      done.map(({ answer }) => answer),
+      done.map(({ result }) => result),
       texts.map((text) => `${text} ${text}`),
     );
     assert.equal(new Set(done.map(({ dot }) => dot && formatDot(dot))).size, letters.length);
@@ -76,11 +76,11 @@ test('the version that a transaction returns is that of all its keys until their
     ]);
     assert.ok(first.kind === 'done' && second.kind === 'done');
     const isVersion = async (name: string, { dot }: typeof first): Promise<boolean> => {
-      const outcome = await node(2).change({
+      const outcome = await node(2).update({
         key: bytes(name),
-        decide: (held) => ({ change: { kind: 'keep' }, answer: dot && held?.isVersion(dot) }),
+        decide: (held) => ({ mutation: { kind: 'keep' }, result: dot && held?.isVersion(dot) }),
       });
-      return outcome.kind === 'done' && outcome.answer === true;
+      return outcome.kind === 'done' && outcome.result === true;
     };
     const found = await Promise.all([
       isVersion('x', first),
@@ -128,14 +128,14 @@ test('a slow change function continues while other requests wait for its keys', 
     let [begun, version, untilMs] = [0, '', 0];
     const long = add(node(1), 'xy', 'L', {
       decide: (held) => {
-        const present = held.versionOf?.();
+        const present = held.fingerprint?.();
         if (present === undefined || version !== present) {
           version = present ?? '';
           begun++;
           untilMs = node(1).wallNow() + 450;
         }
         if (node(1).wallNow() < untilMs) return 'unfinished';
-        return { changes: [{ key: bytes('x'), change: { kind: 'put', value: bytes('L') } }], answer: '' };
+        return { mutations: [{ key: bytes('x'), mutation: { kind: 'put', value: bytes('L') } }], result: '' };
       },
     });
     let isOver = false;

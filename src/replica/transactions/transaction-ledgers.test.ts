@@ -10,7 +10,7 @@ import { decodeLedger, encodeLedger, ledgerKey, type LedgerEntry } from '../../c
 import { ManualClock } from '../../../test/support/sim/manual-clock.ts';
 import type { NodeContext } from '../node-context.ts';
 import { replicaLimits } from '../replica-limits.ts';
-import type { ChangeOutcome } from '../requests/api/update-request.ts';
+import type { UpdateOutcome } from '../requests/api/update-request.ts';
 import { TransactionLedgers } from './transaction-ledgers.ts';
 
 const ledger = ledgerKey('n1', 0);
@@ -39,11 +39,11 @@ class OneLedger {
       replaceIntent: () => Promise.resolve(this.canReplace),
       update: (_, decide) => {
         this.changes++;
-        const { change, answer } = decide({ value: this.value } as never);
-        if (change.kind === 'put') this.value = change.value;
+        const { mutation, result } = decide({ value: this.value } as never);
+        if (mutation.kind === 'put') this.value = mutation.value;
         const unknown = { kind: 'unknown', code: 'QUORUM_NOT_MET', message: '', attempts: [] } as const;
-        const done = { kind: 'done', answer, dot: undefined, acknowledged: 2, required: 2 } as const;
-        return Promise.resolve<ChangeOutcome<typeof answer>>(this.isSilent ? unknown : done);
+        const done = { kind: 'done', result, dot: undefined, acknowledged: 2, required: 2 } as const;
+        return Promise.resolve<UpdateOutcome<typeof result>>(this.isSilent ? unknown : done);
       },
     });
   }

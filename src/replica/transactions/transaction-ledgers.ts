@@ -30,7 +30,7 @@ import { sleep } from '../../ports/clock.ts';
 import { KeyState } from '../consensus/key-state.ts';
 import type { NodeContext } from '../node-context.ts';
 import { replicaLimits } from '../replica-limits.ts';
-import type { ChangeOutcome, Decision, HeldValue } from '../requests/api/update-request.ts';
+import type { UpdateOutcome, Decision, CurrentValue } from '../requests/api/update-request.ts';
 import { countJointly, type ReplicaSet } from '../../core/ring/quorum.ts';
 import { quorumSizes } from '../consensus/quorum-sizes.ts';
 import { readLedger } from './ledger-reads.ts';
@@ -53,9 +53,9 @@ export interface TransactionLedgersOptions {
   /** Runs an atomic update of a key, bypassing admission control. */
   readonly update: <Result>(
     key: Uint8Array,
-    decide: (current: HeldValue | undefined) => Decision<Result>,
+    decide: (current: CurrentValue | undefined) => Decision<Result>,
     graceMs: number,
-  ) => Promise<ChangeOutcome<Result>>;
+  ) => Promise<UpdateOutcome<Result>>;
   /** Resolves the intent on a key. Returns whether a Paxos accept quorum has stored the resolved version. */
   readonly replaceIntent: (key: Uint8Array) => Promise<boolean>;
 }
@@ -70,7 +70,7 @@ export interface Transaction {
 export interface CommittingTransaction extends Transaction {
   /** Whether the Paxos promises that the transaction obtained are still valid. Checked right before each attempt to commit. */
   readonly isValid: () => boolean;
-  /** Extra time, beyond the request timeout, to find out whether an unconfirmed commit succeeded. See `ChangeRequest.graceMs`. */
+  /** Extra time, beyond the request timeout, to find out whether an unconfirmed commit succeeded. See `UpdateRequest.graceMs`. */
   readonly graceMs: number;
 }
 
@@ -86,7 +86,7 @@ interface BatchedUpdate {
   readonly edits: Edit[];
   readonly graceMs: number;
   /** Resolves to the result of each edit, in order. */
-  readonly outcome: Promise<ChangeOutcome<readonly unknown[]>>;
+  readonly outcome: Promise<UpdateOutcome<readonly unknown[]>>;
 }
 
 export class TransactionLedgers {
@@ -300,7 +300,7 @@ export class TransactionLedgers {
     } else batch.edits.push(edit);
     const index = batch.edits.length - 1;
     const outcome = await batch.outcome;
-    if (outcome.kind === 'done') return { kind: 'done', result: outcome.answer[index] as Result };
+    if (outcome.kind === 'done') return { kind: 'done', result: outcome.result[index] as Result };
     return { kind: outcome.kind === 'unknown' ? 'unknown' : 'refused' };
   }
 
@@ -312,7 +312,7 @@ export class TransactionLedgers {
     const isLocal = this.#isLocalLedger(ledger);
     let retained: LedgerEntry[] = [];
     let obsolete: LedgerEntry[] = [];
-    const decide = (current: HeldValue | undefined): Decision<readonly unknown[]> => {
+    const decide = (current: CurrentValue | undefined): Decision<readonly unknown[]> => {
       onRead();
       const entries = [...decodeLedger(current?.value)];
       const countBefore = entries.length;
@@ -324,10 +324,10 @@ export class TransactionLedgers {
         return editResult;
       });
       if (entries.length === countBefore && obsolete.length === 0)
-        return { change: { kind: 'keep' }, answer: result };
+        return { mutation: { kind: 'keep' }, result };
       return {
-        change: { kind: 'put', value: encodeLedger([...retained, ...entries.slice(countBefore)]) },
-        answer: result,
+        mutation: { kind: 'put', value: encodeLedger([...retained, ...entries.slice(countBefore)]) },
+        result,
       };
     };
     const outcome = await this.#options.update(ledger, decide, graceMs);

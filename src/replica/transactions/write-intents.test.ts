@@ -28,8 +28,8 @@ const bytes = (text: string): Uint8Array => new TextEncoder().encode(text);
 async function leaveTransaction({ node, nodes }: Stage, isCommitted: boolean): Promise<Dot> {
   const history = { ancestors: [], isComplete: true, isRewrite: false };
   for (const key of keys) {
-    const decide = (): object => ({ change: { kind: 'put', value: bytes('old') }, answer: undefined });
-    assert.equal((await node(1).change({ key, decide: decide as never })).kind, 'done');
+    const decide = (): object => ({ mutation: { kind: 'put', value: bytes('old') }, result: undefined });
+    assert.equal((await node(1).update({ key, decide: decide as never })).kind, 'done');
   }
   const dot = { wallMs: node(1).wallNow() + 1, counter: 0, actor: 'n9.gone' };
   if (isCommitted) {
@@ -63,14 +63,14 @@ for (const [isCommitted, value] of [
       await leaveTransaction(stage, isCommitted);
       const { node, nodes, world } = stage;
       assert.deepEqual(await valuesAt(stage, 2), [value, value]);
-      const { nodes: traced, isInSync } = await node(1).operator.why(keys[0]);
+      const { nodes: traced, isInSync } = await node(1).operator.traceKey(keys[0]);
       const lengths = traced.map(({ answer }) => answer?.copy?.valueBytes);
       assert.deepEqual([lengths, isInSync], [[3, 3, 3], true], 'operators see no open version either');
-      const outcome = await node(3).change({
+      const outcome = await node(3).update({
         key: keys[0],
         decide: (held) => ({
-          change: { kind: 'put', value: bytes(`${new TextDecoder().decode(held?.value)}er`) },
-          answer: undefined,
+          mutation: { kind: 'put', value: bytes(`${new TextDecoder().decode(held?.value)}er`) },
+          result: undefined,
         }),
       });
       assert.equal(outcome.kind, 'done');

@@ -63,7 +63,7 @@ interface WorkerRequestsOptions {
   readonly suspicion: Pick<PeerSuspicion, 'isSuspect'>;
   readonly terms: () => { readonly config: NodeConfig; readonly placement: { readonly level: number } };
   readonly replicasOf: (key: Uint8Array) => readonly NodeId[];
-  readonly standstill: () => Pick<Standstill, 'endsRead' | 'isLeftBehind'>;
+  readonly standstill: () => Pick<Standstill, 'endsRead' | 'isAbandoned'>;
 }
 
 /**
@@ -116,7 +116,7 @@ export class WorkerRequests implements WorkersApi {
     // After a stall, the request may come from a client that has long given up. The local path refuses such a request.
     const reading = standstill().endsRead();
     if (reading !== undefined) await reading;
-    const answer = standstill().isLeftBehind(request.client)
+    const answer = standstill().isAbandoned(request.client)
       ? 'not sent'
       : await this.#requests.sendTo(worker, request);
     if (answer === 'not sent' || answer.kind === 'refused') {

@@ -35,7 +35,7 @@ export async function treesOf(store: PageStore, partitions: number): Promise<Tre
     }
   }
   const wasteful = store
-    .held()
+    .stored()
     .filter(({ tree, pages }) => pages > (needed.get(tree) ?? 0) * (1 + deadShareMax) + deadMin);
   return { torn, wasteful: wasteful.map(({ tree }) => tree) };
 }

@@ -4,7 +4,7 @@ import type { Entry } from '../../core/btree/page.ts';
 import type { PageTree } from '../../core/pages/page-tree.ts';
 import type { Dot } from '../../core/record/dot.ts';
 import type { NodeApi } from '../../replica/node-api.ts';
-import type { ChangeOutcome } from '../../replica/requests/api/update-request.ts';
+import type { UpdateOutcome } from '../../replica/requests/api/update-request.ts';
 import type { ListOperation } from '../checkers/changes-form-one-line.ts';
 import type { SimRandom } from '../kernel/sim-random.ts';
 import type { World } from '../kernel/simulation.ts';
@@ -65,8 +65,8 @@ export class AgreeingClient {
   async change<Answer>(
     operation: ListOperation,
     counter: string,
-    request: (api: NodeApi, retry: { readonly retryOf?: readonly Dot[] }) => Promise<ChangeOutcome<Answer>>,
-  ): Promise<(ChangeOutcome<Answer> & { readonly kind: 'done' | 'repeated' }) | undefined> {
+    request: (api: NodeApi, retry: { readonly retryOf?: readonly Dot[] }) => Promise<UpdateOutcome<Answer>>,
+  ): Promise<(UpdateOutcome<Answer> & { readonly kind: 'done' | 'repeated' }) | undefined> {
     const { sometimes } = this.#run.world;
     let retryOf: readonly Dot[] = [];
     for (let tries = 0; tries < retriesMax; tries++) {

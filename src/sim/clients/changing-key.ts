@@ -251,9 +251,12 @@ function isLater(dot: Dot | undefined, than: Dot | undefined): boolean {
 
 /** Writes the value with an atomic update (Paxos), as a counter or a conditional write does. */
 async function agreed(api: NodeApi, value: Uint8Array | undefined): Promise<WriteOutcome> {
-  const outcome = await api.change({
+  const outcome = await api.update({
     key,
-    decide: () => ({ change: value === undefined ? { kind: 'delete' } : { kind: 'put', value }, answer: 0 }),
+    decide: () => ({
+      mutation: value === undefined ? { kind: 'delete' } : { kind: 'put', value },
+      result: 0,
+    }),
   });
   const noReplicas = { acknowledged: 0, required: 0 };
   switch (outcome.kind) {

@@ -12,11 +12,11 @@ import type { Dot } from '../../core/record/dot.ts';
 import { withPages } from '../../replica/pages/tree-pages.ts';
 import type { NodeApi } from '../../replica/node-api.ts';
 import type {
-  Change,
-  ChangeOutcome,
-  ChangeRequest,
-  ChangeTogetherRequest,
-  HeldKeys,
+  Mutation,
+  UpdateOutcome,
+  UpdateRequest,
+  MultiKeyUpdateRequest,
+  KeyValues,
 } from '../../replica/requests/api/update-request.ts';
 import type { Violation } from '../checkers/broken-promise.ts';
 import { changesFormOneLine, type ListOperation } from '../checkers/changes-form-one-line.ts';
@@ -63,14 +63,14 @@ export class Transfers {
     const { world, cluster } = this.#options;
     const client = new SimClient({ ...this.#options, random: world.random.fork('first amounts') });
     const value = encoder.encode(String(amountAtFirst));
-    const decide: ChangeRequest<undefined>['decide'] = () => ({
-      change: { kind: 'put', value },
-      answer: undefined,
+    const decide: UpdateRequest<undefined>['decide'] = () => ({
+      mutation: { kind: 'put', value },
+      result: undefined,
     });
     for (const group of transferGroups) {
       for (let account = 0; account < accounts; account++) {
         const key = keyIn(group, `account ${account}`);
-        const open = (api: NodeApi): Promise<ChangeOutcome<undefined>> => api.change({ key, decide });
+        const open = (api: NodeApi): Promise<UpdateOutcome<undefined>> => api.update({ key, decide });
         while ((await client.call(world.random.pick(cluster.nodes), open)).kind !== 'done')
           await world.sleep(openAgainMicros);
       }
@@ -149,13 +149,13 @@ export class TransferClient {
   /** Performs one transfer. Resolves to true if it definitely took effect. */
   async transfer(group: Group): Promise<boolean> {
     const operation = this.#notes.begin(group, 'append');
-    const decide: ChangeTogetherRequest<Seen>['decide'] = (held, _, dot) =>
+    const decide: MultiKeyUpdateRequest<Seen>['decide'] = (held, _, dot) =>
       transferOn(held, { operation, group, dot });
     const outcome = await this.#agreeing.change(operation, 'groups', (api, retry) =>
-      api.changeTogether({ ...this.#keysFor(group), decide, ...retry }),
+      api.updateKeys({ ...this.#keysFor(group), decide, ...retry }),
     );
     if (outcome === undefined) return false;
-    this.#notes.end(operation, outcome.kind === 'done' ? outcome.answer : undefined);
+    this.#notes.end(operation, outcome.kind === 'done' ? outcome.result : undefined);
     return true;
   }
 
@@ -167,9 +167,9 @@ export class TransferClient {
       async (api) => {
         // Key groups are unavailable until the cluster has raised its compatibility level.
         if (!areTogether(api)) return { kind: 'not-sent' } as const;
-        const read = await api.readTogether(this.#keysFor(group));
+        const read = await api.readSnapshot(this.#keysFor(group));
         if (read.kind !== 'read') return read;
-        const found = await withPages(read.pages, () => seenIn(read.held, group));
+        const found = await withPages(read.pages, () => seenIn(read.stored, group));
         seen = found?.result;
         return read;
       },
@@ -180,7 +180,7 @@ export class TransferClient {
   }
 
   /** Picks the keys that a transaction declares in advance. It discovers the remaining keys while it runs. */
-  #keysFor(group: Group): Pick<ChangeTogetherRequest<never>, 'key' | 'keys'> {
+  #keysFor(group: Group): Pick<MultiKeyUpdateRequest<never>, 'key' | 'keys'> {
     const keys = wantedKeys(group);
     const count = this.#random.below(2) === 0 ? 0 : this.#random.below(keys.length + 1);
     return { key: keyIn(group, 'log'), keys: keys.slice(0, count) };
@@ -231,7 +231,7 @@ function amountsAfter(list: readonly number[]): number[] {
   return amounts;
 }
 
-function amountIn(held: HeldKeys, group: Group, account: number): number {
+function amountIn(held: KeyValues, group: Group, account: number): number {
   const value = held(keyIn(group, `account ${account}`))?.value;
   // Every account was created at the start.
   return value === undefined ? 0 : Number(decoder.decode(value));
@@ -240,34 +240,34 @@ function amountIn(held: HeldKeys, group: Group, account: number): number {
 const logNames = ['log', 'log under its other name'] as const;
 
 function transferOn(
-  held: HeldKeys,
+  held: KeyValues,
   {
     operation: { id },
     group,
     dot,
   }: { readonly operation: ListOperation; readonly group: Group; readonly dot: Dot },
-): ReturnType<ChangeTogetherRequest<Seen>['decide']> {
+): ReturnType<MultiKeyUpdateRequest<Seen>['decide']> {
   const { from, to, amount } = partsOf(id);
   const before = seenIn(held, group);
   const amounts = [...before.amounts];
   amounts[from] = (amounts[from] ?? 0) - amount;
   amounts[to] = (amounts[to] ?? 0) + amount;
   const list = [...before.list, id];
-  const put = (account: number): { readonly key: Uint8Array; readonly change: Change } => ({
+  const put = (account: number): { readonly key: Uint8Array; readonly mutation: Mutation } => ({
     key: keyIn(group, `account ${account}`),
-    change: { kind: 'put', value: encoder.encode(String(amounts[account])) },
+    mutation: { kind: 'put', value: encoder.encode(String(amounts[account])) },
   });
   const isAt = logNames.find((name) => held(keyIn(group, name)) !== undefined) ?? 'log';
   const goesTo = id % renamedOneIn === 0 ? logNames.find((name) => name !== isAt) : isAt;
-  const log = { key: keyIn(group, goesTo ?? isAt), change: logChange(held, { group, isAt, list }) };
-  const gone = goesTo === isAt ? [] : [{ key: keyIn(group, isAt), change: { kind: 'delete' } as const }];
-  return { changes: [put(from), put(to), log, ...gone], answer: { dot, list, amounts } };
+  const log = { key: keyIn(group, goesTo ?? isAt), mutation: logChange(held, { group, isAt, list }) };
+  const gone = goesTo === isAt ? [] : [{ key: keyIn(group, isAt), mutation: { kind: 'delete' } as const }];
+  return { mutations: [put(from), put(to), log, ...gone], result: { dot, list, amounts } };
 }
 
 function logChange(
-  held: HeldKeys,
+  held: KeyValues,
   { group, isAt, list }: { readonly group: Group; readonly isAt: string; readonly list: readonly number[] },
-): Change {
+): Mutation {
   if (group === '{bank}') return { kind: 'put', value: encoder.encode(list.join(',')) };
   const [tree = PageTree.of([], noPages, shortPages)] = held(keyIn(group, isAt))?.trees ?? [];
   return {
@@ -277,7 +277,7 @@ function logChange(
   };
 }
 
-function seenIn(held: HeldKeys, group: Group): Seen {
+function seenIn(held: KeyValues, group: Group): Seen {
   const amounts = Array.from({ length: accounts }, (_, account) => amountIn(held, group, account));
   const log = logNames.map((name) => held(keyIn(group, name))).find((each) => each !== undefined);
   if (log === undefined) return { dot: { wallMs: 0, counter: 0, actor: '' }, list: [], amounts };

@@ -5,7 +5,7 @@
 import type { SimCluster } from '../sim-cluster.ts';
 import type { SimRandom } from '../kernel/sim-random.ts';
 import type { World } from '../kernel/simulation.ts';
-import type { Change } from '../../replica/requests/api/update-request.ts';
+import type { Mutation } from '../../replica/requests/api/update-request.ts';
 import type { History, Operation } from './history.ts';
 import { SimClient } from './sim-client.ts';
 
@@ -42,7 +42,8 @@ export class RegionClients {
       const operation = await (isDelete ? this.#client.delete(node, key) : this.#client.put(node, key, 20));
       if (operation.end?.outcome.kind !== 'stored') continue;
       const isThere = await this.#client.call(random.pick(cluster.nodes), async (api) => ({
-        kind: (await api.reachRegion({ key: encoder.encode(key) })) === undefined ? 'reached' : 'missed',
+        kind:
+          (await api.waitForRemoteRegion({ key: encoder.encode(key) })) === undefined ? 'reached' : 'missed',
       }));
       if (isThere.kind !== 'reached') continue;
       world.sometimes.count('regions.reached');
@@ -60,12 +61,12 @@ export class RegionClients {
       const changed = [...new Set(random.below(2) === 0 ? [one] : [one, other])].map((key) =>
         encoder.encode(key),
       );
-      const put: Change = { kind: 'put', value: encoder.encode(`change ${change}`) };
+      const put: Mutation = { kind: 'put', value: encoder.encode(`change ${change}`) };
       await this.#client.call(random.pick(cluster.nodes), (api) =>
-        api.changeTogether({
+        api.updateKeys({
           key: encoder.encode(one),
           keys: changed,
-          decide: () => ({ changes: changed.map((key) => ({ key, change: put })), answer: undefined }),
+          decide: () => ({ mutations: changed.map((key) => ({ key, mutation: put })), result: undefined }),
         }),
       );
     }

@@ -7,8 +7,8 @@
 import type { NodeApi } from '../../replica/node-api.ts';
 import type { PutRequest, ReadOutcome, WriteOutcome } from '../../replica/requests/api/request-outcomes.ts';
 import {
-  readFor,
-  writeFor,
+  createRead,
+  createWrite,
   type KeyRequest,
   type ReadRequest,
   type WriteRequest,
@@ -36,12 +36,12 @@ export class SimGathering {
 
   put(api: NodeApi, scope: ProcessScope, request: PutRequest): Promise<WriteOutcome> {
     const { writes } = this.#of(api, scope);
-    return new Promise((resolve) => writes.push(writeFor(api.partitioner, request, resolve)));
+    return new Promise((resolve) => writes.push(createWrite(api.partitioner, request, resolve)));
   }
 
   get(api: NodeApi, scope: ProcessScope, request: KeyRequest): Promise<ReadOutcome> {
     const { reads } = this.#of(api, scope);
-    return new Promise((resolve) => reads.push(readFor(api.partitioner, request, resolve)));
+    return new Promise((resolve) => reads.push(createRead(api.partitioner, request, resolve)));
   }
 
   #of(api: NodeApi, scope: ProcessScope): Gathered {

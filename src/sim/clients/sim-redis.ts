@@ -14,7 +14,7 @@ import { SingleValues } from '../../frontends/redis/engine/sibling-resolver.ts';
 import { replyOfThrown } from '../../frontends/redis/engine/store-replies.ts';
 import { trackedCallOf } from '../../frontends/redis/tracking/tracking-commands.ts';
 import { serveWorkerUpdates } from '../../frontends/redis/workers/served-updates.ts';
-import { RequestGathering } from '../../frontends/operations/request-batcher.ts';
+import { RequestBatcher } from '../../frontends/operations/request-batcher.ts';
 import type { NodeApi } from '../../replica/node-api.ts';
 import type { ProcessScope } from '../kernel/process-scope.ts';
 import type { World } from '../kernel/simulation.ts';
@@ -64,9 +64,7 @@ export class SimRedis {
     const wallNow = (): number => node.wallNow();
     const after = (delayMs: number, callback: () => void): (() => void) =>
       scheduler.after(Math.ceil(delayMs * 1_000), () => scope.enter(callback));
-    const gathering = new RequestGathering(new SingleValues(node), node.partitioner, (send) =>
-      after(0, send),
-    );
+    const gathering = new RequestBatcher(new SingleValues(node), node.partitioner, (send) => after(0, send));
     const config = {
       version: '',
       valueBytesMax: 1 << 20,
@@ -76,7 +74,7 @@ export class SimRedis {
         return ids.map((id) => ({ ids: [id], host: id, port: 1 }));
       },
     };
-    const server = serverOf({ node, gathering, wallNow, after }, config, {
+    const server = serverOf({ node, batcher: gathering, wallNow, after }, config, {
       observer,
       random: random.fork('redis'),
       sessions: new Set(),

@@ -2,7 +2,7 @@
 
 import { StoreError } from '../../core/errors.ts';
 import type { NodeApi } from '../../replica/node-api.ts';
-import type { KeysToChange } from '../../replica/requests/api/update-request.ts';
+import type { UpdateInput } from '../../replica/requests/api/update-request.ts';
 import type { SimRandom } from '../kernel/sim-random.ts';
 import type { World } from '../kernel/simulation.ts';
 import { storeWith } from '../store-with.ts';
@@ -29,16 +29,16 @@ export class StoreErrors {
   /** Returns a view of the node whose atomic updates meet errors while `isOn` is set. */
   around(node: NodeApi): NodeApi {
     return storeWith(node, {
-      changeTogether: (request) =>
-        node.changeTogether({
+      updateKeys: (request) =>
+        node.updateKeys({
           ...request,
           decide: (held, time, dot) => request.decide(this.isOn ? this.#failing(held) : held, time, dot),
         }),
     });
   }
 
-  #failing(held: KeysToChange): KeysToChange {
-    const access = (key: Uint8Array): ReturnType<KeysToChange> => {
+  #failing(held: UpdateInput): UpdateInput {
+    const access = (key: Uint8Array): ReturnType<UpdateInput> => {
       const value = held(key);
       if (this.#random.below(failingOneIn) !== 0) return value;
       this.#world.sometimes.count('fault.storeErrors');

@@ -13,7 +13,7 @@ import { noPages, PageTree } from '../../core/pages/page-tree.ts';
 import { formatDot, type Dot } from '../../core/record/dot.ts';
 import type { NodeApi } from '../../replica/node-api.ts';
 import { withPages } from '../../replica/pages/tree-pages.ts';
-import type { ChangeOutcome, Decision, HeldValue } from '../../replica/requests/api/update-request.ts';
+import type { UpdateOutcome, Decision, CurrentValue } from '../../replica/requests/api/update-request.ts';
 import { type ListOperation, changesFormOneLine } from '../checkers/changes-form-one-line.ts';
 import { AgreeingClient, entryOf, homesOf, listIn, type AgreeingRun } from '../clients/atomic-client.ts';
 import { nameGroup } from '../clients/name-group.ts';
@@ -243,37 +243,37 @@ export class ListClient {
     );
     if (outcome?.kind === 'repeated') end(undefined);
     // A deleted key may have no version.
-    if (outcome?.kind === 'done') end(outcome.dot && { dot: outcome.dot, list: outcome.answer });
+    if (outcome?.kind === 'done') end(outcome.dot && { dot: outcome.dot, list: outcome.result });
   }
 }
 
 /** Updates a list atomically, and returns the new list. */
-export function changeList(api: NodeApi, request: ListRequest): Promise<ChangeOutcome<readonly number[]>> {
+export function changeList(api: NodeApi, request: ListRequest): Promise<UpdateOutcome<readonly number[]>> {
   const { key, retryOf } = request;
-  const decide = (held: HeldValue | undefined): Decision<readonly number[]> => decisionOn(request, held);
-  return api.change({ key: encoder.encode(key), decide, ...(retryOf === undefined ? {} : { retryOf }) });
+  const decide = (held: CurrentValue | undefined): Decision<readonly number[]> => decisionOn(request, held);
+  return api.update({ key: encoder.encode(key), decide, ...(retryOf === undefined ? {} : { retryOf }) });
 }
 
 function decisionOn(
   { id, kind, isTree }: ListRequest,
-  held: HeldValue | undefined,
+  held: CurrentValue | undefined,
 ): Decision<readonly number[]> {
   const list = held === undefined ? [] : listIn(held.value, held.trees);
   const put = (next: readonly number[]): Decision<readonly number[]> => {
-    if (!isTree) return { change: { kind: 'put', value: encoder.encode(next.join(',')) }, answer: next };
+    if (!isTree) return { mutation: { kind: 'put', value: encoder.encode(next.join(',')) }, result: next };
     const [tree] = kind === 'append' ? (held?.trees ?? []) : [];
     const added = tree === undefined ? next : next.slice(-1);
     const entries = added.map(entryOf);
     const trees = [
       tree === undefined ? PageTree.of(entries, noPages, shortPages) : tree.insertAt(tree.length, entries),
     ];
-    return { change: { kind: 'put-trees', trees, contentType: '' }, answer: next };
+    return { mutation: { kind: 'put-trees', trees, contentType: '' }, result: next };
   };
   if (kind === 'append') return put([...list, id]);
   if (kind === 'replace') return put([id]);
   if (kind === 'begin' && held === undefined) return put([id]);
-  if (kind === 'delete') return { change: { kind: 'delete' }, answer: [] };
-  return { change: { kind: 'keep' }, answer: list };
+  if (kind === 'delete') return { mutation: { kind: 'delete' }, result: [] };
+  return { mutation: { kind: 'keep' }, result: list };
 }
 
 /** Whether the list at this key is stored as a B+tree, provided that the cluster supports B+tree values. */

@@ -9,7 +9,7 @@
 import { changesFormOneLine, type ListOperation } from '../checkers/changes-form-one-line.ts';
 import { SimClient } from '../clients/sim-client.ts';
 import type { NodeApi } from '../../replica/node-api.ts';
-import type { ChangeOutcome } from '../../replica/requests/api/update-request.ts';
+import type { UpdateOutcome } from '../../replica/requests/api/update-request.ts';
 import type { SimRandom } from '../kernel/sim-random.ts';
 import { isSloppy, withMajorityReads, type SwarmPlan } from '../plans/swarm-plan.ts';
 import type { SimCluster } from '../sim-cluster.ts';
@@ -173,7 +173,7 @@ class DistantLists {
     api: NodeApi,
     request: ListRequest,
     random: SimRandom,
-  ): Promise<ChangeOutcome<readonly number[]>> {
+  ): Promise<UpdateOutcome<readonly number[]>> {
     this.#serveAll();
     const { home, regions } = api.members.regions;
     const key = encoder.encode(request.key);
@@ -187,10 +187,10 @@ class DistantLists {
     const answer = await home.send(to, { service, key, content, timeoutMs: answerMsMax });
     if (answer.kind === 'unknown') return { ...answer, code: 'REQUEST_TIMEOUT', attempts: [] };
     if (answer.kind === 'refused') return answer;
-    return JSON.parse(decoder.decode(answer.content)) as ChangeOutcome<readonly number[]>;
+    return JSON.parse(decoder.decode(answer.content)) as UpdateOutcome<readonly number[]>;
   }
 
-  async #decide(api: NodeApi, request: ListRequest): Promise<ChangeOutcome<readonly number[]>> {
+  async #decide(api: NodeApi, request: ListRequest): Promise<UpdateOutcome<readonly number[]>> {
     const outcome = await changeList(api, request);
     const isOfUs = this.#stage.us.nodes.some((node) => node.api === api);
     if (outcome.kind === 'done' && isOfUs) this.decidedByUs.add(request.id);

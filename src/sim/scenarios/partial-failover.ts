@@ -108,7 +108,7 @@ async function changeHome(
 async function makeActiveActive(run: ScenarioRun, { eu, us }: TwoRegions): Promise<boolean> {
   const key = new TextEncoder().encode(sessionPrefix);
   const isFree = (): boolean =>
-    [...eu.nodes, ...us.nodes].every(({ api }) => api?.isFree(key) === true && api.readiness().read);
+    [...eu.nodes, ...us.nodes].every(({ api }) => api?.isActiveActive(key) === true && api.readiness().read);
   return (
     (await changeHome(run, eu, [sessionPrefix, 'any'])) && (await eu.waitUntil(isFree, settledWithinMicros))
   );

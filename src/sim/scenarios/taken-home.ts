@@ -78,20 +78,20 @@ export class TakenHome {
   ): Promise<readonly (readonly number[])[] | undefined> {
     const names = keys.map((key) => encoder.encode(key));
     const outcome = await this.#client.call(node, (api) =>
-      api.changeTogether({
+      api.updateKeys({
         key: names[0] ?? new Uint8Array(0),
         keys: names,
         decide: (heldBy) => {
           const lists = names.map((key) => [...idsIn(heldBy(key)?.value), id]);
-          const changes = names.map((key, index) => {
+          const mutations = names.map((key, index) => {
             const value = encoder.encode(lists[index]?.join(' '));
-            return { key, change: { kind: 'put', value } as const };
+            return { key, mutation: { kind: 'put', value } as const };
           });
-          return { changes, answer: lists };
+          return { mutations, result: lists };
         },
       }),
     );
-    return outcome.kind === 'done' ? outcome.answer : undefined;
+    return outcome.kind === 'done' ? outcome.result : undefined;
   }
 
   async #takeHome(): Promise<void> {

@@ -6,18 +6,18 @@
 import { StoreError } from '../../core/errors.ts';
 import { ttlStartMs, type TimeBounds } from '../../core/clock/time-bounds.ts';
 import type { NodeApi } from '../../replica/node-api.ts';
-import type { Change, HeldValue } from '../../replica/requests/api/update-request.ts';
+import type { Mutation, CurrentValue } from '../../replica/requests/api/update-request.ts';
 
 /** Computes the update and the reply from the key's current value. */
 export type AtomicCommand = (
   held: string | undefined,
   time: TimeBounds,
-) => { readonly change: Change; readonly answer: string };
+) => { readonly mutation: Mutation; readonly result: string };
 
 /** The time to live of a lock. Locks expire because their holder may die. */
 const lockMs = 10_000;
 
-const keep: Change = { kind: 'keep' };
+const keep: Mutation = { kind: 'keep' };
 
 /** Adds to a number, unless the result would be below `least`. */
 export function adding(by: number, least: number | undefined): AtomicCommand {
@@ -25,8 +25,8 @@ export function adding(by: number, least: number | undefined): AtomicCommand {
     const sum = Number(held) + by;
     if (!Number.isSafeInteger(sum)) throw new StoreError('NOT_A_NUMBER', `${held} is not an integer`);
     if (least !== undefined && sum < least)
-      return { change: keep, answer: `refused: the result would be ${sum}` };
-    return { change: put(String(sum)), answer: String(sum) };
+      return { mutation: keep, result: `refused: the result would be ${sum}` };
+    return { mutation: put(String(sum)), result: String(sum) };
   };
 }
 
@@ -34,27 +34,27 @@ export function adding(by: number, least: number | undefined): AtomicCommand {
 export function replacing(expected: string, value: string): AtomicCommand {
   return (held) =>
     held === expected
-      ? { change: put(value), answer: 'stored' }
-      : { change: keep, answer: `refused: the key holds ${held ?? 'nothing'}` };
+      ? { mutation: put(value), result: 'stored' }
+      : { mutation: keep, result: `refused: the key holds ${held ?? 'nothing'}` };
 }
 
 /** Acquires a lock, unless another client holds it. */
 export function locking(holder: string): AtomicCommand {
   return (held, time) =>
     held === undefined || held === holder
-      ? { change: put(holder, ttlStartMs(time) + lockMs), answer: `${holder} holds the lock` }
-      : { change: keep, answer: `refused: ${held} holds the lock` };
+      ? { mutation: put(holder, ttlStartMs(time) + lockMs), result: `${holder} holds the lock` }
+      : { mutation: keep, result: `refused: ${held} holds the lock` };
 }
 
 /** Runs a command as an atomic update. Resolves to the reply for its client. */
 export async function agree(api: NodeApi, key: Uint8Array, command: AtomicCommand): Promise<string> {
-  const outcome = await api.change({
+  const outcome = await api.update({
     key,
     decide: (held, time) => command(textOf(held), time),
   });
   switch (outcome.kind) {
     case 'done':
-      return outcome.answer;
+      return outcome.result;
     case 'repeated':
       throw new StoreError('INTERNAL', 'a story command must not be sent twice');
     case 'unknown':
@@ -64,10 +64,10 @@ export async function agree(api: NodeApi, key: Uint8Array, command: AtomicComman
   }
 }
 
-function put(text: string, expiresAtMs = 0): Change {
+function put(text: string, expiresAtMs = 0): Mutation {
   return { kind: 'put', value: new TextEncoder().encode(text), expiresAtMs };
 }
 
-function textOf(held: HeldValue | undefined): string | undefined {
+function textOf(held: CurrentValue | undefined): string | undefined {
   return held === undefined ? undefined : new TextDecoder().decode(held.value);
 }

@@ -137,7 +137,7 @@ describe('group commit', () => {
       const lost = store.merge(recordOf({ key: 'a', wallMs: 1_000 })).then((result) => {
         answered.push('lost');
         assert.equal(result.changed, false);
-        assert.deepEqual(digestOf(result.held), digestOf(newer.version));
+        assert.deepEqual(digestOf(result.stored), digestOf(newer.version));
       });
       await until(() => waiting() === 1);
       for (let turn = 0; turn < 5; turn++) await nextTurn();

@@ -86,7 +86,7 @@ export class LogPages implements PageStore {
     };
   }
 
-  held(): readonly HeldTree[] {
+  stored(): readonly HeldTree[] {
     return [...this.#options.index.trees].flatMap(([tree, { keys, tables }]) =>
       keys === 0 ? [] : [{ tree, pages: keys, damaged: tables[0]?.damaged ?? 0 }],
     );

@@ -43,7 +43,7 @@ export interface PageStore {
    */
   roots(partition: number, from: Token | undefined): Promise<RootPage>;
   /** All trees with pages in this store. */
-  held(): readonly HeldTree[];
+  stored(): readonly HeldTree[];
   /**
    * A fingerprint that changes whenever the record that owns the tree gets a new version or is found to be corrupt. Reads only the index.
    */

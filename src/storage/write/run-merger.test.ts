@@ -40,7 +40,7 @@ describe('a run that is not on the disk yet', () => {
     const run = store.mergeRun(runOf([newer, version('b', 9)]));
     const single = await store.merge(older);
     assert.ok(!single.changed);
-    assert.deepEqual(digestOf(single.held), digestOf(newer.version));
+    assert.deepEqual(digestOf(single.stored), digestOf(newer.version));
     assert.deepEqual(await run, [{ changed: true }, { changed: true }]);
     await assertHeld(store, newer);
   });

@@ -87,16 +87,16 @@ export class SiblingMerger {
     const held = isOutdated ? undefined : found;
     // A stub (core/record/expired-stub.ts) lists no siblings, but it is the same version as its original, not a deletion of them.
     if (record.isStub && held !== undefined && compareVersions(record.version, held.version) === 0)
-      return { changed: false, held: held.version };
+      return { changed: false, stored: held.version };
     const arrived = siblingsOf(record);
     if (held !== undefined && holdsJust(held, joinStates(siblingsOf(held), arrived, sinceMs))) {
       // Replicas that joined the same writes in a different order may have given the result different dots. All adopt the latest dot.
       const isLater = record.actor === joinedActor && compareVersions(record.version, held.version) > 0;
       if (isLater && holdsJust(record, siblingsOf(held))) return await appender.merge(space, record);
-      return { changed: false, held: held.version };
+      return { changed: false, stored: held.version };
     }
     if (floors.admit(record, found !== undefined, path) === 'forgotten') {
-      return { changed: false, held: record.version };
+      return { changed: false, stored: record.version };
     }
     const settledUntilMs = isSettled ? floorMs : 0;
     const state =
@@ -128,7 +128,7 @@ export class SiblingMerger {
       return await appender.merge(space, this.#asJoined(record));
     }
     const state = joinStates(siblingsOf(held), siblingsOf(record), keys.plainUntilMs(record));
-    if (holdsJust(held, state)) return { changed: false, held: held.version };
+    if (holdsJust(held, state)) return { changed: false, stored: held.version };
     if (hasTree(state, [held, record])) return await appender.merge(space, this.#asJoined(record));
     return await appender.merge(space, recordOf(record, state, nextDot(held), checksum));
   }

@@ -18,7 +18,7 @@ import { murmur3 } from '../../core/ring/partitioner.ts';
 import { murmurHash } from '../../core/ring/token.ts';
 import { FileDisk } from '../../platform/disk/file-disk.ts';
 import { GroupTree } from '../../replica/groups/group-tree.ts';
-import type { KeyChange } from '../../replica/requests/api/update-request.ts';
+import type { KeyMutation } from '../../replica/requests/api/update-request.ts';
 import { cacheFile } from '../../storage/caches/store-caches.ts';
 import { writeSealed } from '../../storage/node-files/sealed-file.ts';
 import { LongTask } from '../long-task.ts';
@@ -171,15 +171,15 @@ test('the keys of a key group are written one by one, and keys that migrated int
   const source = await startStoredNode(t, { id: 'n1', folder });
   const group = Buffer.from('{shop}');
   const dot = { wallMs: 1_000, counter: 0, actor: 'n1.test' };
-  const put = (key: string, value: string): KeyChange => ({
+  const put = (key: string, value: string): KeyMutation => ({
     key: Buffer.from(key),
-    change: { kind: 'put', value: Buffer.from(value), contentType: 'text/x' },
+    mutation: { kind: 'put', value: Buffer.from(value), contentType: 'text/x' },
   });
   const names = Array.from({ length: 300 }, (_, index) => `{shop}${index}`);
   const change = GroupTree.of(undefined, group, pageLimits, { written: dot }).changed(
     [
       ...names.map((name) => put(name, `value of ${name}`)),
-      { key: Buffer.from('{shop}deleted'), change: { kind: 'delete' } },
+      { key: Buffer.from('{shop}deleted'), mutation: { kind: 'delete' } },
     ],
     { dot, nowMs: 0 },
   );

@@ -64,7 +64,7 @@ const collections: Readonly<Record<string, Collection>> = {
 
 test('all types come back from the commands that make them, in their databases and with their expiries', async (t) => {
   const harness = await startRedisHarness(t);
-  harness.node.treesFromBytes = 1_000_000;
+  harness.node.treeThresholdBytes = 1_000_000;
   await harness.ask('SET', 'l', 'what was there');
   const writer = new CommandWriter();
   const expiresAtMs = harness.node.wallMs + 1_000_000;

@@ -33,7 +33,7 @@ interface Store {
 async function start(t: TestContext): Promise<Store> {
   const redis = await startRedisHarness(t);
   const { node } = redis;
-  node.treesFromBytes = 8_192;
+  node.treeThresholdBytes = 8_192;
   const { port } = await startHarness(t, { node });
   const address = { host: '127.0.0.1', port };
   const task = new LongTask();

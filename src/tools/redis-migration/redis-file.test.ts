@@ -122,7 +122,7 @@ test('the complete commands of a truncated file run, but nothing of an incomplet
 
 test('commands of newer servers run as far as the store supports their effects', async (t) => {
   const harness = await start(t);
-  harness.node.treesFromBytes = 8_192;
+  harness.node.treeThresholdBytes = 8_192;
   const commands = [
     'XADD x IDMP p1 i1 5-0 a b',
     'XADD x IDMPAUTO p1 6-0 a c',
@@ -139,7 +139,7 @@ test('commands of newer servers run as far as the store supports their effects',
 
 test('what Redis 8.8 logs for trims, deletions of entries and conditions has the same effect here', async (t) => {
   const harness = await start(t);
-  harness.node.treesFromBytes = 8_192;
+  harness.node.treeThresholdBytes = 8_192;
   const commands = file(
     ...['HSET account balance 1', 'HSETEX account KEEPTTL FIELDS 1 balance 2.5'],
     ...['SET k 5 IFDNE 0000000000000000', 'SET l IFDNE'],

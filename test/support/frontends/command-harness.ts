@@ -27,7 +27,7 @@ export async function startCommandHarness(
 export async function startConsoleHarness(test: TestContext): Promise<CommandHarness> {
   const harness = await startCommandHarness(test);
   // Redis streams require B+tree storage to be enabled.
-  harness.node.treesFromBytes = 4_096;
+  harness.node.treeThresholdBytes = 4_096;
   const { fetch } = globalThis;
   test.mock.method(globalThis, 'fetch', (path: string, init: RequestInit) =>
     fetch(new URL(path, harness.url), init),

@@ -5,8 +5,8 @@ import { GroupedKeys } from '../../../src/replica/groups/grouped-keys.ts';
 import { keyBytes } from '../../../src/core/record/key-bytes.ts';
 import { murmur3 } from '../../../src/core/ring/partitioner.ts';
 import type { NodeApi } from '../../../src/replica/node-api.ts';
-import { ofOneKey } from '../../../src/replica/requests/api/update-request.ts';
-import { deleteFor, readFor, writeFor } from '../../../src/replica/requests/api/client-request.ts';
+import { toMultiKeyRequest } from '../../../src/replica/requests/api/update-request.ts';
+import { createDelete, createRead, createWrite } from '../../../src/replica/requests/api/client-request.ts';
 import type { MemoryNode } from './memory-node.ts';
 
 export function withGroups(node: MemoryNode, names: readonly string[]): NodeApi {
@@ -28,12 +28,12 @@ export function withGroups(node: MemoryNode, names: readonly string[]): NodeApi 
   const { requests } = grouped;
   const own: Partial<NodeApi> = {
     requests,
-    get: (request) => new Promise((resolve) => requests.get([readFor(murmur3, request, resolve)])),
-    put: (request) => new Promise((resolve) => requests.put([writeFor(murmur3, request, resolve)])),
-    delete: (request) => new Promise((resolve) => requests.put([deleteFor(murmur3, request, resolve)])),
-    change: (request) => grouped.changeTogether(ofOneKey(request)),
-    changeTogether: (request) => grouped.changeTogether(request),
-    readTogether: (request) => grouped.readTogether(request),
+    get: (request) => new Promise((resolve) => requests.get([createRead(murmur3, request, resolve)])),
+    put: (request) => new Promise((resolve) => requests.put([createWrite(murmur3, request, resolve)])),
+    delete: (request) => new Promise((resolve) => requests.put([createDelete(murmur3, request, resolve)])),
+    update: (request) => grouped.updateKeys(toMultiKeyRequest(request)),
+    updateKeys: (request) => grouped.updateKeys(request),
+    readSnapshot: (request) => grouped.readSnapshot(request),
     groupOf: (key) => grouped.groupOf(keyBytes(key)),
     scan: (request) => grouped.scan(request),
     watch: (...watch) => grouped.watch(...watch),

@@ -91,13 +91,13 @@ export function memoryMembers(ids: readonly string[]): MembersApi {
       Promise.resolve(
         record.members.map((member) => ({
           member,
-          owns: ownedBy(record.owners, member.id),
+          partitionCount: ownedBy(record.owners, member.id),
           isUp: true,
           silentMs: 0,
-          heardBy: [],
+          reachableBy: [],
           toFetch: 0,
-          program: '0.2.0',
-          speaks: latestLevel,
+          softwareVersion: '0.2.0',
+          maxLevel: latestLevel,
         })),
       ),
     removed: () => [],
@@ -111,6 +111,6 @@ export function memoryMembers(ids: readonly string[]): MembersApi {
     },
     set: (settings) => change((present) => withSettings(present, settings)),
     upgrade: () => change((present) => risen(present, latestLevel)),
-    giveUp: (lost) => change((present) => withoutLost(present, lost, quorum.n)),
+    forceRemove: (lost) => change((present) => withoutLost(present, lost, quorum.n)),
   };
 }

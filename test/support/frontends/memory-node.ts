@@ -33,7 +33,7 @@ import type {
   NodeApi,
   OperatorApi,
   PeerStatus,
-  ReadTogether,
+  SnapshotOutcome,
   RingStatus,
 } from '../../../src/replica/node-api.ts';
 import type { Readiness } from '../../../src/replica/operator/readiness.ts';
@@ -55,12 +55,12 @@ import type { TreePages } from '../../../src/replica/pages/tree-pages.ts';
 import type { PageName } from '../../../src/core/pages/page-name.ts';
 import { nextHistory } from '../../../src/core/record/history.ts';
 import {
-  ofOneKey,
-  type Change,
-  type ChangeOutcome,
-  type ChangeRequest,
-  type ChangeTogetherRequest,
-  type HeldValue,
+  toMultiKeyRequest,
+  type Mutation,
+  type UpdateOutcome,
+  type UpdateRequest,
+  type MultiKeyUpdateRequest,
+  type CurrentValue,
 } from '../../../src/replica/requests/api/update-request.ts';
 import type { ClientRequests, KeyRequest } from '../../../src/replica/requests/api/client-request.ts';
 import { GroupKeys } from '../../../src/core/groups/group-keys.ts';
@@ -108,7 +108,7 @@ export class MemoryNode implements NodeApi {
     wasStalled: () => false,
     confirmMsMax: 0,
   });
-  readonly naming: NodeApi['naming'] = {
+  readonly master: NodeApi['master'] = {
     clusterName: 'shop',
     getMaster: () => this.id,
     follow: (listener) => listener.onMasterChange(this.id),
@@ -141,7 +141,7 @@ export class MemoryNode implements NodeApi {
   work: Promise<void> | undefined;
   healthNow: Health = { ok: true };
   readyNow: Readiness = { ready: true, read: true, write: true, message: 'ready' };
-  isCrowded = false;
+  isSaturated = false;
   storesFieldExpiries = true;
   acknowledgesSynced = true;
   wallMs = 1_700_000_000_000;
@@ -203,7 +203,7 @@ export class MemoryNode implements NodeApi {
   /** The active watches, each with the name of its key. */
   readonly watchers = new Set<{ readonly name: string; readonly onNews: () => void }>();
 
-  watchedKeys(): number {
+  watchedKeyCount(): number {
     return new Set([...this.watchers].map(({ name }) => name)).size;
   }
 
@@ -215,17 +215,17 @@ export class MemoryNode implements NodeApi {
   }
 
   /** If set, overrides the outcome of atomic updates. */
-  changing: (() => Promise<ChangeOutcome<never>>) | undefined;
-  readonly changes: ChangeTogetherRequest<unknown>[] = [];
+  changing: (() => Promise<UpdateOutcome<never>>) | undefined;
+  readonly changes: MultiKeyUpdateRequest<unknown>[] = [];
   /** The version ids of update attempts that took effect although the client received no reply. */
   readonly unanswered: Dot[] = [];
 
-  change<Answer>(request: ChangeRequest<Answer>): Promise<ChangeOutcome<Answer>> {
-    return this.changeRecords(ofOneKey(request));
+  update<Answer>(request: UpdateRequest<Answer>): Promise<UpdateOutcome<Answer>> {
+    return this.changeRecords(toMultiKeyRequest(request));
   }
 
   /** Runs the `decide` callback twice, as a coordinator does on a retry, and applies the second result. */
-  async changeRecords<Answer>(request: ChangeTogetherRequest<Answer>): Promise<ChangeOutcome<Answer>> {
+  async changeRecords<Answer>(request: MultiKeyUpdateRequest<Answer>): Promise<UpdateOutcome<Answer>> {
     const { key: first, keys = [], decide, retryOf = [] } = request;
     this.changes.push(request);
     if ([first, ...keys].some((key) => this.siblings.keys.has(keyBytes(key)))) {
@@ -233,35 +233,37 @@ export class MemoryNode implements NodeApi {
     }
     if (this.changing !== undefined) return await this.changing();
     const { records } = this;
-    const held = (key: Uint8Array): HeldValue | undefined => {
+    const held = (key: Uint8Array): CurrentValue | undefined => {
       const record = records.get(textOf(key));
       return toCurrentValue(record, this.wallMs, this.pagesOfRecord(record));
     };
     const attempt = retryOf.find((tried) => this.unanswered.some((dot) => compareDots(dot, tried) === 0));
-    if (attempt !== undefined) return { kind: 'repeated', attempt, held: held(first) };
+    if (attempt !== undefined) return { kind: 'repeated', attempt, stored: held(first) };
     const run = (): ReturnType<typeof decide> => {
       // The version id that the next write will get.
       const next = { wallMs: this.wallMs, counter: this.#counter, actor: 'n1.test' };
       const version = String(this.#counter);
       return decide(
-        Object.assign((key: Uint8Array) => held(key), { versionOf: () => version }),
+        Object.assign((key: Uint8Array) => held(key), { fingerprint: () => version }),
         this.timeBounds(),
         next,
       );
     };
     try {
       await finished(run);
-      const { changes, answer } = await finished(run);
-      let dot = changes.some(({ change }) => change.kind !== 'keep') ? this.#mintDot() : held(first)?.dot;
-      for (const { key, change } of changes) {
-        if (change.kind === 'keep') continue;
+      const { mutations, result } = await finished(run);
+      let dot = mutations.some(({ mutation }) => mutation.kind !== 'keep')
+        ? this.#mintDot()
+        : held(first)?.dot;
+      for (const { key, mutation } of mutations) {
+        if (mutation.kind === 'keep') continue;
         const stored =
-          change.kind === 'put-trees'
-            ? await this.#storeTrees(key, change, this.pagesOfRecord(records.get(textOf(key))), dot)
-            : await this.#store({ key, ...change, tombstone: change.kind === 'delete' }, dot);
+          mutation.kind === 'put-trees'
+            ? await this.#storeTrees(key, mutation, this.pagesOfRecord(records.get(textOf(key))), dot)
+            : await this.#store({ key, ...mutation, tombstone: mutation.kind === 'delete' }, dot);
         if (stored.kind !== 'stored') dot = undefined;
       }
-      return { kind: 'done', answer, dot, acknowledged: 2, required: 2 };
+      return { kind: 'done', result, dot, acknowledged: 2, required: 2 };
     } catch (error) {
       return { kind: 'refused', ...toRefusal(error) };
     }
@@ -269,7 +271,7 @@ export class MemoryNode implements NodeApi {
 
   /** The pages of large collections, by name. */
   readonly #pages = new Map<string, StoredRecord>();
-  treesFromBytes = Infinity;
+  treeThresholdBytes = Infinity;
 
   /** Set this to false to simulate a cluster in which a member runs an older release. */
   supportsTransactions = true;
@@ -293,23 +295,23 @@ export class MemoryNode implements NodeApi {
     config: () => ({ quorum: { n: 3, r: 2, w: 2 }, members: [], valueBytesMax: Infinity }),
   });
 
-  changeTogether<Answer>(request: ChangeTogetherRequest<Answer>): Promise<ChangeOutcome<Answer>> {
-    return this.#grouped.changeTogether(request);
+  updateKeys<Answer>(request: MultiKeyUpdateRequest<Answer>): Promise<UpdateOutcome<Answer>> {
+    return this.#grouped.updateKeys(request);
   }
 
-  readTogether(request: KeyRequest): Promise<ReadTogether> {
-    return this.#grouped.readTogether(request);
+  readSnapshot(request: KeyRequest): Promise<SnapshotOutcome> {
+    return this.#grouped.readSnapshot(request);
   }
 
   isUnderConsensus(): boolean {
     return false;
   }
 
-  isFree(): boolean {
+  isActiveActive(): boolean {
     return false;
   }
 
-  reachRegion(): Promise<undefined> {
+  waitForRemoteRegion(): Promise<undefined> {
     return Promise.resolve(undefined);
   }
 
@@ -328,7 +330,7 @@ export class MemoryNode implements NodeApi {
 
   #storeTrees(
     key: Uint8Array,
-    change: Change,
+    change: Mutation,
     pages: TreePages | undefined,
     dot = this.#mintDot(),
   ): Promise<WriteOutcome> {
@@ -407,7 +409,7 @@ export class MemoryNode implements NodeApi {
   /** The frontend's stall listener. A test calls it with the number of times that the process has stalled. */
   onStall: (stalls: number) => void = () => {};
 
-  isLeftBehind: NodeApi['isLeftBehind'] = () => false;
+  isAbandoned: NodeApi['isAbandoned'] = () => false;
 
   followStalls(listener: (stalls: number) => void): void {
     this.onStall = listener;
@@ -439,7 +441,7 @@ export class MemoryNode implements NodeApi {
 
   hints(): HintStatus {
     const targets = [{ target: 'n2' as NodeId, count: 4, bytes: 400 }];
-    const dropped = { cancelled: 1, stale: 0, refused: 0, leftOut: 2, full: 3 };
+    const dropped = { cancelled: 1, stale: 0, refused: 0, skipped: 2, full: 3 };
     const oldest = [{ target: 'n2' as NodeId, wallMs: this.wallMs - 90_000 }];
     return { count: 4, bytes: 400, targets, oldest, written: 9, delivered: 5, ...dropped, lastError: '' };
   }
@@ -447,7 +449,7 @@ export class MemoryNode implements NodeApi {
   floor(): FloorStatus {
     const led = { partition: 5, floorMs: 1_000, leader: 'n1' as NodeId, reason: 'blocked by n3: down 4 h' };
     return {
-      promiseMs: 2_000,
+      closedTimestampMs: 2_000,
       partitions: [led, { ...led, partition: 7, leader: 'n2' as NodeId, floorMs: 0, reason: '' }],
       straysRefused: 1,
       straysDropped: 2,

@@ -17,11 +17,11 @@ interface OperatedNode {
 
 export function memoryOperator(node: OperatedNode): OperatorApi {
   return {
-    spare: async () => {
+    checkSafeToStop: async () => {
       const waitingFor = node.awaitedBeforeRestart;
       return await Promise.resolve({ spare: waitingFor.length === 0, possible: true, waitingFor });
     },
-    why: async (key) => {
+    traceKey: async (key) => {
       const version = (await node.local.get(key))?.version;
       const arrival = { path: 'handoff', from: 'n3' as NodeId, atWallMs: node.wallMs - 1_500 } as const;
       const copy =
@@ -55,7 +55,7 @@ export function memoryOperator(node: OperatedNode): OperatorApi {
       await node.work;
       return scrubbed;
     },
-    scrubbing: () => {
+    scrubStatus: () => {
       const run = { asked: true, state: 'done', startedAtWallMs: 9, elapsedMs: 2.5, error: '' } as const;
       return { periodMs: 86_400_000, completed: 1, newest: { ...run, report: scrubbed } };
     },

@@ -17,7 +17,11 @@ import type { ProtocolVersion, Reply } from '../../../src/frontends/redis/protoc
 import { Outbox } from '../../../src/frontends/redis/pubsub/outbox.ts';
 import { seededRandom } from '../../../src/frontends/redis/engine/seeded-random.ts';
 import { replyOfThrown } from '../../../src/frontends/redis/engine/store-replies.ts';
-import { heldOf, type Change, type HeldValue } from '../../../src/replica/requests/api/update-request.ts';
+import {
+  createCurrentValue,
+  type Mutation,
+  type CurrentValue,
+} from '../../../src/replica/requests/api/update-request.ts';
 import { StoredPages } from '../pages/stored-pages.ts';
 import { exactTime } from '../../../src/core/clock/time-bounds.ts';
 
@@ -30,7 +34,7 @@ export const noOutbox = new Outbox({
 /** A request, written as for `redis-cli`, and its expected reply. Errors begin with `-`, and maps are arrays of pairs. */
 export type Exchange = readonly [request: string, reply: unknown];
 
-type Held = Pick<HeldValue, 'value' | 'trees' | 'contentType' | 'expiresAtMs' | 'dot'>;
+type Held = Pick<CurrentValue, 'value' | 'trees' | 'contentType' | 'expiresAtMs' | 'dot'>;
 
 /** Page size limits small enough that a B+tree with only a few elements has several levels. */
 const shortPages = { pageBytesMax: 96, inlineBytesMax: 12 };
@@ -102,18 +106,18 @@ export class CommandKeys {
     command: Command,
     words: readonly Buffer[],
     held: Held | undefined,
-  ): { readonly change: Change; readonly reply: string } {
+  ): { readonly change: Mutation; readonly reply: string } {
     const { nowMs, valueBytesMax } = this;
     const step = {
       time: exactTime(nowMs),
       valueBytesMax,
       storesFieldExpiries: true,
-      treesFromBytes: this.#treesFromBytes,
+      treeThresholdBytes: this.#treesFromBytes,
       random: seededRandom(this.#seed),
       outbox: noOutbox,
     };
     const [name = Buffer.alloc(0)] = keysOf(command, words);
-    const cell = new KeyCell(held && heldOf(held, held.trees), step, { name, database: 0 });
+    const cell = new KeyCell(held && createCurrentValue(held, held.trees), step, { name, database: 0 });
     try {
       if (!takesWords(command, words.length)) throw wrongArguments(command.name);
       const reply = this.#encoded(command.onKey?.(cell, words) ?? { kind: 'null' });

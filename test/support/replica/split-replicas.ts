@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import type { NodeId } from '../../../src/core/config.ts';
 import type { NodeApi } from '../../../src/replica/node-api.ts';
-import type { Change, HeldValue } from '../../../src/replica/requests/api/update-request.ts';
+import type { Mutation, CurrentValue } from '../../../src/replica/requests/api/update-request.ts';
 import type { PutRequest } from '../../../src/replica/requests/api/request-outcomes.ts';
 import type { SimNode } from '../../../src/sim/sim-node.ts';
 import { apiOf, bytes, second, textOf, type Stage } from './stage-harness-contract.ts';
@@ -57,7 +57,7 @@ export class SplitReplicas {
   }
 
   /** Performs an atomic update and asserts that it succeeds. */
-  async update(node: SimNode, change: (held: HeldValue | undefined) => Change): Promise<void> {
+  async update(node: SimNode, change: (held: CurrentValue | undefined) => Mutation): Promise<void> {
     await this.#change(apiOf(node), change, false);
   }
 
@@ -68,13 +68,13 @@ export class SplitReplicas {
 
   async #change(
     api: NodeApi,
-    change: (held: HeldValue | undefined) => Change,
+    change: (held: CurrentValue | undefined) => Mutation,
     isRewrite: boolean,
   ): Promise<void> {
-    const outcome = await api.change({
+    const outcome = await api.update({
       key: this.key,
       isRewrite,
-      decide: (held) => ({ change: change(held), answer: 0 }),
+      decide: (held) => ({ mutation: change(held), result: 0 }),
     });
     assert.equal(outcome.kind, 'done', JSON.stringify(outcome));
     await this.#stage.world.sleep(second / 10);
@@ -102,12 +102,12 @@ export function hintsAt(node: SimNode): number {
 }
 
 /** Returns an update function that sets the value. */
-export function set(value: string): () => Change {
+export function set(value: string): () => Mutation {
   return () => ({ kind: 'put', value: bytes(value) });
 }
 
 /** An update function that changes only the expiry. */
-export function expire(held: HeldValue | undefined): Change {
+export function expire(held: CurrentValue | undefined): Mutation {
   const { value, dot } = held ?? assert.fail('the key is there');
   return { kind: 'put', value, expiresAtMs: dot.wallMs + 3_600_000, isExpiryOnly: true };
 }

@@ -150,7 +150,7 @@ export class MemoryStore implements ModelledStore {
 function mergeInto(space: Space, record: StoredRecord): MergeResult {
   const held = space.get(keyText(record.key));
   if (held !== undefined && !supersedes(record.version, held.version))
-    return { changed: false, held: held.version };
+    return { changed: false, stored: held.version };
   space.set(keyText(record.key), record);
   return { changed: true };
 }

@@ -58,7 +58,7 @@ export function contractOfMerging(withStore: WithStore): void {
     await store.merge(newer);
     const result = await store.merge(recordOf({ key: 'a', value: 'old', wallMs: 1_000 }));
     assert.equal(result.changed, false);
-    assert.deepEqual(digestOf(result.held), digestOf(newer.version));
+    assert.deepEqual(digestOf(result.stored), digestOf(newer.version));
     await assertHolds(store, newer);
   });
 
@@ -206,10 +206,10 @@ export function contractOfMerging(withStore: WithStore): void {
       const changed = outcomes.map((outcome) => outcome instanceof Error || outcome.changed);
       assert.deepEqual(changed, [false, true, true, false, true]);
       const [ofOlder, , , ofRepeated] = outcomes;
-      assert.ok(ofOlder !== undefined && 'held' in ofOlder);
-      assert.deepEqual(digestOf(ofOlder.held), digestOf(held.version));
-      assert.ok(ofRepeated !== undefined && 'held' in ofRepeated);
-      assert.deepEqual(digestOf(ofRepeated.held), digestOf(second.version));
+      assert.ok(ofOlder !== undefined && 'stored' in ofOlder);
+      assert.deepEqual(digestOf(ofOlder.stored), digestOf(held.version));
+      assert.ok(ofRepeated !== undefined && 'stored' in ofRepeated);
+      assert.deepEqual(digestOf(ofRepeated.stored), digestOf(second.version));
       for (const record of [held, second, other]) await assertHolds(store, record);
       const reopened = await harness.reopen();
       for (const record of [held, second, other]) await assertHolds(reopened, record);

@@ -83,7 +83,7 @@ export function contractOfPages(withStore: WithStore): void {
         await readable(store, [1_000, 1_001, 1_002, 1_003]),
         namesOf(1_000, 1_001, 1_002, 1_003),
       );
-      assert.deepEqual(store.pages.held(), [{ tree, pages: 8, damaged: 0 }]);
+      assert.deepEqual(store.pages.stored(), [{ tree, pages: 8, damaged: 0 }]);
     },
   );
 
@@ -130,7 +130,7 @@ export function contractOfPages(withStore: WithStore): void {
       ]);
       assert.equal(await store.pages.forget(other, { live: [], until: dotAt(1_001) }), 1);
       assert.deepEqual(
-        store.pages.held().map((held) => held.tree),
+        store.pages.stored().map((held) => held.tree),
         [tree],
       );
       await store.compactNow();
@@ -148,7 +148,7 @@ export function contractOfPages(withStore: WithStore): void {
     assert.ok(page !== undefined);
     const store = await harness.rot(page.record);
     await store.scrub({ bytesPerSecond: 1e9 });
-    assert.deepEqual(store.pages.held(), [{ tree, pages: 2, damaged: 1 }]);
+    assert.deepEqual(store.pages.stored(), [{ tree, pages: 2, damaged: 1 }]);
     assert.deepEqual(await readable(store, [1_000]), [textOfName(nameOf(1_000, 1))]);
     await store.pages.put(runOf([], crc32, [page]));
     assert.deepEqual(await readable(await harness.reopen(), [1_000]), namesOf(1_000));
@@ -168,6 +168,6 @@ export function contractOfPages(withStore: WithStore): void {
     const { root, pages } = versionAt(1_000);
     const [outcome] = await store.mergeRun(runOf([root], crc32, pages), 'write');
     assert.equal(outcome !== undefined && 'code' in outcome && outcome.code, 'DISK_FULL');
-    assert.deepEqual(store.pages.held(), []);
+    assert.deepEqual(store.pages.stored(), []);
   });
 }

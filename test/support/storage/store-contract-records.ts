@@ -75,7 +75,7 @@ export function digestOf(version: VersionDigest): VersionDigest {
 
 /** Returns the digest of the version that the store holds after merging the record, according to the merge's `result`. */
 export function heldAfter({ version }: StoredRecord, result: MergeResult): VersionDigest {
-  return result.changed ? version : result.held;
+  return result.changed ? version : result.stored;
 }
 
 /** Scans page by page, and returns all entries. */

@@ -145,7 +145,7 @@ export function membersRoutes({
       answerChange(reply, async () => {
         const lost = body.members.flatMap((name) => workersOf(members.record, name));
         if (body.accept_loss !== true) refuseLoss(members.record, lost, node.ring().quorum);
-        return versionOf(await members.giveUp(lost));
+        return versionOf(await members.forceRemove(lost));
       }),
     ),
     routeWithBody('POST /cluster/cancel', 'admin', nothing, ({ reply }) =>
@@ -251,7 +251,7 @@ function wishesOf(
   status: readonly MemberStatus[],
 ): ReadonlyMap<NodeId, MemberWish> {
   const isAlive = (id: string): boolean =>
-    status.some(({ member, isUp, heardBy }) => member.id === id && (isUp || heardBy.length > 0));
+    status.some(({ member, isUp, reachableBy }) => member.id === id && (isUp || reachableBy.length > 0));
   return new Map(
     wishes.flatMap(({ id: name, replaced_by: successor, go, ...wish }) => {
       const workers = workersOf(record, name);
@@ -313,23 +313,25 @@ function clusterJson(
     cluster_id: record.id ?? null,
     level,
     changing: next !== undefined,
-    members: status.map(({ member, owns, isUp, silentMs, heardBy, toFetch, program, speaks }) => {
-      const gains = next?.owners.filter(
-        (after, partition) => after.includes(member.id) && owners[partition]?.includes(member.id) !== true,
-      );
-      return {
-        ...placeJson(member),
-        owns,
-        will_own: next === undefined ? owns : ownedBy(next.owners, member.id),
-        up: isUp,
-        silent_ms: silentMs === undefined ? null : Math.round(silentMs),
-        heard_by: isUp && member.id !== self ? [self, ...heardBy] : heardBy,
-        to_fetch: gains === undefined ? 0 : (toFetch ?? gains.length),
-        gains: gains?.length ?? 0,
-        program: program ?? null,
-        speaks: speaks ?? null,
-      };
-    }),
+    members: status.map(
+      ({ member, partitionCount, isUp, silentMs, reachableBy, toFetch, softwareVersion, maxLevel }) => {
+        const gains = next?.owners.filter(
+          (after, partition) => after.includes(member.id) && owners[partition]?.includes(member.id) !== true,
+        );
+        return {
+          ...placeJson(member),
+          owns: partitionCount,
+          will_own: next === undefined ? partitionCount : ownedBy(next.owners, member.id),
+          up: isUp,
+          silent_ms: silentMs === undefined ? null : Math.round(silentMs),
+          heard_by: isUp && member.id !== self ? [self, ...reachableBy] : reachableBy,
+          to_fetch: gains === undefined ? 0 : (toFetch ?? gains.length),
+          gains: gains?.length ?? 0,
+          program: softwareVersion ?? null,
+          speaks: maxLevel ?? null,
+        };
+      },
+    ),
     removed: members.removed().map(removedJson),
     ...settingsJson(members),
     record: recordForCommands(record),

@@ -69,7 +69,7 @@ export class HeapBudget {
 export interface HeapBudgets {
   readonly json: HeapBudget;
   readonly streams: HeapBudget;
-  /** HTTP clients cannot start a watch that would take the node's watched keys (`NodeApi.watchedKeys`) above this limit. */
+  /** HTTP clients cannot start a watch that would take the node's watched keys (`NodeApi.watchedKeyCount`) above this limit. */
   readonly watchedKeysMax: number;
 }
 

@@ -139,5 +139,5 @@ test('pipelined streams that never got the socket close with their connection', 
   }
   client.close();
   await until(() => harness.node.watchers.size === 0);
-  assert.equal(harness.node.watchedKeys(), 0);
+  assert.equal(harness.node.watchedKeyCount(), 0);
 });

@@ -70,7 +70,7 @@ export function keyStreamRoutes({ node, access, streams, heap }: KeyStreamsOptio
         };
         const mayRead = (): boolean => [...names, ...prefixes].every(isReadable);
         if (!mayRead()) throw forbidden;
-        if (names.length > 0 && node.watchedKeys() + names.length > heap.watchedKeysMax) {
+        if (names.length > 0 && node.watchedKeyCount() + names.length > heap.watchedKeysMax) {
           const message = `this node can watch at most ${heap.watchedKeysMax} keys; retry later, or watch a prefix`;
           throw new StoreError('OVERLOADED', message, { retryable: true });
         }

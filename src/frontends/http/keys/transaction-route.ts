@@ -13,9 +13,9 @@ import { wallMsMax } from '../../../core/clock/hybrid-logical-clock.ts';
 import { keyBytes, keyText } from '../../../core/record/key-bytes.ts';
 import { ttlStartMs, type TimeBounds } from '../../../core/clock/time-bounds.ts';
 import type { NodeApi } from '../../../replica/node-api.ts';
-import type { Change, HeldValue, KeyChange } from '../../../replica/requests/api/update-request.ts';
+import type { Mutation, CurrentValue, KeyMutation } from '../../../replica/requests/api/update-request.ts';
 import type { User } from '../../access/users.ts';
-import type { Store } from '../../operations/execute-operation.ts';
+import type { NodeAccess } from '../../operations/execute-operation.ts';
 import { clientLimits } from '../../client-limits.ts';
 import { agree, attemptsIn, type Asker } from '../kv/atomic-writes.ts';
 import { checkedInput, wholeNumber } from '../checked-input.ts';
@@ -52,14 +52,14 @@ type Exchange = Asker & Pick<KeyExchange, 'requestHeaders' | 'send'>;
 const target = { path: '/keys', query: '' };
 const noKey = new Uint8Array(0);
 
-interface KeyUpdate extends KeyChange {
-  readonly isMet: (held: HeldValue | undefined) => boolean;
+interface KeyUpdate extends KeyMutation {
+  readonly isMet: (held: CurrentValue | undefined) => boolean;
   readonly hasCondition: boolean;
   /** The TTL in milliseconds. It starts when the update is applied, not when the request arrives. */
   readonly ttlMs: number | undefined;
 }
 
-export function togetherRoute(store: Store, valueBytesMax: number): Route {
+export function togetherRoute(store: NodeAccess, valueBytesMax: number): Route {
   const { node } = store;
   return routeWithBody(
     'POST /keys',
@@ -75,7 +75,7 @@ export function togetherRoute(store: Store, valueBytesMax: number): Route {
       if (region === undefined) {
         if (!(await tryOtherWorker(store, reply, updates, changes))) await changeAll(store, reply, updates);
       } else {
-        const asked = updates.map(({ key, change: { kind } }) => ({ key, isGone: kind === 'delete' }));
+        const asked = updates.map(({ key, mutation: { kind } }) => ({ key, isGone: kind === 'delete' }));
         await sendHome(store, reply, {
           region,
           target,
@@ -91,7 +91,7 @@ export function togetherRoute(store: Store, valueBytesMax: number): Route {
 
 /** Resolves to false if the transaction has not been forwarded, and must run here. */
 async function tryOtherWorker(
-  store: Store,
+  store: NodeAccess,
   reply: Parameters<typeof sendToWorker>[1],
   updates: readonly KeyUpdate[],
   changes: readonly ChangeFields[],
@@ -107,7 +107,7 @@ async function tryOtherWorker(
 }
 
 /** Serves a `POST /keys` that another region or worker has forwarded. Never rejects. */
-export async function answerTogether(store: Store, exchange: KeyExchange): Promise<void> {
+export async function answerTogether(store: NodeAccess, exchange: KeyExchange): Promise<void> {
   try {
     const { changes } = checkedInput(body, JSON.parse(Buffer.from(exchange.wholeBody ?? noKey).toString()));
     await changeAll(store, exchange, updatesOf(store.node, exchange, changes));
@@ -125,7 +125,7 @@ function updatesOf(node: NodeApi, reply: Exchange, changes: readonly ChangeField
   return updates;
 }
 
-async function changeAll(store: Store, reply: Exchange, updates: readonly KeyUpdate[]): Promise<void> {
+async function changeAll(store: NodeAccess, reply: Exchange, updates: readonly KeyUpdate[]): Promise<void> {
   const outcome = await agree(store, reply, {
     key: updates[0]?.key ?? noKey,
     keys: updates.map(({ key }) => key),
@@ -133,26 +133,26 @@ async function changeAll(store: Store, reply: Exchange, updates: readonly KeyUpd
     decide: (held, time) => {
       const unmet = updates.find(({ key, isMet }) => !isMet(held(key)));
       return {
-        changes: unmet === undefined ? updates.map((update) => withExpiry(update, time)) : [],
-        answer: unmet?.key,
+        mutations: unmet === undefined ? updates.map((update) => withExpiry(update, time)) : [],
+        result: unmet?.key,
       };
     },
   });
   if (outcome === undefined) return;
   if (outcome.kind === 'repeated') return reply.send(204, ['ETag', entityTagOf(outcome.attempt)]);
-  if (outcome.answer === undefined) return reply.send(204, versionHeaders(outcome.dot, outcome));
-  const name = JSON.stringify(Buffer.from(outcome.answer).toString());
+  if (outcome.result === undefined) return reply.send(204, versionHeaders(outcome.dot, outcome));
+  const name = JSON.stringify(Buffer.from(outcome.result).toString());
   const message = `the condition on key ${name} does not hold, so nothing was changed`;
   reply.sendError({ code: 'CONDITION_FAILED', message, details: { outcome: 'not-applied' } });
 }
 
-function withExpiry({ key, change, ttlMs }: KeyUpdate, time: TimeBounds): KeyChange {
-  if (change.kind !== 'put' || ttlMs === undefined) return { key, change };
-  return { key, change: { ...change, expiresAtMs: ttlStartMs(time) + ttlMs } };
+function withExpiry({ key, mutation, ttlMs }: KeyUpdate, time: TimeBounds): KeyMutation {
+  if (mutation.kind !== 'put' || ttlMs === undefined) return { key, mutation };
+  return { key, mutation: { ...mutation, expiresAtMs: ttlStartMs(time) + ttlMs } };
 }
 
 function checkRights(user: User | undefined, updates: readonly KeyUpdate[]): void {
-  const mayDo = ({ key, change: { kind }, hasCondition }: KeyUpdate): boolean =>
+  const mayDo = ({ key, mutation: { kind }, hasCondition }: KeyUpdate): boolean =>
     (kind === 'keep' || user?.mayWrite(key) !== false) &&
     ((kind !== 'keep' && !hasCondition) || user?.mayRead(key) !== false);
   if (!updates.every(mayDo))
@@ -170,7 +170,7 @@ function updateOf(fields: ChangeFields, within: string, nowMs: number): KeyUpdat
     throw badRequest(`${within}if_match must be an ETag returned for this key`);
   return {
     key: keyOfFields(fields, within),
-    change: changeOf(fields, within, nowMs),
+    mutation: changeOf(fields, within, nowMs),
     ttlMs: fields.ttl,
     hasCondition: isNew || dots !== undefined,
     isMet: (held) =>
@@ -179,7 +179,7 @@ function updateOf(fields: ChangeFields, within: string, nowMs: number): KeyUpdat
   };
 }
 
-function changeOf(fields: ChangeFields, within: string, nowMs: number): Change {
+function changeOf(fields: ChangeFields, within: string, nowMs: number): Mutation {
   const { value, value_base64: encoded, delete: isDelete, content_type: contentType, ttl } = fields;
   const { expires_at: expiresAt } = fields;
   if ([value, encoded, isDelete].filter((field) => field !== undefined).length > 1)

@@ -11,8 +11,8 @@ import { badRequest, StoreError } from '../../../core/errors.ts';
 import { formatDot, type Dot } from '../../../core/record/dot.ts';
 import { ttlStartMs, type TimeBounds } from '../../../core/clock/time-bounds.ts';
 import type { PutRequest } from '../../../replica/requests/api/request-outcomes.ts';
-import type { ChangeOutcome, Decision, HeldValue } from '../../../replica/requests/api/update-request.ts';
-import { carryOut, type Store, type Work } from '../../operations/execute-operation.ts';
+import type { UpdateOutcome, Decision, CurrentValue } from '../../../replica/requests/api/update-request.ts';
+import { executeOperation, type NodeAccess, type Operation } from '../../operations/execute-operation.ts';
 import { dotsOfEntityTags, entityTagOf } from './entity-tag.ts';
 import { silenceDetails } from '../connection/error-reply.ts';
 import type { KeyExchange } from './key-exchange.ts';
@@ -22,7 +22,7 @@ import { fits64Bits, integerIn, type WholeNumber } from '../../values/whole-numb
 
 /** A request's condition on the current value. */
 interface Agreement {
-  readonly isMet: (held: HeldValue | undefined) => boolean;
+  readonly isMet: (held: CurrentValue | undefined) => boolean;
   /** The version ids of earlier attempts at this request. The outcome of each attempt is unknown. */
   readonly retryOf: readonly Dot[];
 }
@@ -84,11 +84,11 @@ export type Asker = Pick<KeyExchange, 'isGone' | 'waitsUntilMs' | 'sendError'>;
 
 /** Runs an atomic update under consensus. On failure, sends the error to the client and resolves to undefined. */
 export async function agree<Result>(
-  store: Store,
+  store: NodeAccess,
   client: Asker,
-  work: Omit<Work<Result>, 'way' | 'client'>,
-): Promise<Extract<ChangeOutcome<Result>, { readonly kind: 'done' | 'repeated' }> | undefined> {
-  const outcome = await carryOut(store, { ...work, way: 'change', client });
+  work: Omit<Operation<Result>, 'mode' | 'client'>,
+): Promise<Extract<UpdateOutcome<Result>, { readonly kind: 'done' | 'repeated' }> | undefined> {
+  const outcome = await executeOperation(store, { ...work, mode: 'update', client });
   if (outcome.kind === 'done' || outcome.kind === 'repeated') return outcome;
   const { kind, code, message, silence } = outcome;
   const attempts = kind === 'unknown' ? outcome.attempts.map(entityTagOf) : [];
@@ -100,61 +100,61 @@ export async function agree<Result>(
   return undefined;
 }
 
-/** Builds the `Work` that reads one key and lets `decideOn` choose how to change it. */
+/** Builds the `Operation` that reads one key and lets `decideOn` choose how to change it. */
 export function workOnKey<Result>(
   { key, timeoutMs }: PutRequest,
-  decideOn: (held: HeldValue | undefined, time: TimeBounds) => Decision<Result>,
-): Omit<Work<Result>, 'way' | 'client'> {
-  const decide: Work<Result>['decide'] = (held, time) => {
-    const { change, answer } = decideOn(held(key), time);
-    return { changes: [{ key, change }], answer };
+  decideOn: (held: CurrentValue | undefined, time: TimeBounds) => Decision<Result>,
+): Omit<Operation<Result>, 'mode' | 'client'> {
+  const decide: Operation<Result>['decide'] = (held, time) => {
+    const { mutation, result } = decideOn(held(key), time);
+    return { mutations: [{ key, mutation }], result };
   };
   return { key, timeoutMs, decide };
 }
 
 /** Runs an atomic update and sends the reply. */
-export async function writeAgreed(store: Store, reply: KeyExchange, write: AgreedWrite): Promise<void> {
+export async function writeAgreed(store: NodeAccess, reply: KeyExchange, write: AgreedWrite): Promise<void> {
   const work = workOnKey(write.request, (held, time) => decisionOf(write, held, time));
   const outcome = await agree(store, reply, { ...work, retryOf: write.retryOf });
   if (outcome?.kind === 'done') {
-    const { answer, dot } = outcome;
-    if (!answer.isMet) return sendConflict(reply, answer.isThere ? dot : undefined, outcome, answer.reason);
+    const { result, dot } = outcome;
+    if (!result.isMet) return sendConflict(reply, result.isThere ? dot : undefined, outcome, result.reason);
     const headers = versionHeaders(dot, outcome);
-    return answer.sum === undefined ? reply.send(204, headers) : sendNumber(reply, answer.sum, headers);
+    return result.sum === undefined ? reply.send(204, headers) : sendNumber(reply, result.sum, headers);
   }
   if (outcome === undefined) return;
-  const { attempt, held } = outcome;
-  if (write.kind !== 'add') return reply.send(204, ['ETag', entityTagOf(versionOf(attempt, held, write))]);
-  const version = held === undefined ? [] : ['ETag', entityTagOf(held.dot)];
-  sendNumber(reply, String((held && integerIn(held.value)) ?? 0), version);
+  const { attempt, stored } = outcome;
+  if (write.kind !== 'add') return reply.send(204, ['ETag', entityTagOf(versionOf(attempt, stored, write))]);
+  const version = stored === undefined ? [] : ['ETag', entityTagOf(stored.dot)];
+  sendNumber(reply, String((stored && integerIn(stored.value)) ?? 0), version);
 }
 
-function decisionOf(write: AgreedWrite, held: HeldValue | undefined, time: TimeBounds): Decision<Answer> {
-  const answer = { isMet: write.isMet?.(held) ?? true, isThere: held !== undefined };
-  if (!answer.isMet) return { change: { kind: 'keep' }, answer };
-  if (write.kind === 'delete') return { change: { kind: 'delete' }, answer };
+function decisionOf(write: AgreedWrite, held: CurrentValue | undefined, time: TimeBounds): Decision<Answer> {
+  const result = { isMet: write.isMet?.(held) ?? true, isThere: held !== undefined };
+  if (!result.isMet) return { mutation: { kind: 'keep' }, result };
+  if (write.kind === 'delete') return { mutation: { kind: 'delete' }, result };
   const { value, contentType, ttlMs } = write.request;
   const expiresAtMs = ttlMs === undefined ? (write.request.expiresAtMs ?? 0) : ttlStartMs(time) + ttlMs;
-  if (write.kind !== 'add') return { change: { kind: 'put', value, contentType, expiresAtMs }, answer };
+  if (write.kind !== 'add') return { mutation: { kind: 'put', value, contentType, expiresAtMs }, result };
   const sum = sumOf(held, write.by);
   if (write.least !== undefined && BigInt(sum) < BigInt(write.least)) {
     const reason = `adding ${write.by} would leave ${sum}, which is below the minimum ${write.least}`;
-    return { change: { kind: 'keep' }, answer: { ...answer, isMet: false, reason } };
+    return { mutation: { kind: 'keep' }, result: { ...result, isMet: false, reason } };
   }
   const kept = held ?? { contentType: numberType, expiresAtMs };
   return {
-    change: {
+    mutation: {
       kind: 'put',
       value: encoder.encode(sum),
       contentType: kept.contentType,
       expiresAtMs: kept.expiresAtMs,
     },
-    answer: { ...answer, sum },
+    result: { ...result, sum },
   };
 }
 
 /** Adds `by` to the stored integer; a missing key counts as 0. Throws `NOT_A_NUMBER` or `LIMIT_EXCEEDED`. */
-function sumOf(held: HeldValue | undefined, by: WholeNumber): string {
+function sumOf(held: CurrentValue | undefined, by: WholeNumber): string {
   const number = held === undefined ? 0 : integerIn(held.value);
   if (number === undefined) {
     throw new StoreError('NOT_A_NUMBER', 'cannot add to the value: it is not a 64-bit integer');
@@ -169,7 +169,7 @@ function sumOf(held: HeldValue | undefined, by: WholeNumber): string {
  * The version id to report for a write that an earlier attempt already applied. Updates of one key may be batched into one attempt, and
  * then share its version id. Only the last update's value is stored, so the other updates report a lower id, which matches no stored value.
  */
-function versionOf(attempt: Dot, held: HeldValue | undefined, { kind, request }: AgreedWrite): Dot {
+function versionOf(attempt: Dot, held: CurrentValue | undefined, { kind, request }: AgreedWrite): Dot {
   if (held === undefined || !held.isVersion(attempt)) return attempt;
   const isOwn = kind === 'put' && Buffer.compare(held.value, request.value) === 0;
   return isOwn ? attempt : { ...attempt, counter: attempt.counter - 1 };
@@ -192,7 +192,7 @@ export function sendConflict(
 }
 
 /** Returns a predicate that tests whether a value matches one of the header's ETags. Throws `BAD_REQUEST`. */
-function matcherOf(name: string, header: string): (held: HeldValue | undefined) => boolean {
+function matcherOf(name: string, header: string): (held: CurrentValue | undefined) => boolean {
   if (header.trim() === '*') return (held) => held !== undefined;
   const dots = dotsOfEntityTags(header);
   // A malformed ETag can never match, so the condition would be always true or always false. Treat it as a client error.

@@ -17,7 +17,7 @@ async function toldAfter(problem: Refusal | undefined, query = 'regions=2'): Pro
     refuse: tell,
   } as Partial<KeyExchange> as KeyExchange;
   const regions = { here: 'eu', home: 'eu', others: [] };
-  const node = { reachRegion: () => Promise.resolve(problem), members: { regions: { regions } } };
+  const node = { waitForRemoteRegion: () => Promise.resolve(problem), members: { regions: { regions } } };
   const reply = reachingExchange(exchange, { path: '/kv/cart', query }, node as never);
   reply?.send(200, ['ETag', '"7"', 'Content-Type', 'application/json', 'X-Replicas-Answered', 2], '5');
   return await told;

@@ -12,7 +12,7 @@ import { SameExchange } from './delegating-exchange.ts';
 export function reachingExchange(
   exchange: KeyExchange,
   { path, query }: RequestTarget,
-  node: Pick<NodeApi, 'reachRegion' | 'members'>,
+  node: Pick<NodeApi, 'waitForRemoteRegion' | 'members'>,
 ): KeyExchange | undefined {
   const { method } = exchange;
   const key = method !== 'GET' && method !== 'HEAD' && /(?:^|&)regions=2(?:&|$)/.test(query) && keyIn(path);
@@ -27,7 +27,7 @@ export function reachingExchange(
   const sendWhenReached = async (
     ...[status, headers, body]: Parameters<KeyExchange['send']>
   ): Promise<void> => {
-    const problem = await node.reachRegion({ key }).catch(toRefusal);
+    const problem = await node.waitForRemoteRegion({ key }).catch(toRefusal);
     if (problem === undefined) return exchange.send(status, headers, body);
     const message = `the write is stored in this region, but may not have reached the other region: ${problem.message}`;
     exchange.sendError(

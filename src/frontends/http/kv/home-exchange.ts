@@ -11,7 +11,7 @@ import type {
   ForwardAnswer,
   ForwardService,
 } from '../../../replica/peers/forwarded-requests.ts';
-import type { Store } from '../../operations/execute-operation.ts';
+import type { NodeAccess } from '../../operations/execute-operation.ts';
 import { homeAwayOf, packed, unpacked } from '../../forwarding/forwarded-message.ts';
 import type { ReplyBudget } from '../../memory/reply-budget.ts';
 import { alwaysInTurn, ReplyAccount, Reservation } from '../../memory/reservation.ts';
@@ -66,7 +66,7 @@ export function homeOfRequest(
 
 /** Forwards a `/kv` request to the home region. Never rejects. */
 export function sendKeyRequestHome(
-  store: Store & BodyRoom,
+  store: NodeAccess & BodyRoom,
   reply: KeyExchange,
   home: HomeTarget,
 ): Promise<void> {
@@ -88,7 +88,7 @@ interface HomeRequest extends HomeTarget {
 
 /** Forwards a request to the home region and relays the reply. Rejects if the reply is malformed. */
 export async function sendHome(
-  { node, after }: Store,
+  { node, after }: NodeAccess,
   reply: RelayedExchange,
   { region, target, changes, body }: HomeRequest,
 ): Promise<void> {

@@ -52,15 +52,15 @@ import { answerWrite, refuseWrite, sendNoValue, sendValue, sendWritten } from '.
 import { firstItemOf, PartExchange } from './range-exchange.ts';
 import { keptWhileWaiting, readNews, waitMsOf, type Look } from './long-poll.ts';
 import { reachingExchange } from './cross-region-exchange.ts';
-import type { Store } from '../../operations/execute-operation.ts';
-import type { GatheredRead, GatheredWrite } from '../../operations/request-batcher.ts';
+import type { NodeAccess } from '../../operations/execute-operation.ts';
+import type { BatchedRead, BatchedWrite } from '../../operations/request-batcher.ts';
 import { parseRequestOptions, type KeyRequestOptions } from './request-options.ts';
 import { SiblingExchange } from './sibling-exchange.ts';
 import { isAboutStored, writerOfFormer } from './stored-siblings.ts';
 import { tracedExchange } from './traced-exchange.ts';
 import { findWorkerForRequest, sendToWorker } from './worker-exchange.ts';
 
-export interface KeyHandlerOptions extends Store, BodyRoom {
+export interface KeyHandlerOptions extends NodeAccess, BodyRoom {
   /** Collects trace spans of requests. Tracing is off by default. */
   readonly tracing?: Tracing | undefined;
 }
@@ -132,7 +132,7 @@ export class KeyHandler {
       if (waitMs > 0) return void this.#getNews(reply, request, waitMs);
       const first = firstItemOf(reply.requestHeaders);
       if (first !== undefined) return void this.#getPart(reply, request, first);
-      this.#options.gathering.read(new GatheredRequest(this.#options, reply, request));
+      this.#options.batcher.read(new GatheredRequest(this.#options, reply, request));
     } catch (error) {
       reply.refuse(errorReplyOf(error));
     }
@@ -207,7 +207,7 @@ export class KeyHandler {
       const body = kind === 'put' ? reply.wholeBody : noValue;
       if (body !== undefined && agreement === undefined && request.writtenAs === undefined) {
         request.value = this.#checked(body, contentType);
-        return this.#options.gathering.write(new GatheredRequest(this.#options, reply, request));
+        return this.#options.batcher.write(new GatheredRequest(this.#options, reply, request));
       }
       void answerWrite(reply, kind === 'put' ? this.#options : undefined, async (value) => {
         if (kind === 'put') request.value = this.#checked(value, contentType);
@@ -274,7 +274,7 @@ export class KeyHandler {
 }
 
 /** A quorum read or write (no consensus) that is passed to the node in a batch. */
-class GatheredRequest implements GatheredRead, GatheredWrite {
+class GatheredRequest implements BatchedRead, BatchedWrite {
   readonly source: Uint8Array;
   readonly keyStart = 0;
   readonly keyLength: number;
@@ -286,11 +286,11 @@ class GatheredRequest implements GatheredRead, GatheredWrite {
   readonly contentType: string | undefined;
   readonly expiresAtMs: number | undefined;
   readonly tombstone: boolean;
-  readonly #store: Store;
+  readonly #store: NodeAccess;
   #hasOutcome = false;
   #meter: ReadMeter | undefined;
 
-  constructor(store: Store, reply: KeyExchange, request: PutRequest) {
+  constructor(store: NodeAccess, reply: KeyExchange, request: PutRequest) {
     this.#store = store;
     this.options = request;
     this.source = request.key;
@@ -337,8 +337,8 @@ class GatheredRequest implements GatheredRead, GatheredWrite {
 }
 
 /** Reads a key, and reserves memory for its value. One write may wake thousands of long polls, so the reads are batched. */
-async function read({ gathering }: Store, request: PutRequest, memory: ReadMeter): Promise<ReadOutcome> {
-  const outcome = await gathering.get({ ...request, memory });
+async function read({ batcher }: NodeAccess, request: PutRequest, memory: ReadMeter): Promise<ReadOutcome> {
+  const outcome = await batcher.get({ ...request, memory });
   if (outcome.kind === 'found' && outcome.version.isTree !== true)
     memory.require(outcome.version.value.length);
   return outcome;
@@ -349,7 +349,7 @@ async function read({ gathering }: Store, request: PutRequest, memory: ReadMeter
  * and after each wait for memory.
  */
 async function sendWhole(
-  store: Store,
+  store: NodeAccess,
   reply: KeyExchange,
   request: PutRequest,
   first: ReadOutcome | undefined,

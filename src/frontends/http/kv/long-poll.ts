@@ -51,7 +51,7 @@ interface NewsWanted<Outcome> {
 
 /** Re-reads the key until it has changed, the wait times out, or the client disconnects. Returns the result of the last read. */
 export async function readNews<Outcome>(
-  node: Pick<NodeApi, 'watch' | 'watchedKeys' | 'wallNow'>,
+  node: Pick<NodeApi, 'watch' | 'watchedKeyCount' | 'wallNow'>,
   { key, client }: KeyRequest,
   { waitMs, load, look }: NewsWanted<Outcome>,
 ): Promise<Outcome> {
@@ -70,7 +70,7 @@ export async function readNews<Outcome>(
       if (isNews || isOver || client?.isGone === true) return outcome;
       const expiresInMs = expiresAtMs - node.wallNow();
       if (expiresInMs > 0 && expiresInMs < waitMs) timers.push(setTimeout(lookAgain, expiresInMs));
-      if (node.watchedKeys() < watchedKeysMax) endWatch ??= node.watch(key, version, lookAgain);
+      if (node.watchedKeyCount() < watchedKeysMax) endWatch ??= node.watch(key, version, lookAgain);
       if (isDue) continue;
       // Waiting clients do not count toward the request limit, so they cannot lock out other requests.
       load.requests--;

@@ -16,8 +16,8 @@ import { badRequest } from '../../../core/errors.ts';
 import { formatDot, type Dot } from '../../../core/record/dot.ts';
 import type { PutRequest, ReadOutcome } from '../../../replica/requests/api/request-outcomes.ts';
 import { withPages } from '../../../replica/pages/tree-pages.ts';
-import type { Change, Decision, HeldValue } from '../../../replica/requests/api/update-request.ts';
-import type { Store } from '../../operations/execute-operation.ts';
+import type { Mutation, Decision, CurrentValue } from '../../../replica/requests/api/update-request.ts';
+import type { NodeAccess } from '../../operations/execute-operation.ts';
 import type { ReadMeter } from '../../memory/metered-read.ts';
 import { nextSlice } from '../../operations/time-slices.ts';
 import { decodeCollection, type Collection } from '../../values/collection-codec.ts';
@@ -68,11 +68,11 @@ function placeOf({ 'content-range': header }: IncomingHttpHeaders): SentPart['pl
 }
 
 export class PartExchange {
-  readonly #store: Store;
+  readonly #store: NodeAccess;
   /** The cached versions by key and version id, oldest first. */
   readonly #copies = new Map<string, Found>();
 
-  constructor(store: Store) {
+  constructor(store: NodeAccess) {
     this.#store = store;
   }
 
@@ -138,10 +138,10 @@ export class PartExchange {
     const work = workOnKey(request, (held) => this.#added(held, { part, place, writtenAs }));
     const outcome = await agree(this.#store, reply, work);
     if (outcome?.kind !== 'done') return;
-    const { answer, dot } = outcome;
+    const { result, dot } = outcome;
     // A client that retries after a lost reply gets 204 without an `ETag`.
-    if (answer !== 'other')
-      return reply.send(204, versionHeaders(answer === 'added' ? dot : undefined, outcome));
+    if (result !== 'other')
+      return reply.send(204, versionHeaders(result === 'added' ? dot : undefined, outcome));
     sendConflict(
       reply,
       dot,
@@ -150,25 +150,25 @@ export class PartExchange {
     );
   }
 
-  #added(held: HeldValue | undefined, { part, place, writtenAs }: SentPart): Decision<Added> {
-    const refused = { change: { kind: 'keep' }, answer: 'other' } as const;
+  #added(held: CurrentValue | undefined, { part, place, writtenAs }: SentPart): Decision<Added> {
+    const refused = { mutation: { kind: 'keep' }, result: 'other' } as const;
     if (held === undefined) return refused;
     const [{ dot }, expiresAtMs] = [held, expiryWithPart(held.expiresAtMs, part)];
     const value = valueIn(held);
     if (value.kind !== part.kind) return refused;
     const isSame =
-      writtenAs === undefined || (held.isFrom?.(writtenAs) ?? compareWritten(dot, writtenAs) === 0);
+      writtenAs === undefined || (held.isImportedFrom?.(writtenAs) ?? compareWritten(dot, writtenAs) === 0);
     const { size } = value;
     if (!isSame || size < place.start) return refused;
-    if (size >= place.end) return { ...refused, answer: 'there' };
+    if (size >= place.end) return { ...refused, result: 'there' };
     if (size > place.start) return refused;
-    const stored = storedOf(withPart(value, part), this.#store.node.treesFromBytes);
+    const stored = storedOf(withPart(value, part), this.#store.node.treeThresholdBytes);
     const written = writtenAs && writtenTime(writtenAs);
-    const change: Change =
+    const mutation: Mutation =
       'value' in stored
         ? { kind: 'put', ...stored, expiresAtMs, written }
         : { kind: 'put-trees', contentType: stored.contentType, trees: stored.trees, expiresAtMs, written };
-    return { change, answer: 'added' };
+    return { mutation, result: 'added' };
   }
 }
 

@@ -16,7 +16,7 @@ import { keyBytes } from '../../../core/record/key-bytes.ts';
 import type { Sibling } from '../../../core/siblings/sibling-state.ts';
 import type { KeyRequest } from '../../../replica/requests/api/client-request.ts';
 import type { SiblingsOutcome } from '../../../replica/siblings/siblings-api.ts';
-import type { Store } from '../../operations/execute-operation.ts';
+import type { NodeAccess } from '../../operations/execute-operation.ts';
 import { meteredRead, type ReadMeter } from '../../memory/metered-read.ts';
 import { shownValueOf } from '../../values/json-value.ts';
 import { entityTagOf, namesVersion } from './entity-tag.ts';
@@ -39,7 +39,7 @@ import { keptWhileWaiting, readNews, waitMsOf, type Look } from './long-poll.ts'
 import { isAboutStored } from './stored-siblings.ts';
 import { parseRequestOptions, type KeyRequestOptions } from './request-options.ts';
 
-export interface SiblingExchangeOptions extends Store, BodyRoom {
+export interface SiblingExchangeOptions extends NodeAccess, BodyRoom {
   /** Serves a read through the normal path for keys without siblings. */
   readonly readPlain: (reply: KeyExchange, target: RequestTarget) => void;
   /** The replication factor N. */

@@ -78,8 +78,8 @@ test('of several imports the newest version wins in whichever order they come, b
   playOnStage({}, async ({ world, node }) => {
     const bytes = (text: string): Uint8Array => new TextEncoder().encode(text);
     const keys = { plain: keyOf(1), agreed: keyOf(2) };
-    const decide = () => ({ change: { kind: 'put', value: bytes('own') } as const, answer: undefined });
-    assert.equal((await node(1).change({ key: keys.agreed, decide })).kind, 'done');
+    const decide = () => ({ mutation: { kind: 'put', value: bytes('own') } as const, result: undefined });
+    assert.equal((await node(1).update({ key: keys.agreed, decide })).kind, 'done');
     const sinceMs = node(1).wallNow();
     await world.sleep(60 * second);
     for (const [kind, key] of Object.entries(keys)) {

@@ -4,7 +4,7 @@ import type { NodeId } from '../../../core/config.ts';
 import { keyBytes } from '../../../core/record/key-bytes.ts';
 import type { NodeApi } from '../../../replica/node-api.ts';
 import { clientLimits } from '../../client-limits.ts';
-import type { Store } from '../../operations/execute-operation.ts';
+import type { NodeAccess } from '../../operations/execute-operation.ts';
 import { encodeRequest, httpService, relayAnswer, type RelayedExchange } from './home-exchange.ts';
 import type { KeyExchange } from './key-exchange.ts';
 import { keyIn, type RequestTarget } from './key-path.ts';
@@ -41,7 +41,7 @@ export function findWorkerForKeys(
 
 /** Forwards a request and relays the reply. Resolves to false if the worker has declined the request, which must then run here. */
 export async function sendToWorker(
-  { node }: Store,
+  { node }: NodeAccess,
   reply: RelayedExchange & Pick<KeyExchange, 'isGone'>,
   {
     worker,

@@ -251,11 +251,11 @@ test('the recorded outcome of a request matches the reply to its client', async 
     message: '1 of the required 2 replicas acknowledged it',
   } as const;
   const silence = { isTimeout: true, replicas: ['n2' as never] };
-  node.changeTogether = async () => ({ kind: 'refused', ...failure, silence });
+  node.updateKeys = async () => ({ kind: 'refused', ...failure, silence });
   const refused = JSON.parse(String((await http.request('POST', '/kv/c?add=1', as('ops'))).body)) as unknown;
   assert.deepEqual(refused, { ...failure, outcome: 'not-applied', timed_out: true, silent: ['n2'] });
   await redis.ask('INCR', 'c');
-  node.changeTogether = async () => ({ kind: 'unknown', code: 'NOT_READY', message: '', attempts: [] });
+  node.updateKeys = async () => ({ kind: 'unknown', code: 'NOT_READY', message: '', attempts: [] });
   await http.request('POST', '/kv/d?add=1', as('ops'));
   await command('ops', { commands: [['INCR', 'd']], together: true });
   assert.deepEqual(await results('failed'), [

@@ -69,7 +69,7 @@ export function statusRoutes(options: StatusOptions): readonly Route[] {
     }),
     ringRoute(node),
     route('GET /spare', 'none', async () => {
-      const { spare, possible, waitingFor } = await node.operator.spare();
+      const { spare, possible, waitingFor } = await node.operator.checkSafeToStop();
       return json({ spare, possible, waiting_for: waitingFor }, spare ? 200 : 503);
     }),
     route('GET /metrics', 'monitor', async () => {
@@ -90,7 +90,7 @@ export function statusRoutes(options: StatusOptions): readonly Route[] {
     route('GET /debug/persist', 'monitor', () =>
       json({
         ...persistenceJson(node.storage(), paths),
-        scrub: scrubJson(node.operator.scrubbing()),
+        scrub: scrubJson(node.operator.scrubStatus()),
         ...cachesJson(node),
       }),
     ),
@@ -98,7 +98,7 @@ export function statusRoutes(options: StatusOptions): readonly Route[] {
       const key = keyOfQuery(query);
       if (key === undefined) throw new StoreError('MISSING_KEY', 'missing key; use /debug/why?key=…');
       const group = node.groupOf(key);
-      const [trace, read] = await Promise.all([node.operator.why(group ?? key), node.get({ key })]);
+      const [trace, read] = await Promise.all([node.operator.traceKey(group ?? key), node.get({ key })]);
       const shape = read.kind === 'found' ? shapeOf(read.version, node.pagesOf(read)) : undefined;
       return json(whyJson(key, trace, { group, shape }));
     }),
@@ -109,7 +109,7 @@ export function statusRoutes(options: StatusOptions): readonly Route[] {
 
 /** Readiness by Sentinel's rule of health. `read` and `write` still refer to all keys. */
 function readinessForMostKeys(node: NodeApi): ReturnType<NodeApi['readiness']> {
-  const [readiness, problem] = [node.readiness(), node.naming.unhealthyReason()];
+  const [readiness, problem] = [node.readiness(), node.master.unhealthyReason()];
   return { ...readiness, ready: problem === undefined, message: problem ?? readiness.message };
 }
 
@@ -130,7 +130,7 @@ export function loadJson(node: NodeApi): Record<string, unknown> {
     in_flight: inFlight,
     queued,
     oldest_ms: rounded(oldestMs),
-    crowded: node.isCrowded,
+    crowded: node.isSaturated,
     average_ms: rounded(averageMs),
     usual_ms: rounded(usualMs),
     target_ms: rounded(targetMs),
@@ -155,7 +155,7 @@ function hintsJson(node: NodeApi, paths: PersistencePaths): Record<string, unkno
     refused,
     cancelled: others.cancelled,
     stale: others.stale,
-    left_out: others.leftOut,
+    left_out: others.skipped,
     full: others.full,
     bytes_max: limits.hintBytesMax,
     target_bytes_max: limits.hintBytesPerTargetMax,
@@ -197,7 +197,7 @@ function persistenceJson(status: StoreStatus, paths: PersistencePaths): Record<s
 /** The tombstone GC watermark ("floor") of each partition. A blocking key is named only if `user` may read it. */
 export function floorJson(status: FloorStatus, user?: User): Record<string, unknown> {
   return {
-    promise_ms: status.promiseMs,
+    promise_ms: status.closedTimestampMs,
     strays_refused: status.straysRefused,
     strays_dropped: status.straysDropped,
     late_writes_refused: status.lateWritesRefused,

@@ -8,7 +8,7 @@
 
 import { equalBytes } from '../../../core/bytes/bytes.ts';
 import type { KeyEntry } from '../../../replica/requests/api/request-outcomes.ts';
-import type { Store } from '../../operations/execute-operation.ts';
+import type { NodeAccess } from '../../operations/execute-operation.ts';
 import { livingIn, type LivingKeys } from '../keys/living-keys.ts';
 
 /** The number of records in a sample. Each record costs one small read. */
@@ -31,10 +31,10 @@ interface Sample {
 }
 
 export class KeySample {
-  readonly #store: Pick<Store, 'node' | 'wallNow'>;
+  readonly #store: Pick<NodeAccess, 'node' | 'wallNow'>;
   #last: { readonly sample: Sample; readonly atMs: number } | undefined;
 
-  constructor(store: Pick<Store, 'node' | 'wallNow'>) {
+  constructor(store: Pick<NodeAccess, 'node' | 'wallNow'>) {
     this.#store = store;
   }
 

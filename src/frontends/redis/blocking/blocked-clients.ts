@@ -19,7 +19,7 @@ import type { KeyCell, Repeated } from '../engine/key-cell.ts';
 import { batchCpuMsMax } from '../redis-limits.ts';
 import { CommandError, errorReply, replyBytesOf, type ErrorReply, type Reply } from '../protocol/reply.ts';
 import type { ServerView, Session, SessionWaiter } from '../session.ts';
-import { runOperation, type WantedOperation } from '../engine/operation.ts';
+import { runOperation, type OperationRequest } from '../engine/operation.ts';
 import { isTemporary, replyOfThrown } from '../engine/store-replies.ts';
 import { nothingTaken, WaitIsOver, type Taken, type Want } from './take-request.ts';
 import { newestVersionOf } from '../../../replica/requests/api/request-outcomes.ts';
@@ -194,7 +194,7 @@ class Queue {
     let known: VersionDigest | undefined;
     let asking = this.#entering;
     const found = await runOperation(server, [], {
-      way: 'look',
+      mode: 'dry run',
       keys: [this.key],
       options: { quorumMode: 'strict' },
       onRead: (read) => {
@@ -340,10 +340,10 @@ class Queue {
    */
   #change<Answer>(
     sessions: readonly Session[],
-    wanted: Pick<WantedOperation<Answer>, 'work' | 'span'>,
+    wanted: Pick<OperationRequest<Answer>, 'work' | 'span'>,
   ): Promise<Answer | ErrorReply> {
     const graceMs = clientLimits.redisTakenGraceMs;
-    return runOperation(this.#server, sessions, { ...wanted, way: 'change', keys: [this.key], graceMs });
+    return runOperation(this.#server, sessions, { ...wanted, mode: 'update', keys: [this.key], graceMs });
   }
 
   /**

@@ -6,7 +6,7 @@ import { chargedReply } from '../memory/reply-builder.ts';
 import { CommandError, okReply, replyBytesOf, StoppedOperation, type Reply } from '../protocol/reply.ts';
 import type { Session } from '../session.ts';
 import { forEachKey } from '../engine/key-batches.ts';
-import { notTogether, type OperationPath } from '../engine/operation-cells.ts';
+import { crossGroupError, type OperationMode } from '../engine/operation-cells.ts';
 import { runOperation } from '../engine/operation.ts';
 import { nothingTaken, replyOfTaken, type Want } from './take-request.ts';
 
@@ -24,7 +24,7 @@ export async function takeOrWait(
     );
   }
   // A command such as `BLMOVE` changes both its source and its destination, so it must be possible to update both keys atomically.
-  if (keys.length > want.keys.length && !session.areTogether(keys)) throw notTogether(keys);
+  if (keys.length > want.keys.length && !session.areTogether(keys)) throw crossGroupError(keys);
   // If the reply merges data from several keys, try all keys before blocking, because a blocked client is served from only one key.
   const reply =
     want.join !== undefined && keys.length > 1 ? await takeAtOnce(session, want, meter) : nothingTaken;
@@ -69,13 +69,13 @@ export async function takeAtOnce(session: Session, want: Want, meter: OperationM
   /** The replies of several keys stay objects until they are joined, and take about this many times their size in heap. */
   const heapFactor = 4;
   let hasTaken = false;
-  const take = (way: OperationPath, [at, key]: readonly [number, Buffer]): Promise<Reply> =>
+  const take = (mode: OperationMode, [at, key]: readonly [number, Buffer]): Promise<Reply> =>
     runOperation(session.server, [session], {
-      way,
+      mode,
       // Only `XREADGROUP` has a dry run here, which returns before it delivers anything.
-      sharesValues: way === 'look',
+      sharesValues: mode === 'dry run',
       keys: [key],
-      options: way === 'change' ? undefined : { memory: meter },
+      options: mode === 'update' ? undefined : { memory: meter },
       work: (cell) => {
         if (meter.isDeferred) return deferredReply;
         const reply = want.take(cell, at, 'first')?.reply ?? nothingTaken;
@@ -89,10 +89,10 @@ export async function takeAtOnce(session: Session, want: Want, meter: OperationM
     meter.restart();
     // Nothing is changed until the first update.
     meter.isReading = true;
-    const taking: typeof take = async (way, place) => {
-      meter.isReading &&= way !== 'change';
-      const reply = await take(way, place);
-      hasTaken ||= way === 'change' && reply.kind !== 'error' && reply !== nothingTaken;
+    const taking: typeof take = async (mode, place) => {
+      meter.isReading &&= mode !== 'update';
+      const reply = await take(mode, place);
+      hasTaken ||= mode === 'update' && reply.kind !== 'error' && reply !== nothingTaken;
       return reply;
     };
     return await takeFromEach(want, isReading, taking);
@@ -102,12 +102,12 @@ export async function takeAtOnce(session: Session, want: Want, meter: OperationM
 async function takeFromEach(
   want: Want,
   isReading: boolean,
-  take: (way: OperationPath, place: readonly [number, Buffer]) => Promise<Reply>,
+  take: (mode: OperationMode, place: readonly [number, Buffer]) => Promise<Reply>,
 ): Promise<Reply> {
   let places = [...want.keys.entries()];
   if (want.join !== undefined) {
     // Read all keys first. This detects an error on any key before another key is modified, and avoids writing to empty keys.
-    const found = await forEachKey(places, (place) => take(isReading ? 'plain read' : 'look', place));
+    const found = await forEachKey(places, (place) => take(isReading ? 'plain read' : 'dry run', place));
     const parts = found.filter((reply) => reply !== nothingTaken);
     const error = parts.find(({ kind }) => kind === 'error');
     if (error !== undefined || isReading) return error ?? replyOfTaken(want, parts);
@@ -115,7 +115,7 @@ async function takeFromEach(
   }
   const replies: Reply[] = [];
   for (const place of places) {
-    const reply = await take('change', place);
+    const reply = await take('update', place);
     // Return an error only if nothing has been taken yet. Data already taken from other keys must reach the client.
     if (reply.kind === 'error' && replies.length === 0) return reply;
     if (reply.kind !== 'error' && reply !== nothingTaken) replies.push(reply);

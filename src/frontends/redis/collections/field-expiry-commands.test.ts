@@ -72,13 +72,13 @@ class Model {
   }
 }
 
-for (const [form, treesFromBytes] of [
+for (const [form, treeThresholdBytes] of [
   ['short', Infinity],
   ['long', 100],
 ] as const) {
   test(`every command sees a ${form} hash as if its expired fields were deleted`, () => {
     const property = fc.property(fc.array(action, { minLength: 8, maxLength: 16 }), (actions) => {
-      const [keys, model] = [new CommandKeys(commands, treesFromBytes), new Model()];
+      const [keys, model] = [new CommandKeys(commands, treeThresholdBytes), new Model()];
       const run = (request: string): unknown => valueOfReply(keys.run(wordsOf(request)));
       const sorted = (request: string): readonly string[] => (run(request) as string[]).toSorted();
       for (const next of actions) {

@@ -6,7 +6,7 @@ import { test } from 'node:test';
 import fc from 'fast-check';
 
 import { CommandKeys, valueOfReply, wordsOf } from '../../../../test/support/redis/command-keys.ts';
-import { treesFromBytes } from '../../../replica/pages/tree-pages.ts';
+import { treeThresholdBytes } from '../../../replica/pages/tree-pages.ts';
 import type { Command } from '../command/command.ts';
 import { hashCommands } from './hash-commands.ts';
 import { listCommands } from './list-commands.ts';
@@ -198,7 +198,7 @@ test('a paged scan finds every element that exists throughout the scan', () => {
 
 test('a large collection of an earlier release is read as it is, and split into pages by its next update', () => {
   const commands = [...hashCommands, ...setCommands, ...sortedSetCommands, ...listCommands];
-  const keys = new CommandKeys(commands, treesFromBytes);
+  const keys = new CommandKeys(commands, treeThresholdBytes);
   const table = [
     ['hash', 'HGET k player:499', 'level 499', 'HSET k player:500 new', 'HLEN k', 501],
     ['set', 'SISMEMBER k player:899', 1, 'SADD k player:900', 'SCARD k', 901],

@@ -9,7 +9,7 @@ const items = Array.from({ length: 3_000 }, (_, index) => `item ${index}`);
 
 test('a large list is not a string, keeps its expiry, and serves blocked clients', async (t) => {
   const { node, ask } = await startRedisHarness(t);
-  node.treesFromBytes = 8_192;
+  node.treeThresholdBytes = 8_192;
   assert.equal(await ask('RPUSH', 'list', ...items), ':3000\r\n');
   assert.ok([...node.records.values()].some(({ isTree }) => isTree));
   assert.match(await ask('GET', 'list'), /^-WRONGTYPE /);
@@ -34,7 +34,7 @@ test('a large list is not a string, keeps its expiry, and serves blocked clients
 
 test('a large collection that is emptied or replaced leaves nothing behind', async (t) => {
   const { node, ask } = await startRedisHarness(t);
-  node.treesFromBytes = 8_192;
+  node.treeThresholdBytes = 8_192;
   await ask('SADD', 'set', ...items);
   assert.equal(await ask('SREM', 'set', ...items), ':3000\r\n');
   assert.equal(await ask('EXISTS', 'set'), ':0\r\n');

@@ -13,7 +13,7 @@ import { optionOf } from '../command/command-args.ts';
 import { offHeap } from '../memory/reply-builder.ts';
 import { ReplyEncoder } from '../protocol/reply-encoder.ts';
 import { CommandError, errorReply, type Reply } from '../protocol/reply.ts';
-import { runAmongOthers } from '../engine/run-call.ts';
+import { runNestedCall } from '../engine/run-call.ts';
 import { Session, type ServerView } from '../session.ts';
 import { replyOfThrown } from '../engine/store-replies.ts';
 import { Transaction } from '../transactions/transaction.ts';
@@ -89,7 +89,7 @@ async function runOne(session: Session, words: readonly Buffer[]): Promise<Reply
     return replyOfThrown(error);
   }
   const beganAtMs = performance.now();
-  const reply = await runAmongOthers(session, call);
+  const reply = await runNestedCall(session, call);
   const tookMs = performance.now() - beganAtMs;
   const isWrite = call.command.flags.includes('write');
   noteCall(session, { reply, tookMs, isWrite, call: () => call });

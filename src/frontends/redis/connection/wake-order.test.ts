@@ -41,7 +41,7 @@ async function startBehindSlowWrite(context: TestContext, config?: Parameters<ty
 
 test('a write that can wake a blocked client takes effect after the earlier writes of its connection', async (context) => {
   const { send, node } = await startBehindSlowWrite(context);
-  node.treesFromBytes = 4096;
+  node.treeThresholdBytes = 4096;
   for (const request of [
     ...['LPUSH q job', 'RPUSH q job', 'LPUSHX q job', 'LINSERT q BEFORE job x', 'LMOVE q r LEFT LEFT'],
     ...['ZADD z 1 job', 'ZINCRBY z 1 job', 'GEOADD z 1 1 place', 'XADD s * job 1', 'XGROUP CREATE s g 0'],

@@ -7,7 +7,7 @@
 
 import { clientLimits } from '../../client-limits.ts';
 import type { Reply } from '../protocol/reply.ts';
-import { runAmongOthers } from '../engine/run-call.ts';
+import { runNestedCall } from '../engine/run-call.ts';
 import type { Session } from '../session.ts';
 import { replyOfThrown } from '../engine/store-replies.ts';
 import { Transaction } from '../transactions/transaction.ts';
@@ -94,7 +94,7 @@ export class WakingWrites {
       const reply = shared?.kind === 'array' ? shared.items[at] : isUnknown ? shared : undefined;
       // A refused transaction has changed nothing, so its writes run singly, and each gets its own reply.
       if (reply === undefined) session.request = pending;
-      requester.settle(pending, reply ?? (await runAmongOthers(session, callOf(pending))));
+      requester.settle(pending, reply ?? (await runNestedCall(session, callOf(pending))));
     }
   }
 }

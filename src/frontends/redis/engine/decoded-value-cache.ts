@@ -6,7 +6,7 @@
  */
 
 import { compareDots, type Dot } from '../../../core/record/dot.ts';
-import type { HeldValue } from '../../../replica/requests/api/update-request.ts';
+import type { CurrentValue } from '../../../replica/requests/api/update-request.ts';
 import { valueIn, type KeyValue } from '../../values/key-value.ts';
 
 /** Identifies a key by its name and its database index. */
@@ -21,7 +21,7 @@ export class LastRead {
   /** Returns the decoded value of a key. The object may be shared with other callers, so it must not be modified. */
   valueOf(
     { name, database }: Place,
-    held: Pick<HeldValue, 'value' | 'trees' | 'contentType' | 'dot'>,
+    held: Pick<CurrentValue, 'value' | 'trees' | 'contentType' | 'dot'>,
   ): KeyValue {
     const [last, { dot }] = [this.#last, held];
     if (last?.database === database && compareDots(last.dot, dot) === 0 && last.name.equals(name))

@@ -7,7 +7,7 @@ import { isInParts } from '../../../core/async/time-slicing.ts';
 import { exactTime } from '../../../core/clock/time-bounds.ts';
 import { setCommands } from '../collections/set-commands.ts';
 import { KeyCell } from './key-cell.ts';
-import { runOn } from './run-call.ts';
+import { runOnCell } from './run-call.ts';
 import { sortedSetCommands } from '../collections/sorted-set-commands.ts';
 
 const many = 4_500;
@@ -63,11 +63,11 @@ test('many elements are added in parts, which together raise one event', () => {
     const cell = new KeyCell(undefined, {
       time: exactTime(1),
       valueBytesMax: 1 << 20,
-      treesFromBytes: 8_192,
+      treeThresholdBytes: 8_192,
       random: () => 0,
       outbox: noOutbox,
     });
-    const work = command && runOn(cell, { command, words: wordsOf(text) });
+    const work = command && runOnCell(cell, { command, words: wordsOf(text) });
     assert.ok(work !== undefined);
     let parts = 1;
     if (isInParts(work)) while (work.next().done !== true) parts++;

@@ -4,17 +4,17 @@ import test from 'node:test';
 import { StoreError } from '../../../core/errors.ts';
 import { noDot } from '../../../core/record/dot.ts';
 import { exactTime } from '../../../core/clock/time-bounds.ts';
-import { heldOf, type HeldValue } from '../../../replica/requests/api/update-request.ts';
+import { createCurrentValue, type CurrentValue } from '../../../replica/requests/api/update-request.ts';
 import { KeyCell } from './key-cell.ts';
 
 /** A value that is corrupt on too many disks: every read of it fails. */
-const unreadable = new Proxy({} as HeldValue, {
+const unreadable = new Proxy({} as CurrentValue, {
   get: () => {
     throw new StoreError('RECORD_CORRUPT', 'nobody can read it');
   },
 });
 
-function cellOf(held: HeldValue | undefined): KeyCell {
+function cellOf(held: CurrentValue | undefined): KeyCell {
   const outbox = {} as KeyCell['outbox'];
   return new KeyCell(held, { time: exactTime(1_000), valueBytesMax: 100, random: () => 0, outbox });
 }
@@ -47,7 +47,7 @@ test('the key of an empty cell does not exist until a value is put', () => {
 
 test('a change reports whether it only updates the expiry, even if it sets the same value', () => {
   const value = new Uint8Array([1]);
-  const cell = cellOf(heldOf({ value, contentType: '', expiresAtMs: 0, dot: noDot }));
+  const cell = cellOf(createCurrentValue({ value, contentType: '', expiresAtMs: 0, dot: noDot }));
   const change = { kind: 'put', value, contentType: '', expiresAtMs: 5_000 };
   cell.expireAt(5_000);
   assert.deepEqual(cell.change, { ...change, isExpiryOnly: true });

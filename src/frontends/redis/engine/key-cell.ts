@@ -13,7 +13,7 @@ import type { MaybeParts } from '../../../core/async/time-slicing.ts';
 import type { Dot } from '../../../core/record/dot.ts';
 import { hasPassed, type TimeBounds } from '../../../core/clock/time-bounds.ts';
 import type { Partitioner } from '../../../core/ring/partitioner.ts';
-import type { Change, HeldValue } from '../../../replica/requests/api/update-request.ts';
+import type { Mutation, CurrentValue } from '../../../replica/requests/api/update-request.ts';
 import { checkFieldExpiry } from '../../values/field-expiry.ts';
 import {
   longValueOf,
@@ -37,7 +37,7 @@ export interface OperationOfCells {
   /** The maximum value size of the store. A command that would exceed it is refused before it allocates memory. */
   readonly valueBytesMax: number;
   /** Collections larger than this many bytes are stored as B+trees. If absent, B+trees are not used. */
-  readonly treesFromBytes?: number;
+  readonly treeThresholdBytes?: number;
   /** Whether hash fields may have expiries. False by default. */
   readonly storesFieldExpiries?: boolean;
   /** Returns random numbers in [0, 1). Each request gets a different sequence, but a retry of an operation gets the same sequence again. */
@@ -122,7 +122,7 @@ export class KeyCell {
   readonly database: number;
   /** The keyspace notification events, such as `del`, that commands have raised for this key so far. */
   events: string[] = [];
-  readonly #held: HeldValue | undefined;
+  readonly #held: CurrentValue | undefined;
   /** Whether the stored value has been decoded or replaced. A delete skips decoding, so it also works on a corrupt value. */
   #isRead = false;
   #value: KeyValue | undefined;
@@ -132,7 +132,7 @@ export class KeyCell {
   #expiryChanges = 0;
 
   constructor(
-    held: HeldValue | undefined,
+    held: CurrentValue | undefined,
     operation: OperationOfCells,
     { name, database }: CellPlace = nowhere,
   ) {
@@ -154,8 +154,8 @@ export class KeyCell {
     return this.operation.valueBytesMax;
   }
 
-  get treesFromBytes(): number {
-    return this.operation.treesFromBytes ?? Infinity;
+  get treeThresholdBytes(): number {
+    return this.operation.treeThresholdBytes ?? Infinity;
   }
 
   get random(): () => number {
@@ -283,7 +283,7 @@ export class KeyCell {
   /** Applies the buffered edits of a large collection now, so that they do not accumulate until the end of the operation. */
   makeEdits(): void {
     if (this.#value?.kind === 'hash') this.#value.removeSomeExpired();
-    const stored = this.#value && storedOf(this.#value, this.treesFromBytes);
+    const stored = this.#value && storedOf(this.#value, this.treeThresholdBytes);
     if (stored === undefined || !('trees' in stored)) return;
     this.#value = longValueOf(stored);
     this.#hideExpiredFields(this.#value);
@@ -342,7 +342,7 @@ export class KeyCell {
   }
 
   /** The write that the store must apply so that the key matches this cell. */
-  get change(): Change {
+  get change(): Mutation {
     if (this.#changes === 0) return { kind: 'keep' };
     if (this.#value === undefined) return { kind: 'delete' };
     const value = this.#value;
@@ -351,7 +351,7 @@ export class KeyCell {
     const isExpiryOnly = this.#changes === this.#expiryChanges;
     if (value.kind === 'string')
       return { kind: 'put', value: value.bytes, contentType: value.contentType, expiresAtMs, isExpiryOnly };
-    const stored = storedOf(value, this.treesFromBytes);
+    const stored = storedOf(value, this.treeThresholdBytes);
     return 'value' in stored
       ? { kind: 'put', value: stored.value, contentType: stored.contentType, expiresAtMs, isExpiryOnly }
       : Object.assign(stored, { expiresAtMs, isExpiryOnly });

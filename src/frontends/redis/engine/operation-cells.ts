@@ -10,9 +10,9 @@ import { compareBytes, equalBytes } from '../../../core/bytes/bytes.ts';
 import { matchesGlob } from '../../../core/keys/glob.ts';
 import { keyBytes } from '../../../core/record/key-bytes.ts';
 import type { TimeBounds } from '../../../core/clock/time-bounds.ts';
-import type { HeldKeys, KeyChange } from '../../../replica/requests/api/update-request.ts';
+import type { KeyValues, KeyMutation } from '../../../replica/requests/api/update-request.ts';
 import type { User } from '../../access/users.ts';
-import type { Way } from '../../operations/execute-operation.ts';
+import type { AccessMode } from '../../operations/execute-operation.ts';
 import { quotedOf } from '../command/command-args.ts';
 import { storedKeyOf } from '../databases/database.ts';
 import {
@@ -33,10 +33,10 @@ import { areTogether, type ServerView, type Session } from '../session.ts';
  * How the operation accesses the store (its access path). `look` is a dry run that uses a plain read: its changes are discarded, and all
  * keys except the first appear to be missing.
  */
-export type OperationPath = Way | 'look';
+export type OperationMode = AccessMode | 'dry run';
 
 /** Aborts a run when it accesses a key that has not been read from the store. The operation may restart with this key added. */
-export class KeyWanted extends Error {
+export class UndeclaredKeyError extends Error {
   readonly key: Buffer;
 
   constructor(key: Buffer) {
@@ -46,7 +46,7 @@ export class KeyWanted extends Error {
 }
 
 /** Aborts a run that needs a key listing (a page of `SCAN` results). The operation restarts once the listing has been read. */
-export class ListingWanted extends Error {
+export class MissingListingError extends Error {
   readonly query: KeyQuery;
 
   constructor({ pattern, ...query }: KeyQuery) {
@@ -55,14 +55,14 @@ export class ListingWanted extends Error {
   }
 }
 
-/** The map key under which `OperationOfClients.listings` stores the result of a query. */
-export function nameOfQuery({ cursor, pattern, count }: KeyQuery): string {
+/** The map key under which `OperationState.listings` stores the result of a query. */
+export function toQueryKey({ cursor, pattern, count }: KeyQuery): string {
   return `${cursor} ${count} ${pattern?.toString('latin1') ?? '*'}`;
 }
 
 /** The state that all runs of an operation share. */
-export interface OperationOfClients {
-  readonly path: OperationPath;
+export interface OperationState {
+  readonly path: OperationMode;
   /** Whether the work never modifies a value, so that it may share decoded values with other operations. */
   readonly sharesValues: boolean;
   /** The keys that the operation declared up front. */
@@ -80,24 +80,24 @@ export interface OperationOfClients {
   readonly listings: ReadonlyMap<string, KeyListing> | undefined;
 }
 
-export interface CellChange extends KeyChange {
+export interface CellChange extends KeyMutation {
   readonly cell: KeyCell;
 }
 
 interface OperationCell {
   /** The stored name of the cell's key. */
-  readonly stored: Uint8Array;
+  readonly storedKey: Uint8Array;
   readonly cell: KeyCell;
 }
 
 export const noChanges: readonly CellChange[] = [];
 
-const readingPaths: ReadonlySet<OperationPath> = new Set(['read', 'plain read', 'look', 'no key']);
+const readingPaths: ReadonlySet<OperationMode> = new Set(['read', 'plain read', 'dry run', 'no key']);
 
 export class OperationCells implements OperationOfCells {
   readonly time: TimeBounds;
   readonly valueBytesMax: number;
-  readonly treesFromBytes: number;
+  readonly treeThresholdBytes: number;
   readonly storesFieldExpiries: boolean;
   readonly isWatched: boolean;
   readonly isTrial: boolean;
@@ -108,30 +108,30 @@ export class OperationCells implements OperationOfCells {
   messages: Outbox | undefined;
   meter: OperationMeter | undefined = undefined;
   requireOrder: (() => void) | undefined = undefined;
-  readonly #operation: OperationOfClients;
+  readonly #operation: OperationState;
   /** Whether the access path can handle several keys atomically. */
-  readonly #isTogether: boolean;
-  readonly #held: HeldKeys;
+  readonly #isAtomic: boolean;
+  readonly #getStored: KeyValues;
   readonly #first: OperationCell;
   /** The other cells, by stored key as text. Not allocated for a single-key operation. */
   #others: Map<string, OperationCell> | undefined;
   #random: (() => number) | undefined;
-  #seeds = 0;
+  #seedCount = 0;
 
   /** Throws `CommandError` if the operation may not access its first key. */
-  constructor(operation: OperationOfClients, held: HeldKeys, time: TimeBounds) {
+  constructor(operation: OperationState, getStored: KeyValues, time: TimeBounds) {
     const { server, path } = operation;
     this.#operation = operation;
-    this.#isTogether = path === 'change' || path === 'read';
-    this.#held = held;
+    this.#isAtomic = path === 'update' || path === 'read';
+    this.#getStored = getStored;
     this.time = time;
     this.valueBytesMax = server.valueBytesMax;
-    this.treesFromBytes = server.node.treesFromBytes;
+    this.treeThresholdBytes = server.node.treeThresholdBytes;
     this.storesFieldExpiries = server.node.storesFieldExpiries;
     this.isWatched = server.monitors.size > 0;
-    this.isTrial = path === 'look';
+    this.isTrial = path === 'dry run';
     this.lastRead = operation.sharesValues ? server.lastRead : undefined;
-    this.#first = this.#cellOf(operation.key, operation.name, server.database.index);
+    this.#first = this.#createCell(operation.key, operation.name, server.database.index);
     this.first = this.#first.cell;
   }
 
@@ -141,7 +141,7 @@ export class OperationCells implements OperationOfCells {
 
   nextSeed(): number {
     // Step by the 32-bit golden ratio constant, which spreads the seeds evenly.
-    return (this.#operation.seed + Math.imul(this.#seeds++, 0x9e37_79b9)) | 0;
+    return (this.#operation.seed + Math.imul(this.#seedCount++, 0x9e37_79b9)) | 0;
   }
 
   /** Collects pub/sub messages. Every client of the operation needs permission for the channel. */
@@ -156,67 +156,69 @@ export class OperationCells implements OperationOfCells {
 
   get group(): GroupInOperation | undefined {
     const { server } = this.#operation;
-    const name = this.#isTogether ? server.node.groupOf(this.#first.stored) : undefined;
+    const name = this.#isAtomic ? server.node.groupOf(this.#first.storedKey) : undefined;
     return name && { server, name, keysAfter: (after, limit) => this.#keysAfter(after, limit) };
   }
 
   /** Returns the cell of the key `name` in `database`. Throws `CommandError` if the key can't be added to this operation. */
   beside(name: Buffer, database: number, use?: 'once'): KeyCell {
     const { server, path, declaredKeys } = this.#operation;
-    if (path === 'look') return new KeyCell(undefined, this, { name, database });
+    if (path === 'dry run') return new KeyCell(undefined, this, { name, database });
     // An operation that does not use Paxos can access only its declared keys. If it declared just one, `name` has not been read from the
     // store.
-    if (!this.#isTogether && declaredKeys.length < 2) throw new KeyWanted(name);
-    const view = database === server.database.index ? server : server.databases.at(database);
-    if (view === undefined) throw new CommandError('ERR DB index is out of range');
-    const stored = storedKeyOf(view.database, name);
+    if (!this.#isAtomic && declaredKeys.length < 2) throw new UndeclaredKeyError(name);
+    const context = database === server.database.index ? server : server.databases.at(database);
+    if (context === undefined) throw new CommandError('ERR DB index is out of range');
+    const storedKey = storedKeyOf(context.database, name);
     // Read-only cells need not be cached.
-    if (path === 'plain read') return this.#cellOf(stored, name, database).cell;
-    if (equalBytes(stored, this.#first.stored)) return this.first;
-    const text = textOf(stored);
-    const known = this.#others?.get(text);
-    if (known !== undefined) return known.cell;
-    if (this.#isTogether && !areTogether(server.node, this.#first.stored, stored))
-      throw notTogether([this.#first.stored, stored]);
-    const added = this.#cellOf(stored, name, database);
+    if (path === 'plain read') return this.#createCell(storedKey, name, database).cell;
+    if (equalBytes(storedKey, this.#first.storedKey)) return this.first;
+    const text = toMapKey(storedKey);
+    const existing = this.#others?.get(text);
+    if (existing !== undefined) return existing.cell;
+    if (this.#isAtomic && !areTogether(server.node, this.#first.storedKey, storedKey))
+      throw crossGroupError([this.#first.storedKey, storedKey]);
+    const added = this.#createCell(storedKey, name, database);
     if (use === undefined || path !== 'read') (this.#others ??= new Map()).set(text, added);
     return added.cell;
   }
 
-  /** Returns a page of keys, adjusted for the operation's own changes. Throws `ListingWanted` if the page has not been fetched yet. */
+  /** Returns a page of keys, adjusted for the operation's own changes. Throws `MissingListingError` if the page has not been fetched yet. */
   listKeys(query: KeyQuery): KeyListing {
     const { listings, server, path } = this.#operation;
-    const listing = listings?.get(nameOfQuery(query));
-    if (listing === undefined) throw new ListingWanted(query);
+    const listing = listings?.get(toQueryKey(query));
+    if (listing === undefined) throw new MissingListingError(query);
     const { cursor, pattern } = query;
     // The first page includes the keys that the operation itself has created.
-    const own = (cursor === '0' && path !== 'no key' ? this.#cells : []).filter(
-      ({ stored, cell: { name, database } }) =>
+    const createdCells = (cursor === '0' && path !== 'no key' ? this.#cells : []).filter(
+      ({ storedKey, cell: { name, database } }) =>
         database === server.database.index &&
         (pattern === undefined || matchesGlob(pattern, name)) &&
-        this.#held(stored) === undefined &&
-        this.#isKnownToAll(stored),
+        this.#getStored(storedKey) === undefined &&
+        this.#isVisibleToAll(storedKey),
     );
     const byName = new Map(
-      [...listing.keys, ...own.map(({ cell }) => cell.name)].map((key) => [textOf(key), key]),
+      [...listing.keys, ...createdCells.map(({ cell }) => cell.name)].map((key) => [toMapKey(key), key]),
     );
-    const isThere = (key: Uint8Array): boolean =>
-      this.#known(storedKeyOf(server.database, key))?.cell.isThere ?? true;
-    return { keys: [...byName.values()].filter(isThere), cursor: listing.cursor };
+    const exists = (key: Uint8Array): boolean =>
+      this.#findCell(storedKeyOf(server.database, key))?.cell.isThere ?? true;
+    return { keys: [...byName.values()].filter(exists), cursor: listing.cursor };
   }
 
-  #known(stored: Uint8Array): OperationCell | undefined {
-    return equalBytes(stored, this.#first.stored) ? this.#first : this.#others?.get(textOf(stored));
+  #findCell(storedKey: Uint8Array): OperationCell | undefined {
+    return equalBytes(storedKey, this.#first.storedKey)
+      ? this.#first
+      : this.#others?.get(toMapKey(storedKey));
   }
 
-  #cellOf(stored: Uint8Array, name: Buffer, database: number): OperationCell {
+  #createCell(storedKey: Uint8Array, name: Buffer, database: number): OperationCell {
     const { server, path } = this.#operation;
-    if (this.#isTogether && server.node.siblings.keys.has(keyBytes(stored)))
+    if (this.#isAtomic && server.node.siblings.keys.has(keyBytes(storedKey)))
       throw new CommandError(
-        `ERR "${quotedOf(Buffer.from(stored), 128)}" keeps siblings (concurrent versions), so it cannot be updated or read atomically`,
+        `ERR "${quotedOf(Buffer.from(storedKey), 128)}" keeps siblings (concurrent versions), so it cannot be updated or read atomically`,
       );
-    if (!server.access.isOpen && path !== 'no key') this.#checkUse(stored);
-    return { stored, cell: new KeyCell(this.#held(stored), this, { name, database }) };
+    if (!server.access.isOpen && path !== 'no key') this.#checkUse(storedKey);
+    return { storedKey, cell: new KeyCell(this.#getStored(storedKey), this, { name, database }) };
   }
 
   get #cells(): readonly OperationCell[] {
@@ -225,7 +227,7 @@ export class OperationCells implements OperationOfCells {
 
   /** The stored names of the keys that the run has accessed so far. */
   get storedKeys(): readonly Uint8Array[] {
-    return this.#cells.map(({ stored }) => stored);
+    return this.#cells.map(({ storedKey }) => storedKey);
   }
 
   /** The changes that the store must apply. Throws `CommandError` if a client may not write one of the keys. */
@@ -241,62 +243,69 @@ export class OperationCells implements OperationOfCells {
     return changes;
   }
 
-  #changeOf({ stored: key, cell }: OperationCell): CellChange | undefined {
-    const { change } = cell;
-    if (change.kind === 'keep') return undefined;
+  #changeOf({ storedKey: key, cell }: OperationCell): CellChange | undefined {
+    const { change: mutation } = cell;
+    if (mutation.kind === 'keep') return undefined;
     if (!this.#operation.server.access.isOpen) this.#checkWrite(key);
-    return { key, change, cell };
+    return { key, mutation, cell };
   }
 
   /** A page of the key group's keys, including the operation's changes so far. */
   #keysAfter(after: Uint8Array | undefined, limit: number): ReturnType<GroupInOperation['keysAfter']> {
-    const held = this.#held;
-    const listed = held.keysAfter?.(after, limit) ?? [];
+    const getStored = this.#getStored;
+    const listed = getStored.keysAfter?.(after, limit) ?? [];
     const last = listed.length < limit ? undefined : listed.at(-1);
-    const isWithin = (key: Uint8Array): boolean =>
+    const isInPage = (key: Uint8Array): boolean =>
       (after === undefined || compareBytes(key, after) > 0) &&
       (last === undefined || compareBytes(key, last) < 0);
-    const own = this.#cells.filter(({ stored }) => isWithin(stored) && held(stored) === undefined);
-    const isThere = (key: Uint8Array): boolean => this.#known(key)?.cell.isThere ?? held(key) !== undefined;
+    const createdCells = this.#cells.filter(
+      ({ storedKey }) => isInPage(storedKey) && getStored(storedKey) === undefined,
+    );
+    const exists = (key: Uint8Array): boolean =>
+      this.#findCell(key)?.cell.isThere ?? getStored(key) !== undefined;
     return {
-      keys: [...listed, ...own.map(({ stored }) => stored)]
-        .filter((key) => this.#isKnownToAll(key) && isThere(key))
+      keys: [...listed, ...createdCells.map(({ storedKey }) => storedKey)]
+        .filter((key) => this.#isVisibleToAll(key) && exists(key))
         .toSorted(compareBytes),
       last,
     };
   }
 
   /** Whether every client of the operation may see this key in a listing. */
-  #isKnownToAll(key: Uint8Array): boolean {
+  #isVisibleToAll(key: Uint8Array): boolean {
     return this.#operation.sessions.every((session) => session.has((user) => user.mayRead(key)));
   }
 
   #checkUse(key: Uint8Array): void {
     const mayChange = !readingPaths.has(this.#operation.path);
-    this.#check(key, (user) => user.mayRead(key) || (mayChange && user.mayWrite(key)));
+    this.#checkPermission(key, (user) => user.mayRead(key) || (mayChange && user.mayWrite(key)));
   }
 
   #checkWrite(key: Uint8Array): void {
-    this.#check(key, (user) => user.mayWrite(key));
+    this.#checkPermission(key, (user) => user.mayWrite(key));
   }
 
   /** Throws `CommandError` unless the user of every client passes `isAllowed`. */
-  #check(key: Uint8Array, isAllowed: (user: User) => boolean): void {
-    const refused = this.#operation.sessions.find((session) => !session.has(isAllowed));
-    if (refused === undefined) return;
+  #checkPermission(key: Uint8Array, isAllowed: (user: User) => boolean): void {
+    const deniedSession = this.#operation.sessions.find((session) => !session.has(isAllowed));
+    if (deniedSession === undefined) return;
     const reason = `"${quotedOf(Buffer.from(key), 128)}" without permission`;
-    this.#operation.server.access.refused({ user: refused.user?.name, address: refused.host, reason });
+    this.#operation.server.access.refused({
+      user: deniedSession.user?.name,
+      address: deniedSession.host,
+      reason,
+    });
     throw new CommandError('NOPERM No permissions to access a key');
   }
 }
 
-function textOf(key: Uint8Array): string {
+function toMapKey(key: Uint8Array): string {
   const bytes = Buffer.isBuffer(key) ? key : Buffer.from(key.buffer, key.byteOffset, key.length);
   return bytes.toString('latin1');
 }
 
 /** The error for keys that can't be updated atomically together. */
-export function notTogether(keys: readonly Uint8Array[]): CommandError {
+export function crossGroupError(keys: readonly Uint8Array[]): CommandError {
   const [first, second] = [keys[0], keys.at(-1)].map((key) => quotedOf(Buffer.from(key ?? []), 128));
   return crossSlot(
     `"${first}" and "${second}" share no key group. Give them the same {tag}, and make sure that the "groups" ` +

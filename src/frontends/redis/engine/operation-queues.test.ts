@@ -16,14 +16,14 @@ test('a command that waits too long behind others of its key is refused and coun
       observer: { ...observer, count: (name: string) => counted.push(name) },
     });
     // The first update takes longer than any request may wait, as a long script does.
-    const { changeTogether } = node;
-    const slowly: typeof changeTogether = async (request) => {
-      Object.assign(node, { changeTogether });
-      const outcome = await changeTogether(request);
+    const { updateKeys } = node;
+    const slowly: typeof updateKeys = async (request) => {
+      Object.assign(node, { updateKeys });
+      const outcome = await updateKeys(request);
       await world.sleep(1_000 * limits.queueWaitMsMax + 10 * second);
       return outcome;
     };
-    Object.assign(node, { changeTogether: slowly });
+    Object.assign(node, { updateKeys: slowly });
     const slow = first.ask('INCR hits');
     await world.sleep(second);
     const beganMicros = world.scheduler.nowMicros;

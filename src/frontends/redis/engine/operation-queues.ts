@@ -19,76 +19,76 @@ import { joinMsMax, batchCpuMsMax } from '../redis-limits.ts';
 import { errorReply, type ErrorReply, type Reply } from '../protocol/reply.ts';
 import type { ServerView, Session } from '../session.ts';
 import {
-  Operation,
+  RedisOperation,
   runInOrder,
   runOperation,
   type OperationListener,
-  type WantedOperation,
+  type OperationRequest,
 } from './operation.ts';
 import { replyOfThrown } from './store-replies.ts';
 
 /** One client's request in a batch. */
-interface QueuedRequest extends Pick<WantedOperation, 'keys' | 'work'> {
+interface QueuedRequest extends Pick<OperationRequest, 'keys' | 'work'> {
   readonly session: Session;
   readonly span: Span | undefined;
-  readonly settle: (reply: Reply) => void;
+  readonly resolve: (reply: Reply) => void;
   /** The queue's `ageMs` when the request arrived. */
   readonly queuedAtMs: number;
 }
 
 const noKeys: readonly Buffer[] = [];
 
-const leftBehind = errorReply(
+const abandonedReply = errorReply(
   'BUSY the client closed its connection while this node was stalled; nothing was changed',
 );
 
-const waitedTooLong = errorReply(
+const queueTimeoutReply = errorReply(
   `BUSY waited ${limits.queueWaitMsMax} ms behind other commands on the same keys, and timed out; nothing was changed`,
 );
 /** The period of the timer that advances a busy queue's `ageMs`. Using a timer avoids reading the clock for each command. */
 const tickMs = 1_000;
 
 /** For each database, its queues by name. */
-const queuesOf = new WeakMap<ServerView, RenewedMap<string, Queue>>();
+const queuesByDatabase = new WeakMap<ServerView, RenewedMap<string, UpdateQueue>>();
 
 /** Whether a queue has updates in flight. */
-export function isBusy(server: ServerView, queue: string): boolean {
-  return queuesOf.get(server)?.has(queue) === true;
+export function isQueueBusy(server: ServerView, queue: string): boolean {
+  return queuesByDatabase.get(server)?.has(queue) === true;
 }
 
 /** Queues an update. It runs in a batch with the other updates that are waiting in the same queue. */
-export function changeInQueue(
+export function enqueueUpdate(
   session: Session,
   name: string,
-  { keys, work }: Pick<WantedOperation, 'keys' | 'work'>,
+  { keys, work }: Pick<OperationRequest, 'keys' | 'work'>,
 ): Promise<Reply> {
   const { server } = session;
-  let queues = queuesOf.get(server);
-  if (queues === undefined) queuesOf.set(server, (queues = new RenewedMap()));
-  const queue = queues.get(name) ?? new Queue(server, queues, name);
+  let queues = queuesByDatabase.get(server);
+  if (queues === undefined) queuesByDatabase.set(server, (queues = new RenewedMap()));
+  const queue = queues.get(name) ?? new UpdateQueue(server, queues, name);
   const span = server.isTraced ? currentSpan() : undefined;
-  return new Promise((settle) => queue.add({ session, keys, work, settle, span, queuedAtMs: queue.ageMs }));
+  return new Promise((resolve) => queue.add({ session, keys, work, resolve, span, queuedAtMs: queue.ageMs }));
 }
 
-/** A queue exists while it has requests. It runs one `Operation` at a time, for which it provides the keys and the work. */
-class Queue implements WantedOperation<readonly Reply[]>, OperationListener<readonly Reply[]> {
-  readonly way = 'change';
+/** A queue exists while it has requests. It runs one `RedisOperation` at a time, for which it provides the keys and the work. */
+class UpdateQueue implements OperationRequest<readonly Reply[]>, OperationListener<readonly Reply[]> {
+  readonly mode = 'update';
   /** The keys that the requests of the current batch declare. */
   keys: readonly Buffer[] = noKeys;
   /** A coarse clock for queue timeouts. It starts when the first request has to wait, and advances by `tickMs`. */
   ageMs = 0;
   readonly #server: ServerView;
-  readonly #queues: RenewedMap<string, Queue>;
+  readonly #queues: RenewedMap<string, UpdateQueue>;
   readonly #name: string;
   #waiting: QueuedRequest[] = [];
   #isRunning = false;
   #cancelTick: (() => void) | undefined;
   /** The clients of the current batch. Their requests are at the head of `#waiting`. */
   #sessions: Session[] = [];
-  #joinUntilMs = 0;
+  #batchOpenUntilMs = 0;
   #isUnavailable = false;
 
-  constructor(server: ServerView, queues: RenewedMap<string, Queue>, name: string) {
+  constructor(server: ServerView, queues: RenewedMap<string, UpdateQueue>, name: string) {
     this.#server = server;
     this.#queues = queues;
     this.#name = name;
@@ -96,20 +96,20 @@ class Queue implements WantedOperation<readonly Reply[]>, OperationListener<read
 
   add(request: QueuedRequest): void {
     this.#waiting = append(this.#waiting, request);
-    if (this.#isRunning) return this.#watchWaits();
+    if (this.#isRunning) return this.#startTimeoutTimer();
     this.#isRunning = true;
     this.#queues.set(this.#name, this);
     this.#startBatch();
   }
 
   #startBatch(): void {
-    this.#joinUntilMs = this.#server.wallNow() + joinMsMax;
+    this.#batchOpenUntilMs = this.#server.wallNow() + joinMsMax;
     this.#isUnavailable = false;
     const waiting = this.#waiting;
     const only = waiting.length === 1 ? waiting[0] : undefined;
-    this.keys = only?.keys ?? waiting.flatMap(({ keys }, at) => (at === 0 ? keys : keys.slice(1)));
+    this.keys = only?.keys ?? waiting.flatMap(({ keys }, index) => (index === 0 ? keys : keys.slice(1)));
     this.#sessions = waiting.map(sessionOf);
-    new Operation(this.#server, this.#sessions, this).start(this);
+    new RedisOperation(this.#server, this.#sessions, this).start(this);
   }
 
   /**
@@ -118,7 +118,7 @@ class Queue implements WantedOperation<readonly Reply[]>, OperationListener<read
    */
   #endBatch(): void {
     this.#sessions = [];
-    if (this.ageMs > 0) this.#refuseLate();
+    if (this.ageMs > 0) this.#rejectExpired();
     if (this.#waiting.length > 0) return this.#startBatch();
     this.#cancelTick?.();
     this.#queues.delete(this.#name);
@@ -133,10 +133,10 @@ class Queue implements WantedOperation<readonly Reply[]>, OperationListener<read
     this.#isUnavailable = true;
   }
 
-  resolve(answer: readonly Reply[] | ErrorReply): void {
-    if ('kind' in answer) return void this.#failBatch(answer);
+  resolve(result: readonly Reply[] | ErrorReply): void {
+    if ('kind' in result) return void this.#failBatch(result);
     // Requests that did not fit into the time slice come first in the next batch.
-    for (const reply of answer) this.#waiting.shift()?.settle(reply);
+    for (const reply of result) this.#waiting.shift()?.resolve(reply);
     this.#endBatch();
   }
 
@@ -144,51 +144,53 @@ class Queue implements WantedOperation<readonly Reply[]>, OperationListener<read
     this.resolve(replyOfThrown(error));
   }
 
-  async #failBatch(answer: ErrorReply): Promise<void> {
+  async #failBatch(result: ErrorReply): Promise<void> {
     const failed = this.#waiting.splice(0, this.#sessions.length);
     this.#sessions = [];
     // A single request may have aborted the whole batch: it met an error of the store, exceeded a limit, or used a key that is unavailable.
     // In that case, retry each request separately.
-    const mayBeOfOne = failed.length > 1 && !this.#isUnavailable && !answer.text.startsWith('UNKNOWN ');
-    for (const part of failed) part.settle(mayBeOfOne ? await this.#runAlone(part) : answer);
+    const shouldRetrySingly =
+      failed.length > 1 && !this.#isUnavailable && !result.text.startsWith('UNKNOWN ');
+    for (const update of failed) update.resolve(shouldRetrySingly ? await this.#runAlone(update) : result);
     this.#endBatch();
   }
 
-  #watchWaits(): void {
+  #startTimeoutTimer(): void {
     this.#cancelTick ??= this.#server.after(tickMs, () => {
       this.ageMs += tickMs;
       this.#cancelTick = undefined;
-      this.#refuseLate();
-      this.#watchWaits();
+      this.#rejectExpired();
+      this.#startTimeoutTimer();
     });
   }
 
   /** Rejects requests that have waited too long. Requests in the current batch are exempt, because they may already have run. */
-  #refuseLate(): void {
+  #rejectExpired(): void {
     const from = this.#sessions.length;
     let end = from;
-    while (this.#isLate(this.#waiting[end])) end++;
-    if (end > from) for (const part of this.#waiting.splice(from, end - from)) part.settle(this.#timeOut());
+    while (this.#isExpired(this.#waiting[end])) end++;
+    if (end > from)
+      for (const update of this.#waiting.splice(from, end - from)) update.resolve(this.#timeOut());
   }
 
-  #isLate(part: QueuedRequest | undefined): boolean {
-    return part !== undefined && this.ageMs - part.queuedAtMs >= limits.queueWaitMsMax;
+  #isExpired(update: QueuedRequest | undefined): boolean {
+    return update !== undefined && this.ageMs - update.queuedAtMs >= limits.queueWaitMsMax;
   }
 
   #timeOut(): Reply {
     this.#server.observer.count('key-queue.timeouts');
-    return waitedTooLong;
+    return queueTimeoutReply;
   }
 
-  join(): void {
+  beforeRun(): void {
     const sessions = this.#sessions;
     const isOpen = sessions.length > 0 && sessions.length < this.#waiting.length;
-    if (!isOpen || this.#server.wallNow() > this.#joinUntilMs) return;
+    if (!isOpen || this.#server.wallNow() > this.#batchOpenUntilMs) return;
     for (const { session } of this.#waiting.slice(sessions.length)) {
       // After this process has stalled (been frozen), a new batch waits until the node knows which connections closed during the stall. A
       // request must not bypass that check by joining a running batch.
       const { sentAfterStalls } = session;
-      if (this.#server.node.isLeftBehind({ isGone: true, sentAfterStalls })) return;
+      if (this.#server.node.isAbandoned({ isGone: true, sentAfterStalls })) return;
       sessions.push(session);
     }
   }
@@ -201,21 +203,21 @@ class Queue implements WantedOperation<readonly Reply[]>, OperationListener<read
 
   /** Runs as many requests as fit into the time slice. */
   #runAll(cell: KeyCell): MaybeParts<readonly Reply[]> {
-    const parts = this.#waiting.slice(0, this.#sessions.length);
+    const updates = this.#waiting.slice(0, this.#sessions.length);
     const { wallNow, node } = this.#server;
-    const endMs = wallNow() + batchCpuMsMax;
+    const deadlineMs = wallNow() + batchCpuMsMax;
     return runInOrder(
-      parts,
+      updates,
       // Check each client here, because the node drops a batch only if all of its clients have disconnected.
-      (part) => (node.isLeftBehind(part.session) ? leftBehind : part.work(cell)),
-      () => (wallNow() > endMs ? 'stop' : 'continue'),
+      (update) => (node.isAbandoned(update.session) ? abandonedReply : update.work(cell)),
+      () => (wallNow() > deadlineMs ? 'stop' : 'continue'),
     );
   }
 
   /** Runs a request from a failed batch on its own, since another request may have caused the failure. */
-  #runAlone(part: QueuedRequest): Promise<Reply> {
-    if (this.#isLate(part)) return Promise.resolve(this.#timeOut());
-    return runOperation(this.#server, [part.session], { ...part, way: 'change' }).catch(replyOfThrown);
+  #runAlone(update: QueuedRequest): Promise<Reply> {
+    if (this.#isExpired(update)) return Promise.resolve(this.#timeOut());
+    return runOperation(this.#server, [update.session], { ...update, mode: 'update' }).catch(replyOfThrown);
   }
 }
 

@@ -15,12 +15,12 @@ import type { TimeBounds } from '../../../core/clock/time-bounds.ts';
 import type { Span } from '../../../ports/tracing.ts';
 import type { WaitingClient } from '../../../replica/requests/admission/admission-gate.ts';
 import type {
-  ChangeOutcome,
-  DecisionOnKeys,
-  KeysToChange,
+  UpdateOutcome,
+  MultiKeyDecision,
+  UpdateInput,
 } from '../../../replica/requests/api/update-request.ts';
 import type { ReadOutcome, WriteOutcome } from '../../../replica/requests/api/request-outcomes.ts';
-import { carryOut, type Way, type Work } from '../../operations/execute-operation.ts';
+import { executeOperation, type AccessMode, type Operation } from '../../operations/execute-operation.ts';
 import { currentSpan } from '../command/command-span.ts';
 import { storedKeyOf, type Database } from '../databases/database.ts';
 import type { KeyListing, Repeated } from './key-cell.ts';
@@ -31,14 +31,14 @@ import { CommandError, errorReply, nullReply, type ErrorReply, type Reply } from
 import { seedsMax } from './seeded-random.ts';
 import type { ServerView, Session } from '../session.ts';
 import {
-  KeyWanted,
-  ListingWanted,
-  nameOfQuery,
+  UndeclaredKeyError,
+  MissingListingError,
+  toQueryKey,
   noChanges,
   OperationCells,
   type CellChange,
-  type OperationOfClients,
-  type OperationPath,
+  type OperationState,
+  type OperationMode,
 } from './operation-cells.ts';
 import {
   errorTextOf,
@@ -48,19 +48,19 @@ import {
   replyOfThrownWrite,
 } from './store-replies.ts';
 
-/** The arguments of an `Operation`. */
-export interface WantedOperation<Answer = Reply> extends Pick<
-  Work<Answer>,
+/** The arguments of an `RedisOperation`. */
+export interface OperationRequest<Result = Reply> extends Pick<
+  Operation<Result>,
   'graceMs' | 'options' | 'onRead' | 'onWritten'
 > {
-  readonly way: OperationPath;
+  readonly mode: OperationMode;
   /** The declared keys. `work` receives the cell of the first key. */
   readonly keys: readonly Buffer[];
-  readonly work: Repeated<Answer>;
+  readonly work: Repeated<Result>;
   /** Set for a dry run that modifies no value. A plain read never does. */
   readonly sharesValues?: boolean;
   /** Called before each run, so that a batch can add the requests that have arrived in the meantime. */
-  join?(): void;
+  beforeRun?(): void;
   /** Called if the operation fails because the only record that it uses has no quorum, or because the node is overloaded. */
   onUnavailable?(): void;
   /** The tracing span; by default the span of the running command. */
@@ -68,9 +68,9 @@ export interface WantedOperation<Answer = Reply> extends Pick<
 }
 
 /** Receives the result of an operation. Exactly one method is called, once. */
-export interface OperationListener<Answer> {
-  resolve(answer: Answer | ErrorReply): void;
-  /** Called with `KeyWanted` if the work accesses an undeclared key that cannot be read on demand. */
+export interface OperationListener<Result> {
+  resolve(answer: Result | ErrorReply): void;
+  /** Called with `UndeclaredKeyError` if the work accesses an undeclared key that cannot be read on demand. */
   reject(error: unknown): void;
 }
 
@@ -78,35 +78,37 @@ type Listings = ReadonlyMap<string, KeyListing>;
 
 const noKey = Buffer.alloc(0);
 
-/** Runs an `Operation`, for callers that want a promise. */
-export function runOperation<Answer>(
+/** Runs an `RedisOperation`, for callers that want a promise. */
+export function runOperation<Result>(
   server: ServerView,
   sessions: readonly Session[],
-  wanted: WantedOperation<Answer>,
-): Promise<Answer | ErrorReply> {
-  return new Promise((resolve, reject) => new Operation(server, sessions, wanted).start({ resolve, reject }));
+  request: OperationRequest<Result>,
+): Promise<Result | ErrorReply> {
+  return new Promise((resolve, reject) =>
+    new RedisOperation(server, sessions, request).start({ resolve, reject }),
+  );
 }
 
-const tooManyListings = errorReply(
+const tooManyListingsReply = errorReply(
   `ERR a script may list at most ${listingsMax} pages of keys; nothing was changed. Return the cursor from the script, and continue in another call`,
 );
 
 /** The result of one run. The store answers with the run that took effect, which is not the last one if an earlier proposal was chosen. */
-interface Run<Answer> {
-  readonly answer: Answer | ErrorReply | ListingWanted;
+interface RunResult<Result> {
+  readonly answer: Result | ErrorReply | MissingListingError;
   /** Undefined if the run was aborted. */
   readonly cells: OperationCells | undefined;
   readonly changes: readonly CellChange[];
 }
 
-type OperationDecision<Answer> = DecisionOnKeys<Run<Answer>>;
+type OperationDecision<Result> = MultiKeyDecision<RunResult<Result>>;
 
 /** The operation is itself the request that the store receives. If it has clients, it is skipped once all of them have disconnected. */
-export class Operation<Answer> implements Work<Run<Answer>>, OperationOfClients, WaitingClient {
+export class RedisOperation<Result> implements Operation<RunResult<Result>>, OperationState, WaitingClient {
   readonly server: ServerView;
   readonly sessions: readonly Session[];
-  readonly path: OperationPath;
-  readonly way: Way;
+  readonly path: OperationMode;
+  readonly mode: AccessMode;
   readonly sharesValues: boolean;
   readonly declaredKeys: readonly Buffer[];
   readonly name: Buffer;
@@ -114,12 +116,12 @@ export class Operation<Answer> implements Work<Run<Answer>>, OperationOfClients,
   readonly keys: readonly Uint8Array[] | undefined;
   readonly client: WaitingClient;
   readonly graceMs: number | undefined;
-  readonly options: Work<Answer>['options'];
+  readonly options: Operation<Result>['options'];
   readonly seed: number;
   readonly listings: Listings | undefined;
   readonly span: Span | undefined;
-  readonly #wanted: WantedOperation<Answer>;
-  readonly #work = new LongOperation<OperationDecision<Answer>>();
+  readonly #request: OperationRequest<Result>;
+  readonly #slices = new LongOperation<OperationDecision<Result>>();
   /** Whether any run has produced changes. */
   #hasChanged = false;
   /** The cells and changes of the last run. */
@@ -130,32 +132,32 @@ export class Operation<Answer> implements Work<Run<Answer>>, OperationOfClients,
   constructor(
     server: ServerView,
     sessions: readonly Session[],
-    wanted: WantedOperation<Answer>,
+    request: OperationRequest<Result>,
     listings?: Listings,
   ) {
-    const { keys } = wanted;
+    const { keys } = request;
     const { database } = server;
     this.server = server;
     this.sessions = sessions;
-    this.path = keys.length === 0 ? 'no key' : wanted.way;
-    this.way = this.path === 'look' ? 'plain read' : this.path;
-    this.sharesValues = this.path === 'plain read' || wanted.sharesValues === true;
+    this.path = keys.length === 0 ? 'no key' : request.mode;
+    this.mode = this.path === 'dry run' ? 'plain read' : this.path;
+    this.sharesValues = this.path === 'plain read' || request.sharesValues === true;
     this.declaredKeys = keys;
     this.name = keys[0] ?? noKey;
     this.key = database.index === 0 ? this.name : storedKeyOf(database, this.name);
     this.keys = keys.length > 1 ? storedKeysOf(database, keys.slice(1)) : undefined;
-    this.client = (this.way === 'change' ? undefined : sessions[0]) ?? this;
-    this.graceMs = wanted.graceMs;
-    this.options = wanted.options;
+    this.client = (this.mode === 'update' ? undefined : sessions[0]) ?? this;
+    this.graceMs = request.graceMs;
+    this.options = request.options;
     this.seed = server.random.below(seedsMax);
     this.listings = listings;
-    this.span = server.isTraced ? (wanted.span ?? currentSpan()) : undefined;
-    this.#wanted = wanted;
+    this.span = server.isTraced ? (request.span ?? currentSpan()) : undefined;
+    this.#request = request;
   }
 
-  start(listener: OperationListener<Answer>): void {
+  start(listener: OperationListener<Result>): void {
     try {
-      carryOut(this.server, this).then(
+      executeOperation(this.server, this).then(
         this.#onOutcome.bind(this, listener),
         this.#onThrown.bind(this, listener),
       );
@@ -164,39 +166,44 @@ export class Operation<Answer> implements Work<Run<Answer>>, OperationOfClients,
     }
   }
 
-  #onOutcome(listener: OperationListener<Answer>, outcome: ChangeOutcome<Run<Answer>>): void {
-    let answer: Run<Answer>['answer'];
+  #onOutcome(listener: OperationListener<Result>, outcome: UpdateOutcome<RunResult<Result>>): void {
+    let answer: RunResult<Result>['answer'];
     try {
-      answer = outcome.kind === 'done' ? this.#onDone(outcome.answer, outcome) : this.#onFailed(outcome);
+      answer = outcome.kind === 'done' ? this.#onDone(outcome.result, outcome) : this.#onFailed(outcome);
     } catch (error) {
       return this.#onThrown(listener, error);
     }
-    if (answer instanceof ListingWanted) void this.#restartWithListing(answer, listener);
+    if (answer instanceof MissingListingError) void this.#restartWithListing(answer, listener);
     else listener.resolve(answer);
   }
 
-  #onFailed(outcome: Exclude<ChangeOutcome<unknown>, { readonly kind: 'done' }>): ErrorReply {
+  #onFailed(outcome: Exclude<UpdateOutcome<unknown>, { readonly kind: 'done' }>): ErrorReply {
     const isUnavailable = 'code' in outcome && ['QUORUM_NOT_MET', 'OVERLOADED'].includes(outcome.code);
-    if (isUnavailable && this.#isOnOneRecord) this.#wanted.onUnavailable?.();
-    return replyOfFailure(outcome, this.way);
+    if (isUnavailable && this.#usesOneRecord) this.#request.onUnavailable?.();
+    return replyOfFailure(outcome, this.mode);
   }
 
-  #onThrown(listener: OperationListener<Answer>, error: unknown): void {
+  #onThrown(listener: OperationListener<Result>, error: unknown): void {
     // The store reports a refused update as an outcome. After an exception, the update may have been committed.
-    if (this.way === 'change' && this.#hasChanged) listener.resolve(replyOfThrownWrite(error));
+    if (this.mode === 'update' && this.#hasChanged) listener.resolve(replyOfThrownWrite(error));
     else listener.reject(error);
   }
 
   /** Reads the key listing that an aborted run requested, and runs the operation again. */
-  async #restartWithListing({ query }: ListingWanted, listener: OperationListener<Answer>): Promise<void> {
+  async #restartWithListing(
+    { query }: MissingListingError,
+    listener: OperationListener<Result>,
+  ): Promise<void> {
     const { server, sessions } = this;
     const listings = new Map(this.listings);
     // All clients of a batch have the same user, so the keys can be listed on behalf of any of them.
     const session = sessions.find(({ isGone }) => !isGone) ?? sessions[0];
-    if (session === undefined || listings.size >= listingsMax) return listener.resolve(tooManyListings);
+    if (session === undefined || listings.size >= listingsMax) return listener.resolve(tooManyListingsReply);
     const listing = await listKeys(session, query).catch(replyOfThrown);
     if ('kind' in listing) return listener.resolve(listing);
-    new Operation(server, sessions, this.#wanted, listings.set(nameOfQuery(query), listing)).start(listener);
+    new RedisOperation(server, sessions, this.#request, listings.set(toQueryKey(query), listing)).start(
+      listener,
+    );
   }
 
   /** Whether all clients have disconnected. */
@@ -209,69 +216,69 @@ export class Operation<Answer> implements Work<Run<Answer>>, OperationOfClients,
   }
 
   /** Whether the declared keys, and the keys that the last run accessed, are all stored in one record. */
-  get #isOnOneRecord(): boolean {
+  get #usesOneRecord(): boolean {
     const { node, database } = this.server;
     const keys = [...storedKeysOf(database, this.declaredKeys), ...(this.#cells?.storedKeys ?? [])];
     return new Set(keys.map((key) => keyText(keyBytes(node.groupOf(key) ?? key)))).size === 1;
   }
 
-  readonly decide = (held: KeysToChange, time: TimeBounds): OperationDecision<Answer> | 'unfinished' => {
+  readonly decide = (current: UpdateInput, time: TimeBounds): OperationDecision<Result> | 'unfinished' => {
     try {
-      return this.#work.goOn(held.versionOf, () => this.#run(held, time));
+      return this.#slices.goOn(current.fingerprint, () => this.#run(current, time));
     } catch (error) {
-      if (error instanceof MissingPages || error instanceof KeyWanted) throw error;
-      const answer = error instanceof ListingWanted ? error : this.#replyOfAbort(error);
-      return { changes: [], answer: { answer, cells: undefined, changes: [] } };
+      if (error instanceof MissingPages || error instanceof UndeclaredKeyError) throw error;
+      const answer = error instanceof MissingListingError ? error : this.#toAbortReply(error);
+      return { mutations: [], result: { answer, cells: undefined, changes: [] } };
     }
   };
 
-  #run(held: KeysToChange, time: TimeBounds): MaybeParts<OperationDecision<Answer>> {
+  #run(current: UpdateInput, time: TimeBounds): MaybeParts<OperationDecision<Result>> {
     // No request may join once a listing was read, because the listing would be older than that request.
-    if (this.listings === undefined) this.#wanted.join?.();
-    const cells = (this.#cells = new OperationCells(this, held, time));
-    const work = this.#wanted.work(cells.first);
+    if (this.listings === undefined) this.#request.beforeRun?.();
+    const cells = (this.#cells = new OperationCells(this, current, time));
+    const work = this.#request.work(cells.first);
     return isInParts(work) ? afterParts(work, this.#endRun.bind(this, cells)) : this.#endRun(cells, work);
   }
 
-  #endRun(cells: OperationCells, answer: Answer): OperationDecision<Answer> {
-    const changes = (this.#changes = cells.changes);
-    this.#hasChanged ||= changes.length > 0;
-    return { changes, answer: { answer, cells, changes } };
+  #endRun(cells: OperationCells, answer: Result): OperationDecision<Result> {
+    const mutations = (this.#changes = cells.changes);
+    this.#hasChanged ||= mutations.length > 0;
+    return { mutations, result: { answer, cells, changes: mutations } };
   }
 
-  #replyOfAbort(error: unknown): ErrorReply {
-    if (error instanceof CommandError || this.way !== 'change') return replyOfThrown(error);
+  #toAbortReply(error: unknown): ErrorReply {
+    if (error instanceof CommandError || this.mode !== 'update') return replyOfThrown(error);
     return errorReply(errorTextOf(errorCodeOf(error), `${errorMessageOf(error)}; nothing was changed`));
   }
 
   onRead(read: ReadOutcome): ReadOutcome {
     if (this.path === 'plain read') this.sessions[0]?.onRead(read);
-    return this.#wanted.onRead?.(read) ?? read;
+    return this.#request.onRead?.(read) ?? read;
   }
 
-  onWritten(outcome: WriteOutcome, at: number): void {
-    this.#wanted.onWritten?.(outcome, at);
-    if (outcome.kind === 'stored') this.#tell(this.#changes.slice(at, at + 1), outcome);
-    else if (outcome.kind === 'unknown') this.#tell([], outcome);
+  onWritten(outcome: WriteOutcome, index: number): void {
+    this.#request.onWritten?.(outcome, index);
+    if (outcome.kind === 'stored') this.#recordChanges(this.#changes.slice(index, index + 1), outcome);
+    else if (outcome.kind === 'unknown') this.#recordChanges([], outcome);
   }
 
   /** Called once a run has taken effect. */
-  #onDone({ answer, cells, changes }: Run<Answer>, outcome: Written): Run<Answer>['answer'] {
-    if (this.way === 'change' && changes.length > 0) this.#tell(changes, outcome);
+  #onDone({ answer, cells, changes }: RunResult<Result>, outcome: WriteSummary): RunResult<Result>['answer'] {
+    if (this.mode === 'update' && changes.length > 0) this.#recordChanges(changes, outcome);
     void cells?.messages?.send();
     return answer;
   }
 
   /** Records applied changes in the clients' sessions, and raises their keyspace events. */
-  #tell(changes: readonly CellChange[], { acknowledged, dot = noDot }: Written): void {
+  #recordChanges(changes: readonly CellChange[], { acknowledged, dot = noDot }: WriteSummary): void {
     const { keyEvents, node } = this.server;
     for (const session of this.sessions) {
       session.countHolders(acknowledged);
       if (session.changed === undefined) continue;
-      for (const { key, change } of changes) {
+      for (const { key, mutation } of changes) {
         // A key in a key group is stored inside the group's record. Deleting it leaves no tombstone, so there is no version to record.
-        const isGone = change.kind === 'delete' && node.groupOf(key) !== undefined;
-        session.changed.set(keyText(keyBytes(key)), isGone ? noDot : dot);
+        const leavesNoTombstone = mutation.kind === 'delete' && node.groupOf(key) !== undefined;
+        session.changed.set(keyText(keyBytes(key)), leavesNoTombstone ? noDot : dot);
       }
     }
     if (keyEvents.isOn) for (const { cell } of changes) keyEvents.tell(cell.name, cell.events, cell.database);
@@ -282,7 +289,7 @@ function storedKeysOf(database: Database, keys: readonly Buffer[]): readonly Uin
   return keys.map((key) => storedKeyOf(database, key));
 }
 
-interface Written {
+interface WriteSummary {
   readonly acknowledged: number;
   readonly dot: Dot | undefined;
 }
@@ -291,19 +298,19 @@ interface Written {
  * Runs the parts of an operation, such as the commands of a transaction, in order. A refusal (`isRefusalOfCommand`) becomes the reply of
  * the part that threw it. Any other error aborts all parts. `afterEach` decides whether to continue, pause or stop.
  */
-export function* runInOrder<Part>(
-  parts: readonly Part[],
-  run: (part: Part) => MaybeParts<Reply>,
+export function* runInOrder<Item>(
+  items: readonly Item[],
+  run: (item: Item) => MaybeParts<Reply>,
   afterEach: (reply: Reply) => 'continue' | 'pause' | 'stop',
 ): Parts<readonly Reply[]> {
   const replies: Reply[] = [];
-  let missing: MissingPages | undefined;
-  for (const part of parts) {
+  let missingPages: MissingPages | undefined;
+  for (const item of items) {
     let next: ReturnType<typeof afterEach>;
     try {
       let reply: Reply;
       try {
-        const work = run(part);
+        const work = run(item);
         reply = isInParts(work) ? yield* work : work;
       } catch (error) {
         if (!isRefusalOfCommand(error)) throw error;
@@ -313,14 +320,14 @@ export function* runInOrder<Part>(
       next = afterEach(reply);
     } catch (error) {
       // After a missing page, the later parts run on wrong values, so their errors mean nothing.
-      if (!(error instanceof MissingPages)) throw missing ?? error;
+      if (!(error instanceof MissingPages)) throw missingPages ?? error;
       // Continue, so that later parts report their missing B+tree pages too and all pages can be fetched at once.
-      missing ??= error;
+      missingPages ??= error;
       next = afterEach(nullReply);
     }
     if (next === 'stop') break;
     if (next === 'pause') yield;
   }
-  if (missing !== undefined) throw missing;
+  if (missingPages !== undefined) throw missingPages;
   return replies;
 }

@@ -9,7 +9,7 @@ import path from 'node:path';
 import { test } from 'node:test';
 import { commands } from '../command/command-table.ts';
 import { permissionOf, type Call, type Command } from '../command/command.ts';
-import { planOf, planOfTransaction } from './plan.ts';
+import { planCall, planTransaction } from './plan.ts';
 import type { Session } from '../session.ts';
 
 interface Place {
@@ -54,8 +54,8 @@ function withTwoKeys({ command, words }: Call): Call | undefined {
 }
 
 function planIn(place: Place, call: Call, when?: 'at once'): string {
-  const plan = planOf(clientAt(place), call, when);
-  if (plan.kind === 'by key') return plan.way ?? plan.kind;
+  const plan = planCall(clientAt(place), call, when);
+  if (plan.kind === 'by key') return plan.mode ?? plan.kind;
   return 'queue' in plan && plan.queue !== undefined ? `${plan.kind} in line` : plan.kind;
 }
 
@@ -63,7 +63,7 @@ function inTransaction(place: Place, call: Call): string {
   const other = { command: commands.find(({ name }) => name === 'get') ?? call.command, words: [] };
   const keys = ['a', 'b'].map((key) => Buffer.from(key));
   try {
-    return planOfTransaction(clientAt(place), { calls: [call, other], keys, isWatching: false }).kind;
+    return planTransaction(clientAt(place), { calls: [call, other], keys, isWatching: false }).kind;
   } catch {
     return 'refused';
   }

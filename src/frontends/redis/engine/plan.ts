@@ -6,31 +6,31 @@
  * and updated as one unit. A key's home region is the region that executes its writes.
  */
 
-import type { Way } from '../../operations/execute-operation.ts';
+import type { AccessMode } from '../../operations/execute-operation.ts';
 import { homeAwayOf } from '../../forwarding/forwarded-message.ts';
 import { textOf } from '../../values/text-codec.ts';
 import { keysOf, type Bodies, type Call } from '../command/command.ts';
 import { CommandError, crossSlot } from '../protocol/reply.ts';
 import type { Session, WatchedKey } from '../session.ts';
-import { notTogether } from './operation-cells.ts';
+import { crossGroupError } from './operation-cells.ts';
 
 export type Plan =
   /** The call is forwarded to the home region of its keys. */
-  | { readonly kind: 'home'; readonly region: string; readonly mayWait: boolean }
+  | { readonly kind: 'forward'; readonly region: string; readonly mayBlock: boolean }
   /** The command has no key: it acts on the connection, the node, or the whole keyspace. */
   | { readonly kind: 'run' }
   /** The keys are tried one by one. `wait` blocks until a key has data; `take` does not block. */
-  | { readonly kind: 'wait' | 'take'; readonly wants: Bodies['wants']; readonly keys: readonly Buffer[] }
+  | { readonly kind: 'wait' | 'take'; readonly blocking: Bodies['wants']; readonly keys: readonly Buffer[] }
   /**
-   * The call is split by key. If `way` is set, it runs as batches of plain reads or writes. Otherwise each key becomes a separate call with
+   * The call is split by key. If `mode` is set, it runs as batches of plain reads or writes. Otherwise each key becomes a separate call with
    * its own plan.
    */
-  | { readonly kind: 'by key'; readonly way: Way | undefined }
+  | { readonly kind: 'by key'; readonly mode: AccessMode | undefined }
   | OperationPlan;
 
 /** A plan to run the call as one operation. `kind` is the access path: how the operation reads and writes the store. */
 export interface OperationPlan {
-  readonly kind: Way;
+  readonly kind: AccessMode;
   readonly keys: readonly Buffer[];
   /**
    * The name of the queue to use (`operation-queues.ts`). Queued updates run as one batch. A read is queued only if the queue has updates
@@ -40,43 +40,50 @@ export interface OperationPlan {
 }
 
 /**
- * Plans a call outside a transaction. If `when` is `at once`, the call never blocks. Throws `CommandError` for arguments that can't be
+ * Plans a call outside a transaction. If `blockingMode` is `at once`, the call never blocks. Throws `CommandError` for arguments that can't be
  * parsed.
  */
-export function planOf(session: Session, call: Call, when: 'at once' | 'in time' = 'in time'): Plan {
+export function planCall(
+  session: Session,
+  call: Call,
+  blockingMode: 'at once' | 'blocking' = 'blocking',
+): Plan {
   const { command, words } = call;
   const { keyAt, wants, byKey } = command;
-  const mayWait = when === 'in time';
-  const region = homeOf(session, [call]);
-  if (region !== undefined) return { kind: 'home', region, mayWait };
+  const mayBlock = blockingMode === 'blocking';
+  const region = findForwardingRegion(session, [call]);
+  if (region !== undefined) return { kind: 'forward', region, mayBlock };
   if ((command.onKey ?? command.script) === undefined) return { kind: 'run' };
   const keys = keyAt === undefined ? keysOf(command, words) : words.slice(keyAt, keyAt + 1);
-  if (wants !== undefined && command.isBlocking && mayWait) return { kind: 'wait', wants, keys };
-  if (wants !== undefined && !session.areGrouped(keys)) return { kind: 'take', wants, keys };
+  if (wants !== undefined && command.isBlocking && mayBlock) return { kind: 'wait', blocking: wants, keys };
+  if (wants !== undefined && !session.areGrouped(keys)) return { kind: 'take', blocking: wants, keys };
   const [key] = keys;
-  const isOne = byKey === undefined ? keys.length === 1 : words.length <= 1 + (command.keys?.step ?? 1);
-  if (!isOne && byKey !== undefined && !session.areGrouped(keys))
-    return { kind: 'by key', way: plainWayOf(call) };
-  const way = key && isOne ? wayOfKey(session, call, key) : undefined;
-  if (way !== undefined) return { kind: way, keys };
+  const hasOneKey = byKey === undefined ? keys.length === 1 : words.length <= 1 + (command.keys?.step ?? 1);
+  if (!hasOneKey && byKey !== undefined && !session.areGrouped(keys))
+    return { kind: 'by key', mode: choosePlainMode(call) };
+  const mode = key && hasOneKey ? chooseKeyMode(session, call, key) : undefined;
+  if (mode !== undefined) return { kind: mode, keys };
   if (command.followsTogether === true)
-    return { kind: 'change', keys, queue: `key ${key?.toString('latin1')}` };
+    return { kind: 'update', keys, queue: `key ${key?.toString('latin1')}` };
   const group = key && command.followsInGroup && session.node.groupOf(session.storedKeyOf(key));
-  const queue = group && queueOfGroup(session, group);
-  const isReading = command.flags.includes('readonly') || command.isReading?.(words) === true;
-  return { ...operationOn(session, keys, isReading ? 'read' : 'change'), queue };
+  const queue = group && groupQueueName(session, group);
+  const isReadOnly = command.flags.includes('readonly') || command.isReading?.(words) === true;
+  return { ...planOperation(session, keys, isReadOnly ? 'read' : 'update'), queue };
 }
 
 /**
  * The name of the queue in which one user's scripts and transactions on a key group are batched. Each user has a separate queue, since
  * permissions differ between users.
  */
-function queueOfGroup({ user }: Session, group: Uint8Array): string {
+function groupQueueName({ user }: Session, group: Uint8Array): string {
   return `group ${JSON.stringify(user?.name ?? null)} ${textOf(group)}`;
 }
 
 /** The access path of a call that needs no consensus on any key; undefined for all other calls. */
-function plainWayOf({ command: { flags, keyAt, byKey, isBlind, deletes }, words }: Call): Way | undefined {
+function choosePlainMode({
+  command: { flags, keyAt, byKey, isBlind, deletes },
+  words,
+}: Call): AccessMode | undefined {
   // A read-only command with neither `keyAt` nor `byKey` may need to read several keys atomically.
   if (flags.includes('readonly')) return (keyAt ?? byKey) === undefined ? undefined : 'plain read';
   if (deletes === 'plainly') return 'plain delete';
@@ -84,29 +91,32 @@ function plainWayOf({ command: { flags, keyAt, byKey, isBlind, deletes }, words 
 }
 
 /** The access path of a call on this single key; undefined if the call needs consensus. */
-function wayOfKey(session: Session, call: Call, key: Buffer): Way | undefined {
+function chooseKeyMode(session: Session, call: Call, key: Buffer): AccessMode | undefined {
   const { keepsValue, deletes } = call.command;
   if (keepsValue === true) return session.isFree(key) ? 'touch' : undefined;
   if (deletes !== undefined && session.areGrouped([key])) return undefined;
-  const isUnagreed = deletes !== undefined && (session.keepsSiblings(key) || session.isFree(key));
-  if (isUnagreed) return 'plain delete';
+  const bypassesConsensus = deletes !== undefined && (session.keepsSiblings(key) || session.isFree(key));
+  if (bypassesConsensus) return 'plain delete';
   // If the key is already managed by Paxos, deleting it takes a Paxos round anyway. A plain delete reads the key first, so it would only
   // add a round trip.
   if (deletes === 'plainly' && session.node.isUnderConsensus(session.storedKeyOf(key))) return undefined;
-  return plainWayOf(call);
+  return choosePlainMode(call);
 }
 
 /** Plans an operation that may access undeclared keys. A read of a single ungrouped key is first tried as a plain read. */
-export function operationOn(
+export function planOperation(
   session: Session,
   keys: readonly Buffer[],
-  way: 'read' | 'change',
+  mode: 'read' | 'update',
 ): OperationPlan {
-  return { kind: way === 'read' && keys.length <= 1 && !session.areGrouped(keys) ? 'plain read' : way, keys };
+  return {
+    kind: mode === 'read' && keys.length <= 1 && !session.areGrouped(keys) ? 'plain read' : mode,
+    keys,
+  };
 }
 
 /** The calls of a transaction, and the keys that they use. */
-export interface CallsOfTransaction {
+export interface TransactionCalls {
   readonly calls: readonly Call[];
   readonly keys: readonly Buffer[];
   readonly isWatching: boolean;
@@ -115,46 +125,48 @@ export interface CallsOfTransaction {
 /**
  * Decides whether the calls of a transaction run atomically or one by one. Throws `CommandError` if they must run atomically but cannot.
  */
-export function planOfTransaction(
+export function planTransaction(
   session: Session,
-  { calls, keys, isWatching }: CallsOfTransaction,
+  { calls, keys, isWatching }: TransactionCalls,
 ): OperationPlan | { readonly kind: 'by call' } {
-  const onKeys = calls.filter(({ command }) => command.keys !== undefined);
+  const keyedCalls = calls.filter(({ command }) => command.keys !== undefined);
   const { transactions } = session.server;
   // If the keys are not all in one key group, an atomic transaction is slower than running its commands separately.
-  const areCostly = transactions !== 'all' && keys.length > 1 && !session.areGrouped(keys);
-  if (areCostly && transactions === 'one-key' && (isWatching || onKeys.length > 1)) {
+  const spansGroups = transactions !== 'all' && keys.length > 1 && !session.areGrouped(keys);
+  if (spansGroups && transactions === 'one-key' && (isWatching || keyedCalls.length > 1)) {
     throw crossSlot('multi-key transactions are disabled by "redisTransactions" in nodes.json');
   }
-  const isPlain = !isWatching && onKeys.every(mayRunTwice);
+  const isPlain = !isWatching && keyedCalls.every(isIdempotent);
   // A pub/sub message must be sent only if the writes of its transaction take effect.
-  const isTelling = calls.some(({ command }) => command.isSentAhead === true);
-  const isOneOperation = isWatching || isTelling || onKeys.length > 1 || keys.length > 1;
+  const publishes = calls.some(({ command }) => command.isSentAhead === true);
+  const needsAtomicity = isWatching || publishes || keyedCalls.length > 1 || keys.length > 1;
   // Even without declared keys, two scripts must run atomically, since they may access undeclared keys.
-  const areTogether =
-    keys.length === 0 ? onKeys.length > 1 && session.node.supportsTransactions : session.areTogether(keys);
-  const isReading = !isWatching && calls.every(({ command }) => command.flags.includes('readonly'));
-  if (isOneOperation && !(areCostly && isPlain) && areTogether) {
+  const canRunAtomically =
+    keys.length === 0
+      ? keyedCalls.length > 1 && session.node.supportsTransactions
+      : session.areTogether(keys);
+  const isReadOnly = !isWatching && calls.every(({ command }) => command.flags.includes('readonly'));
+  if (needsAtomicity && !(spansGroups && isPlain) && canRunAtomically) {
     // Do not batch a transaction that uses `WATCH`. The check of the watched keys sees their versions from before the batch, so it would
     // miss changes by other clients in the same batch.
-    const [key] = !isWatching && !isReading && session.areGrouped(keys) ? keys : [];
+    const [key] = !isWatching && !isReadOnly && session.areGrouped(keys) ? keys : [];
     const group = key && session.node.groupOf(session.storedKeyOf(key));
     return {
-      ...operationOn(session, keys, isReading ? 'read' : 'change'),
-      queue: group && queueOfGroup(session, group),
+      ...planOperation(session, keys, isReadOnly ? 'read' : 'update'),
+      queue: group && groupQueueName(session, group),
     };
   }
-  if (isWatching) throw notTogether(keys);
-  const decisive =
-    onKeys.length > 1 && keys.length > 1 ? onKeys.find((call) => !mayRunTwice(call)) : undefined;
-  if (decisive === undefined) return { kind: 'by call' };
+  if (isWatching) throw crossGroupError(keys);
+  const nonIdempotentCall =
+    keyedCalls.length > 1 && keys.length > 1 ? keyedCalls.find((call) => !isIdempotent(call)) : undefined;
+  if (nonIdempotentCall === undefined) return { kind: 'by call' };
   throw crossSlot(
-    `${decisive.command.name.toUpperCase()} depends on the value of its key, so the transaction must be atomic, but its keys share no key group. ` +
+    `${nonIdempotentCall.command.name.toUpperCase()} depends on the value of its key, so the transaction must be atomic, but its keys share no key group. ` +
       'Send the command outside MULTI, or give the keys the same {tag}',
   );
 }
 
-function mayRunTwice({ command, words }: Call): boolean {
+function isIdempotent({ command, words }: Call): boolean {
   try {
     return command.flags.includes('readonly') || (command.isRepeatable ?? command.isBlind)?.(words) === true;
   } catch (error) {
@@ -168,7 +180,7 @@ function mayRunTwice({ command, words }: Call): boolean {
  * The region to which these calls are forwarded together; undefined if they run here. Throws `BAD_REQUEST` for keys with different home
  * regions.
  */
-export function homeOf(
+export function findForwardingRegion(
   session: Session,
   calls: readonly Call[],
   watched: readonly WatchedKey[] = [],
@@ -179,11 +191,11 @@ export function homeOf(
     ...watched.map(({ key }) => key),
     ...calls.flatMap(({ command, words }) => keysOf(command, words)),
   ].map((key) => session.storedKeyOf(key));
-  const isChange = watched.length > 0 || calls.some(changesStore);
-  if (!isChange && !(session.readsHome && keys.length > 0)) return undefined;
+  const isWrite = watched.length > 0 || calls.some(isWriteCall);
+  if (!isWrite && !(session.readsHome && keys.length > 0)) return undefined;
   return keys.length === 0 ? home.usual : homeAwayOf(session.node, keys);
 }
 
-function changesStore({ command, words }: Call): boolean {
+function isWriteCall({ command, words }: Call): boolean {
   return command.flags.includes('write') || command.changesShared?.(words) === true;
 }

@@ -10,42 +10,46 @@ import type { KeyCell, OperationOfCells, Repeated } from './key-cell.ts';
 import { OperationMeter } from '../memory/operation-meter.ts';
 import { chargedReply, meteredReply } from '../memory/reply-builder.ts';
 import { Outbox } from '../pubsub/outbox.ts';
-import { planOf, operationOn, type Plan, type OperationPlan } from './plan.ts';
+import { planCall, planOperation, type Plan, type OperationPlan } from './plan.ts';
 import { CommandError, integerReply, nullReply, okReply, type Reply } from '../protocol/reply.ts';
 import type { Session } from '../session.ts';
-import { KeyWanted } from './operation-cells.ts';
-import { changeInQueue, isBusy } from './operation-queues.ts';
+import { UndeclaredKeyError } from './operation-cells.ts';
+import { enqueueUpdate, isQueueBusy } from './operation-queues.ts';
 import { runOperation } from './operation.ts';
 import { runEarly, type EarlierWrites } from '../scripts/early-scripts.ts';
 import { replyOfThrown } from './store-replies.ts';
 import { takeAtOnce, takeOrWait } from '../blocking/take-by-key.ts';
 import { routeUpdate } from '../workers/update-router.ts';
 
-/** Plans and runs a call. If `when` is `at once`, a blocking command replies without blocking. Throws `CommandError` and `StoreError`. */
-export function runCall(session: Session, call: Call, when?: 'at once'): Reply | Promise<Reply> {
-  const request = { meter: new OperationMeter(session), earlier: session.request?.earlierWrites, when };
+/** Plans and runs a call. If `blockingMode` is `at once`, a blocking command replies without blocking. Throws `CommandError` and `StoreError`. */
+export function runCall(session: Session, call: Call, blockingMode?: 'non-blocking'): Reply | Promise<Reply> {
+  const request = {
+    meter: new OperationMeter(session),
+    earlierWrites: session.request?.earlierWrites,
+    blockingMode,
+  };
   // The compatibility level decides whether a command on several keys is atomic.
   const { keys, keyAt } = call.command;
-  const confirming = keys !== undefined && keyAt === undefined ? session.node.confirmLevel() : undefined;
-  return confirming?.then(() => planAndRun(session, call, request)) ?? planAndRun(session, call, request);
+  const confirmation = keys !== undefined && keyAt === undefined ? session.node.confirmLevel() : undefined;
+  return confirmation?.then(() => planAndRun(session, call, request)) ?? planAndRun(session, call, request);
 }
 
 /** What a call needs of its request. `Session.request` is valid only until the call first waits. */
 interface CallRequest {
   readonly meter: OperationMeter;
-  readonly earlier: EarlierWrites | undefined;
-  readonly when: 'at once' | undefined;
+  readonly earlierWrites: EarlierWrites | undefined;
+  readonly blockingMode: 'non-blocking' | undefined;
 }
 
 function planAndRun(session: Session, call: Call, request: CallRequest): Reply | Promise<Reply> {
-  const plan = planOf(session, call, request.when);
+  const plan = planCall(session, call, request.blockingMode);
   const { workers } = session.node;
   if (workers === undefined || !isUpdate(session, call, plan))
     return prepareAndRun(session, call, plan, request);
   return routeUpdate(session, workers, {
     keys: keysOf(call.command, call.words),
     calls: [call],
-    earlier: request.earlier,
+    earlier: request.earlierWrites,
     runHere: () => prepareAndRun(session, call, plan, request),
   });
 }
@@ -54,7 +58,7 @@ function planAndRun(session: Session, call: Call, request: CallRequest): Reply |
 function isUpdate(session: Session, { command }: Call, plan: Plan): boolean {
   if (plan.kind === 'take') return !command.isBlocking && command.flags.includes('write');
   if (plan.kind === 'plain write') return session.areGrouped(plan.keys);
-  return plan.kind === 'change' && !command.isBlocking;
+  return plan.kind === 'update' && !command.isBlocking;
 }
 
 function prepareAndRun(
@@ -63,73 +67,75 @@ function prepareAndRun(
   plan: Plan,
   request: CallRequest,
 ): Reply | Promise<Reply> {
-  const preparing = plan.kind === 'home' ? undefined : call.command.prepare?.(session, call.words);
+  const preparation = plan.kind === 'forward' ? undefined : call.command.prepare?.(session, call.words);
   // Plan again after `prepare`: a fetched script may turn out to be read-only.
   return (
-    preparing?.then(() => follow(session, call, planOf(session, call, request.when), request)) ??
-    follow(session, call, plan, request)
+    preparation?.then(() =>
+      executePlan(session, call, planCall(session, call, request.blockingMode), request),
+    ) ?? executePlan(session, call, plan, request)
   );
 }
 
 /**
  * Like `runCall`, for a call that is part of a larger request. It never blocks, and it returns errors as replies instead of throwing them.
  */
-export async function runAmongOthers(session: Session, call: Call): Promise<Reply> {
+export async function runNestedCall(session: Session, call: Call): Promise<Reply> {
   try {
-    return await runCall(session, call, 'at once');
+    return await runCall(session, call, 'non-blocking');
   } catch (error) {
     return replyOfThrown(error);
   }
 }
 
-function follow(
+function executePlan(
   session: Session,
   call: Call,
   plan: Plan,
-  { meter, earlier }: CallRequest,
+  { meter, earlierWrites }: CallRequest,
 ): Reply | Promise<Reply> {
   const { command, words } = call;
   switch (plan.kind) {
-    case 'home':
-      return (plan.mayWait ? sendCall : sendCallAtOnce)(session, plan.region, call);
+    case 'forward':
+      return (plan.mayBlock ? sendCall : sendCallAtOnce)(session, plan.region, call);
     case 'run':
       if (command.flags[0] === 'readonly' && command.run !== undefined)
         return runListing(session, call, meter);
-      return command.run?.(session, words) ?? runAlone(session, call);
+      return command.run?.(session, words) ?? runKeyless(session, call);
     case 'wait':
-      return takeOrWait(session, plan.keys, plan.wants(words, plan.keys), meter);
+      return takeOrWait(session, plan.keys, plan.blocking(words, plan.keys), meter);
     case 'take':
-      return takeAtOnce(session, plan.wants(words, plan.keys), meter);
+      return takeAtOnce(session, plan.blocking(words, plan.keys), meter);
     case 'by key':
-      return plan.way
-        ? runPlainly(session, call, plan.way, meter)
-        : runKeyByKey(call, (one) => runAmongOthers(session, one));
+      return plan.mode
+        ? runPlainly(session, call, plan.mode, meter)
+        : runKeyByKey(call, (keyCall) => runNestedCall(session, keyCall));
     default: {
       const { keys } = plan;
       // The keys of `MGET` are read on demand, page by page.
       const isLazy = command.byKey === 'list';
-      const declared = isLazy && keys.length > 1 ? { ...plan, keys: keys.slice(0, 1) } : plan;
-      const work: Repeated = (cell) => runOn(keys.length > 1 && !isLazy ? cell.firstOf(keys) : cell, call);
-      const isQuick = words.length <= quickWordsMax && command.flags.includes('fast');
-      if (earlier !== undefined)
-        return runEarly(earlier, (requireOrder) =>
-          runPlanned(session, declared, work, { meter, requireOrder }),
+      const declaredPlan = isLazy && keys.length > 1 ? { ...plan, keys: keys.slice(0, 1) } : plan;
+      const work: Repeated = (cell) =>
+        runOnCell(keys.length > 1 && !isLazy ? cell.firstOf(keys) : cell, call);
+      const isFast = words.length <= fastArgsMax && command.flags.includes('fast');
+      if (earlierWrites !== undefined)
+        return runEarly(earlierWrites, (ensureOrdered) =>
+          runPlanned(session, declaredPlan, work, { meter, requireOrder: ensureOrdered }),
         );
-      return runPlanned(session, declared, isQuick ? work : paced(work, meter), { meter });
+      return runPlanned(session, declaredPlan, isFast ? work : withYield(work, meter), { meter });
     }
   }
 }
 
 /** A `fast` command with more arguments than this may be slow. */
-const quickWordsMax = 64;
+const fastArgsMax = 64;
 
 /** Makes a read wait for a time slice if the current tick is already long. Many clients may send slow reads at the same moment. */
-function paced(work: Repeated, meter: OperationMeter): Repeated {
+function withYield(work: Repeated, meter: OperationMeter): Repeated {
   return (cell) =>
-    meter.isReading && meter.isOfRealClient && isTickLong() ? afterPause(work, cell) : work(cell);
+    meter.isReading && meter.isOfRealClient && isTickLong() ? runAfterYield(work, cell) : work(cell);
 }
 
-function* afterPause(work: Repeated, cell: KeyCell): Parts<Reply> {
+function* runAfterYield(work: Repeated, cell: KeyCell): Parts<Reply> {
   yield;
   const reply = work(cell);
   return isInParts(reply) ? yield* reply : reply;
@@ -165,27 +171,27 @@ function runWithKeys(
   work: Repeated,
   meter: OperationMeter,
 ): Promise<Reply> {
-  const { kind: way, keys, queue } = plan;
+  const { kind: mode, keys, queue } = plan;
   const { server } = session;
-  const isQueued = queue !== undefined && (way === 'change' || isBusy(server, queue));
-  meter.isReading = !isQueued && (way === 'read' || way === 'plain read');
-  if (isQueued) return changeInQueue(session, queue, { keys, work });
-  const running = runOperation(server, [session], {
-    way,
+  const isQueued = queue !== undefined && (mode === 'update' || isQueueBusy(server, queue));
+  meter.isReading = !isQueued && (mode === 'read' || mode === 'plain read');
+  if (isQueued) return enqueueUpdate(session, queue, { keys, work });
+  const result = runOperation(server, [session], {
+    mode,
     keys,
     work,
     options: meter.isReading ? { memory: meter } : undefined,
   });
-  if (way === 'change' && keys.length > 0) return running;
-  return running.catch((error: unknown) => {
-    if (!(error instanceof KeyWanted)) throw error;
-    const wider = operationOn(session, [...keys, error.key], way === 'change' ? way : 'read');
-    return runWithKeys(session, wider, work, meter);
+  if (mode === 'update' && keys.length > 0) return result;
+  return result.catch((error: unknown) => {
+    if (!(error instanceof UndeclaredKeyError)) throw error;
+    const extendedPlan = planOperation(session, [...keys, error.key], mode === 'update' ? mode : 'read');
+    return runWithKeys(session, extendedPlan, work, meter);
   });
 }
 
 /** Runs a command, given the working copy (`KeyCell`) of its first key. */
-export function runOn(cell: KeyCell, call: Call): MaybeParts<Reply> {
+export function runOnCell(cell: KeyCell, call: Call): MaybeParts<Reply> {
   const { command, words } = call;
   const { onKey, event, elements, script, anywhere, name } = command;
   const { meter } = cell.operation;
@@ -210,7 +216,7 @@ function isTiny(reply: Reply): boolean {
  * Runs a keyless command outside any operation. A pub/sub message is published immediately, so that the reply can report the number of
  * receivers on all nodes.
  */
-function runAlone(client: Session, { command, words }: Call): Reply | Promise<Reply> {
+function runKeyless(client: Session, { command, words }: Call): Reply | Promise<Reply> {
   const { wallNow, database } = client.server;
   const outbox = new Outbox(client);
   const reply = command.anywhere?.({ nowMs: wallNow(), database: database.index, outbox, client }, words);

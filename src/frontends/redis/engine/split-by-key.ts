@@ -6,7 +6,7 @@
 
 import { sizeText } from '../../../core/text/format-size.ts';
 import type { ReadOutcome } from '../../../replica/requests/api/request-outcomes.ts';
-import type { Way } from '../../operations/execute-operation.ts';
+import type { AccessMode } from '../../operations/execute-operation.ts';
 import { clientLimits } from '../../client-limits.ts';
 import { wrongArguments } from '../command/command-args.ts';
 import { keysOf, type Call } from '../command/command.ts';
@@ -23,7 +23,7 @@ import type { OperationMeter } from '../memory/operation-meter.ts';
 import { ReplyBuilder } from '../memory/reply-builder.ts';
 import type { Session } from '../session.ts';
 import { distinct, forEachKey, keysAtOnce } from './key-batches.ts';
-import { runOperation, type WantedOperation } from './operation.ts';
+import { runOperation, type OperationRequest } from './operation.ts';
 
 const { clientOutputBytesMax, clientPipelineMax, redisKeysAtOnceMax } = clientLimits;
 const message = `the values exceed ${sizeText(clientOutputBytesMax)} in total; request fewer keys at once`;
@@ -43,24 +43,29 @@ export async function runKeyByKey(
 }
 
 /** Runs the command as quorum reads or writes without Paxos, in batches of limited size. Throws `CommandError`. */
-export function runPlainly(session: Session, call: Call, way: Way, meter: OperationMeter): Promise<Reply> {
+export function runPlainly(
+  session: Session,
+  call: Call,
+  mode: AccessMode,
+  meter: OperationMeter,
+): Promise<Reply> {
   const { name, keys: { step = 1 } = {} } = call.command;
   if ((call.words.length - 1) % step !== 0) throw wrongArguments(name);
-  if (way !== 'plain read') return runBatches(session, call, way);
+  if (mode !== 'plain read') return runBatches(session, call, mode);
   meter.isReading = true;
-  return meter.run(() => runBatches(session, call, way, meter));
+  return meter.run(() => runBatches(session, call, mode, meter));
 }
 
 async function runBatches(
   session: Session,
   { command, words }: Call,
-  way: Way,
+  mode: AccessMode,
   meter?: OperationMeter,
 ): Promise<Reply> {
   const { byKey, onKey, keys: { step = 1 } = {} } = command;
   const count = (words.length - 1) / step;
   let [bytes, stored, sum] = [0, 0, 0];
-  const counting: Pick<WantedOperation, 'onRead' | 'onWritten'> = {
+  const counting: Pick<OperationRequest, 'onRead' | 'onWritten'> = {
     // Once the total size of the values exceeds the limit, replace each further value with an error. Otherwise the reads that are still in
     // flight could exhaust memory.
     onRead: (read): ReadOutcome => {
@@ -76,13 +81,13 @@ async function runBatches(
     const atOnce =
       byKey === 'list' ? keysAtOnce(done, bytes) : byKey === 'all' ? clientPipelineMax : redisKeysAtOnceMax;
     const part = words.slice(0, 1).concat(words.slice(1 + done * step, 1 + (done += atOnce) * step));
-    const work: WantedOperation['work'] = (cell) => {
+    const work: OperationRequest['work'] = (cell) => {
       const reply = onKey?.(cell, part) ?? nullReply;
       return reply.kind === 'lazy' ? wholeReplyOf(reply) : reply;
     };
     const reply = await runOperation(session.server, [session], {
       ...counting,
-      way,
+      mode,
       keys: keysOf(command, part),
       work,
       options: meter && { memory: meter },

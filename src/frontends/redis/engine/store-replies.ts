@@ -13,7 +13,7 @@
 import { errorCodeOf, errorMessageOf, isErrorCode, type ErrorCode } from '../../../core/errors.ts';
 import { hasContentType } from '../../../core/record/record-value.ts';
 import type { ReadOutcome, WriteOutcome } from '../../../replica/requests/api/request-outcomes.ts';
-import type { Way } from '../../operations/execute-operation.ts';
+import type { AccessMode } from '../../operations/execute-operation.ts';
 import { kindOf } from '../../values/key-value.ts';
 import {
   CommandError,
@@ -77,13 +77,13 @@ export function replyOfWrite(outcome: WriteOutcome): Reply {
 const mendedByRetry: ReadonlySet<ErrorCode> = new Set(['QUORUM_NOT_MET', 'NOT_READY']);
 
 /** The error reply for a request that was rejected, or whose outcome is unknown. */
-export function replyOfFailure(outcome: Failure, way: Way): ErrorReply {
+export function replyOfFailure(outcome: Failure, mode: AccessMode): ErrorReply {
   if (outcome.kind === 'repeated')
     throw new Error('unexpected outcome "repeated": Redis requests carry no retry ids');
   const { kind, code, message } = outcome;
   if (kind === 'unknown') return errorReply(`UNKNOWN outcome unknown: ${message}`);
   return errorReply(
-    way === 'change' && mendedByRetry.has(code) ? `TRYAGAIN ${message}` : errorTextOf(code, message),
+    mode === 'update' && mendedByRetry.has(code) ? `TRYAGAIN ${message}` : errorTextOf(code, message),
   );
 }
 

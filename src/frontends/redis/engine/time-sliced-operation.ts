@@ -30,7 +30,7 @@ export const operationClock = {
   },
 };
 
-/** Returns a string that identifies the stored version of the operation's keys. See `KeysToChange.versionOf`. */
+/** Returns a string that identifies the stored version of the operation's keys. See `UpdateInput.fingerprint`. */
 type VersionOf = () => string | undefined;
 
 export class LongOperation<Result> {

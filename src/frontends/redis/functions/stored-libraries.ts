@@ -77,7 +77,7 @@ export class StoredLibraries {
       checkSize(wanted);
       const work = (cell: KeyCell): Reply => (stampIn(cell) === stamp ? put(cell, wanted) : nullReply);
       const reply = await runOperation(inFirstDatabase(server), [], {
-        way: 'change',
+        mode: 'update',
         keys: [storedLibrariesKey],
         work,
       });
@@ -104,7 +104,7 @@ export class StoredLibraries {
       return { stamp, fields: stamp === known.stamp ? undefined : new Map(cell.as('hash')) };
     };
     const found = await runOperation(inFirstDatabase(server), [], {
-      way: 'look',
+      mode: 'dry run',
       keys: [storedLibrariesKey],
       work,
     });

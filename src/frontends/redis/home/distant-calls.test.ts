@@ -22,18 +22,18 @@ import type { AnswersHead } from './calls-content.ts';
 interface Regions {
   readonly us: RedisHarness;
   readonly eu: RedisHarness;
-  readonly way: DistantHome;
+  readonly mode: DistantHome;
 }
 
 type Config = Parameters<typeof startRedisHarness>[1];
 
 async function startRegions(t: TestContext, ofUs: Config = {}, ofEu: Config = {}): Promise<Regions> {
   const [follower, home] = [new MemoryNode(), new MemoryNode()];
-  const way = new DistantHome(follower, home);
+  const mode = new DistantHome(follower, home);
   return {
     us: await startRedisHarness(t, { ...ofUs, node: follower }),
     eu: await startRedisHarness(t, { ...ofEu, node: home }),
-    way,
+    mode,
   };
 }
 
@@ -65,15 +65,15 @@ test('writes go to the home region, and reads stay local until a client asks for
 });
 
 test('the home region reports each new version that the client must be able to read locally', async (t) => {
-  const { us, way } = await startRegions(t);
+  const { us, mode } = await startRegions(t);
   for (const change of ['SET a 1', 'INCR a', 'EXPIRE a 100', 'UNLINK a']) {
     await askAll(us, change);
-    assert.equal(unpacked<AnswersHead>(way.answered).head.changed.length, 1, change);
+    assert.equal(unpacked<AnswersHead>(mode.answered).head.changed.length, 1, change);
   }
 });
 
 test('a pipeline takes one round trip, and keeps its order', async (t) => {
-  const { us, way } = await startRegions(t);
+  const { us, mode } = await startRegions(t);
   const script = `"return redis.call('APPEND', KEYS[1], ARGV[1])"`;
   const requests = [
     'SET a x',
@@ -90,20 +90,20 @@ test('a pipeline takes one round trip, and keeps its order', async (t) => {
   const replies = ['OK', 2, 3, 'OK', 'QUEUED', [4], 'OK', 'OK', 'OK', 'xyz1'];
   assert.deepEqual(await askAll(us, ...requests), replies);
   // Calls on another database wait for the next round trip.
-  assert.equal(way.sent.length, 3);
+  assert.equal(mode.sent.length, 3);
   const many = Array.from({ length: 100 }, () => 'INCR n');
   assert.deepEqual(
     await askAll(us, ...many),
     many.map((_, index) => index + 1),
   );
-  assert.equal(way.sent.length, 4);
+  assert.equal(mode.sent.length, 4);
 });
 
 test('later calls are sent once all earlier calls are answered', async (t) => {
-  const { us, way } = await startRegions(t);
+  const { us, mode } = await startRegions(t);
   const client = await us.connect();
   const held = createDeferred<void>();
-  way.hold = held.promise;
+  mode.hold = held.promise;
   client.send(multibulk('APPEND', 'a', 'x'));
   const processed = (count: number): Promise<void> =>
     until(() => us.frontend.figures.commandsProcessed === count);
@@ -150,7 +150,7 @@ test('blocking commands over HTTP go to the home region, and return at once as t
   const { us, eu } = await startRegions(t, { groups: ['{}'] }, { groups: ['{}'] });
   const alone = await startRedisHarness(t, { groups: ['{}'] });
   // Streams need a cluster that stores trees.
-  for (const { node } of [us, eu, alone]) node.treesFromBytes = 4_096;
+  for (const { node } of [us, eu, alone]) node.treeThresholdBytes = 4_096;
   const blocking = [
     'BLPOP none {a}list 0',
     'BRPOP {a}list 0',
@@ -190,10 +190,10 @@ test('CLIENT UNBLOCK unblocks a client that waits in another region', async (t) 
 });
 
 test('a client knows whether anything may have been changed', async (t) => {
-  const { us, way } = await startRegions(t);
-  way.answer = { kind: 'refused', code: 'HOME_AWAY', message: 'cut off' };
+  const { us, mode } = await startRegions(t);
+  mode.answer = { kind: 'refused', code: 'HOME_AWAY', message: 'cut off' };
   assert.deepEqual(await askAll(us, 'SET a 1', 'INCR a'), ['-TRYAGAIN cut off', '-TRYAGAIN cut off']);
-  way.answer = { kind: 'unknown', message: 'lost' };
+  mode.answer = { kind: 'unknown', message: 'lost' };
   const unknown = '-UNKNOWN outcome unknown: lost';
   assert.deepEqual(await askAll(us, 'SET a 1', 'BLPOP a 0', 'MULTI', 'SET a 1', 'EXEC'), [
     unknown,
@@ -205,13 +205,13 @@ test('a client knows whether anything may have been changed', async (t) => {
 });
 
 test('a malformed response makes the outcome unknown, and leaves the connection usable', async (t) => {
-  const { us, way } = await startRegions(t);
+  const { us, mode } = await startRegions(t);
   const client = await us.connect();
   for (const content of [Buffer.from('?'), packed({ head: { changed: [] }, parts: [] })]) {
-    way.answer = { kind: 'answered', content };
+    mode.answer = { kind: 'answered', content };
     assert.match(String(await ask(client, 'INCR a')), /^-UNKNOWN outcome unknown: /);
   }
-  way.answer = undefined;
+  mode.answer = undefined;
   assert.equal(await ask(client, 'INCR a'), 1);
 });
 
@@ -254,11 +254,11 @@ test('keys with different home regions cannot be updated in one request', async 
 });
 
 test('a call from another region is not forwarded again', async (t) => {
-  const { us, eu, way } = await startRegions(t);
+  const { us, eu, mode } = await startRegions(t);
   // The home region has moved: the former home region believes that its follower is now the home.
   Object.assign(eu.node.members.regions.home, { isAway: true, awayOf: () => 'us' });
   assert.deepEqual(await askAll(us, 'INCR a', 'MULTI', 'INCR a', 'EXEC'), [1, 'OK', 'QUEUED', [2]]);
-  assert.equal(way.sent.length, 1);
+  assert.equal(mode.sent.length, 1);
 });
 
 test('scripts and functions that are loaded in any region are known in the home region', async (t) => {

@@ -61,7 +61,7 @@ async function flush(session: Session, words: readonly Buffer[], name: string): 
   const server = isAll ? inFirstDatabase(session.server) : session.server;
   const deleteKey = async ({ key, digest }: KeyEntry): Promise<void> => {
     const wanted = { keys: [Buffer.from(key)], options: { context: digest.dot }, work: deleteOn };
-    const reply = await runOperation(server, [session], { way: 'plain write', ...wanted });
+    const reply = await runOperation(server, [session], { mode: 'plain write', ...wanted });
     if (reply.kind === 'error') throw new CommandError(reply.text);
     deleted++;
   };

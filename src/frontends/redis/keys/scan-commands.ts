@@ -323,7 +323,7 @@ async function keysOfType(
   const types = await forEachKey(keys, async (key) => {
     const work = (cell: KeyCell) => ({ type: cell.value?.kind });
     const found = await runOperation(session.server, [session], {
-      way: 'look',
+      mode: 'dry run',
       keys: [Buffer.from(key)],
       work,
     });

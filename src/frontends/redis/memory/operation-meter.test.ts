@@ -12,7 +12,7 @@ const large = 'v'.repeat(400_000);
 async function filled(context: TestContext, waitMsMax?: number) {
   const [replyBudget, argumentBudget] = [budgetOf(4 << 20, waitMsMax), budgetOf(4 << 20, waitMsMax)];
   const harness = await startRedisHarness(context, { replyBudget, argumentBudget, groups: ['{}'] });
-  harness.node.treesFromBytes = 4_096;
+  harness.node.treeThresholdBytes = 4_096;
   const client = await harness.connect();
   const commands = [
     ['RPUSH', 'list', ...items],

@@ -115,14 +115,14 @@ function copy(cell: KeyCell, words: Words): Reply {
   if (target === cell) throw sameKey();
   const { value, expiresAtMs } = cell;
   if (value === undefined || (target.isThere && !isReplacing)) return integerReply(0);
-  replaceValue(target, copyOf(value, cell.treesFromBytes), expiresAtMs);
+  replaceValue(target, copyOf(value, cell.treeThresholdBytes), expiresAtMs);
   target.events.push('copy_to');
   return integerReply(1);
 }
 
 /** Copies a value. Commands modify collections in place, so two keys must not share one object. */
-function copyOf(value: KeyValue, treesFromBytes: number): KeyValue {
-  const stored = storedOf(value, treesFromBytes);
+function copyOf(value: KeyValue, treeThresholdBytes: number): KeyValue {
+  const stored = storedOf(value, treeThresholdBytes);
   return 'trees' in stored ? longValueOf(stored) : decodeValue(stored);
 }
 

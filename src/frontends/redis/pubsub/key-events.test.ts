@@ -7,7 +7,7 @@ import {
   type RawRedisClient,
 } from '../../../../test/support/redis/test-harness.ts';
 import { valueOfReply } from '../../../../test/support/redis/command-keys.ts';
-import { treesFromBytes } from '../../../replica/pages/tree-pages.ts';
+import { treeThresholdBytes } from '../../../replica/pages/tree-pages.ts';
 
 /** The channels and contents of the pub/sub messages that the reader has received. */
 async function messagesSoFar(reader: RawRedisClient, writer: RawRedisClient): Promise<unknown[][]> {
@@ -80,7 +80,7 @@ const eventsByCall: Readonly<Record<string, string>> = {
 
 test('subscribers get the same keyspace events as from redis-server', async (context) => {
   const harness = await startRedisHarness(context);
-  harness.node.treesFromBytes = treesFromBytes;
+  harness.node.treeThresholdBytes = treeThresholdBytes;
   const [reader, writer] = [await harness.connect(), await harness.connect()];
   await ask(reader, 'PSUBSCRIBE __key*__:*');
   await ask(writer, 'SET a 0');

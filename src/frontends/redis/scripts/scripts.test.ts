@@ -14,7 +14,7 @@ import { commandOf } from '../command/command-table.ts';
 import type { Parts } from '../../../core/async/time-slicing.ts';
 import { exactTime } from '../../../core/clock/time-bounds.ts';
 import type { Reply } from '../protocol/reply.ts';
-import type { Change } from '../../../replica/requests/api/update-request.ts';
+import type { Mutation } from '../../../replica/requests/api/update-request.ts';
 import { seededRandom } from '../engine/seeded-random.ts';
 import { ScriptCache } from './script-cache.ts';
 import { ScriptMachine } from './script-machine.ts';
@@ -65,7 +65,7 @@ function wholeOf<Result>(work: Parts<Result>): Result {
 /** Runs scripts on a missing key, and returns the reply and the change of each. */
 function scriptsOn(
   runner: ScriptRunner,
-): (source: string) => { readonly reply: Reply; readonly change: Change } {
+): (source: string) => { readonly reply: Reply; readonly change: Mutation } {
   const cache = new ScriptCache();
   return (source) => {
     const random = seededRandom(1);
@@ -164,7 +164,7 @@ test('each request has its own random numbers, which stay the same when its Paxo
   const replyAt = (nowMs: number): Reply => {
     const run = change?.decide(() => undefined, exactTime(nowMs), someDot);
     assert.ok(run !== undefined && run !== 'unfinished');
-    return (run.answer as { answer: { answer: Reply } }).answer.answer;
+    return (run.result as { answer: { answer: Reply } }).answer.answer;
   };
   assert.equal(replyAt(0).kind, 'bulk');
   assert.deepEqual(replyAt(1), replyAt(0));

@@ -68,8 +68,8 @@ export function forgetScripts(server: ServerView): Promise<Reply> {
   });
 }
 
-function onScripts(server: ServerView, way: 'look' | 'change', work: Repeated): Promise<Reply> {
-  return runOperation(inFirstDatabase(server), [], { way, keys: [storedScriptsKey], work }).catch(
+function onScripts(server: ServerView, mode: 'look' | 'change', work: Repeated): Promise<Reply> {
+  return runOperation(inFirstDatabase(server), [], { mode, keys: [storedScriptsKey], work }).catch(
     replyOfThrown,
   );
 }

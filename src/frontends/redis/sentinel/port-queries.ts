@@ -109,7 +109,7 @@ function masterEntry(session: SentinelSession, named: ClusterMember, name: Reply
     flags: 'master',
     'down-after-milliseconds': server.downAfterMs,
     'role-reported': 'master',
-    'config-epoch': server.node.naming.term,
+    'config-epoch': server.node.master.term,
     'num-slaves': server.sentinel.replicasOf(named).length,
     'num-other-sentinels': otherSentinels(server).length,
     quorum: Math.floor(server.members.length / 2) + 1,
@@ -161,7 +161,7 @@ function checkQuorum(session: SentinelSession, words: Words): Reply {
   const { node, members } = session.server;
   const named = ask(session, words);
   const usable = members.filter((member) => member.ids.includes(node.id) || isUp(node, member)).length;
-  const problem = node.naming.unhealthyReason();
+  const problem = node.master.unhealthyReason();
   if (named === undefined || problem !== undefined) {
     throw new CommandError(
       `NOQUORUM ${usable} usable Sentinels. A failover is not possible: ${problem ?? 'no node is healthy'}`,
@@ -184,7 +184,7 @@ function failOver(session: SentinelSession, words: Words): Reply {
   }
   ask(session, words);
   access.asked({ ...request, act: 'a Sentinel failover' });
-  switch (node.naming.failOver()) {
+  switch (node.master.failOver()) {
     case 'started':
       return okReply;
     case 'in-progress':
@@ -211,7 +211,7 @@ function ask(session: SentinelSession, words: Words): ClusterMember | undefined 
 /** The other nodes that have advertised a Sentinel port, with that port. */
 function otherSentinels({ node, members }: SentinelServer): readonly ClusterMember[] {
   return members.flatMap((member) => {
-    const [port] = member.ids.filter(isNodeId).flatMap((id) => node.naming.sentinelPortOf(id) ?? []);
+    const [port] = member.ids.filter(isNodeId).flatMap((id) => node.master.sentinelPortOf(id) ?? []);
     return port === undefined || member.ids.includes(node.id) ? [] : [{ ...member, port }];
   });
 }

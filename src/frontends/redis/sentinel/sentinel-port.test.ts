@@ -40,14 +40,14 @@ async function start(context: TestContext, options: Partial<SentinelPortOptions>
     failovers: 0,
   };
   let listener: MasterListener | undefined;
-  const naming: typeof memory.naming = {
-    ...memory.naming,
+  const master: typeof memory.master = {
+    ...memory.master,
     term: 7,
     get healthyNodes() {
       return state.healthy as NodeId[];
     },
     getMaster: () => state.named as NodeId | undefined,
-    follow: (given) => (listener = given).onMasterChange(naming.getMaster()),
+    follow: (given) => (listener = given).onMasterChange(master.getMaster()),
     unhealthyReason: () => state.problem,
     failOver: () => (state.failovers++, state.outcome),
     sentinelPortOf: (peer) => (peer === 'n2' ? 26_380 : undefined),
@@ -55,7 +55,7 @@ async function start(context: TestContext, options: Partial<SentinelPortOptions>
   const counts: string[] = [];
   const observer = { log: () => {}, count: (name: string) => void counts.push(name) };
   const port = new SentinelPort({
-    node: { id: memory.id, naming, peers: () => memory.peers(), wallNow: () => memory.wallMs },
+    node: { id: memory.id, master, peers: () => memory.peers(), wallNow: () => memory.wallMs },
     members: () => [1, 2, 3].map((index) => ({ ids: [`n${index}`], host: `10.0.0.${index}`, port: 9_001 })),
     access: new Access({ observer }),
     ...{ needsLogin: false, machineHost: undefined, downAfterMs: 2_000, masterNames: [], observer },
@@ -79,7 +79,7 @@ async function start(context: TestContext, options: Partial<SentinelPortOptions>
   };
   let announced = state.named;
   const announce = (): void => {
-    if (announced !== state.named) listener?.onMasterChange(naming.getMaster());
+    if (announced !== state.named) listener?.onMasterChange(master.getMaster());
     announced = state.named;
     listener?.onHealthChange?.();
   };

@@ -9,7 +9,7 @@ import { CommandError, type ProtocolVersion, type Reply } from '../protocol/repl
 import type { Sentinel, SentinelClient } from './sentinel.ts';
 
 export interface SentinelServer {
-  readonly node: Pick<NodeApi, 'id' | 'naming' | 'peers' | 'wallNow'>;
+  readonly node: Pick<NodeApi, 'id' | 'master' | 'peers' | 'wallNow'>;
   readonly members: readonly ClusterMember[];
   readonly sessions: ReadonlySet<SentinelSession>;
   readonly sentinel: Sentinel;

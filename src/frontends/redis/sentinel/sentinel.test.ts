@@ -26,8 +26,8 @@ async function start(context: TestContext, config: Partial<RedisFrontendConfig> 
   const node = new MemoryNode();
   let named = 'n2' as NodeId | undefined;
   let listener: MasterListener | undefined;
-  node.naming.getMaster = () => named;
-  node.naming.follow = (given) => (listener = given).onMasterChange(named);
+  node.master.getMaster = () => named;
+  node.master.follow = (given) => (listener = given).onMasterChange(named);
   const harness = await startRedisHarness(context, { node, ...config });
   return { ...harness, name: (id) => listener?.onMasterChange((named = id as NodeId | undefined)) };
 }

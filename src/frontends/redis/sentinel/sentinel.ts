@@ -22,7 +22,7 @@ export interface SentinelClient extends ClientRoute {
 }
 
 interface Server {
-  readonly node: { readonly naming: MasterApi };
+  readonly node: { readonly master: MasterApi };
   readonly members: readonly ClusterMember[];
   readonly sessions: ReadonlySet<SentinelClient>;
 }
@@ -56,7 +56,7 @@ export class Sentinel {
   constructor(server: Server, port: Port = { kind: 'client' }) {
     this.#server = server;
     this.#port = port;
-    server.node.naming.follow({
+    server.node.master.follow({
       onMasterChange: (id) => {
         this.#onNamed(id);
         this.#announceReplicas();
@@ -68,7 +68,7 @@ export class Sentinel {
 
   /** The nodes that are presented as replicas of a master: all other healthy nodes. */
   replicasOf(master: ClusterMember): readonly ClusterMember[] {
-    const healthy = new Set<string>(this.#server.node.naming.healthyNodes);
+    const healthy = new Set<string>(this.#server.node.master.healthyNodes);
     return this.#server.members.filter(
       (member) => !isSame(member, master) && member.ids.some((id) => healthy.has(id)),
     );
@@ -77,7 +77,7 @@ export class Sentinel {
   /** The names that `SENTINEL MASTERS` lists. */
   get listedNames(): readonly string[] {
     const more = this.#port.kind === 'sentinel' ? this.#port.masterNames : [];
-    return [...new Set(['mymaster', this.#server.node.naming.clusterName, ...more])];
+    return [...new Set(['mymaster', this.#server.node.master.clusterName, ...more])];
   }
 
   /** Returns the node that is presented as the master, or undefined if there is none. Every master name maps to the same node. */
@@ -89,7 +89,7 @@ export class Sentinel {
       const [oldest = ''] = this.#askedNames;
       if (this.#askedNames.size > askedNamesMax) this.#askedNames.delete(oldest);
     }
-    return this.#memberOf(this.#server.node.naming.getMaster());
+    return this.#memberOf(this.#server.node.master.getMaster());
   }
 
   #memberOf(id: string | undefined): ClusterMember | undefined {

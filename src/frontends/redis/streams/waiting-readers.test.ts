@@ -21,7 +21,7 @@ async function start(
   config: Parameters<typeof startRedisHarness>[1] = {},
 ): Promise<RedisHarness> {
   const harness = await startRedisHarness(context, config);
-  harness.node.treesFromBytes = 100;
+  harness.node.treeThresholdBytes = 100;
   return harness;
 }
 

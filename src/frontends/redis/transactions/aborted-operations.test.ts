@@ -45,8 +45,8 @@ function nameWith(
 /** Makes n1 throw whenever an update reads a key whose name contains `poison`. */
 function poison(stage: Stage, error: Error): void {
   const node = stage.node(1);
-  const change = node.changeTogether.bind(node);
-  node.changeTogether = (request) =>
+  const change = node.updateKeys.bind(node);
+  node.updateKeys = (request) =>
     change({
       ...request,
       decide: (held, time, dot) => {

@@ -5,7 +5,7 @@ import { defineCommand } from '../command/define-command.ts';
 import { CommandError, okReply, type Reply } from '../protocol/reply.ts';
 import type { OpenTransaction, Session } from '../session.ts';
 import { distinct, forEachKey } from '../engine/key-batches.ts';
-import { notTogether } from '../engine/operation-cells.ts';
+import { crossGroupError } from '../engine/operation-cells.ts';
 import { runOperation } from '../engine/operation.ts';
 import { Transaction } from './transaction.ts';
 
@@ -89,7 +89,7 @@ async function watch(session: Session, words: readonly Buffer[]): Promise<Reply>
   }
   const added = await forEachKey(keys.slice(watched.length), async (key) => {
     const result = await runOperation(session.server, [session], {
-      way: 'look',
+      mode: 'dry run',
       keys: [key],
       work: ({ dot }) => ({ key, dot }),
     });
@@ -106,5 +106,5 @@ function checkWatchable(session: Session, keys: readonly Buffer[]): CommandError
       'ERR cannot WATCH a key that is configured to keep siblings (concurrent versions)',
     );
   }
-  return session.areTogether(keys) ? undefined : notTogether(keys);
+  return session.areTogether(keys) ? undefined : crossGroupError(keys);
 }

@@ -183,7 +183,7 @@ test('a subcommand that is unknown, or has a wrong number of arguments, aborts i
 
 test('XREADGROUP consumes nothing from one stream if it fails on another', async (context) => {
   const harness = await startRedisHarness(context);
-  harness.node.treesFromBytes = 8_192;
+  harness.node.treeThresholdBytes = 8_192;
   await transact(
     harness,
     'XADD s 1-1 a 1',

@@ -103,7 +103,7 @@ test('a node that restarts with a wrong clock and hears no peer takes writes onc
     stage.slowDown(2, 400);
     void stage
       .node(2)
-      .change({ key, isLatest: true, decide: () => ({ change: { kind: 'delete' }, answer: 0 }) });
+      .update({ key, isLatest: true, decide: () => ({ mutation: { kind: 'delete' }, result: 0 }) });
     await stage.world.sleep(300_000);
     network.partition([id(1)], [id(2), id(3)]);
     stage.machine(1).hardware.setOffset(aheadMs);

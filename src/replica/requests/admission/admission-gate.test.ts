@@ -6,7 +6,7 @@ import { limits } from '../../../core/limits.ts';
 import { murmur3 } from '../../../core/ring/partitioner.ts';
 import { ManualClock } from '../../../../test/support/sim/manual-clock.ts';
 import { AdmissionGate, type Admission } from './admission-gate.ts';
-import { writeFor } from '../api/client-request.ts';
+import { createWrite } from '../api/client-request.ts';
 import { LongWrites } from './large-write-limiter.ts';
 
 const patientMs = 10_000;
@@ -288,7 +288,7 @@ test('large values are written a few at a time, in order, and not for a disconne
   const value = new Uint8Array(replicaLimits.largeWriteBytesMax / 2);
   const told: string[] = [];
   const enter = (name: string, options: { timeoutMs?: number; client?: { isGone: boolean } } = {}): void => {
-    const write = writeFor(murmur3, { key: Buffer.from(name), value, ...options }, () => undefined);
+    const write = createWrite(murmur3, { key: Buffer.from(name), value, ...options }, () => undefined);
     assert.ok(LongWrites.isLong(write));
     longWrites.enter(write, {
       begin: () => told.push(name),

@@ -19,7 +19,7 @@ function stage(): Stage {
   const write = async (name: string, client: { isGone: boolean }): Promise<void> => {
     const endsRead = standstill.endsRead();
     if (endsRead !== undefined) await endsRead;
-    outcomes.push(standstill.isLeftBehind(client) ? `${name} is left behind` : name);
+    outcomes.push(standstill.isAbandoned(client) ? `${name} is left behind` : name);
   };
   const pass = async (ms: number): Promise<void> => {
     for (let step = 0; step < 20; step++) {
@@ -71,11 +71,11 @@ test('a request that was sent after the last stall runs although its client has 
   clock.sleepThrough(300);
   await pass(200);
   assert.deepEqual(told, [0, 1]);
-  assert.equal(standstill.isLeftBehind({ isGone: true, sentAfterStalls: 0 }), true);
-  assert.equal(standstill.isLeftBehind({ isGone: true, sentAfterStalls: 1 }), false);
+  assert.equal(standstill.isAbandoned({ isGone: true, sentAfterStalls: 0 }), true);
+  assert.equal(standstill.isAbandoned({ isGone: true, sentAfterStalls: 1 }), false);
   clock.sleepThrough(300);
   await pass(200);
-  assert.equal(standstill.isLeftBehind({ isGone: true, sentAfterStalls: 1 }), true);
+  assert.equal(standstill.isAbandoned({ isGone: true, sentAfterStalls: 1 }), true);
 });
 
 test('a suspend of the machine is detected by the wall clock', async () => {

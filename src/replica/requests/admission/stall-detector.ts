@@ -57,7 +57,7 @@ export class Standstill {
   }
 
   /** True if the client has disconnected, and its request may have been sent before or during a recent stall. */
-  isLeftBehind(client: WaitingClient | undefined): boolean {
+  isAbandoned(client: WaitingClient | undefined): boolean {
     return client?.isGone === true && this.#isSuspicious && client.sentAfterStalls !== this.#stalls;
   }
 

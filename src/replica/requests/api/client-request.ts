@@ -56,7 +56,7 @@ export type KeyRequest = RequestOptions & Pick<PutRequest, 'key'>;
 const noValue = new Uint8Array(0);
 
 /** Creates a read request for a caller that has no request object of its own. */
-export function readFor(
+export function createRead(
   partitioner: Partitioner,
   options: KeyRequest,
   onOutcome: (outcome: ReadOutcome) => void,
@@ -82,11 +82,11 @@ export function readOnce(
   requests: Pick<ClientRequests, 'get'>,
   request: KeyRequest,
 ): Promise<ReadOutcome> {
-  return new Promise((resolve) => requests.get([readFor(partitioner, request, resolve)]));
+  return new Promise((resolve) => requests.get([createRead(partitioner, request, resolve)]));
 }
 
 /** Creates a write request for a caller that has no request object of its own. */
-export function writeFor(
+export function createWrite(
   partitioner: Partitioner,
   options: PutRequest,
   onOutcome: (outcome: WriteOutcome) => void,
@@ -109,27 +109,30 @@ export function writeFor(
 }
 
 /** Creates a delete request. It writes a tombstone even if this node does not have the key, since another node may have it. */
-export function deleteFor(
+export function createDelete(
   partitioner: Partitioner,
   request: KeyRequest,
   onOutcome: (outcome: WriteOutcome) => void,
 ): WriteRequest {
-  return { ...writeFor(partitioner, { ...request, value: noValue }, onOutcome), tombstone: true };
+  return { ...createWrite(partitioner, { ...request, value: noValue }, onOutcome), tombstone: true };
 }
 
 /**
  * Copies a read request, replacing its callback with `onOutcome`. The fields are copied one by one, because a frontend's own request object
  * may have getters, which a spread would lose.
  */
-export function readToldTo(read: ReadRequest, onOutcome: (outcome: ReadOutcome) => void): ReadRequest {
+export function withReadCallback(read: ReadRequest, onOutcome: (outcome: ReadOutcome) => void): ReadRequest {
   const { source, keyStart, keyLength, token, client, span, options, memory } = read;
   return { source, keyStart, keyLength, token, client, span, options, memory, onOutcome };
 }
 
-/** Copies a write request, replacing its callback with `onOutcome`; see `readToldTo`. */
-export function writeToldTo(write: WriteRequest, onOutcome: (outcome: WriteOutcome) => void): WriteRequest {
+/** Copies a write request, replacing its callback with `onOutcome`; see `withReadCallback`. */
+export function withWriteCallback(
+  write: WriteRequest,
+  onOutcome: (outcome: WriteOutcome) => void,
+): WriteRequest {
   const { source, keyStart, keyLength, token, client, span, options } = write;
   const { value, tombstone = false, contentType, expiresAtMs } = write;
-  const asked = { source, keyStart, keyLength, token, client, span, options };
-  return { ...asked, value, tombstone, contentType, expiresAtMs, onOutcome };
+  const base = { source, keyStart, keyLength, token, client, span, options };
+  return { ...base, value, tombstone, contentType, expiresAtMs, onOutcome };
 }

@@ -16,7 +16,7 @@ import { writtenTime } from '../../../core/record/former-dot.ts';
 import type { WriteRequest } from './client-request.ts';
 
 /** The value of a key that is neither deleted nor expired. */
-export interface HeldValue {
+export interface CurrentValue {
   readonly value: Uint8Array;
   /**
    * The B+trees of a large collection; `value` then holds only their roots. Accessing a page that is not loaded throws `MissingPages`, and
@@ -38,19 +38,29 @@ export interface HeldValue {
    * Returns true if this value was imported, and had the given version id before the import. The method is absent if the original id can be
    * derived from `dot` (core/record/former-dot.ts).
    */
-  readonly isFrom?: (version: Dot) => boolean;
+  readonly isImportedFrom?: (version: Dot) => boolean;
 }
 
 /**
- * Builds a `HeldValue` from a quorum read that did not use Paxos. No version history is known, so `isVersion` matches only `version.dot`.
+ * Builds a `CurrentValue` from a quorum read that did not use Paxos. No version history is known, so `isVersion` matches only `version.dot`.
  */
-export function heldOf(version: Omit<HeldValue, 'isVersion'>, trees?: HeldValue['trees']): HeldValue {
+export function createCurrentValue(
+  version: Omit<CurrentValue, 'isVersion'>,
+  trees?: CurrentValue['trees'],
+): CurrentValue {
   const { value, contentType, expiresAtMs, dot } = version;
-  return { value, trees, contentType, expiresAtMs, dot, isVersion: (seen) => compareDots(seen, dot) === 0 };
+  return {
+    value,
+    trees,
+    contentType,
+    expiresAtMs,
+    dot,
+    isVersion: (versionId) => compareDots(versionId, dot) === 0,
+  };
 }
 
 /** The effect of an update on a key. */
-export type Change =
+export type Mutation =
   /** Leaves the key unchanged: the request only reads, or its condition does not hold. */
   | { readonly kind: 'keep' }
   | {
@@ -65,7 +75,7 @@ export type Change =
        */
       readonly isExpiryOnly?: boolean;
     }
-  /** Stores a large collection as B+trees. See `NodeApi.treesFromBytes`. */
+  /** Stores a large collection as B+trees. See `NodeApi.treeThresholdBytes`. */
   | {
       readonly kind: 'put-trees';
       readonly trees: readonly PageTree[];
@@ -85,16 +95,19 @@ export type Change =
    */
   | { readonly kind: 'delete'; readonly written?: HlcTime | undefined };
 
-/** The `Change` that sets a key to this value. */
-export function changeTo({ value, trees, contentType, expiresAtMs }: HeldValue, written?: HlcTime): Change {
-  const others = { contentType, expiresAtMs, written };
-  return trees === undefined ? { kind: 'put', value, ...others } : { kind: 'put-trees', trees, ...others };
+/** The `Mutation` that sets a key to this value. */
+export function toPutMutation(
+  { value, trees, contentType, expiresAtMs }: CurrentValue,
+  written?: HlcTime,
+): Mutation {
+  const fields = { contentType, expiresAtMs, written };
+  return trees === undefined ? { kind: 'put', value, ...fields } : { kind: 'put-trees', trees, ...fields };
 }
 
-/** The `Change` that is equivalent to a blind write (a write without Paxos). */
-export function changeOfWrite(
+/** The `Mutation` that is equivalent to a blind write (a write without Paxos). */
+export function writeToMutation(
   write: Pick<WriteRequest, 'value' | 'tombstone' | 'contentType' | 'expiresAtMs' | 'options'>,
-): Change {
+): Mutation {
   const { value, tombstone, contentType, expiresAtMs, options } = write;
   const written = options?.writtenAs && writtenTime(options.writtenAs);
   return tombstone === true
@@ -114,21 +127,21 @@ export function changeOfWrite(
  *
  * `time` is the current time, for checking expiries and computing new ones. `dot` is the id of the version that the update creates.
  */
-export type RepeatedDecision<Held, Result> = (
-  held: Held,
+export type UpdateFunction<Input, Result> = (
+  current: Input,
   time: TimeBounds,
   dot: Dot,
 ) => Result | 'unfinished';
 
-export interface Decision<Answer> {
-  readonly change: Change;
+export interface Decision<Result> {
+  readonly mutation: Mutation;
   /** The result that is returned to the client once the update has committed. */
-  readonly answer: Answer;
+  readonly result: Result;
 }
 
-export interface ChangeRequest<Answer> extends Pick<RequestOptions, 'timeoutMs' | 'client'> {
+export interface UpdateRequest<Result> extends Pick<RequestOptions, 'timeoutMs' | 'client'> {
   readonly key: Uint8Array;
-  readonly decide: RepeatedDecision<HeldValue | undefined, Decision<Answer>>;
+  readonly decide: UpdateFunction<CurrentValue | undefined, Decision<Result>>;
   /** The ids of earlier attempts at the same update. If one of them was applied, this request does nothing. */
   readonly retryOf?: readonly Dot[] | undefined;
   /**
@@ -146,76 +159,78 @@ export interface ChangeRequest<Answer> extends Pick<RequestOptions, 'timeoutMs' 
 }
 
 /** The change to one key in a multi-key update. */
-export interface KeyChange {
+export interface KeyMutation {
   readonly key: Uint8Array;
-  readonly change: Change;
+  readonly mutation: Mutation;
 }
 
 /**
  * A snapshot of the values of several keys.
  *
- * Attach its methods with `Object.assign`. With `held.keysAfter = () => …`, V8 allocates the closure in the old generation, and the closure
+ * Attach its methods with `Object.assign`. With `stored.keysAfter = () => …`, V8 allocates the closure in the old generation, and the closure
  * then keeps the whole request alive until a full garbage collection.
  */
-export interface HeldKeys {
+export interface KeyValues {
   /** The value of a key; undefined if it has none. */
-  (key: Uint8Array): HeldValue | undefined;
+  (key: Uint8Array): CurrentValue | undefined;
   /** Up to `limit` keys of the key group, in order, starting after `after`. Absent for a single key. */
   readonly keysAfter?: ((after: Uint8Array | undefined, limit: number) => readonly Uint8Array[]) | undefined;
 }
 
 /** The values of several keys, as a change function sees them. */
-export interface KeysToChange extends HeldKeys {
+export interface UpdateInput extends KeyValues {
   /**
    * Returns a string that identifies the stored versions of all these keys. Returns undefined if any value is not stored yet or can't be
    * read. A slow change function may resume its work as long as the string is unchanged. If the method is absent, the change function must
    * finish in one call.
    */
-  readonly versionOf?: (() => string | undefined) | undefined;
+  readonly fingerprint?: (() => string | undefined) | undefined;
   /** Returns when a key was last written, even if it has no value now. Works only for whole records, not for keys inside a key group. */
   readonly writeTimesOf?: (key: Uint8Array) => WriteTimes | undefined;
 }
 
-/** The result of a change function on several keys, with at most one `Change` per key. */
-export interface DecisionOnKeys<Answer> {
-  readonly changes: readonly KeyChange[];
-  readonly answer: Answer;
+/** The result of a change function on several keys, with at most one `Mutation` per key. */
+export interface MultiKeyDecision<Result> {
+  readonly mutations: readonly KeyMutation[];
+  readonly result: Result;
 }
 
 /** An atomic update of several keys. */
-export interface ChangeTogetherRequest<Answer>
+export interface MultiKeyUpdateRequest<Result>
   extends
     Pick<RequestOptions, 'timeoutMs' | 'client'>,
-    Pick<ChangeRequest<Answer>, 'retryOf' | 'graceMs' | 'isLatest' | 'isRewrite'> {
+    Pick<UpdateRequest<Result>, 'retryOf' | 'graceMs' | 'isLatest' | 'isRewrite'> {
   /** The first key. Per-key fields of the outcome refer to this key. */
   readonly key: Uint8Array;
   /** The other keys, if they are known in advance. The list may be incomplete. The update is fastest if all keys are in one key group. */
   readonly keys?: readonly Uint8Array[] | undefined;
-  readonly decide: RepeatedDecision<KeysToChange, DecisionOnKeys<Answer>>;
+  readonly decide: UpdateFunction<UpdateInput, MultiKeyDecision<Result>>;
 }
 
 /** Converts a single-key update to the multi-key form. */
-export function ofOneKey<Answer>(request: ChangeRequest<Answer>): ChangeTogetherRequest<Answer> {
+export function toMultiKeyRequest<Result>(request: UpdateRequest<Result>): MultiKeyUpdateRequest<Result> {
   const { key, decide } = request;
   return {
     ...request,
-    decide: (held, time, dot) => {
-      const run = decide(held(key), time, dot);
-      return run === 'unfinished' ? run : { changes: [{ key, change: run.change }], answer: run.answer };
+    decide: (values, time, dot) => {
+      const decision = decide(values(key), time, dot);
+      return decision === 'unfinished'
+        ? decision
+        : { mutations: [{ key, mutation: decision.mutation }], result: decision.result };
     },
   };
 }
 
 /** Whether any of the changes writes or deletes a key. */
-export function isAnyChange(changes: readonly KeyChange[]): boolean {
-  return changes.some(({ change }) => change.kind !== 'keep');
+export function hasMutation(mutations: readonly KeyMutation[]): boolean {
+  return mutations.some(({ mutation }) => mutation.kind !== 'keep');
 }
 
-export type ChangeOutcome<Answer> =
+export type UpdateOutcome<Result> =
   | {
       /** The answer is final: the update is durable, or it changed nothing. */
       readonly kind: 'done';
-      readonly answer: Answer;
+      readonly result: Result;
       /**
        * The version id of the changed keys. If nothing changed, the id of the key's current version (possibly a tombstone), or undefined if
        * there is no version.
@@ -229,7 +244,7 @@ export type ChangeOutcome<Answer> =
       readonly kind: 'repeated';
       readonly attempt: Dot;
       /** The key's current value. Other clients may have changed it since that attempt. */
-      readonly held: HeldValue | undefined;
+      readonly stored: CurrentValue | undefined;
     }
   | {
       /**

@@ -7,7 +7,7 @@ import type { Home } from '../../../core/ring/homes.ts';
 import { checkExtras } from '../../../core/record/record-fields.ts';
 import { isLedgerKey } from '../../../core/transactions/ledger.ts';
 import { sizeText } from '../../../core/text/format-size.ts';
-import type { Change } from './update-request.ts';
+import type { Mutation } from './update-request.ts';
 
 /** The reason why a request was refused. A refused request has no effect. */
 export interface Refusal {
@@ -47,7 +47,7 @@ export function validateVersion(
 /** Like `validateVersion`, for the value that a change would write. */
 export function validateMutation(
   config: { readonly valueBytesMax: number },
-  mutation: Change,
+  mutation: Mutation,
 ): Refusal | undefined {
   if (mutation.kind === 'keep' || mutation.kind === 'delete') return undefined;
   return validateVersion(config, mutation.kind === 'put' ? mutation : { ...mutation, value: noValue });

@@ -25,7 +25,7 @@ import { SimDisk } from '../../../sim/disk/sim-disk.ts';
 import type { LogStore } from '../../../storage/log-store.ts';
 import { openTestStore } from '../../../../test/support/storage/log-store-harness-contract.ts';
 import { textOf } from '../../../../test/support/replica/stage-harness-contract.ts';
-import { readFor } from '../api/client-request.ts';
+import { createRead } from '../api/client-request.ts';
 import { LargeFetches } from '../admission/large-fetch-limiter.ts';
 import { coordinateReads } from './coordinate-read.ts';
 import type { NodeContext } from '../../node-context.ts';
@@ -156,7 +156,7 @@ async function startCoordinator(
     },
     read: (r, holders, nodes) =>
       new Promise((resolve) => {
-        const read = readFor(murmur3, { key }, resolve);
+        const read = createRead(murmur3, { key }, resolve);
         routes.refresh();
         const route = routes.routeOf(read.token);
         coordinateReads(nodeContext, readRepair, {

@@ -12,7 +12,7 @@ import type { NodeApi } from '../../node-api.ts';
 import type { PutRequest, ReadOutcome, WriteOutcome } from '../api/request-outcomes.ts';
 import type { WaitingClient } from '../admission/admission-gate.ts';
 import type { Decision } from '../api/update-request.ts';
-import { readFor, writeFor, type KeyRequest } from '../api/client-request.ts';
+import { createRead, createWrite, type KeyRequest } from '../api/client-request.ts';
 import {
   textOf,
   keyOf,
@@ -56,7 +56,7 @@ function gathered<Outcome, Asked, Request>(
 function put(node: NodeApi, requests: readonly PutRequest[]): Promise<WriteOutcome[]> {
   return gathered(
     requests,
-    (...call) => writeFor(murmur3, ...call),
+    (...call) => createWrite(murmur3, ...call),
     (writes) => node.requests.put(writes),
   );
 }
@@ -64,7 +64,7 @@ function put(node: NodeApi, requests: readonly PutRequest[]): Promise<WriteOutco
 function get(node: NodeApi, requests: readonly KeyRequest[]): Promise<ReadOutcome[]> {
   return gathered(
     requests,
-    (...call) => readFor(murmur3, ...call),
+    (...call) => createRead(murmur3, ...call),
     (reads) => node.requests.get(reads),
   );
 }
@@ -137,8 +137,8 @@ test('an imported version keeps its time, or gets a time that loses to all recen
 
     // This key is under consensus.
     const value = encoder.encode('agreed');
-    const decide = () => ({ change: { kind: 'put', value } as const, answer: undefined });
-    assert.equal((await node(1).change({ key: keyOf(4), decide })).kind, 'done');
+    const decide = () => ({ mutation: { kind: 'put', value } as const, result: undefined });
+    assert.equal((await node(1).update({ key: keyOf(4), decide })).kind, 'done');
     await dotOf(4, 1);
     assert.equal(textOf((await get(node(3), [{ key: keyOf(4) }]))[0]), 'agreed');
     await world.sleep(second);
@@ -402,8 +402,8 @@ test('a write gets no timestamp after the deadline of its client, with or withou
     const key = keyOf(1);
     const waiting = (ms: number): WaitingClient => ({ isGone: false, waitsUntilMs: node.wallNow() + ms });
     const decide = (): Decision<undefined> => ({
-      change: { kind: 'put', value: encoder.encode('agreed') },
-      answer: undefined,
+      mutation: { kind: 'put', value: encoder.encode('agreed') },
+      result: undefined,
     });
     // The second time the key is under consensus.
     for (const expected of ['plain', 'agreed']) {
@@ -411,10 +411,10 @@ test('a write gets no timestamp after the deadline of its client, with or withou
       assert.equal(late.kind === 'refused' && late.code, 'REQUEST_TIMEOUT');
       const inTime = await node.put({ key, value: encoder.encode(expected), client: waiting(1_000) });
       assert.equal(inTime.kind, 'stored');
-      const lateChange = await node.change({ key, decide, client: waiting(-1) });
+      const lateChange = await node.update({ key, decide, client: waiting(-1) });
       assert.equal(lateChange.kind === 'refused' && lateChange.code, 'REQUEST_TIMEOUT');
       const held = await stage.node(2).get({ key });
       assert.equal(held.kind === 'found' && decoder.decode(held.version.value), expected);
-      assert.equal((await node.change({ key, decide, client: waiting(1_000) })).kind, 'done');
+      assert.equal((await node.update({ key, decide, client: waiting(1_000) })).kind, 'done');
     }
   }));

@@ -175,7 +175,7 @@ export class Coordinator implements ClientRequests {
   }
 
   #refuseIfGone(client: WaitingClient | undefined): Refusal | undefined {
-    if (!this.standstill.isLeftBehind(client)) return undefined;
+    if (!this.standstill.isAbandoned(client)) return undefined;
     this.gate.leave(notMeasured, false);
     return this.#refusals['client-gone'];
   }
@@ -386,11 +386,11 @@ export class Coordinator implements ClientRequests {
       return;
     }
     const send = (): void => {
-      const isLeftBehind = ({ client }: WriteRequest): boolean => this.standstill.isLeftBehind(client);
-      for (const write of writes.filter(isLeftBehind)) {
+      const isAbandoned = ({ client }: WriteRequest): boolean => this.standstill.isAbandoned(client);
+      for (const write of writes.filter(isAbandoned)) {
         onOutcome(write, { kind: 'refused', ...this.#refusals['client-gone'] });
       }
-      const present = writes.filter((write) => !isLeftBehind(write));
+      const present = writes.filter((write) => !isAbandoned(write));
       this.#sender.sendWrites(present, waitedMs, onOutcome);
     };
     const sent = Promise.all([ready, this.#unstamped]).then(send, (error: unknown) => {

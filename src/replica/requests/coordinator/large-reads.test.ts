@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { apiOf, bytes, playOnStage } from '../../../../test/support/replica/stage-harness-contract.ts';
-import { readFor } from '../api/client-request.ts';
+import { createRead } from '../api/client-request.ts';
 import type { ReadMemoryBudget, ReadOutcome } from '../api/request-outcomes.ts';
 import { murmur3 } from '../../../core/ring/partitioner.ts';
 
@@ -28,7 +28,7 @@ test('on every node, a batch fetches a large value only if its client admits the
             const memory: ReadMemoryBudget = {
               admit: (_, size) => (asked.set(name, size), admits ? undefined : refusal),
             };
-            return readFor(murmur3, { key: bytes(name), memory }, (outcome) => {
+            return createRead(murmur3, { key: bytes(name), memory }, (outcome) => {
               all[at] = outcome;
               if (--missing === 0) resolve(all);
             });

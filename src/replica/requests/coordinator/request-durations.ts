@@ -7,7 +7,7 @@
 
 import { Durations } from '../../../core/latency/latency-histogram.ts';
 import type { ReadOutcome, WriteOutcome } from '../api/request-outcomes.ts';
-import type { ChangeOutcome } from '../api/update-request.ts';
+import type { UpdateOutcome } from '../api/update-request.ts';
 
 export class RequestDurations {
   readonly read = { ok: new Durations(), unavailable: new Durations() };
@@ -20,7 +20,7 @@ export class RequestDurations {
   readonly forWrite = ({ kind }: WriteOutcome): Durations =>
     kind === 'stored' ? this.write.ok : this.write[kind];
 
-  forUpdate({ kind }: ChangeOutcome<unknown>): Durations {
+  forUpdate({ kind }: UpdateOutcome<unknown>): Durations {
     return kind === 'done' || kind === 'repeated' ? this.change.ok : this.change[kind];
   }
 }

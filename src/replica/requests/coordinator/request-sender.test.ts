@@ -15,7 +15,7 @@ import { WritesUnderWay } from '../../floor/floor-promise.ts';
 import type { NodeContext } from '../../node-context.ts';
 import type { WriteOutcome } from '../api/request-outcomes.ts';
 import type { OnResult } from '../../peers/rpc/remote-calls.ts';
-import { writeFor } from '../api/client-request.ts';
+import { createWrite } from '../api/client-request.ts';
 import { RequestSender } from './request-sender.ts';
 
 const self = 'n1' as NodeId;
@@ -66,7 +66,7 @@ class Stage {
 
   write(): void {
     const key = new TextEncoder().encode('list');
-    const write = writeFor(murmur3, { key, value: key, timeoutMs }, () => undefined);
+    const write = createWrite(murmur3, { key, value: key, timeoutMs }, () => undefined);
     this.#sender.sendWrites([write], 0, (_, outcome) => this.outcomes.push(outcome));
   }
 

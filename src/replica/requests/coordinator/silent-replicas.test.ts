@@ -44,11 +44,11 @@ for (const nodes of [3, 5, 9]) {
   test(`an atomic update that times out says so, within one and a half times its timeout (${nodes} nodes)`, () =>
     playOnStage({ nodes }, async (stage) => {
       const { key, others } = isolate(stage);
-      const changes = [{ key, change: { kind: 'put', value: someValue } }] as const;
+      const mutations = [{ key, mutation: { kind: 'put', value: someValue } }] as const;
       const tookMs = await stage.timeMs(async () => {
         const outcome = await stage
           .node(1)
-          .changeTogether({ key, timeoutMs: 300, decide: () => ({ changes, answer: undefined }) });
+          .updateKeys({ key, timeoutMs: 300, decide: () => ({ mutations, result: undefined }) });
         assert.ok(outcome.kind === 'unknown' || outcome.kind === 'refused');
         assert.deepEqual(outcome.silence, { isTimeout: true, replicas: others });
         assert.match(outcome.message, new RegExp(`^timed out.*no answer from ${others.join(', ')}`));

@@ -141,9 +141,9 @@ test('a replica that is up but always times out gets hints at a limited rate', (
     );
     assert.ok(outcomes.every(({ kind }) => kind === 'stored'));
     await stage.world.sleep(second / 2);
-    const { count, leftOut } = node.hints();
-    assert.equal(count + leftOut, writes);
-    assert.ok(leftOut > 100, String(leftOut));
+    const { count, skipped } = node.hints();
+    assert.equal(count + skipped, writes);
+    assert.ok(skipped > 100, String(skipped));
   }));
 
 test('an owner that went down gets a hint for every write that it missed, at any rate', () =>
