@@ -2,7 +2,7 @@
  * The RPCs that advance tombstone floors. A floor is a partition's garbage collection watermark: tombstones with timestamps up to it may be
  * purged.
  *
- * For the partitions that it leads, a node first asks every member for its closed timestamp (see `promiseMs`). It then checks that the
+ * For the partitions that it leads, a node first asks every member for its closed timestamp (see `closedTimestampMs`). It then checks that the
  * replicas hold the same versions up to the lowest closed timestamp (`partition-sums` in anti-entropy-messages.ts). Finally it sends the
  * new floors to all members.
  */
@@ -28,11 +28,11 @@ export interface FloorReport {
    * The sender's closed timestamp. The sender promises, even across restarts, not to coordinate or accept any new write or hint with a
    * timestamp at or below this time.
    */
-  readonly promiseMs: number;
+  readonly closedTimestampMs: number;
   /** The oldest hint that the sender stores, by timestamp. */
   readonly oldestHint: { readonly target: NodeId; readonly wallMs: number } | undefined;
   /** Partitions that the sender does not own but still has records for. These records may be arbitrarily old. */
-  readonly foreign: readonly number[];
+  readonly foreignPartitions: readonly number[];
 }
 
 export type FloorReply = FloorReport | { readonly kind: 'floors-raised'; readonly dropped: number };
@@ -48,12 +48,15 @@ const oldestHint: Field<FloorReport['oldestHint']> = {
   },
 };
 
-export const floorRequests = formsOf<FloorRequest>({
+export const floorRequestCodecs = formsOf<FloorRequest>({
   'floor-report': [24, { timeoutMs }],
   'raise-floors': [25, { timeoutMs, floors: items(partitionFloor, limits.floorsPerMessage) }],
 });
 
-export const floorReplies = formsOf<FloorReply>({
-  'floor-report': [152, { promiseMs: uint48, oldestHint, foreign: items(uint32, limits.partitionsMax) }],
+export const floorReplyCodecs = formsOf<FloorReply>({
+  'floor-report': [
+    152,
+    { closedTimestampMs: uint48, oldestHint, foreignPartitions: items(uint32, limits.partitionsMax) },
+  ],
   'floors-raised': [153, { dropped: uint32 }],
 });

@@ -320,11 +320,11 @@ const replies: fc.Arbitrary<Reply> = fc.oneof(
   healingReplies,
   fc.record({
     kind: fc.constant('floor-report' as const),
-    promiseMs: wallTimes,
+    closedTimestampMs: wallTimes,
     oldestHint: fc.option(fc.record({ target: fc.constant('n2' as NodeId), wallMs: wallTimes }), {
       nil: undefined,
     }),
-    foreign: fc.array(uint32, { maxLength: 20 }),
+    foreignPartitions: fc.array(uint32, { maxLength: 20 }),
   }),
   fc.record({ kind: fc.constant('floors-raised' as const), dropped: uint32 }),
   fc.constant<Reply>({ kind: 'pong' }),

@@ -45,7 +45,7 @@ import {
   subscriptionsRequest,
 } from './channel-messages.ts';
 import { promiseReply, prepareRequest, leaseReplies, leaseRequests } from './prepare-codec.ts';
-import { floorReplies, floorRequests } from './floor-messages.ts';
+import { floorReplyCodecs, floorRequestCodecs } from './floor-messages.ts';
 import { forwardReplies, forwardRequests } from './forward-messages.ts';
 import { healingReplies, healingRequests } from './anti-entropy-messages.ts';
 import { keyTraceReply, keyTraceRequests } from './key-trace-messages.ts';
@@ -92,7 +92,7 @@ const requests = new FormTable<Request>([
   ...leaseRequests,
   ...healingRequests,
   ...keyTraceRequests,
-  ...floorRequests,
+  ...floorRequestCodecs,
   recordRequest,
   publishRequest,
   subscriptionsRequest,
@@ -109,7 +109,7 @@ const replies = new FormTable<Reply>([
   ...leaseReplies,
   ...healingReplies,
   keyTraceReply,
-  ...floorReplies,
+  ...floorReplyCodecs,
   recordReply,
   ...publishReplies,
   subscriptionsReply,

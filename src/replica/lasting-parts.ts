@@ -5,7 +5,7 @@ import { GroupKeys } from '../core/groups/group-keys.ts';
 import type { Clock } from '../ports/clock.ts';
 import type { NodeCondition } from '../protocol/messages.ts';
 import { ArrivalLog } from './arrival-log.ts';
-import { ClosedTimestamp, WritesUnderWay } from './floor/floor-promise.ts';
+import { ClosedTimestamp, InFlightWrites } from './floor/closed-timestamp.ts';
 import type { Membership } from './members/membership.ts';
 import type { MasterTracker } from './advertised-node/master-tracker.ts';
 import type { NodeOptions } from './node-options.ts';
@@ -45,7 +45,7 @@ export function createLastingParts(
   const { clock, nodeClock, observer, liveness, naming, tenure, membership, pipeline, condition } =
     dependencies;
   const { health, suspicion, heartbeat } = liveness;
-  const writesUnderWay = new WritesUnderWay();
+  const inFlightWrites = new InFlightWrites();
   const serving = createServing(dependencies);
   const { messages, keyWatch } = createMessaging(options, {
     ...{ clock, observer, nodeClock, health, suspicion },
@@ -76,8 +76,8 @@ export function createLastingParts(
     suspicion,
     hedgePolicy: hedgingOf(config.timing, suspicion),
     hintAdmission: new HintAdmission(),
-    writesUnderWay,
-    closedTimestamp: new ClosedTimestamp({ config, identity, store, clock, nodeClock, writesUnderWay }),
+    inFlightWrites,
+    closedTimestamp: new ClosedTimestamp({ config, identity, store, clock, nodeClock, inFlightWrites }),
     leases: new LeaseKeeper(clock, config.timing, (peer) => health.msWithout(peer, clock.monotonicNow())),
     messages,
     keyWatch,

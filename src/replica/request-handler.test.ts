@@ -82,7 +82,7 @@ async function startHandler(disk = new SimDisk()): Promise<Node> {
     replica,
     calls,
     antiEntropy,
-    floor: { answer: antiEntropy.answer },
+    floor: { handle: antiEntropy.answer },
     pages: { answer: () => Promise.resolve({ kind: 'pages', records: [] }) },
     leases: new LeaseKeeper(clock, defaultTiming),
     messages: { answer: () => ({ kind: 'published', deliveries: 2 }), onReply: () => undefined },

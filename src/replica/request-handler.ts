@@ -40,7 +40,7 @@ import type { RemoteCalls } from './peers/rpc/remote-calls.ts';
 import { problemIn } from './peers/rpc/traced-calls.ts';
 import type { Replica } from './replica.ts';
 import { ageErrorMs, type RequestAge } from './peers/rpc/request-age.ts';
-import type { StabilityFloor } from './floor/stability-floor.ts';
+import type { FloorAdvancer } from './floor/floor-advancer.ts';
 import type { WorkerRequests } from './workers/worker-requests.ts';
 
 /** Handles peers that are in a different placement epoch from this node. */
@@ -61,7 +61,7 @@ interface RequestHandlerOptions {
   /** Serves anti-entropy requests. */
   readonly antiEntropy: Pick<HealingRequests, 'onPing' | 'answer'>;
   /** Serves requests from the nodes that advance the tombstone GC watermarks. */
-  readonly floor: Pick<StabilityFloor, 'answer'>;
+  readonly floor: Pick<FloorAdvancer, 'handle'>;
   /** Grants leases on contended keys. */
   readonly leases: Pick<LeaseKeeper, 'take' | 'end'>;
   /** Receives pub/sub messages, regardless of their epoch. */
@@ -251,7 +251,7 @@ export class RequestHandler {
         return this.#options.pages.answer(request);
       case 'floor-report':
       case 'raise-floors':
-        return this.#options.floor.answer(request);
+        return this.#options.floor.handle(request);
       case 'forward':
       case 'forward-end':
         return createRefusal(

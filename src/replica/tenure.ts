@@ -27,8 +27,8 @@ import type { Store } from '../storage/store.ts';
 import { PromiseSweep } from './consensus/promise-sweep.ts';
 import { BlockingKeys } from './floor/blocking-keys.ts';
 import { expiryHorizonMs } from './floor/expiry-horizon.ts';
-import { StabilityFloor } from './floor/stability-floor.ts';
-import type { ClosedTimestamp } from './floor/floor-promise.ts';
+import { FloorAdvancer } from './floor/floor-advancer.ts';
+import type { ClosedTimestamp } from './floor/closed-timestamp.ts';
 import { AntiEntropy } from './repair/anti-entropy.ts';
 import { HealingRequests, type OnPeerLog } from './repair/anti-entropy-requests.ts';
 import { HintedHandoff } from './repair/hinted-handoff.ts';
@@ -132,7 +132,7 @@ export class Tenure {
   readonly vouching: Vouching;
   readonly antiEntropy: AntiEntropy;
   readonly trees: TreeResponder;
-  readonly floor: StabilityFloor;
+  readonly floor: FloorAdvancer;
   readonly tracer: KeyTracer;
   /** False if the peer has reported that it can't store records durably. */
   readonly takesRecords: (node: NodeId) => boolean;
@@ -228,7 +228,14 @@ export class Tenure {
     }));
     const silentMs = (peer: NodeConfig['id']): number | undefined =>
       health.silentMs(peer, clock.monotonicNow());
-    this.floor = new StabilityFloor({ ...lasting, nodeContext, removed, trees, silentMs, beyond: regions });
+    this.floor = new FloorAdvancer({
+      ...lasting,
+      nodeContext,
+      removed,
+      merkle: trees,
+      silentMs,
+      remoteRegions: regions,
+    });
     const tracer = (this.tracer = new KeyTracer({ nodeContext, store, vouching }));
     this.takesRecords = (node) => health.conditionOf(node)?.takesRecords !== false;
     this.healing = new HealingRequests({ ...lasting, antiEntropy, trees, tracer });
@@ -263,7 +270,7 @@ export class Tenure {
   async #foreignAt(member: NodeId): Promise<readonly number[] | undefined> {
     const timeoutMs = this.config.timing.requestTimeoutMs;
     const reply = await this.#calls.askOne(member, { kind: 'floor-report', timeoutMs }, timeoutMs);
-    return reply.kind === 'floor-report' ? reply.foreign : undefined;
+    return reply.kind === 'floor-report' ? reply.foreignPartitions : undefined;
   }
 
   /** Serves a request from a node in another region. Never rejects. */
@@ -271,7 +278,7 @@ export class Tenure {
     try {
       if (request.kind === 'put') return await this.#regionArrivals.answer(request, from);
       if (request.kind === 'get-pages') return await this.#pages.answer(request);
-      if (request.kind === 'floor-report') return await this.floor.answer(request);
+      if (request.kind === 'floor-report') return await this.floor.handle(request);
       return await this.trees.answer(request);
     } catch (error) {
       return { kind: 'refused', code: errorCodeOf(error), message: errorMessageOf(error) };

@@ -122,10 +122,10 @@ export const clockMutations: readonly Mutation[] = [
   {
     name: 'floor-promise-by-checked-clock',
     guarantee: 'a closed timestamp uses no clock that a majority has not checked',
-    file: 'src/replica/floor/floor-promise.ts',
+    file: 'src/replica/floor/closed-timestamp.ts',
     find: 'if (!this.#nodeClock.hasHeardMajority) return 0;',
     replace: '',
-    tests: ['src/replica/floor/floor-promise.test.ts'],
+    tests: ['src/replica/floor/closed-timestamp.test.ts'],
   },
   {
     name: 'ballot-by-checked-clock',
@@ -138,7 +138,7 @@ export const clockMutations: readonly Mutation[] = [
   {
     name: 'floor-behind-wall-clock',
     guarantee: 'the floor drops no value before its expiry',
-    file: 'src/replica/floor/floor-promise.ts',
+    file: 'src/replica/floor/closed-timestamp.ts',
     find: 'Math.min(this.#closedMs, this.#clock.wallNow() - this.#lagMs)',
     replace: 'this.#closedMs',
     tests: ofSetBack,

@@ -217,7 +217,7 @@ export const membersMutations: readonly Mutation[] = [
     name: 'members-floors-wait-for-removed-ones',
     guarantee:
       'a removed member that comes back brings nothing that was deleted meanwhile, and loses nothing',
-    file: 'src/replica/floor/stability-floor.ts',
+    file: 'src/replica/floor/floor-advancer.ts',
     find: 'this.#members = [...config.members.map(({ id }) => id), ...options.removed];',
     replace: 'this.#members = config.members.map(({ id }) => id);',
     tests: ['src/replica/members/members.test.ts'],

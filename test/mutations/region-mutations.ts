@@ -16,8 +16,8 @@ export const regionMutations: readonly Mutation[] = [
   {
     name: 'region-floors-wait-for-all',
     guarantee: 'a delete is kept until the owners of all regions have it',
-    file: 'src/replica/floor/stability-floor.ts',
-    find: 'const regions = beyond === undefined ? [] : beyond.all;',
+    file: 'src/replica/floor/floor-advancer.ts',
+    find: 'const regions = remoteRegions === undefined ? [] : remoteRegions.all;',
     replace: 'const regions: readonly HeardRegion[] | undefined = [];',
     tests: twoRegions,
   },

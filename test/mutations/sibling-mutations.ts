@@ -19,7 +19,7 @@ export const siblingMutations: readonly Mutation[] = [
     name: 'siblings-old-disks-give-way',
     guarantee: 'a deleted and purged key does not come back with an old disk',
     file: merger,
-    find: 'const isOutdated = isSettled && !floors.isVouched(partitionOf(record.token, floors.partitions));',
+    find: 'const isOutdated = isSettled && !floors.isAuthoritative(partitionOf(record.token, floors.partitions));',
     replace: 'const isOutdated = false;',
     tests: mergerTests,
   },

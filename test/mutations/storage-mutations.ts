@@ -326,7 +326,7 @@ export const storageMutations: readonly Mutation[] = [
     file: 'src/storage/maintenance/compaction.ts',
     find: 'const offsets = this.#isSparse(position) ? live.get(segment) : undefined;',
     replace: 'const offsets = live.get(segment);',
-    tests: ['src/storage/floors/floor-compaction.test.ts'],
+    tests: ['src/storage/floor/floor-compaction.test.ts'],
   },
   {
     name: 'sparse-segment-without-drops',
@@ -363,23 +363,23 @@ export const storageMutations: readonly Mutation[] = [
   {
     name: 'stale-version-refused',
     guarantee: 'what the owners had agreed does not exist is not stored',
-    file: 'src/storage/floors/stability-floors.ts',
+    file: 'src/storage/floor/tombstone-floors.ts',
     find: "if (record.wallMs > floorMs || floorMs === noFloorMs) return 'stored';",
     replace: "if (floorMs >= noFloorMs) return 'stored';",
-    tests: ['src/storage/floors/floor-compaction.test.ts'],
+    tests: ['src/storage/floor/floor-compaction.test.ts'],
   },
   {
     name: 'floors-durable-first',
     guarantee: 'nothing is forgotten before the floor that refuses what is older is on the disk',
-    file: 'src/storage/floors/floor-keeper.ts',
+    file: 'src/storage/floor/tombstone-collector.ts',
     find: 'await publishFloors({ ...this.#options, raises });',
     replace: '',
-    tests: ['src/storage/floors/floor-crash.test.ts'],
+    tests: ['src/storage/floor/floor-crash.test.ts'],
   },
   {
     name: 'floors-end-no-step',
     guarantee: 'a step whose node has gone is ended, however old it is',
-    file: 'src/storage/floors/floor-keeper.ts',
+    file: 'src/storage/floor/tombstone-collector.ts',
     find: '!isIntent && table.wallMsAt(slot)',
     replace: 'table.wallMsAt(slot)',
     tests: ['src/storage/log-store-contract.test.ts'],
@@ -387,16 +387,16 @@ export const storageMutations: readonly Mutation[] = [
   {
     name: 'floor-raise-waits-for-decisions',
     guarantee: 'what was decided before a floor rose is durable before anything is forgotten',
-    file: 'src/storage/floors/floor-keeper.ts',
-    find: 'await settled();',
+    file: 'src/storage/floor/tombstone-collector.ts',
+    find: 'await flush();',
     replace: '',
     tests: ['src/storage/log-store-contract.test.ts'],
   },
   {
     name: 'replay-forgets-again',
     guarantee: 'a tombstone that a replay brings back is forgotten before anybody asks',
-    file: 'src/storage/floors/floor-keeper.ts',
-    find: 'await this.#sweep.sweepKnown();',
+    file: 'src/storage/floor/tombstone-collector.ts',
+    find: 'await this.#sweep.sweepFromIndex();',
     replace: '',
     tests: ['src/storage/log-store-contract.test.ts'],
   },
@@ -406,7 +406,7 @@ export const storageMutations: readonly Mutation[] = [
     file: 'src/storage/maintenance/compaction.ts',
     find: 'if (token === undefined && !(from.isNeededForReplay && this.#isCollected(entry, part.bytes))) continue;',
     replace: 'if (token === undefined) continue;',
-    tests: ['src/storage/floors/floor-compaction.test.ts'],
+    tests: ['src/storage/floor/floor-compaction.test.ts'],
   },
   {
     name: 'expired-kept-in-compaction',
@@ -414,7 +414,7 @@ export const storageMutations: readonly Mutation[] = [
     file: 'src/core/record/encoded-record.ts',
     find: 'return (flags & tombstoneFlag) !== 0 || expiryOfEncoded(bytes, start) !== 0;',
     replace: 'return (flags & tombstoneFlag) !== 0;',
-    tests: ['src/storage/floors/floor-compaction.test.ts'],
+    tests: ['src/storage/floor/floor-compaction.test.ts'],
   },
   {
     name: 'long-record-checksum',
@@ -672,7 +672,7 @@ export const storageMutations: readonly Mutation[] = [
   {
     name: 'full-disk-raises-floors',
     guarantee: 'a full disk forgets deletes that nothing can undo any more',
-    file: 'src/storage/floors/stability-floors.ts',
+    file: 'src/storage/floor/tombstone-floors.ts',
     find: 'await publishVitalFile(options.disk, options.path ?? floorFileName, bytes);',
     replace: `const { disk, path = floorFileName } = options;
   const file = await disk.open(path, 'create');

@@ -111,11 +111,11 @@ export class AcceptBatch {
 
   start(): void {
     const { nodeContext, path } = this.#options;
-    const { calls, config, isUp, writesUnderWay } = nodeContext;
+    const { calls, config, isUp, inFlightWrites } = nodeContext;
     const { requestTimeoutMs: timeoutMs } = config.timing;
     const run = this.#run;
     // Keep the tombstone GC watermark below the versions' timestamps while their RPCs are in flight.
-    writesUnderWay.begin(this.#timestampMs);
+    inFlightWrites.begin(this.#timestampMs);
     this.#inFlight = this.#recipients.length + 1;
     // The prepare phase may already have taken up to one request timeout since the ballots were generated.
     const ageMsMax = path === 'write' ? 2 * timeoutMs : timeoutMs;
@@ -268,7 +268,7 @@ export class AcceptBatch {
     const { nodeContext, proposals } = this.#options;
     for (let index = 0; index < proposals.length; index++)
       if (this.#isSettled[index] === false) this.#fail(index);
-    const end = (): void => nodeContext.writesUnderWay.end(this.#timestampMs);
+    const end = (): void => nodeContext.inFlightWrites.end(this.#timestampMs);
     if (this.#unresponsive.length === 0) return end();
     const chosen = [...this.#isStoredLocally.keys()].filter((index) => this.#tallies.isMet(index));
     if (chosen.length === 0) return end();

@@ -10,7 +10,7 @@ import { SiblingKeys } from '../../core/siblings/sibling-keys.ts';
 import { murmur3 } from '../../core/ring/partitioner.ts';
 import { murmurHash } from '../../core/ring/token.ts';
 import { ManualClock } from '../../../test/support/sim/manual-clock.ts';
-import { WritesUnderWay } from '../floor/floor-promise.ts';
+import { InFlightWrites } from '../floor/closed-timestamp.ts';
 import type { RemoteCalls } from '../peers/rpc/remote-calls.ts';
 import type { NodeContext } from '../node-context.ts';
 import { PaxosPhases } from './paxos-phases.ts';
@@ -49,7 +49,7 @@ async function write(
     config,
     checksum: crc32,
     calls: { ask, flushAfter: atOnce, together: atOnce },
-    writesUnderWay: new WritesUnderWay(),
+    inFlightWrites: new InFlightWrites(),
     hintAdmission: { admit: () => true },
     isUp: (node: NodeId) => answerOf(node) !== 'is down',
     silentMs: () => 0,
@@ -63,7 +63,7 @@ async function write(
     await Promise.resolve();
     clock.advance(defaultTiming.requestTimeoutMs / 10);
   }
-  return { result, hints, ended: nodeContext.writesUnderWay.oldestMs === undefined };
+  return { result, hints, ended: nodeContext.inFlightWrites.oldestMs === undefined };
 }
 
 test('a version is chosen once a majority has it; the other replicas get hints, which never count', async () => {

@@ -15,7 +15,7 @@ import { murmur3 } from '../../core/ring/partitioner.ts';
 import { silentObserver } from '../../ports/observer.ts';
 import { SimRandom } from '../../sim/kernel/sim-random.ts';
 import { ManualClock } from '../../../test/support/sim/manual-clock.ts';
-import { WritesUnderWay } from '../floor/floor-promise.ts';
+import { InFlightWrites } from '../floor/closed-timestamp.ts';
 import { NodeClock } from '../peers/clock/node-clock.ts';
 import {
   toMultiKeyRequest,
@@ -81,7 +81,7 @@ class ScriptedOwners {
       pages: { pagesOf: () => this.#pages() },
       observer: silentObserver,
       random: new SimRandom(1),
-      writesUnderWay: new WritesUnderWay(),
+      inFlightWrites: new InFlightWrites(),
       isUp: () => true,
       replica: {
         reads: {

@@ -156,7 +156,7 @@ export class Round {
   }
 
   #end(end: RoundResult): void {
-    if (this.#ballot !== undefined) this.#nodeContext.writesUnderWay.end(this.#ballot.dot.wallMs);
+    if (this.#ballot !== undefined) this.#nodeContext.inFlightWrites.end(this.#ballot.dot.wallMs);
     this.#listener.onRoundEnd(end);
   }
 
@@ -205,7 +205,7 @@ export class Round {
     // If there is a prepare phase, reserve dots for a full batch, since more updates may join during that phase.
     const ballot = this.#createBallot(copies === undefined ? replicaLimits.updatesPerRound : length, mode);
     // The tombstone GC watermark must stay below the timestamps of writes that are still in flight.
-    this.#nodeContext.writesUnderWay.begin(ballot.dot.wallMs);
+    this.#nodeContext.inFlightWrites.begin(ballot.dot.wallMs);
     this.#ballot = ballot;
     if (copies !== undefined) return this.#applyUpdates(ballot, copies);
     return this.#prepare(records, ballot.dot).then(this.#applyUpdates.bind(this, ballot));

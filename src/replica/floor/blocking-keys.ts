@@ -10,7 +10,7 @@ import type { StoredRecord } from '../../core/record/record.ts';
 import { textOfToken } from '../../core/ring/token.ts';
 import type { Clock } from '../../ports/clock.ts';
 
-export interface Transfer {
+export interface RecordTransfer {
   /**
    * - `hint`: this node delivers a hint to `peer`.
    * - `repair`: this node fetches a version from `peer` by anti-entropy, and refuses it itself.
@@ -20,7 +20,7 @@ export interface Transfer {
   readonly peer: NodeId;
 }
 
-export interface BlockingKey extends Transfer {
+export interface BlockingKey extends RecordTransfer {
   readonly key: Uint8Array;
   /** The error code of the latest refusal. */
   readonly code: ErrorCode;
@@ -31,7 +31,7 @@ export interface BlockingKey extends Transfer {
 /** Refusals are common while nodes start or keys are contended, so a key counts as blocking only once it has been refused for this long. */
 export const blockingAfterMs = 15_000;
 /** A key that has not been refused for this long is forgotten. Transfers are retried more often than this. */
-const forgottenAfterMs = 120_000;
+const expireAfterMs = 120_000;
 /** The operator needs examples, not the whole list. */
 const keysMax = 100;
 
@@ -49,40 +49,40 @@ export class BlockingKeys {
   }
 
   /** Records a refusal. Returns whether the record's key has been refused for long enough to count as blocking. */
-  onRefused({ kind, peer }: Transfer, record: StoredRecord, code: ErrorCode): boolean {
+  onRefused({ kind, peer }: RecordTransfer, record: StoredRecord, code: ErrorCode): boolean {
     const nowMs = this.#clock.monotonicNow();
-    const name = nameOf({ kind, peer }, record);
-    const known = this.#refusals.get(name);
-    if (known === undefined && this.#refusals.size >= keysMax) this.#forgetOld(nowMs);
-    if (known === undefined && this.#refusals.size >= keysMax) return false;
+    const name = transferId({ kind, peer }, record);
+    const previous = this.#refusals.get(name);
+    if (previous === undefined && this.#refusals.size >= keysMax) this.#removeExpired(nowMs);
+    if (previous === undefined && this.#refusals.size >= keysMax) return false;
     const firstAtMs =
-      known !== undefined && nowMs - known.lastAtMs < forgottenAfterMs ? known.firstAtMs : nowMs;
-    const key = known?.key ?? copyOf(record.key);
+      previous !== undefined && nowMs - previous.lastAtMs < expireAfterMs ? previous.firstAtMs : nowMs;
+    const key = previous?.key ?? copyOf(record.key);
     this.#refusals.set(name, { kind, peer, key, code, firstAtMs, lastAtMs: nowMs });
     return nowMs - firstAtMs >= blockingAfterMs;
   }
 
   /** Records that a transfer of the record's key has succeeded, or is no longer needed. */
-  onSettled(transfer: Transfer, record: StoredRecord): void {
-    if (this.#refusals.size > 0) this.#refusals.delete(nameOf(transfer, record));
+  onSettled(transfer: RecordTransfer, record: StoredRecord): void {
+    if (this.#refusals.size > 0) this.#refusals.delete(transferId(transfer, record));
   }
 
   /** The blocking keys, the longest refused first. */
   list(): readonly BlockingKey[] {
-    this.#forgetOld(this.#clock.monotonicNow());
+    this.#removeExpired(this.#clock.monotonicNow());
     return [...this.#refusals.values()]
       .map(({ firstAtMs, lastAtMs, ...refusal }) => ({ ...refusal, blockedMs: lastAtMs - firstAtMs }))
       .filter(({ blockedMs }) => blockedMs >= blockingAfterMs)
       .toSorted((left, right) => right.blockedMs - left.blockedMs);
   }
 
-  #forgetOld(nowMs: number): void {
+  #removeExpired(nowMs: number): void {
     for (const [name, { lastAtMs }] of this.#refusals) {
-      if (nowMs - lastAtMs >= forgottenAfterMs) this.#refusals.delete(name);
+      if (nowMs - lastAtMs >= expireAfterMs) this.#refusals.delete(name);
     }
   }
 }
 
-function nameOf({ kind, peer }: Transfer, { token }: StoredRecord): string {
+function transferId({ kind, peer }: RecordTransfer, { token }: StoredRecord): string {
   return `${kind} ${peer} ${textOfToken(token)}`;
 }

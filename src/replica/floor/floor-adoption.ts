@@ -20,10 +20,10 @@ import type { OwnerExchange } from '../repair/owner-exchange.ts';
 
 /** Raises the local floors to `floors`. If they can't be saved, the error is logged, and the next anti-entropy comparison tries again. */
 export async function adoptFloors(
-  parts: { readonly store: Store; readonly observer: Observer },
+  dependencies: { readonly store: Store; readonly observer: Observer },
   floors: readonly PartitionFloor[],
 ): Promise<FloorResult> {
-  const { store, observer } = parts;
+  const { store, observer } = dependencies;
   const higher = floors.filter(({ partition, floorMs }) => floorMs > store.floorOf(partition));
   if (higher.length === 0) return { dropped: 0, droppedBytes: 0 };
   try {
@@ -43,54 +43,54 @@ export async function adoptFloors(
 }
 
 /**
- * Drops the local versions below the floor that the peer of `exchange` does not have. The peer must be authoritative for the partition.
+ * Drops the local versions below the floor that the peer of `client` does not have. The peer must be authoritative for the partition.
  * Returns the number of versions dropped. Throws if a request to the peer fails.
  */
 export async function dropStrays(options: {
   readonly store: Store;
-  readonly exchange: OwnerExchange;
+  readonly client: OwnerExchange;
   readonly partition: number;
   readonly partitions: number;
 }): Promise<number> {
-  const { store, exchange, partition, partitions } = options;
+  const { store, client, partition, partitions } = options;
   const floorMs = store.floorOf(partition);
   if (floorMs === 0) return 0;
-  const whole = treeRange(treeRoot(partition), partitions);
-  const [theirs] = await exchange.rangeSums([whole], floorMs);
-  const [own] = await store.sumRanges([whole], floorMs);
-  if (theirs !== undefined && own !== undefined && equalSums(own, theirs)) return 0;
+  const partitionRange = treeRange(treeRoot(partition), partitions);
+  const [remoteHash] = await client.rangeSums([partitionRange], floorMs);
+  const [localHash] = await store.sumRanges([partitionRange], floorMs);
+  if (remoteHash !== undefined && localHash !== undefined && equalSums(localHash, remoteHash)) return 0;
   let dropped = 0;
-  let range: TokenRange | undefined = whole;
+  let range: TokenRange | undefined = partitionRange;
   while (range !== undefined) {
-    const held = await store.listVersions(range, limits.treeVersionsPerReply / 2);
-    const end: Token = held.versions.at(-1)?.token ?? whole.last;
-    const below = held.versions.filter(({ wallMs }) => wallMs <= floorMs);
-    if (below.length > 0) {
-      const known = await namesHeldBy(exchange, { first: range.first, last: end });
+    const listing = await store.listVersions(range, limits.treeVersionsPerReply / 2);
+    const end: Token = listing.versions.at(-1)?.token ?? partitionRange.last;
+    const belowFloor = listing.versions.filter(({ wallMs }) => wallMs <= floorMs);
+    if (belowFloor.length > 0) {
+      const remoteIds = await fetchVersionIds(client, { first: range.first, last: end });
       dropped += await store.dropStrays(
         partition,
-        below.filter((version) => !known.has(versionName(version))),
+        belowFloor.filter((version) => !remoteIds.has(versionId(version))),
       );
     }
-    range = held.next === undefined ? undefined : { first: held.next, last: whole.last };
+    range = listing.next === undefined ? undefined : { first: listing.next, last: partitionRange.last };
   }
   return dropped;
 }
 
-async function namesHeldBy(exchange: OwnerExchange, range: TokenRange): Promise<ReadonlySet<string>> {
-  const names = new Set<string>();
+async function fetchVersionIds(client: OwnerExchange, range: TokenRange): Promise<ReadonlySet<string>> {
+  const ids = new Set<string>();
   let rest: TokenRange | undefined = range;
   while (rest !== undefined) {
-    const { versions, next } = await exchange.versions([rest]);
-    for (const version of versions) names.add(versionName(version));
+    const { versions, next } = await client.versions([rest]);
+    for (const version of versions) ids.add(versionId(version));
     rest =
       next === undefined || compareTokens(next, range.last) > 0
         ? undefined
         : { first: next, last: range.last };
   }
-  return names;
+  return ids;
 }
 
-function versionName({ token, wallMs, counter, checksum }: SummedVersion): string {
+function versionId({ token, wallMs, counter, checksum }: SummedVersion): string {
   return `${token.high}.${token.low}.${wallMs}.${counter}.${checksum}`;
 }

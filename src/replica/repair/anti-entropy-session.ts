@@ -164,7 +164,7 @@ export class AntiEntropySession {
     const { nodeContext, vouching, store } = this.#parts;
     if (vouching.vouchesFor(partition) || theirs !== 'yes' || this.#failed.has(partition)) return;
     const { partitions } = nodeContext.placement;
-    const dropped = await dropStrays({ store, exchange: this.#exchange, partition, partitions });
+    const dropped = await dropStrays({ store, client: this.#exchange, partition, partitions });
     if (dropped > 0) nodeContext.observer.count('floor.strays-dropped', dropped);
   }
 

@@ -25,8 +25,8 @@ import {
   floorFileName,
   loadFloors,
   publishFloors,
-  StabilityFloors,
-} from '../../storage/floors/stability-floors.ts';
+  TombstoneFloors,
+} from '../../storage/floor/tombstone-floors.ts';
 import { openLogStore, type LogStore, type LogStoreOptions } from '../../storage/log-store.ts';
 import { logDirectory } from '../../storage/log/segment-name.ts';
 import { beginGeneration } from '../../storage/node-files/node-state.ts';
@@ -106,11 +106,11 @@ class Conversion {
 
   /** Reads the floors, and the reason (`doubt`) why the database may be missing data. These rows sort before all others. */
   async #readSettings(): Promise<{
-    readonly floors: StabilityFloors;
+    readonly floors: TombstoneFloors;
     readonly doubt: false | DoubtCause;
   }> {
     const { checksum, partitions } = this.#options;
-    const floors = new StabilityFloors({ partitions });
+    const floors = new TombstoneFloors({ partitions });
     // A node writes the `doubtKind` row at its first start, so a database without that row is treated as new.
     let doubt: false | DoubtCause = 'fresh';
     for await (const { key, value } of this.#rows()) {
@@ -127,7 +127,7 @@ class Conversion {
   }
 
   /** Writes the lower of the two stores' floors for each partition. It is idempotent, so it is safe to repeat after a crash. */
-  async #joinFloors(floors: StabilityFloors): Promise<void> {
+  async #joinFloors(floors: TombstoneFloors): Promise<void> {
     const { disk, partitions } = this.#options;
     const isLogThere = (await disk.list(logDirectory)).length > 0;
     const isKnown = isLogThere || (await disk.list('')).some(({ name }) => name === floorFileName);
@@ -137,7 +137,7 @@ class Conversion {
       partition,
       floorMs: Math.min(floors.floorOf(partition), own.floorOf(partition)),
     }));
-    await publishFloors({ ...this.#options, floors: new StabilityFloors({ partitions }), raises });
+    await publishFloors({ ...this.#options, floors: new TombstoneFloors({ partitions }), raises });
   }
 
   async #joinDoubt(store: LogStore, theirs: false | DoubtCause): Promise<void> {

@@ -21,7 +21,7 @@ import { logDirectory } from '../log/segment-name.ts';
 import type { Segment } from '../log/segment.ts';
 import type { CacheCuts } from '../caches/cache-cuts.ts';
 import { cacheFile } from '../caches/store-caches.ts';
-import { floorFileName, type StabilityFloors } from '../floors/stability-floors.ts';
+import { floorFileName, type TombstoneFloors } from '../floor/tombstone-floors.ts';
 
 export interface BackupOptions {
   readonly disk: Disk;
@@ -31,7 +31,7 @@ export interface BackupOptions {
   readonly segments: () => readonly Segment[];
   readonly beforeEnd: Parameters<Store['backup']>[1];
   readonly checkpointNumber: number;
-  readonly floors: StabilityFloors;
+  readonly floors: TombstoneFloors;
   readonly cuts: CacheCuts;
   readonly checksum: Checksum;
   readonly partitioner: PartitionerName;

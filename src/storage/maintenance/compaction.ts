@@ -38,7 +38,7 @@ import { segmentParts, segmentPartsAt, type SegmentPart } from '../log/segment-e
 import { decodeDrop, recordKind, withPayload, type EntryView } from '../log/segment-format.ts';
 import { logDirectory, segmentPath } from '../log/segment-name.ts';
 import { Segment } from '../log/segment.ts';
-import type { StabilityFloors } from '../floors/stability-floors.ts';
+import type { TombstoneFloors } from '../floor/tombstone-floors.ts';
 import { checkStopped, WorkShare } from '../upkeep/work-share.ts';
 import { giveBack } from '../../core/bytes/byte-pool.ts';
 
@@ -58,7 +58,7 @@ export interface CompactionOptions {
   readonly keepsDrops: boolean;
   /** Versions that expired at or before this time are replaced with stubs; 0 keeps all values. */
   readonly expiryHorizonMs: number;
-  readonly floors: StabilityFloors;
+  readonly floors: TombstoneFloors;
   /** No log entry before this sequence supersedes a version in a segment that precedes the run. */
   readonly cleanSequence: number;
   /** Sequence at the start of the segment after the run. */

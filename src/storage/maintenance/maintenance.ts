@@ -44,7 +44,7 @@ import type { AppliedPosition } from '../recovery/applied-position.ts';
 import type { LogReserve } from '../log/log-reserve.ts';
 import type { Segment } from '../log/segment.ts';
 import type { SpareFiles } from '../log/spare-files.ts';
-import type { StabilityFloors } from '../floors/stability-floors.ts';
+import type { TombstoneFloors } from '../floor/tombstone-floors.ts';
 import { checkStopped } from '../upkeep/work-share.ts';
 
 export interface MaintenanceOptions {
@@ -54,7 +54,7 @@ export interface MaintenanceOptions {
   readonly observer: Observer;
   readonly checksum: Checksum;
   readonly index: LogIndex;
-  readonly floors: StabilityFloors;
+  readonly floors: TombstoneFloors;
   readonly spares: SpareFiles;
   readonly reserve: LogReserve;
   readonly checkpointer: Checkpointer;

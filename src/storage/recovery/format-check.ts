@@ -10,7 +10,7 @@ import { readUint16 } from '../../core/bytes/bytes.ts';
 import { errorCodeOf, StoreError } from '../../core/errors.ts';
 import type { Disk } from '../../ports/disk.ts';
 import { cacheFile } from '../caches/store-caches.ts';
-import { floorFileName, floorsFormat } from '../floors/stability-floors.ts';
+import { floorFileName, floorsFormat } from '../floor/tombstone-floors.ts';
 import { logDirectory } from '../log/segment-name.ts';
 import { segmentFormat } from '../log/segment-format.ts';
 import { clusterFileFormat, clusterFilePath } from '../node-files/cluster-file.ts';

@@ -24,14 +24,14 @@ import { baseOf } from '../../core/record/history.ts';
 import type { TokenKey } from '../../core/record/key-bytes.ts';
 import type { StoredRecord } from '../../core/record/record.ts';
 import { partitionOf, type Token } from '../../core/ring/token.ts';
-import type { StabilityFloors } from '../floors/stability-floors.ts';
+import type { TombstoneFloors } from '../floor/tombstone-floors.ts';
 import type { KeySpace, LogIndex } from '../index/log-index.ts';
 import type { MergePath } from '../store.ts';
 import { InMemoryPromises } from './in-memory-promises.ts';
 
 export interface AcceptorRulesOptions {
   readonly index: LogIndex;
-  readonly floors: StabilityFloors;
+  readonly floors: TombstoneFloors;
   readonly isStaged: (space: KeySpace, key: TokenKey) => boolean;
   /** Returns the newest version of a key, whether durable or staged. */
   readonly newestVersion: (space: KeySpace, key: TokenKey) => StoredVersion | undefined;
@@ -79,7 +79,7 @@ export class AcceptorRules {
   #acceptorState(key: TokenKey): AcceptorState {
     const { index, floors, newestVersion } = this.#options;
     const partition = partitionOf(key.token, floors.partitions);
-    const isRebuilding = !floors.isVouched(partition);
+    const isRebuilding = !floors.isAuthoritative(partition);
     return {
       stored: newestVersion(index.own, key),
       promised: this.#highestPromise(key),

@@ -11,7 +11,7 @@ import { murmur3 } from '../../core/ring/partitioner.ts';
 import { SiblingKeys } from '../../core/siblings/sibling-keys.ts';
 import { testClock } from '../../../test/support/storage/log-store-harness-contract.ts';
 import { recordOf } from '../../../test/support/storage/store-contract-records.ts';
-import { StabilityFloors } from '../floors/stability-floors.ts';
+import { TombstoneFloors } from '../floor/tombstone-floors.ts';
 import { LogIndex } from '../index/log-index.ts';
 import { EntryReader } from '../log/entry-reader.ts';
 import { GroupCommit } from '../log/group-commit.ts';
@@ -38,7 +38,7 @@ test('a full disk leaves no state in memory for new trees that it refused', asyn
     refuseForRoom: () => new StoreError('DISK_FULL', 'no space'),
     index,
     commit,
-    floors: new StabilityFloors({ partitions: 4 }),
+    floors: new TombstoneFloors({ partitions: 4 }),
     checksum: crc32,
     siblingKeys: new SiblingKeys(),
     homes: new Homes(),

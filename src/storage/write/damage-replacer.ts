@@ -17,7 +17,7 @@ import type { Appender } from './appender.ts';
 import type { LogIndex } from '../index/log-index.ts';
 import type { LogReader } from '../read/log-reader.ts';
 import type { PartitionIndex } from '../index/partition-index.ts';
-import type { StabilityFloors } from '../floors/stability-floors.ts';
+import type { TombstoneFloors } from '../floor/tombstone-floors.ts';
 import type { DamagedVersion } from '../store.ts';
 
 /** See `Store.replaceDamaged`. The caller must write a checkpoint afterwards. */
@@ -26,7 +26,7 @@ export async function replaceDamaged(
     readonly index: LogIndex;
     readonly reader: LogReader;
     readonly appender: Appender;
-    readonly floors: StabilityFloors;
+    readonly floors: TombstoneFloors;
   },
   damaged: DamagedVersion,
   records: readonly StoredRecord[],

@@ -31,7 +31,7 @@ import {
   siblingsOf,
 } from '../../core/siblings/sibling-record.ts';
 import { forgetReplaced, joinStates, type SiblingState } from '../../core/siblings/sibling-state.ts';
-import type { StabilityFloors } from '../floors/stability-floors.ts';
+import type { TombstoneFloors } from '../floor/tombstone-floors.ts';
 import type { KeySpace } from '../index/log-index.ts';
 import { storageLimits } from '../storage-limits.ts';
 import type { LogReader } from '../read/log-reader.ts';
@@ -41,7 +41,7 @@ import type { Appender } from './appender.ts';
 export interface SiblingMergerOptions {
   readonly appender: Appender;
   readonly reader: LogReader;
-  readonly floors: StabilityFloors;
+  readonly floors: TombstoneFloors;
   readonly checksum: Checksum;
   readonly keys: SiblingKeys;
   readonly recordBytesMax: number;
@@ -83,7 +83,7 @@ export class SiblingMerger {
     const isSettled = found !== undefined && found.wallMs <= floorMs;
     // If this node may have lost writes in the partition, a stored record at or below the floor may hold siblings that were deleted and
     // purged elsewhere. Ignore that record: the other replicas resend all valid siblings from below the floor.
-    const isOutdated = isSettled && !floors.isVouched(partitionOf(record.token, floors.partitions));
+    const isOutdated = isSettled && !floors.isAuthoritative(partitionOf(record.token, floors.partitions));
     const held = isOutdated ? undefined : found;
     // A stub (core/record/expired-stub.ts) lists no siblings, but it is the same version as its original, not a deletion of them.
     if (record.isStub && held !== undefined && compareVersions(record.version, held.version) === 0)
@@ -95,7 +95,7 @@ export class SiblingMerger {
       if (isLater && holdsJust(record, siblingsOf(held))) return await appender.merge(space, record);
       return { changed: false, stored: held.version };
     }
-    if (floors.admit(record, found !== undefined, path) === 'forgotten') {
+    if (floors.admit(record, found !== undefined, path) === 'purged') {
       return { changed: false, stored: record.version };
     }
     const settledUntilMs = isSettled ? floorMs : 0;

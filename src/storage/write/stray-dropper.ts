@@ -12,13 +12,13 @@ import type { SummedVersion } from '../../core/tree/version-sum.ts';
 import type { Appender } from './appender.ts';
 import type { EntryReader } from '../log/entry-reader.ts';
 import type { LogIndex } from '../index/log-index.ts';
-import type { StabilityFloors } from '../floors/stability-floors.ts';
+import type { TombstoneFloors } from '../floor/tombstone-floors.ts';
 
 export interface StrayDropperOptions {
   readonly index: LogIndex;
   readonly entries: EntryReader;
   readonly appender: Appender;
-  readonly floors: StabilityFloors;
+  readonly floors: TombstoneFloors;
 }
 
 /** See `Store.dropStrays`. */

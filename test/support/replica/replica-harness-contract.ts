@@ -19,7 +19,7 @@ import { Replica } from '../../../src/replica/replica.ts';
 import { ArrivalLog } from '../../../src/replica/arrival-log.ts';
 import type { PageSources } from '../../../src/replica/pages/tree-pages.ts';
 import { WholeTrees } from '../../../src/replica/pages/whole-trees.ts';
-import type { ClosedTimestamp } from '../../../src/replica/floor/floor-promise.ts';
+import type { ClosedTimestamp } from '../../../src/replica/floor/closed-timestamp.ts';
 
 /** Returns the configuration of n1 in a cluster of `quorum.n` nodes, where every node replicates every key. */
 export function configWith(quorum: QuorumSettings): NodeConfig {

@@ -36,7 +36,7 @@ import type { ReadKind } from './read-fan-out.ts';
 import { RequestRoutes } from './request-routes.ts';
 import { HintAdmission } from '../admission/hint-admission.ts';
 import { placementFor } from '../../../../test/support/core/placement-for.ts';
-import { WritesUnderWay } from '../../floor/floor-promise.ts';
+import { InFlightWrites } from '../../floor/closed-timestamp.ts';
 import { PeerSuspicion } from '../../peers/liveness/peer-suspicion.ts';
 import { jointReplicaSet, type ReplicaSet } from '../../../core/ring/quorum.ts';
 import { murmur3 } from '../../../core/ring/partitioner.ts';
@@ -136,7 +136,7 @@ async function startCoordinator(
     suspicion,
     hedgePolicy: new HedgePacing({ delayMsMax: 50, usualMsMax: () => suspicion.usualMsMax }),
     hintAdmission: new HintAdmission(),
-    writesUnderWay: new WritesUnderWay(),
+    inFlightWrites: new InFlightWrites(),
     leases: new LeaseKeeper(clock, defaultTiming),
     consensus: {
       completePlainWrite: () => assert.fail('nothing is agreed on here'),

@@ -158,10 +158,10 @@ class CoordinatedWrites {
   }
 
   start(): void {
-    const { clock, isUp, writesUnderWay } = this.#nodeContext;
+    const { clock, isUp, inFlightWrites } = this.#nodeContext;
     const { timeoutMs } = this.#batch;
     const { replicaIds } = this.#batch.replicaSet;
-    writesUnderWay.begin(this.#timestampMs);
+    inFlightWrites.begin(this.#timestampMs);
     this.#cancelDeadline = clock.startTimer(timeoutMs, () => {
       for (const index of this.#allIndexes) this.#fail(index, 'deadline');
     });
@@ -500,7 +500,7 @@ class CoordinatedWrites {
    */
   #onCallDone(): void {
     this.#inFlight--;
-    if (this.#inFlight === 0) this.#nodeContext.writesUnderWay.end(this.#timestampMs);
+    if (this.#inFlight === 0) this.#nodeContext.inFlightWrites.end(this.#timestampMs);
   }
 
   #dotOf(index: number): Dot {

@@ -11,7 +11,7 @@ import { defaultTiming, type NodeConfig, type NodeId } from '../../../core/confi
 import { crc32 } from '../../../core/bytes/crc32.ts';
 import type { ErrorCode } from '../../../core/errors.ts';
 import { murmur3 } from '../../../core/ring/partitioner.ts';
-import { WritesUnderWay } from '../../floor/floor-promise.ts';
+import { InFlightWrites } from '../../floor/closed-timestamp.ts';
 import type { NodeContext } from '../../node-context.ts';
 import type { WriteOutcome } from '../api/request-outcomes.ts';
 import type { OnResult } from '../../peers/rpc/remote-calls.ts';
@@ -57,7 +57,7 @@ class Stage {
       siblingKeys: new SiblingKeys(),
       observer: { count: () => undefined, log: () => undefined },
       isUp: () => true,
-      writesUnderWay: new WritesUnderWay(),
+      inFlightWrites: new InFlightWrites(),
       consensus: { completePlainWrite: () => new Promise((resolve) => this.finished.push(resolve)) },
     } as unknown as NodeContext;
     this.#sender = new RequestSender(nodeContext, 'n1.a', { has: () => this.isInGroup });

@@ -22,31 +22,31 @@ import type { Checksum } from '../../core/bytes/crc32.ts';
 import type { Clock } from '../../ports/clock.ts';
 import type { Disk } from '../../ports/disk.ts';
 import type { LogIndex } from '../index/log-index.ts';
-import { publishFloors, StabilityFloors, type FloorRaise } from './stability-floors.ts';
+import { publishFloors, TombstoneFloors, type FloorRaise } from './tombstone-floors.ts';
 import { isCollectable, noFloorMs } from '../../core/floor/tombstone-floor.ts';
 import type { PartitionIndex } from '../index/partition-index.ts';
 import { SlotWalk } from '../index/slot-walk.ts';
 
-export interface FloorKeeperOptions {
+export interface TombstoneCollectorOptions {
   readonly disk: Disk;
   readonly clock: Clock;
   readonly checksum: Checksum;
   readonly index: LogIndex;
-  readonly floors: StabilityFloors;
+  readonly floors: TombstoneFloors;
   /** Resolves once every earlier write is in the index and durable. */
-  readonly settled: () => Promise<void>;
+  readonly flush: () => Promise<void>;
 }
 
 const nothingDropped: SweepResult = { dropped: 0, droppedBytes: 0 };
 
-export class FloorKeeper {
-  readonly #options: FloorKeeperOptions;
+export class TombstoneCollector {
+  readonly #options: TombstoneCollectorOptions;
   readonly #sweep: FloorSweep;
   readonly #stop = new AbortController();
   /** The most recently queued sweep or raise. This `Promise` never rejects. */
   #queue: Promise<unknown> = Promise.resolve();
 
-  constructor(options: FloorKeeperOptions) {
+  constructor(options: TombstoneCollectorOptions) {
     this.#options = options;
     this.#sweep = new FloorSweep(options);
   }
@@ -67,7 +67,7 @@ export class FloorKeeper {
    */
   async start(): Promise<void> {
     const { own, branches } = this.#options.index;
-    await this.#sweep.sweepKnown();
+    await this.#sweep.sweepFromIndex();
     if (branches.unknownSlots === 0) return;
     this.#queue = this.#sweep.sweep(own.tables.keys(), this.#stop.signal).catch(() => undefined);
   }
@@ -80,12 +80,12 @@ export class FloorKeeper {
   }
 
   /** See `Store.forgetFloors`. */
-  forgetAll(): Promise<void> {
+  resetFloors(): Promise<void> {
     const result = this.#queue.then(async () => {
       const { floors } = this.#options;
-      const none = new StabilityFloors({ partitions: floors.partitions });
-      await publishFloors({ ...this.#options, floors: none, raises: [] });
-      floors.forgetAll();
+      const empty = new TombstoneFloors({ partitions: floors.partitions });
+      await publishFloors({ ...this.#options, floors: empty, raises: [] });
+      floors.reset();
     });
     this.#queue = result.catch(() => undefined);
     return result;
@@ -101,14 +101,14 @@ export class FloorKeeper {
     await this.#queue;
   }
 
-  async #raise(all: readonly FloorRaise[]): Promise<SweepResult> {
-    const { floors, settled } = this.#options;
-    const raises = floors.higher(all);
+  async #raise(requested: readonly FloorRaise[]): Promise<SweepResult> {
+    const { floors, flush } = this.#options;
+    const raises = floors.filterHigher(requested);
     if (raises.length === 0 || this.#stop.signal.aborted) return nothingDropped;
     await publishFloors({ ...this.#options, raises });
     floors.raise(raises);
     const partitions = raises.map(({ partition }) => partition);
-    await settled();
+    await flush();
     return await this.#sweep.sweep(partitions, this.#stop.signal);
   }
 }
@@ -132,14 +132,14 @@ interface SweepOptions {
  */
 class FloorSweep {
   readonly #index: LogIndex;
-  readonly #floors: StabilityFloors;
+  readonly #floors: TombstoneFloors;
   readonly #walk: SlotWalk;
   #collectedKeys = 0;
   #expiredKeys = 0;
 
   constructor(options: {
     readonly index: LogIndex;
-    readonly floors: StabilityFloors;
+    readonly floors: TombstoneFloors;
     readonly clock: Clock;
   }) {
     this.#index = options.index;
@@ -160,7 +160,7 @@ class FloorSweep {
   /**
    * Purges the collectable versions that can be identified from the index, without disk reads. Runs at start-up, before the first request.
    */
-  async sweepKnown(): Promise<SweepResult> {
+  async sweepFromIndex(): Promise<SweepResult> {
     const signal = new AbortController().signal;
     return await this.#sweep(this.#index.own.tables.keys(), { readsExpiries: false, signal });
   }
@@ -194,12 +194,12 @@ class FloorSweep {
     for (const table of storedPromises.tables) {
       for (let slot = table.firstSlot(); slot >= 0;) {
         const token = table.tokenAt(slot);
-        const held = own.table(token).find(token);
-        const isIntent = held >= 0 && own.table(token).isIntentAt(held);
-        const isVoid = !isIntent && table.wallMsAt(slot) <= this.#floors.floorFor(token);
-        if (isVoid) this.#index.removeSlot(storedPromises, table, slot);
+        const recordSlot = own.table(token).find(token);
+        const isIntent = recordSlot >= 0 && own.table(token).isIntentAt(recordSlot);
+        const isObsolete = !isIntent && table.wallMsAt(slot) <= this.#floors.floorFor(token);
+        if (isObsolete) this.#index.removeSlot(storedPromises, table, slot);
         // Removing a slot shifts the following entries back by one, so examine the same slot again.
-        slot = table.slotAfter(isVoid ? slot - 1 : slot);
+        slot = table.slotAfter(isObsolete ? slot - 1 : slot);
       }
     }
   }
@@ -211,7 +211,7 @@ class FloorSweep {
   ): Promise<SweepResult> {
     let dropped = 0;
     let droppedBytes = 0;
-    const forget = (slot: number): boolean => {
+    const purge = (slot: number): boolean => {
       const wallMs = table.wallMsAt(slot);
       if (readsExpiries && wallMs <= floorMs && table.lacksExpiryAt(slot)) {
         this.#walk.countRead();
@@ -232,7 +232,7 @@ class FloorSweep {
       droppedBytes += length;
       return true;
     };
-    await this.#walk.visit(table, signal, forget, (from, to) => table.skipLiving(from, to, floorMs));
+    await this.#walk.visit(table, signal, purge, (from, to) => table.skipLiving(from, to, floorMs));
     return { dropped, droppedBytes };
   }
 }

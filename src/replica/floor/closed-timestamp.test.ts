@@ -6,14 +6,14 @@ import { errorCodeOf } from '../../core/errors.ts';
 import { formerDot } from '../../core/record/former-dot.ts';
 import { ManualClock } from '../../../test/support/sim/manual-clock.ts';
 import { NodeClock } from '../peers/clock/node-clock.ts';
-import { ClosedTimestamp, WritesUnderWay } from './floor-promise.ts';
+import { ClosedTimestamp, InFlightWrites } from './closed-timestamp.ts';
 
 const wallMs = 1_000_000;
 
 interface Made {
   readonly clock: ManualClock;
   readonly nodeClock: NodeClock;
-  readonly writesUnderWay: WritesUnderWay;
+  readonly inFlightWrites: InFlightWrites;
   readonly closedTimestamp: ClosedTimestamp;
   /** The highest bound that was saved. */
   readonly boundMs: () => number;
@@ -41,16 +41,16 @@ async function make(
     },
   });
   await nodeClock.start();
-  const writesUnderWay = new WritesUnderWay();
+  const inFlightWrites = new InFlightWrites();
   const closedTimestamp = new ClosedTimestamp({
     clock,
     nodeClock,
-    writesUnderWay,
+    inFlightWrites,
     config: { timing: { ...defaultTiming, requestTimeoutMs: 100, clockSkewMsMax: 50, floorLagMs } },
     identity: { clockBoundAtStartMs: boundMs },
     store: { status: () => ({ floorMaxMs }) },
   });
-  return { clock, nodeClock, writesUnderWay, closedTimestamp, boundMs: () => saved };
+  return { clock, nodeClock, inFlightWrites, closedTimestamp, boundMs: () => saved };
 }
 
 function isRefused(closedTimestamp: ClosedTimestamp, timestamp: number): boolean {
@@ -67,7 +67,7 @@ describe('the closed timestamp', () => {
   test('stays below the timestamps of imported values, whatever the nodes file says', async () => {
     const { clock, closedTimestamp } = await make({ floorLagMs: 1 });
     for (let round = 0; round < 20; round++) {
-      await closedTimestamp.extend();
+      await closedTimestamp.advance();
       const beforeMs = clock.wallNow() - 2 * 100 - 50;
       const { wallMs: timestamp } = formerDot(
         { wallMs: 1, counter: 0, actor: 'n1' },
@@ -81,26 +81,26 @@ describe('the closed timestamp', () => {
   test('trails the wall clock, and is enforced', async () => {
     const { clock, closedTimestamp } = await make();
     assert.equal(isRefused(closedTimestamp, 1), false);
-    assert.equal(await closedTimestamp.extend(), wallMs - 3_000);
+    assert.equal(await closedTimestamp.advance(), wallMs - 3_000);
     assert.equal(isRefused(closedTimestamp, wallMs - 3_000), true);
     assert.equal(isRefused(closedTimestamp, wallMs - 2_999), false);
     clock.advance(1_000);
-    assert.equal(await closedTimestamp.extend(), wallMs - 2_000);
+    assert.equal(await closedTimestamp.advance(), wallMs - 2_000);
   });
 
   test('stays below every write in flight', async () => {
-    const { clock, closedTimestamp, writesUnderWay } = await make();
-    writesUnderWay.begin(wallMs);
-    writesUnderWay.begin(wallMs + 5);
-    writesUnderWay.begin(wallMs);
+    const { clock, closedTimestamp, inFlightWrites } = await make();
+    inFlightWrites.begin(wallMs);
+    inFlightWrites.begin(wallMs + 5);
+    inFlightWrites.begin(wallMs);
     clock.advance(10_000);
-    assert.equal(await closedTimestamp.extend(), wallMs - 1);
-    writesUnderWay.end(wallMs);
-    assert.equal(await closedTimestamp.extend(), wallMs - 1, 'one of two is over');
-    writesUnderWay.end(wallMs);
-    assert.equal(await closedTimestamp.extend(), wallMs + 4);
-    writesUnderWay.end(wallMs + 5);
-    assert.equal(await closedTimestamp.extend(), wallMs + 7_000);
+    assert.equal(await closedTimestamp.advance(), wallMs - 1);
+    inFlightWrites.end(wallMs);
+    assert.equal(await closedTimestamp.advance(), wallMs - 1, 'one of two is over');
+    inFlightWrites.end(wallMs);
+    assert.equal(await closedTimestamp.advance(), wallMs + 4);
+    inFlightWrites.end(wallMs + 5);
+    assert.equal(await closedTimestamp.advance(), wallMs + 7_000);
   });
 
   test('takes no reading from a clock that no majority has checked', async () => {
@@ -108,18 +108,18 @@ describe('the closed timestamp', () => {
       members: 3,
       clock: new ManualClock(wallMs + 7_200_000),
     });
-    assert.deepEqual([await closedTimestamp.extend(), nodeClock.last.wallMs, boundMs()], [0, 0, 0]);
+    assert.deepEqual([await closedTimestamp.advance(), nodeClock.last.wallMs, boundMs()], [0, 0, 0]);
     nodeClock.told('n2' as NodeId, wallMs, nodeClock.monotonicNow);
-    assert.ok(Math.abs((await closedTimestamp.extend()) - (wallMs - 3_000)) <= 1);
+    assert.ok(Math.abs((await closedTimestamp.advance()) - (wallMs - 3_000)) <= 1);
   });
 
   test('never decreases, even if the wall clock does', async () => {
     const { clock, closedTimestamp } = await make();
     clock.advance(5_000);
-    const closed = await closedTimestamp.extend();
+    const closed = await closedTimestamp.advance();
     clock.setWall(wallMs - 60_000);
     assert.equal(
-      await closedTimestamp.extend(),
+      await closedTimestamp.advance(),
       clock.wallNow() - 3_000,
       'the floor stays behind the wall clock',
     );
@@ -129,7 +129,7 @@ describe('the closed timestamp', () => {
   test('is enforced after a restart, from the clock bound alone', async () => {
     const first = await make();
     first.clock.advance(7_777);
-    const closed = await first.closedTimestamp.extend();
+    const closed = await first.closedTimestamp.advance();
     first.clock.advance(2_000);
     const next = await make({ boundMs: first.boundMs(), clock: first.clock });
     assert.equal(isRefused(next.closedTimestamp, closed), true);
@@ -143,7 +143,7 @@ describe('the closed timestamp', () => {
   test('is below every later write', async () => {
     const { nodeClock, closedTimestamp, clock } = await make();
     clock.advance(100);
-    const closed = await closedTimestamp.extend();
+    const closed = await closedTimestamp.advance();
     clock.setWall(wallMs - 400);
     const timestamp = nodeClock.mint();
     assert.ok(timestamp !== undefined && timestamp.wallMs > closed);

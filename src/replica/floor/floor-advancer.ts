@@ -4,7 +4,7 @@
  *
  * The first replica of a partition is the leader for its floor. Every `timing.floorMs`, the leader does the following:
  *
- * 1. It asks every member for the timestamp of its oldest hint, and for its closed timestamp (floor-promise.ts). A member coordinates no
+ * 1. It asks every member for the timestamp of its oldest hint, and for its closed timestamp (closed-timestamp.ts). A member coordinates no
  *    new writes at or below its closed timestamp.
  * 2. It compares the replicas' data up to the earliest of those timestamps.
  * 3. If the data is identical, and every replica is known to have lost no acknowledged write, the leader sends the new floor to all
@@ -19,10 +19,10 @@
 import type { NodeId } from '../../core/config.ts';
 import { errorCodeOf, errorMessageOf } from '../../core/errors.ts';
 import {
-  disagreement,
-  floorTarget,
-  foreignHolder,
-  type MemberAnswer,
+  describeDivergence,
+  computeFloorTarget,
+  describeForeignRecords,
+  type MemberReply,
 } from '../../core/floor/floor-decision.ts';
 import { replicaLimits } from '../replica-limits.ts';
 import { limits } from '../../core/limits.ts';
@@ -39,32 +39,32 @@ import { ownedPartitions } from '../../core/ring/owned-partitions.ts';
 import { askUntilAborted, type CallResult } from '../peers/rpc/remote-calls.ts';
 import type { TreeResponder } from '../repair/tree-responder.ts';
 import type { HeardRegion, RegionPeers } from '../regions/region-peers.ts';
-import type { ClosedTimestamp } from './floor-promise.ts';
+import type { ClosedTimestamp } from './closed-timestamp.ts';
 
-export interface StabilityFloorOptions {
+export interface FloorAdvancerOptions {
   readonly nodeContext: NodeContext;
   /** Removed members that may come back with older versions. They block the floor just as current members do. */
   readonly removed: readonly NodeId[];
   readonly store: Store;
-  readonly trees: Pick<TreeResponder, 'answer'>;
+  readonly merkle: Pick<TreeResponder, 'answer'>;
   readonly closedTimestamp: ClosedTimestamp;
   /** Returns the milliseconds since this node last heard from a peer; undefined if it never has. */
   readonly silentMs: (peer: NodeId) => number | undefined;
   /** The nodes of the other regions; undefined if there is only one region. */
-  readonly beyond?: Pick<RegionPeers, 'all' | 'isUp' | 'silentMs' | 'status'> | undefined;
+  readonly remoteRegions?: Pick<RegionPeers, 'all' | 'isUp' | 'silentMs' | 'status'> | undefined;
 }
 
-type StatesOfOwner = ReadonlyMap<number, PartitionState>;
+type PartitionStates = ReadonlyMap<number, PartitionState>;
 
-export class StabilityFloor {
+export class FloorAdvancer {
   readonly task: BackgroundTask;
-  readonly #options: StabilityFloorOptions;
+  readonly #options: FloorAdvancerOptions;
   /** All nodes in this region that could deliver older versions: the current and the removed members. */
   readonly #members: readonly NodeId[];
-  readonly #owned: readonly number[];
-  readonly #led: readonly number[];
+  readonly #ownedPartitions: readonly number[];
+  readonly #ledPartitions: readonly number[];
   /** The partitions for which this node is not a replica. */
-  readonly #foreign: readonly number[];
+  readonly #foreignPartitions: readonly number[];
   /** For each partition that this node leads, why its floor was blocked at the last attempt. */
   readonly #reasons = new Map<number, string>();
   /**
@@ -73,16 +73,19 @@ export class StabilityFloor {
    */
   #regions: readonly HeardRegion[] = [];
 
-  constructor(options: StabilityFloorOptions) {
+  constructor(options: FloorAdvancerOptions) {
     this.#options = options;
     const { config, placement, clock, observer } = options.nodeContext;
     this.#members = [...config.members.map(({ id }) => id), ...options.removed];
-    this.#owned = ownedPartitions(placement, config.id).map(({ partition }) => partition);
-    this.#led = this.#owned.filter((partition) => placement.replicaIds(partition)[0] === config.id);
-    const owned = new Set(this.#owned);
-    this.#foreign = Array.from({ length: placement.partitions }, (_, partition) => partition).filter(
-      (partition) => !owned.has(partition),
+    this.#ownedPartitions = ownedPartitions(placement, config.id).map(({ partition }) => partition);
+    this.#ledPartitions = this.#ownedPartitions.filter(
+      (partition) => placement.replicaIds(partition)[0] === config.id,
     );
+    const owned = new Set(this.#ownedPartitions);
+    this.#foreignPartitions = Array.from(
+      { length: placement.partitions },
+      (_, partition) => partition,
+    ).filter((partition) => !owned.has(partition));
     const { floorMs, peerDownAfterMs } = config.timing;
     this.task = new BackgroundTask({
       name: 'stability-floor',
@@ -97,7 +100,7 @@ export class StabilityFloor {
   }
 
   /** Serves a floor leader's request. Never throws. */
-  async answer(request: FloorRequest): Promise<Reply> {
+  async handle(request: FloorRequest): Promise<Reply> {
     try {
       if (request.kind === 'floor-report') return await this.#report();
       const { dropped } = await this.#adopt(request.floors);
@@ -110,11 +113,11 @@ export class StabilityFloor {
   status(counters: Pick<Counters, 'read'>): FloorStatus {
     const { store, closedTimestamp, nodeContext } = this.#options;
     const { collectedKeys, collectedBytes } = store.status();
-    const partitions = this.#owned.map((partition) => ({
+    const partitions = this.#ownedPartitions.map((partition) => ({
       partition,
       floorMs: store.floorOf(partition),
       leader: nodeContext.placement.replicaIds(partition)[0],
-      reason: this.#reasonOf(partition),
+      reason: this.#describeBlocker(partition),
     }));
     return {
       closedTimestampMs: closedTimestamp.closedMs,
@@ -132,54 +135,58 @@ export class StabilityFloor {
    * Returns why the floor of a partition is blocked, or an empty string if it is advancing. Only the leader raises the floor, so the floor
    * is also blocked while the leader is down.
    */
-  #reasonOf(partition: number): string {
+  #describeBlocker(partition: number): string {
     const { nodeContext, silentMs } = this.#options;
     const [leader = nodeContext.config.id] = nodeContext.placement.replicaIds(partition);
     if (leader === nodeContext.config.id) return this.task.lastError || (this.#reasons.get(partition) ?? '');
     if (nodeContext.isUp(leader)) return '';
-    const target = floorTarget([{ node: leader, promiseMs: undefined, silentMs: silentMs(leader) }]);
+    const target = computeFloorTarget([
+      { node: leader, closedTimestampMs: undefined, silentMs: silentMs(leader) },
+    ]);
     return target.kind === 'blocked' ? target.reason : '';
   }
 
   async #iterate(signal: AbortSignal): Promise<number> {
     const { floorMs, peerDownAfterMs } = this.#options.nodeContext.config.timing;
-    if (this.#led.length === 0) return floorMs;
-    const reason = this.#absence();
+    if (this.#ledPartitions.length === 0) return floorMs;
+    const reason = this.#describeUnreachable();
     if (reason === undefined) {
-      await this.#raiseLed(signal);
+      await this.#raiseLedFloors(signal);
       return floorMs;
     }
     // One unreachable node blocks all floors, so there is no point in querying the other nodes. Retry after a short delay, so that the
     // floors advance soon after the node is back.
-    this.#note(this.#led, reason);
+    this.#setBlockReason(this.#ledPartitions, reason);
     return Math.min(floorMs, 2 * peerDownAfterMs);
   }
 
   /** If a node or region is unreachable, returns a status message saying that it blocks the floors. */
-  #absence(): string | undefined {
-    const { nodeContext, beyond } = this.#options;
+  #describeUnreachable(): string | undefined {
+    const { nodeContext, remoteRegions } = this.#options;
     const { config, isUp } = nodeContext;
-    const regions = beyond === undefined ? [] : beyond.all;
+    const regions = remoteRegions === undefined ? [] : remoteRegions.all;
     if (regions === undefined) {
-      const region = beyond?.status().find(({ problem }) => problem !== '');
+      const region = remoteRegions?.status().find(({ problem }) => problem !== '');
       return `blocked by region ${region?.name}: ${region?.problem}`;
     }
     this.#regions = regions;
-    const absent =
+    const unreachable =
       this.#members.find((id) => id !== config.id && !isUp(id)) ??
-      this.#nodesBeyond.find((id) => beyond?.isUp(id) !== true);
-    if (absent === undefined) return undefined;
-    const target = floorTarget([{ node: absent, promiseMs: undefined, silentMs: this.#silentMs(absent) }]);
+      this.#remoteNodes.find((id) => remoteRegions?.isUp(id) !== true);
+    if (unreachable === undefined) return undefined;
+    const target = computeFloorTarget([
+      { node: unreachable, closedTimestampMs: undefined, silentMs: this.#silentMs(unreachable) },
+    ]);
     return target.kind === 'blocked' ? target.reason : undefined;
   }
 
-  get #nodesBeyond(): readonly NodeId[] {
+  get #remoteNodes(): readonly NodeId[] {
     return this.#regions.flatMap(({ nodes }) => nodes);
   }
 
   #silentMs(id: NodeId): number | undefined {
-    const { silentMs, beyond } = this.#options;
-    return silentMs(id) ?? beyond?.silentMs(id);
+    const { silentMs, remoteRegions } = this.#options;
+    return silentMs(id) ?? remoteRegions?.silentMs(id);
   }
 
   /** The replicas of a partition in all regions, starting with this region. */
@@ -191,80 +198,88 @@ export class StabilityFloor {
     ];
   }
 
-  #ask(id: NodeId, request: Parameters<typeof askUntilAborted>[2], signal: AbortSignal): Promise<CallResult> {
+  #call(
+    id: NodeId,
+    request: Parameters<typeof askUntilAborted>[2],
+    signal: AbortSignal,
+  ): Promise<CallResult> {
     const region = this.#regions.find(({ nodes }) => nodes.includes(id));
     return askUntilAborted(region?.calls ?? this.#options.nodeContext.calls, id, request, signal);
   }
 
-  async #raiseLed(signal: AbortSignal): Promise<void> {
+  async #raiseLedFloors(signal: AbortSignal): Promise<void> {
     const { store } = this.#options;
-    const members = await this.#askMembers(signal);
-    const target = floorTarget(members);
-    if (target.kind === 'blocked') return this.#note(this.#led, target.reason);
-    const { floorMs, heldBackBy } = target;
-    const higher = this.#led.filter((partition) => floorMs > store.floorOf(partition));
-    const stuck = this.#led.filter((partition) => !higher.includes(partition));
-    this.#note(stuck, `held back by ${heldBackBy}`);
-    const agreed: PartitionFloor[] = [];
+    const members = await this.#fetchReports(signal);
+    const target = computeFloorTarget(members);
+    if (target.kind === 'blocked') return this.#setBlockReason(this.#ledPartitions, target.reason);
+    const { floorMs, limitedBy } = target;
+    const higher = this.#ledPartitions.filter((partition) => floorMs > store.floorOf(partition));
+    const stuck = this.#ledPartitions.filter((partition) => !higher.includes(partition));
+    this.#setBlockReason(stuck, `held back by ${limitedBy}`);
+    const raisable: PartitionFloor[] = [];
     for (
       let from = 0;
       from < higher.length && !signal.aborted;
       from += replicaLimits.floorPartitionsPerRequest
     ) {
-      const some = higher.slice(from, from + replicaLimits.floorPartitionsPerRequest);
-      const owners = await this.#askOwners(some, floorMs, signal);
-      for (const partition of some) {
-        const answers = this.#replicasOf(partition).map((node) => ({
+      const batch = higher.slice(from, from + replicaLimits.floorPartitionsPerRequest);
+      const statesByReplica = await this.#fetchPartitionStates(batch, floorMs, signal);
+      for (const partition of batch) {
+        const replies = this.#replicasOf(partition).map((node) => ({
           node,
-          state: ownerState(owners.get(node)?.get(partition)),
+          state: toReplicaState(statesByReplica.get(node)?.get(partition)),
         }));
-        const reason = foreignHolder(members, partition) || disagreement(answers);
-        this.#note([partition], reason);
-        if (reason === '') agreed.push({ partition, floorMs });
+        const reason = describeForeignRecords(members, partition) || describeDivergence(replies);
+        this.#setBlockReason([partition], reason);
+        if (reason === '') raisable.push({ partition, floorMs });
       }
     }
-    if (agreed.length > 0 && !signal.aborted) await this.#raise(agreed, signal);
+    if (raisable.length > 0 && !signal.aborted) await this.#broadcastFloors(raisable, signal);
   }
 
-  async #askMembers(signal: AbortSignal): Promise<MemberAnswer[]> {
+  async #fetchReports(signal: AbortSignal): Promise<MemberReply[]> {
     const { config } = this.#options.nodeContext;
     const timeoutMs = config.timing.requestTimeoutMs;
-    const nodes = [...this.#members, ...this.#nodesBeyond];
-    const answers = nodes.map(async (id): Promise<MemberAnswer> => {
-      const silent = { node: id, promiseMs: undefined, silentMs: this.#silentMs(id) };
+    const nodes = [...this.#members, ...this.#remoteNodes];
+    const replies = nodes.map(async (id): Promise<MemberReply> => {
+      const noReply = { node: id, closedTimestampMs: undefined, silentMs: this.#silentMs(id) };
       const reply =
         id === config.id
-          ? await this.answer({ kind: 'floor-report', timeoutMs })
-          : await this.#ask(id, { kind: 'floor-report', timeoutMs }, signal);
-      if (reply.kind !== 'floor-report') return silent;
-      const { promiseMs, oldestHint, foreign } = reply;
-      return { node: id, promiseMs, oldestHint, foreign };
+          ? await this.handle({ kind: 'floor-report', timeoutMs })
+          : await this.#call(id, { kind: 'floor-report', timeoutMs }, signal);
+      if (reply.kind !== 'floor-report') return noReply;
+      const { closedTimestampMs, oldestHint, foreignPartitions } = reply;
+      return { node: id, closedTimestampMs, oldestHint, foreignPartitions };
     });
-    return await Promise.all(answers);
+    return await Promise.all(replies);
   }
 
   /** Asks each replica for its Merkle hashes of these partitions, over the versions with timestamps up to `upToMs`. */
-  async #askOwners(
+  async #fetchPartitionStates(
     partitions: readonly number[],
     upToMs: number,
     signal: AbortSignal,
-  ): Promise<ReadonlyMap<NodeId, StatesOfOwner>> {
-    const { nodeContext, store, trees } = this.#options;
+  ): Promise<ReadonlyMap<NodeId, PartitionStates>> {
+    const { nodeContext, store, merkle } = this.#options;
     const { config } = nodeContext;
     const timeoutMs = config.timing.requestTimeoutMs;
-    const ownersOf = new Map(partitions.map((partition) => [partition, this.#replicasOf(partition)]));
-    const replicaIds = new Set([...ownersOf.values()].flat());
-    const states = new Map<NodeId, StatesOfOwner>();
-    const asked = [...replicaIds].map(async (replicaId) => {
-      const shared = partitions.filter((partition) => ownersOf.get(partition)?.includes(replicaId));
+    const replicasByPartition = new Map(
+      partitions.map((partition) => [partition, this.#replicasOf(partition)]),
+    );
+    const replicaIds = new Set([...replicasByPartition.values()].flat());
+    const states = new Map<NodeId, PartitionStates>();
+    const calls = [...replicaIds].map(async (replicaId) => {
+      const shared = partitions.filter((partition) =>
+        replicasByPartition.get(partition)?.includes(replicaId),
+      );
       const floors = shared.map((partition) => ({ partition, floorMs: store.floorOf(partition) }));
       const request = { kind: 'partition-sums', timeoutMs, upToMs, partitions: floors } as const;
       const reply: CallResult | HealingReply =
-        replicaId === config.id ? await trees.answer(request) : await this.#ask(replicaId, request, signal);
+        replicaId === config.id ? await merkle.answer(request) : await this.#call(replicaId, request, signal);
       if (reply.kind !== 'partition-sums' || reply.states.length !== shared.length) return;
       states.set(replicaId, new Map(reply.states.map((state, index) => [shared[index] ?? -1, state])));
     });
-    await Promise.all(asked);
+    await Promise.all(calls);
     return states;
   }
 
@@ -272,15 +287,15 @@ export class StabilityFloor {
    * Sends the new floors to every member. Replicas then purge their tombstones, and other nodes refuse hints older than the floor. A member
    * that misses the RPC learns the floors later.
    */
-  async #raise(floors: readonly PartitionFloor[], signal: AbortSignal): Promise<void> {
+  async #broadcastFloors(floors: readonly PartitionFloor[], signal: AbortSignal): Promise<void> {
     const { config, calls } = this.#options.nodeContext;
     const timeoutMs = config.timing.requestTimeoutMs;
     const peers = config.members.map((member) => member.id).filter((id) => id !== config.id);
     for (let from = 0; from < floors.length; from += limits.floorsPerMessage) {
-      const some = floors.slice(from, from + limits.floorsPerMessage);
-      const request = { kind: 'raise-floors', timeoutMs, floors: some } as const;
+      const batch = floors.slice(from, from + limits.floorsPerMessage);
+      const request = { kind: 'raise-floors', timeoutMs, floors: batch } as const;
       await Promise.all([
-        this.#adopt(some),
+        this.#adopt(batch),
         ...peers.map((peer) => askUntilAborted(calls, peer, request, signal)),
       ]);
     }
@@ -293,22 +308,29 @@ export class StabilityFloor {
 
   async #report(): Promise<FloorReport> {
     const { store, closedTimestamp } = this.#options;
-    const promiseMs = await closedTimestamp.extend();
+    const closedTimestampMs = await closedTimestamp.advance();
     // Sync first, because a hint that was accepted before the closed timestamp advanced may not be in the store yet.
     await store.sync();
-    const foreign = this.#foreign.filter((partition) => store.partitionSum(partition).count > 0);
-    return { kind: 'floor-report', promiseMs, oldestHint: await store.oldestHint(), foreign };
+    const foreignPartitions = this.#foreignPartitions.filter(
+      (partition) => store.partitionSum(partition).count > 0,
+    );
+    return {
+      kind: 'floor-report',
+      closedTimestampMs,
+      oldestHint: await store.oldestHint(),
+      foreignPartitions,
+    };
   }
 
-  #note(partitions: readonly number[], reason: string): void {
+  #setBlockReason(partitions: readonly number[], reason: string): void {
     const { observer } = this.#options.nodeContext;
     for (const partition of partitions) this.#reasons.set(partition, reason);
     if (reason !== '' && partitions.length > 0) observer.count('floor.blocked', partitions.length);
   }
 }
 
-function ownerState(
+function toReplicaState(
   state: PartitionState | undefined,
-): { readonly isVouched: boolean; readonly sum: PartitionState['sum'] } | undefined {
-  return state === undefined ? undefined : { isVouched: state.vouched === 'yes', sum: state.sum };
+): { readonly isAuthoritative: boolean; readonly hash: PartitionState['sum'] } | undefined {
+  return state === undefined ? undefined : { isAuthoritative: state.vouched === 'yes', hash: state.sum };
 }

@@ -21,7 +21,7 @@ import type { NodeIdentity } from '../peers/identity/node-identity.ts';
  * The timestamps of the in-flight writes that this node coordinates. The stability floor must stay below a write's timestamp for as long as
  * the write can still reach a replica or be stored as a hint.
  */
-export class WritesUnderWay {
+export class InFlightWrites {
   /** The number of writes with each timestamp. */
   readonly #counts = new Map<number, number>();
 
@@ -48,7 +48,7 @@ export class WritesUnderWay {
 export class ClosedTimestamp {
   readonly #clock: Clock;
   readonly #nodeClock: NodeClock;
-  readonly #writesUnderWay: WritesUnderWay;
+  readonly #inFlightWrites: InFlightWrites;
   readonly #lagMs: number;
   #closedMs: number;
 
@@ -61,17 +61,17 @@ export class ClosedTimestamp {
     readonly store: { status(): Pick<StoreStatus, 'floorMaxMs'> };
     readonly clock: Clock;
     readonly nodeClock: NodeClock;
-    readonly writesUnderWay: WritesUnderWay;
+    readonly inFlightWrites: InFlightWrites;
   }) {
     this.#clock = options.clock;
     this.#nodeClock = options.nodeClock;
-    this.#writesUnderWay = options.writesUnderWay;
+    this.#inFlightWrites = options.inFlightWrites;
     const { timing } = options.config;
     // Values imported from another cluster or a file get timestamps in the past. The lag must be at least the age of those timestamps.
     // Otherwise the replicas would refuse the values, and only the coordinator would store them.
     this.#lagMs = Math.max(timing.floorLagMs, formerMsMax(timing));
-    const formerMs = options.identity.clockBoundAtStartMs - this.#lagMs;
-    this.#closedMs = Math.max(0, formerMs, options.store.status().floorMaxMs);
+    const closedBeforeRestartMs = options.identity.clockBoundAtStartMs - this.#lagMs;
+    this.#closedMs = Math.max(0, closedBeforeRestartMs, options.store.status().floorMaxMs);
   }
 
   get closedMs(): number {
@@ -82,14 +82,14 @@ export class ClosedTimestamp {
    * Advances the closed timestamp as far as possible, and resolves to the time up to which the floor may rise. Rejects if the clock bound
    * can't be saved.
    */
-  async extend(): Promise<number> {
+  async advance(): Promise<number> {
     // Do nothing until this node has checked its clock against a majority of the nodes. If the clock were ahead, a future timestamp would
     // be persisted, and the node could not write until real time caught up.
     if (!this.#nodeClock.hasHeardMajority) return 0;
     await this.#nodeClock.reserve();
     this.#nodeClock.mint();
     const nowMs = Math.min(this.#clock.wallNow(), this.#nodeClock.last.wallMs);
-    const oldestMs = this.#writesUnderWay.oldestMs ?? Number.MAX_SAFE_INTEGER;
+    const oldestMs = this.#inFlightWrites.oldestMs ?? Number.MAX_SAFE_INTEGER;
     this.#closedMs = Math.max(this.#closedMs, Math.min(nowMs - this.#lagMs, oldestMs - 1));
     // If the clocks were set back, the closed timestamp may be in the future. Cap the result, because a floor in the future would purge
     // values that have not expired yet.

@@ -44,16 +44,16 @@ const magic = 0x4d445346;
 export const floorsFormat = 1;
 const headerBytes = 12;
 
-export class StabilityFloors {
+export class TombstoneFloors {
   readonly #floors: Float64Array;
   /** One flag per partition: 1 if the node does not vouch for that partition. */
-  readonly #doubted: Uint8Array;
+  readonly #nonAuthoritative: Uint8Array;
   /** The result of `extremes`, cached because every heartbeat reads it. Undefined after a floor has changed. */
   #extremes: FloorExtremes | undefined;
 
   constructor(options: { readonly partitions: number }) {
     this.#floors = new Float64Array(options.partitions);
-    this.#doubted = new Uint8Array(options.partitions);
+    this.#nonAuthoritative = new Uint8Array(options.partitions);
   }
 
   get partitions(): number {
@@ -63,8 +63,8 @@ export class StabilityFloors {
   /** The lowest and the highest floor. */
   get extremes(): FloorExtremes {
     return (this.#extremes ??= {
-      floorMinMs: this.#floors.reduce(least),
-      floorMaxMs: this.#floors.reduce(greatest),
+      floorMinMs: this.#floors.reduce(min),
+      floorMaxMs: this.#floors.reduce(max),
     });
   }
 
@@ -76,18 +76,18 @@ export class StabilityFloors {
     return this.floorOf(partitionOf(token, this.#floors.length));
   }
 
-  isVouched(partition: number): boolean {
-    return this.#doubted[partition] !== 1;
+  isAuthoritative(partition: number): boolean {
+    return this.#nonAuthoritative[partition] !== 1;
   }
 
-  setVouched(partition: number, isVouched: boolean): void {
-    this.#doubted[partition] = isVouched ? 0 : 1;
+  setAuthoritative(partition: number, isAuthoritative: boolean): void {
+    this.#nonAuthoritative[partition] = isAuthoritative ? 0 : 1;
   }
 
   /**
    * Returns the entries of `raises` that exceed their partition's current floor. Throws `BAD_REQUEST` for an invalid partition or floor.
    */
-  higher(raises: readonly FloorRaise[]): FloorRaise[] {
+  filterHigher(raises: readonly FloorRaise[]): FloorRaise[] {
     for (const { partition, floorMs } of raises) {
       if (!(partition in this.#floors) || !Number.isInteger(floorMs) || floorMs < 0 || floorMs >= 2 ** 48) {
         throw badRequest(`${floorMs} is not a valid tombstone floor for partition ${partition}`);
@@ -97,11 +97,11 @@ export class StabilityFloors {
   }
 
   raise(raises: readonly FloorRaise[]): void {
-    raiseIn(this.#floors, this.higher(raises));
+    applyRaises(this.#floors, this.filterHigher(raises));
     this.#extremes = undefined;
   }
 
-  forgetAll(): void {
+  reset(): void {
     this.#floors.fill(noFloorMs);
     this.#extremes = undefined;
   }
@@ -119,17 +119,17 @@ export class StabilityFloors {
    * - A record that is not purgeable is stored if the node doesn't vouch for the partition, or if it comes from a former replica.
    * - For any other record, throws `STALE_VERSION`, because the replicas are already in sync up to the floor.
    */
-  admit(record: StoredRecord, isHeld: boolean, path: MergePath): 'stored' | 'forgotten' {
+  admit(record: StoredRecord, isHeld: boolean, path: MergePath): 'stored' | 'purged' {
     const partition = partitionOf(record.token, this.#floors.length);
     const floorMs = this.floorOf(partition);
     // Nearly all records are above the floor. Check that first, to avoid decoding their versions.
     if (record.wallMs > floorMs || floorMs === noFloorMs) return 'stored';
     if (isCollectable(record.version, floorMs)) {
-      if (!isHeld) return 'forgotten';
-    } else if (path === 'return' || !this.isVouched(partition)) {
+      if (!isHeld) return 'purged';
+    } else if (path === 'return' || !this.isAuthoritative(partition)) {
       return 'stored';
     }
-    throw staleVersion(record, partition, floorMs);
+    throw staleVersionError(record, partition, floorMs);
   }
 
   /** Throws `STALE_VERSION` for a hint at or below the floor, since the target node would refuse the write or purge it immediately. */
@@ -137,14 +137,14 @@ export class StabilityFloors {
     const partition = partitionOf(record.token, this.#floors.length);
     const floorMs = this.floorOf(partition);
     if (floorMs !== noFloorMs && isBelowFloor(record.version, floorMs)) {
-      throw staleVersion(record, partition, floorMs);
+      throw staleVersionError(record, partition, floorMs);
     }
   }
 
   /** Encodes the floors as they will be after `raises`, without modifying this object. */
   encode(raises: readonly FloorRaise[], checksum: Checksum): Uint8Array {
     const raised = this.#floors.slice();
-    raiseIn(raised, raises);
+    applyRaises(raised, raises);
     const end = headerBytes + raised.length * 6;
     const bytes = new Uint8Array(end + 4);
     writeUint32(bytes, 0, magic);
@@ -178,7 +178,7 @@ export class StabilityFloors {
 }
 
 /** Applies raises, none of which may be below its partition's floor. If a partition is listed twice, its higher floor wins. */
-function raiseIn(floors: Float64Array, raises: readonly FloorRaise[]): void {
+function applyRaises(floors: Float64Array, raises: readonly FloorRaise[]): void {
   for (const { partition, floorMs } of raises.toSorted((left, right) => left.floorMs - right.floorMs)) {
     assert(floorMs >= (floors[partition] ?? outOfRange()), 'a tombstone floor must never fall');
     floors[partition] = floorMs;
@@ -190,7 +190,7 @@ function floorsBytes(partitions: number): number {
   return headerBytes + partitions * 6 + 4;
 }
 
-function staleVersion(record: StoredRecord, partition: number, floorMs: number): StoreError {
+function staleVersionError(record: StoredRecord, partition: number, floorMs: number): StoreError {
   return new StoreError(
     'STALE_VERSION',
     `the version with timestamp ${record.version.dot.wallMs} is too old: it is at or below the tombstone GC watermark ${floorMs} ` +
@@ -198,11 +198,11 @@ function staleVersion(record: StoredRecord, partition: number, floorMs: number):
   );
 }
 
-function least(left: number, right: number): number {
+function min(left: number, right: number): number {
   return Math.min(left, right);
 }
 
-function greatest(left: number, right: number): number {
+function max(left: number, right: number): number {
   return Math.max(left, right);
 }
 
@@ -215,9 +215,9 @@ export async function loadFloors(options: {
   readonly checksum: Checksum;
   readonly partitions: number;
   readonly quarantine: Quarantine;
-}): Promise<StabilityFloors> {
+}): Promise<TombstoneFloors> {
   const { disk, checksum, partitions, quarantine } = options;
-  const floors = new StabilityFloors({ partitions });
+  const floors = new TombstoneFloors({ partitions });
   const names = (await disk.list('')).map((entry) => entry.name);
   if (names.includes(`${floorFileName}.tmp`)) await disk.remove(`${floorFileName}.tmp`);
   if (names.includes(floorFileName)) {
@@ -228,7 +228,7 @@ export async function loadFloors(options: {
     }
   }
   for (let partition = 0; partition < partitions; partition++) {
-    floors.setVouched(partition, !quarantine.hasLost);
+    floors.setAuthoritative(partition, !quarantine.hasLost);
   }
   return floors;
 }
@@ -237,7 +237,7 @@ export async function loadFloors(options: {
 export async function publishFloors(options: {
   readonly disk: Disk;
   readonly checksum: Checksum;
-  readonly floors: StabilityFloors;
+  readonly floors: TombstoneFloors;
   readonly raises: readonly FloorRaise[];
   /** The file to write; defaults to the floors file in the data directory. */
   readonly path?: string;
@@ -249,7 +249,7 @@ export async function publishFloors(options: {
 
 async function readFloors(
   disk: Disk,
-  floors: StabilityFloors,
+  floors: TombstoneFloors,
   checksum: Checksum,
 ): Promise<string | undefined> {
   try {
