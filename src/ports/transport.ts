@@ -12,14 +12,14 @@
  */
 
 import type { NodeId } from '../core/config.ts';
-import type { LoggedLife, NodeLife } from '../core/ring/incarnation.ts';
+import type { IncarnationWithLog, IncarnationId } from '../core/ring/incarnation.ts';
 import type { ClusterRecord, RecordHead } from '../core/ring/cluster-record.ts';
 
 /**
  * The identity that a peer presented in its handshake. A node gets a new incarnation at every start, and replies addressed to its earlier
  * incarnations are then invalid.
  */
-export interface PeerIdentity extends NodeLife {
+export interface PeerIdentity extends IncarnationId {
   readonly id: NodeId;
   /**
    * The fingerprint of the peer's cluster (`ClusterRecord.founding`). Set only if the peer is a new member of another region, and the
@@ -29,13 +29,13 @@ export interface PeerIdentity extends NodeLife {
 }
 
 /** The identity that a node sends in the handshake, with its log position at the start of this incarnation. */
-export interface Introduction extends PeerIdentity, LoggedLife {}
+export interface PeerInfo extends PeerIdentity, IncarnationWithLog {}
 
 /** The reason for rejecting a peer's incarnation: another known incarnation of the same node is at least as new, or had a longer log. */
-export interface LifeRefusal {
+export interface IncarnationRefusal {
   /** `ID_IN_USE`: the known incarnation is still connected to the refusing node, and was heard from recently. */
   readonly code: 'ROLLED_BACK' | 'ID_IN_USE';
-  readonly known: NodeLife;
+  readonly known: IncarnationId;
 }
 
 /** A peer's cluster id, with the information that a node without a cluster id needs to decide whether to adopt it. */
@@ -44,43 +44,43 @@ export interface ClusterOffer {
   /** The generation id of the peer's data directory. */
   readonly disk: string;
   /** Whether the peer has seen the receiving node before, with the disk generation that the receiver has now. */
-  readonly hasMet: boolean;
+  readonly knowsPeer: boolean;
 }
 
 /** Manages this node's cluster id. The handshake compares cluster ids before it checks membership and incarnations. */
 export interface ClusterAdmission {
   readonly id: string | undefined;
   /** Whether this node has seen the peer before, with the same disk generation. */
-  hasMet(peer: Introduction): boolean;
+  knowsPeer(peer: PeerInfo): boolean;
   /**
    * Called when a member presents its cluster id. `direction` is `inbound` if that member opened the connection. Returns true if this node
    * had no cluster id and has adopted the offered id. The transport must then close its existing connections, because they were established
    * without an id.
    */
-  consider(peer: NodeId, offer: ClusterOffer, direction: 'inbound' | 'outbound'): boolean;
+  offerClusterId(peer: NodeId, offer: ClusterOffer, direction: 'inbound' | 'outbound'): boolean;
 }
 
 /**
  * Decides which incarnations of peers may connect, and is notified of whether peers accept this node's incarnation. Both ends run the check
  * during the handshake, and a connection carries frames only if both accept it.
  */
-export interface Admission {
+export interface PeerAdmission {
   /** If this is undefined, the node has no cluster id and never adopts one. */
   readonly cluster?: ClusterAdmission | undefined;
   /**
-   * Returns the reason to refuse `peer`, or undefined to admit it. `isPresent` returns whether an incarnation is connected to this node and
+   * Returns the reason to refuse `peer`, or undefined to admit it. `isAlive` returns whether an incarnation is connected to this node and
    * was heard from recently.
    */
-  judge(peer: Introduction, isPresent: (known: NodeLife) => boolean): LifeRefusal | undefined;
+  check(peer: PeerInfo, isAlive: (known: IncarnationId) => boolean): IncarnationRefusal | undefined;
   /**
    * Persists the incarnation of an admitted peer. The connection opens when the promise resolves. The promise never rejects. Returns
    * undefined if the incarnation is already stored.
    */
-  remember(peer: Introduction): Promise<void> | undefined;
+  persist(peer: PeerInfo): Promise<void> | undefined;
   /** Called when a connection opens, which means that the peer accepted this node's incarnation as the latest. */
   welcomedBy(peer: NodeId): void;
   /** Called when the peer refuses this node's incarnation, possibly on every connection attempt. */
-  refusedBy(peer: NodeId, refusal: LifeRefusal): void;
+  refusedBy(peer: NodeId, refusal: IncarnationRefusal): void;
 }
 
 export interface TransportHandler {
@@ -92,7 +92,7 @@ export interface TransportHandler {
    * Called when a peer refuses this node as unknown, possibly on every connection attempt. `recordVersion` is the version of the peer's
    * cluster record. If the peer has removed this node's region, it is instead the version in which the region was removed.
    */
-  onUnknown(by: NodeId, recordVersion: number): void;
+  onRefusedAsUnknown(peerId: NodeId, recordVersion: number): void;
   /**
    * How long the peer has left a probe unanswered; 0 if no probe is outstanding. In a large cluster a healthy connection may be idle for
    * many seconds, so only an unanswered probe shows that the connection is dead. If this method is absent, any long silence counts as a
@@ -102,7 +102,7 @@ export interface TransportHandler {
 }
 
 /** A peer's id and its internode address. The peer may belong to this region or another. */
-export interface PeerPlace {
+export interface PeerEndpoint {
   readonly id: NodeId;
   /** `host:port` */
   readonly address: string;
@@ -111,7 +111,7 @@ export interface PeerPlace {
 }
 
 /** The parts of the cluster record on which connections depend. */
-export type PeersRecord = RecordHead & Partial<Pick<ClusterRecord, 'regions' | 'lastRegions'>>;
+export type TransportConfig = RecordHead & Partial<Pick<ClusterRecord, 'regions' | 'lastRegions'>>;
 
 export interface Transport {
   /** Starts connecting to every other member and accepting their connections. */
@@ -121,7 +121,7 @@ export interface Transport {
    * connect. `record` is the cluster record that lists the members. A refusal of an unknown node includes that record's version. All nodes
    * must support the record's compatibility level.
    */
-  setPeers(peers: readonly PeerPlace[], record: PeersRecord): void;
+  setPeers(peers: readonly PeerEndpoint[], record: TransportConfig): void;
   /**
    * Queues one frame. All frames queued in one event loop tick are sent in a single write, except large frames, which may be overtaken.
    * Never blocks or throws. Returns false if the frame was dropped because the peer is not connected or its queue is full.

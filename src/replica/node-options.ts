@@ -28,9 +28,9 @@ export interface NodeOptions {
   readonly observer: Observer;
   readonly checksum: Checksum;
   /** The software version, which is shown to operators. */
-  readonly program?: string | undefined;
+  readonly softwareVersion?: string | undefined;
   /** The highest compatibility level that the node supports. Defaults to the highest level of this release. */
-  readonly speaks?: number | undefined;
+  readonly maxLevel?: number | undefined;
   /**
    * The number after which the counters of pub/sub messages and forwarded requests start; 0 by default. All nodes must use the same value.
    * The simulator sets it just below 2^32, so that these counters wrap on the wire.

@@ -10,8 +10,8 @@ import { SimDisk } from '../sim/disk/sim-disk.ts';
 import { SimRandom } from '../sim/kernel/sim-random.ts';
 import { openLogStore } from '../storage/log-store.ts';
 import type { Store } from '../storage/store.ts';
-import { beginNextLife, NodeProcess } from './node-process.ts';
-import { loadOwnState, NodeIdentity } from './peers/identity/node-identity.ts';
+import { startNextIncarnation, NodeProcess } from './node-process.ts';
+import { loadVerifiedState, NodeIdentity } from './peers/identity/node-identity.ts';
 
 const config = configWith({ n: 1, r: 1, w: 1 });
 const known = { incarnation: 9, life: 5 };
@@ -34,7 +34,7 @@ async function openIdentity(machine: SimDisk): Promise<NodeIdentity> {
   return NodeIdentity.open({
     disk,
     config,
-    previous: await loadOwnState(disk, config),
+    previous: await loadVerifiedState(disk, config),
     random: new SimRandom(machine.operations),
     logEntries: 0,
   });
@@ -44,11 +44,11 @@ test('a store that starts empty counts as lost, and one with data as rolled back
   const disk = new SimDisk();
   const identity = await openIdentity(disk);
   const store = await openStore(disk);
-  const next = await beginNextLife(identity, store, known);
+  const next = await startNextIncarnation(identity, store, known);
   assert.equal(next.incarnation, 10);
   assert.equal(store.status().doubt, 'lost');
   await store.vouchAgain();
-  await beginNextLife(next, store, { incarnation: 20, life: 1 });
+  await startNextIncarnation(next, store, { incarnation: 20, life: 1 });
   assert.equal(store.status().doubt, 'rolled-back');
   assert.equal((await openIdentity(disk)).incarnation, 22);
 });
@@ -60,7 +60,7 @@ test('a power cut leaves an incarnation that peers refuse, or a store that vouch
     const store = await openStore(disk);
     await store.vouchAgain();
     const identity = await openIdentity(disk);
-    const hasBegun = await endsBeforeCut(disk, at, () => beginNextLife(identity, store, known));
+    const hasBegun = await endsBeforeCut(disk, at, () => startNextIncarnation(identity, store, known));
     disk.crash({ unsynced: 'lose' });
     const { incarnation } = await openIdentity(disk);
     const { doubt } = (await openStore(disk)).status();
@@ -85,10 +85,10 @@ test('a start that the store refuses changes neither the identity nor what is kn
     random: new SimRandom(1),
     checksum: crc32,
     observer: silentObserver,
-    placeOf: () => undefined,
-    claimDisk: () => Promise.resolve(),
+    addressesOf: () => undefined,
+    lockDisk: () => Promise.resolve(),
     openStore: () => Promise.reject(refusal),
-    portsFor: () => assert.fail('it does not serve'),
+    createPorts: () => assert.fail('it does not serve'),
     onFatal: () => undefined,
   });
   await assert.rejects(start, refusal);

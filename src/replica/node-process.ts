@@ -17,7 +17,11 @@ import type { NodeConfig, NodeId } from '../core/config.ts';
 import { errorMessageOf, StoreError } from '../core/errors.ts';
 import { presetClusterId } from '../core/ring/cluster-id.ts';
 import { firstLevel, levelFor } from '../core/ring/cluster-level.ts';
-import { describeKnownLife, describeLife, type NodeLife } from '../core/ring/incarnation.ts';
+import {
+  describeKnownIncarnation,
+  describeIncarnation,
+  type IncarnationId,
+} from '../core/ring/incarnation.ts';
 import { createDeferred } from '../core/async/deferred.ts';
 import {
   foundingRecord,
@@ -32,7 +36,7 @@ import { computePlacement } from '../core/ring/placement.ts';
 import type { RegionNode } from '../core/ring/regions.ts';
 import { checkPartitioner } from '../storage/node-files/partitioner-marker.ts';
 import type { Disk } from '../ports/disk.ts';
-import type { Admission, Introduction, PeerPlace, Transport } from '../ports/transport.ts';
+import type { PeerAdmission, PeerInfo, PeerEndpoint, Transport } from '../ports/transport.ts';
 import { ClusterFile, type ClusterState } from '../storage/node-files/cluster-file.ts';
 import { KnownPeers } from '../storage/node-files/known-peers.ts';
 import { beginGeneration } from '../storage/node-files/node-state.ts';
@@ -41,51 +45,51 @@ import { vouchedAtStart } from './vouching.ts';
 import type { NodeOptions } from './node-options.ts';
 import { DynamoNode } from './node.ts';
 import { ClusterIdentity } from './peers/identity/cluster-identity.ts';
-import { LifeAdmission } from './peers/identity/incarnation-check.ts';
-import { loadOwnState, NodeIdentity } from './peers/identity/node-identity.ts';
+import { IncarnationCheck } from './peers/identity/incarnation-check.ts';
+import { loadVerifiedState, NodeIdentity } from './peers/identity/node-identity.ts';
 
 /** The connections to peers and clients, which are re-created for each incarnation. */
-export interface LifePorts {
+export interface IncarnationPorts {
   readonly transport: Transport;
-  /** Starts accepting clients once the node is running, and adds the corresponding shutdown step to `opened`. */
-  readonly openToClients: (node: DynamoNode, opened: ClosingOrder) => Promise<void>;
+  /** Starts accepting clients once the node is running, and adds the corresponding shutdown step to `closers`. */
+  readonly startFrontends: (node: DynamoNode, closers: CloserStack) => Promise<void>;
 }
 
 /**
  * The environment that a node runs in: its configuration, its platform interfaces (disk, clock, network) and its specific start-up steps.
  */
-export interface Machine extends Pick<
+export interface NodeEnvironment extends Pick<
   NodeOptions,
-  'clock' | 'random' | 'observer' | 'checksum' | 'program' | 'speaks' | 'serialStart' | 'tracing'
+  'clock' | 'random' | 'observer' | 'checksum' | 'softwareVersion' | 'maxLevel' | 'serialStart' | 'tracing'
 > {
   /** The node's configuration. It lists only the initial members; members that joined later appear only in the cluster record. */
   readonly config: NodeConfig;
   /** Returns a member's configured addresses, which take precedence over the addresses in the cluster record. */
-  readonly placeOf: (id: NodeId) => Pick<ClusterMember, 'address' | 'clients'> | undefined;
+  readonly addressesOf: (id: NodeId) => Pick<ClusterMember, 'address' | 'clients'> | undefined;
   /** The cluster record that this node received when it joined. Ignored if the disk already has a cluster record. */
-  readonly joined?: ClusterRecord | undefined;
+  readonly joinRecord?: ClusterRecord | undefined;
   readonly disk: Disk;
-  /** Locks the data directory for this process, or throws if it can't. Adds the unlock step to `opened`. */
-  readonly claimDisk: (opened: ClosingOrder) => Promise<void>;
+  /** Locks the data directory for this process, or throws if it can't. Adds the unlock step to `closers`. */
+  readonly lockDisk: (closers: CloserStack) => Promise<void>;
   /** Converts the data files of an earlier release. This may start a new disk generation, which tells peers that the log was replaced. */
   readonly convertData?: () => Promise<void>;
   readonly openStore: () => Promise<Store>;
-  readonly portsFor: (life: {
-    readonly self: Introduction;
-    readonly admission: Admission;
+  readonly createPorts: (incarnation: {
+    readonly self: PeerInfo;
+    readonly admission: PeerAdmission;
     /** The cluster record at the start of this incarnation. */
     readonly record: ClusterRecord;
     /** The other members. */
-    readonly peers: readonly PeerPlace[];
-  }) => LifePorts;
+    readonly peers: readonly PeerEndpoint[];
+  }) => IncarnationPorts;
   /** Called when the process must exit, because another process has the same node id or the next incarnation can't start. */
   readonly onFatal: (reason: string) => void;
   /** Called when the process must exit because the node has left the cluster or was removed. Defaults to `onFatal`. */
-  readonly onGone?: (reason: string) => void;
+  readonly onRemoved?: (reason: string) => void;
 }
 
 /** Thrown at start-up if the disk belongs to a former member of the cluster. */
-export class FormerMember extends StoreError {
+export class FormerMemberError extends StoreError {
   constructor(reason: string) {
     const remedy =
       'To add the node again, start it with --join and an empty data directory. Omit --join if its whole region is being re-created';
@@ -94,62 +98,65 @@ export class FormerMember extends StoreError {
 }
 
 export class NodeProcess {
-  readonly #machine: Machine;
+  readonly #environment: NodeEnvironment;
   readonly #store: Store;
   readonly #knownPeers: KnownPeers;
   readonly #clusterFile: ClusterFile;
   readonly #clusterIdentity: ClusterIdentity;
   /** Components that stay open until the process stops. */
-  readonly #processParts: ClosingOrder;
+  readonly #processClosers: CloserStack;
   /** Components of the current incarnation. */
-  readonly #lifeParts = new ClosingOrder();
+  readonly #incarnationClosers = new CloserStack();
   #node: DynamoNode | undefined;
   /** Resolves when any switch to the next incarnation has finished. Never rejects. */
-  #changing: Promise<void> = Promise.resolve();
+  #restarting: Promise<void> = Promise.resolve();
   #isStopping = false;
 
   private constructor(
-    machine: Machine,
-    processParts: ClosingOrder,
-    parts: { readonly store: Store; readonly knownPeers: KnownPeers; readonly clusterFile: ClusterFile },
+    environment: NodeEnvironment,
+    processClosers: CloserStack,
+    storage: { readonly store: Store; readonly knownPeers: KnownPeers; readonly clusterFile: ClusterFile },
   ) {
-    this.#machine = machine;
-    this.#processParts = processParts;
-    this.#store = parts.store;
-    this.#knownPeers = parts.knownPeers;
-    this.#clusterFile = parts.clusterFile;
-    this.#clusterIdentity = new ClusterIdentity(parts.knownPeers, machine.observer);
+    this.#environment = environment;
+    this.#processClosers = processClosers;
+    this.#store = storage.store;
+    this.#knownPeers = storage.knownPeers;
+    this.#clusterFile = storage.clusterFile;
+    this.#clusterIdentity = new ClusterIdentity(storage.knownPeers, environment.observer);
   }
 
   /** Resolves once the node is serving. If the start fails, the lock is released and all ports are closed. */
-  static async start(machine: Machine): Promise<NodeProcess> {
-    const { config, disk, random, observer, joined } = machine;
-    const processParts = new ClosingOrder();
+  static async start(environment: NodeEnvironment): Promise<NodeProcess> {
+    const { config, disk, random, observer, joinRecord } = environment;
+    const processClosers = new CloserStack();
     try {
-      await machine.claimDisk(processParts);
+      await environment.lockDisk(processClosers);
       // Run the checks that can abort the start first. The store rejects data from a newer release without modifying it.
-      let previous = await loadOwnState(disk, config);
+      let previous = await loadVerifiedState(disk, config);
       await checkPartitioner(disk, config.partitioner);
       const clusterFile = await ClusterFile.open(disk);
-      const gone = clusterFile.state?.gone;
-      if (gone !== undefined) throw new FormerMember(gone);
-      if (machine.convertData !== undefined) {
-        await machine.convertData();
-        previous = await loadOwnState(disk, config);
+      const removalReason = clusterFile.state?.gone;
+      if (removalReason !== undefined) throw new FormerMemberError(removalReason);
+      if (environment.convertData !== undefined) {
+        await environment.convertData();
+        previous = await loadVerifiedState(disk, config);
       }
-      const store = await machine.openStore();
-      processParts.add(() => store.close());
+      const store = await environment.openStore();
+      processClosers.add(() => store.close());
       if (clusterFile.isDamaged) {
         const message =
           'cluster.json is corrupt. This node will resync all its partitions, and may have forgotten its vote on a membership change';
         observer.log('warn', 'cluster-file.rejected', message);
         // A new disk generation tells the other members that this node may have forgotten a vote.
         await beginGeneration(disk, random);
-        previous = await loadOwnState(disk, config);
+        previous = await loadVerifiedState(disk, config);
       }
-      if (joined !== undefined && clusterFile.state?.record === undefined) {
+      if (joinRecord !== undefined && clusterFile.state?.record === undefined) {
         // The configuration file of a joining node may not match the cluster's membership, so the membership must not follow the file.
-        await clusterFile.update(() => ({ record: { ...joined, followsFile: false }, vouched: new Set() }));
+        await clusterFile.update(() => ({
+          record: { ...joinRecord, followsFile: false },
+          vouched: new Set(),
+        }));
       }
       const { logEntries } = store.status();
       const { foundingLevel, upgrade } = config;
@@ -166,16 +173,19 @@ export class NodeProcess {
       }
       const identity = await NodeIdentity.open({ disk, config, random, previous, logEntries });
       const { record } = clusterFile.state ?? {};
-      const members = (record === undefined ? config.members : letInBy(record)).map((member) => member.id);
-      const onGone = (peers: readonly NodeId[]): void => refuseLosingCopies(config, clusterFile.state, peers);
-      const knownPeers = await KnownPeers.open({ disk, members, observer, onGone });
-      processParts.add(() => knownPeers.close());
-      const process = new NodeProcess(machine, processParts, { store, knownPeers, clusterFile });
-      processParts.add(() => process.#endLife());
-      await process.#serveAs(identity);
+      const members = (record === undefined ? config.members : listAdmittedNodes(record)).map(
+        (member) => member.id,
+      );
+      const onPeersDropped = (peers: readonly NodeId[]): void =>
+        rejectReplicaLoss(config, clusterFile.state, peers);
+      const knownPeers = await KnownPeers.open({ disk, members, observer, onGone: onPeersDropped });
+      processClosers.add(() => knownPeers.close());
+      const process = new NodeProcess(environment, processClosers, { store, knownPeers, clusterFile });
+      processClosers.add(() => process.#stopIncarnation());
+      await process.#startIncarnation(identity);
       return process;
     } catch (error) {
-      await processParts.closeAll();
+      await processClosers.closeAll();
       throw error;
     }
   }
@@ -191,127 +201,138 @@ export class NodeProcess {
    */
   async stop(): Promise<void> {
     this.#isStopping = true;
-    await this.#changing;
+    await this.#restarting;
     await this.#node?.master.handOver();
-    await this.#processParts.closeAll();
+    await this.#processClosers.closeAll();
   }
 
-  async #serveAs(identity: NodeIdentity): Promise<void> {
-    const { config, clock, onFatal, portsFor, placeOf } = this.#machine;
+  async #startIncarnation(identity: NodeIdentity): Promise<void> {
+    const { config, clock, onFatal, createPorts, addressesOf } = this.#environment;
     const [file, knownPeers, cluster] = [this.#clusterFile, this.#knownPeers, this.#clusterIdentity];
     const { self } = identity;
     // A peer may reject this incarnation during start-up. The switch to the next incarnation then waits until the start-up is complete.
-    const begun = createDeferred<void>();
-    const admission = new LifeAdmission({
+    const started = createDeferred<void>();
+    const admission = new IncarnationCheck({
       self,
-      memory: knownPeers,
+      store: knownPeers,
       cluster,
       monotonicNow: () => clock.monotonicNow(),
       events: {
-        onRolledBack: (by, known) => {
-          this.#changing = begun.promise.then(() => this.#changeLife(identity, by, known));
+        onRolledBack: (reporter, knownIncarnation) => {
+          this.#restarting = started.promise.then(() =>
+            this.#restartAsNewIncarnation(identity, reporter, knownIncarnation),
+          );
         },
         onIdInUse: onFatal,
       },
     });
-    const founded = foundingRecord(
-      config.members.map((member) => ({ ...member, ...(placeOf(member.id) ?? nowhere) })),
-      { partitions: config.partitions, replicas: config.quorum.n, ...headOf(file.state, config) },
+    const initialRecord = foundingRecord(
+      config.members.map((member) => ({ ...member, ...(addressesOf(member.id) ?? emptyAddresses) })),
+      { partitions: config.partitions, replicas: config.quorum.n, ...resolveRecordHead(file.state, config) },
     );
-    const record = file.state?.record ?? founded;
+    const record = file.state?.record ?? initialRecord;
     cluster.follow(record);
-    await this.#noteVouched(record);
-    const peersOf = (present: ClusterRecord): PeerPlace[] => [
-      ...[...present.members, ...(present.removed ?? [])]
+    await this.#saveAuthoritativePartitions(record);
+    const listPeers = (current: ClusterRecord): PeerEndpoint[] => [
+      ...[...current.members, ...(current.removed ?? [])]
         .filter(({ id }) => id !== config.id)
-        .map(({ id, address }) => ({ id, address: placeOf(id)?.address ?? address })),
-      ...(present.regions?.others ?? []).flatMap(({ nodes, founding }) =>
+        .map(({ id, address }) => ({ id, address: addressesOf(id)?.address ?? address })),
+      ...(current.regions?.others ?? []).flatMap(({ nodes, founding }) =>
         nodes.map((node) => ({ ...node, founding })),
       ),
     ];
-    const { transport, openToClients } = portsFor({ self, admission, record, peers: peersOf(record) });
+    const { transport, startFrontends } = createPorts({ self, admission, record, peers: listPeers(record) });
     const node = new DynamoNode({
-      ...this.#machine,
+      ...this.#environment,
       identity,
       isNew: file.state?.head?.version === foundingVersion,
       store: this.#store,
       transport,
       members: {
         file,
-        founded,
+        founded: initialRecord,
         onGone: (reason) => void this.#leave(reason),
         diskOf: (peer) => knownPeers.known(peer)?.log.generation,
         adoptedId: () => cluster.id,
         onRecord: (next) => {
           cluster.follow(next);
-          knownPeers.setMembers(letInBy(next).map(({ id }) => id));
-          transport.setPeers(peersOf(next), next);
+          knownPeers.setMembers(listAdmittedNodes(next).map(({ id }) => id));
+          transport.setPeers(listPeers(next), next);
         },
       },
-      onPeerLog: (peer, logEntries) => admission.logReached(peer, logEntries),
+      onPeerLog: (peer, logEntries) => admission.recordLogLength(peer, logEntries),
     });
-    this.#lifeParts.add(() => node.stop());
+    this.#incarnationClosers.add(() => node.stop());
     await node.start();
-    await openToClients(node, this.#lifeParts);
+    await startFrontends(node, this.#incarnationClosers);
     this.#node = node;
-    begun.resolve();
+    started.resolve();
   }
 
   /** Stops this node permanently. Marks the disk as unusable, because restarting from it would resurrect deleted keys. */
   async #leave(reason: string): Promise<void> {
-    const { observer, onFatal, onGone = onFatal } = this.#machine;
+    const { observer, onFatal, onRemoved = onFatal } = this.#environment;
     try {
       await this.#clusterFile.update((state) => ({ ...state, gone: reason }));
     } catch (error) {
       observer.log('error', 'cluster-file.not-saved', `cluster.json: ${errorMessageOf(error)}`);
     }
-    onGone(reason);
+    onRemoved(reason);
   }
 
   /** Saves the set of partitions for which this node vouches. The node may own different partitions now if the nodes file was edited. */
-  async #noteVouched(record: ClusterRecord): Promise<void> {
-    const { config, observer } = this.#machine;
+  async #saveAuthoritativePartitions(record: ClusterRecord): Promise<void> {
+    const { config, observer } = this.#environment;
     const file = this.#clusterFile;
-    const vouched = vouchedAtStart(
+    const authoritative = vouchedAtStart(
       file.state?.vouched,
       placementOfRecord(record, config.quorum.n),
       config.id,
     );
     try {
-      await file.update((state) => ({ ...state, vouched }));
+      await file.update((state) => ({ ...state, vouched: authoritative }));
     } catch (error) {
       // A disk that refuses writes may still serve reads.
       observer.log('warn', 'cluster-file.not-saved', `cluster.json: ${errorMessageOf(error)}`);
     }
   }
 
-  async #endLife(): Promise<void> {
+  async #stopIncarnation(): Promise<void> {
     this.#node = undefined;
-    await this.#lifeParts.closeAll();
+    await this.#incarnationClosers.closeAll();
   }
 
   /**
    * Handles a disk that was lost or rolled back. The node restarts under a new actor id (its identity as a writer), and vouches for no
    * partition.
    */
-  async #changeLife(identity: NodeIdentity, by: NodeId, known: NodeLife): Promise<void> {
+  async #restartAsNewIncarnation(
+    identity: NodeIdentity,
+    reporter: NodeId,
+    knownIncarnation: IncarnationId,
+  ): Promise<void> {
     if (this.#isStopping) return;
-    const { observer, onFatal } = this.#machine;
+    const { observer, onFatal } = this.#environment;
     observer.log(
       'error',
       'node.rolled-back',
-      `the data directory was lost or rolled back to an older copy: this is ${describeLife(identity.self)}, ` +
-        `but ${by} has already seen ${describeKnownLife(known, identity.self)}. This node restarts as a new incarnation. Its ` +
+      `the data directory was lost or rolled back to an older copy: this is ${describeIncarnation(identity.self)}, ` +
+        `but ${reporter} has already seen ${describeKnownIncarnation(knownIncarnation, identity.self)}. This node restarts as a new incarnation. Its ` +
         'replies do not count toward read quorums until it is in sync with the other replicas',
     );
     try {
-      await this.#endLife();
-      const next = await beginNextLife(identity, this.#store, known);
+      await this.#stopIncarnation();
+      const next = await startNextIncarnation(identity, this.#store, knownIncarnation);
       if (this.#isStopping) return;
-      await this.#serveAs(next);
-      observer.log('info', 'node.restarted', `the node is serving again, as ${describeLife(next.self)}`, {
-        incarnation: next.incarnation,
-      });
+      await this.#startIncarnation(next);
+      observer.log(
+        'info',
+        'node.restarted',
+        `the node is serving again, as ${describeIncarnation(next.self)}`,
+        {
+          incarnation: next.incarnation,
+        },
+      );
     } catch (error) {
       onFatal(`failed to restart as a new incarnation: ${errorMessageOf(error)}`);
     }
@@ -322,13 +343,13 @@ export class NodeProcess {
  * Throws if the nodes file was edited to drop so many nodes that some keys may have no replica left. No node could fetch those keys, and
  * this node would report that they don't exist.
  */
-function refuseLosingCopies(
+function rejectReplicaLoss(
   config: NodeConfig,
   state: ClusterState | undefined,
-  gone: readonly NodeId[],
+  droppedNodes: readonly NodeId[],
 ): void {
   const { members, partitions, quorum, id } = config;
-  if (state === undefined || state.record !== undefined || gone.length < quorum.n) return;
+  if (state === undefined || state.record !== undefined || droppedNodes.length < quorum.n) return;
   const placement = computePlacement({
     members,
     partitions,
@@ -337,17 +358,17 @@ function refuseLosingCopies(
   });
   const isGaining = ownedPartitions(placement, id).some(({ partition }) => !state.vouched.has(partition));
   if (!isGaining) return;
-  const names = gone.join(', ');
+  const names = droppedNodes.join(', ');
   throw new StoreError(
     'CONFIG_INVALID',
-    `the nodes file no longer lists ${names}, and ${gone.length === 1 ? 'it' : 'they'} may have the only copies of some ` +
-      `keys (n is ${quorum.n}). List ${names} again and start all nodes, then run "mini-dynamo leave ${gone.join(' ')}", or ` +
+    `the nodes file no longer lists ${names}, and ${droppedNodes.length === 1 ? 'it' : 'they'} may have the only copies of some ` +
+      `keys (n is ${quorum.n}). List ${names} again and start all nodes, then run "mini-dynamo leave ${droppedNodes.join(' ')}", or ` +
       '"mini-dynamo remove" if a disk is lost',
   );
 }
 
 /** Returns the cluster's agreed version and compatibility level, for use while the membership still comes from the nodes file. */
-function headOf(
+function resolveRecordHead(
   state: ClusterState | undefined,
   { foundingLevel }: Pick<NodeConfig, 'foundingLevel'>,
 ): RecordHead {
@@ -357,42 +378,42 @@ function headOf(
 }
 
 /** The nodes that may connect: members, removed members that may come back, and the nodes of other regions. */
-function letInBy({ members, removed = [], regions }: ClusterRecord): readonly RegionNode[] {
+function listAdmittedNodes({ members, removed = [], regions }: ClusterRecord): readonly RegionNode[] {
   return [...members, ...removed, ...(regions?.others ?? []).flatMap(({ nodes }) => nodes)];
 }
 
 /** Placeholder addresses for a simulated member. */
-const nowhere = { address: '', clients: '' };
+const emptyAddresses = { address: '', clients: '' };
 
 /** A stack of clean-up steps, which run in reverse order of registration. */
-export class ClosingOrder {
-  readonly #opened: (() => Promise<void>)[] = [];
+export class CloserStack {
+  readonly #closers: (() => Promise<void>)[] = [];
 
   /** Adds a step, which will run before all steps that were added earlier. */
   add(close: () => Promise<void>): void {
-    this.#opened.push(close);
+    this.#closers.push(close);
   }
 
   /** Runs the remaining steps; a second call does nothing. */
   async closeAll(): Promise<void> {
-    for (let close = this.#opened.pop(); close !== undefined; close = this.#opened.pop()) await close();
+    for (let close = this.#closers.pop(); close !== undefined; close = this.#closers.pop()) await close();
   }
 }
 
 /**
- * Starts an incarnation that is later than `known`. A peer has seen `known`, but this disk has no record of it. The node of the previous
+ * Starts an incarnation that is later than `knownIncarnation`. A peer has seen `knownIncarnation`, but this disk has no record of it. The node of the previous
  * incarnation must have stopped.
  *
  * The order matters. The store first records durably that this node vouches for nothing, and only then does the node get the incarnation
  * that its peers admit. If the order were reversed, a crash between the two steps would leave a node that every peer admits, although its
  * disk lacks acknowledged writes. With the correct order, such a crash leaves the old incarnation, and peers refuse the next start too.
  */
-export async function beginNextLife(
+export async function startNextIncarnation(
   identity: NodeIdentity,
   store: Store,
-  known: NodeLife,
+  knownIncarnation: IncarnationId,
 ): Promise<NodeIdentity> {
   // If the store started empty, the disk was lost entirely rather than rolled back.
   await store.stopVouching(store.status().doubt === 'fresh' ? 'lost' : 'rolled-back');
-  return await identity.nextLife(known, store.status().logEntries);
+  return await identity.nextIncarnation(knownIncarnation, store.status().logEntries);
 }

@@ -12,7 +12,7 @@
 import { StoreError } from '../core/errors.ts';
 import { canDecide, foundingRecord, type ClusterRecord } from '../core/ring/cluster-record.ts';
 import type { Disk } from '../ports/disk.ts';
-import { FormerMember } from '../replica/node-process.ts';
+import { FormerMemberError } from '../replica/node-process.ts';
 import { ClusterFile, clusterIdIn } from '../storage/node-files/cluster-file.ts';
 import { nodeStatePath } from '../storage/node-files/node-state.ts';
 import { pageOf } from '../program/api-client/typed-request.ts';
@@ -60,7 +60,7 @@ export async function checkCluster(disk: Disk, settings: ServeSettings): Promise
   const reason = `${config.id} is no longer a member of the cluster: it was removed while it was down`;
   // Do not record the removal in an empty data directory, because a new node may still join from that directory under this node id.
   if (isUsed) await file.update((state) => ({ ...state, gone: reason }));
-  throw new FormerMember(reason);
+  throw new FormerMemberError(reason);
 }
 
 /** The cluster id that a majority of the other members report. Used when this node's disk is empty and so has no cluster id. */

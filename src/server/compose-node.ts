@@ -52,7 +52,7 @@ export interface ComposeOptions {
 /** Starts a node. Throws `CONFIG_INVALID`, `DIRECTORY_LOCKED`, `LOG_CORRUPT` and disk errors. */
 export async function composeNode(settings: ServeSettings, options: ComposeOptions): Promise<RunningNode> {
   const { config, dataDirectory, durability } = settings;
-  const { observer, onFatal, onGone = onFatal } = options;
+  const { observer, onFatal, onGone: onRemoved = onFatal } = options;
   const clock = new SystemClock();
   const random = new SystemRandom();
   const checksum = zlibChecksum;
@@ -85,11 +85,11 @@ export async function composeNode(settings: ServeSettings, options: ComposeOptio
     observer,
     checksum,
     onFatal,
-    onGone,
+    onRemoved,
     tracing,
-    program: packageVersion(),
-    joined: settings.joined,
-    claimDisk: async (opened) => {
+    softwareVersion: packageVersion(),
+    joinRecord: settings.joined,
+    lockDisk: async (opened) => {
       opened.add(await disk.lock());
       await refuseNewerFormats(disk);
       await checkCluster(disk, settings);
@@ -108,8 +108,8 @@ export async function composeNode(settings: ServeSettings, options: ComposeOptio
       await caches.open(
         openLogStore({ ...storeOptions, segmentBytesMax: segmentBytesOn(await disk.sizeBytes()) }),
       ),
-    portsFor: (life) => ports.of(life),
-    placeOf: (id) => {
+    createPorts: (life) => ports.of(life),
+    addressesOf: (id) => {
       const node = settings.nodes.find((each) => each.id === id);
       return node && placeOfNode(node);
     },

@@ -6,7 +6,7 @@
  */
 
 import { FileDisk } from '../platform/disk/file-disk.ts';
-import { foreignOwnerOf } from '../replica/peers/identity/node-identity.ts';
+import { describeStateMismatch } from '../replica/peers/identity/node-identity.ts';
 import { loadNodeState } from '../storage/node-files/node-state.ts';
 import { findPartitionerMismatch } from '../storage/node-files/partitioner-marker.ts';
 import type { PartitionerSettings } from '../core/ring/partitioner.ts';
@@ -14,13 +14,13 @@ import type { PartitionerSettings } from '../core/ring/partitioner.ts';
 /** Returns an error message that names the directory and its real owner, or undefined if the node may start. */
 export async function foreignDataProblem(
   dataDirectory: string,
-  config: Parameters<typeof foreignOwnerOf>[1] & PartitionerSettings,
+  config: Parameters<typeof describeStateMismatch>[1] & PartitionerSettings,
 ): Promise<string | undefined> {
   const disk = new FileDisk({ root: dataDirectory });
   // Ignore read errors here, so that they do not keep other nodes from starting. This node reports them when it starts.
   const state = await loadNodeState(disk).catch(() => undefined);
   const owner =
-    (state && foreignOwnerOf(state, config)) ??
+    (state && describeStateMismatch(state, config)) ??
     (await findPartitionerMismatch(disk, config.partitioner).catch(() => undefined));
   return owner === undefined ? undefined : `${dataDirectory} belongs to ${owner}`;
 }

@@ -48,7 +48,7 @@ import type { Random } from '../ports/random.ts';
 import type { Tracing } from '../ports/tracing.ts';
 import { serveCaches } from '../replica/caches/serve-caches.ts';
 import type { DynamoNode } from '../replica/node.ts';
-import type { ClosingOrder, LifePorts, Machine } from '../replica/node-process.ts';
+import type { CloserStack, IncarnationPorts, NodeEnvironment } from '../replica/node-process.ts';
 import { Counters } from '../replica/operator/counters.ts';
 import { logDirectory } from '../storage/log/segment-name.ts';
 import { snapshotDirectory } from '../storage/recovery/checkpoint-file.ts';
@@ -139,7 +139,7 @@ export class NodePorts {
   }
 
   /** Creates the peer transport for one incarnation, and the function that starts its frontends and listeners. */
-  of({ self, admission, record, peers }: Parameters<Machine['portsFor']>[0]): LifePorts {
+  of({ self, admission, record, peers }: Parameters<NodeEnvironment['createPorts']>[0]): IncarnationPorts {
     const { settings, clock, random } = this.#options;
     const { config } = settings;
     this.#follow(() => record);
@@ -165,7 +165,7 @@ export class NodePorts {
     });
     return {
       transport,
-      openToClients: (node, opened) => this.#openToClients({ node, transport, opened }),
+      startFrontends: (node, opened) => this.#openToClients({ node, transport, opened }),
     };
   }
 
@@ -177,7 +177,7 @@ export class NodePorts {
   async #openToClients(life: {
     readonly node: DynamoNode;
     readonly transport: TcpTransport;
-    readonly opened: ClosingOrder;
+    readonly opened: CloserStack;
   }): Promise<void> {
     const { node, transport, opened } = life;
     const { settings, clock, observer } = this.#options;
@@ -255,7 +255,7 @@ export class NodePorts {
     await this.#openSentinelPort(node, opened, listenOn);
   }
 
-  async #openSentinelPort(node: DynamoNode, opened: ClosingOrder, listenOn: ListenOn): Promise<void> {
+  async #openSentinelPort(node: DynamoNode, opened: CloserStack, listenOn: ListenOn): Promise<void> {
     const { settings } = this.#options;
     if (settings.sentinel === undefined) return;
     const members = (): RedisFrontendConfig['members'] => redisMembers(this.#nodes());
@@ -278,7 +278,7 @@ export class NodePorts {
   }
 
   /** Returns the function that opens the ports of one incarnation. It adds each port to `openPorts`. */
-  #listenerFor(opened: ClosingOrder, openPorts: SharedPort[]): ListenOn {
+  #listenerFor(opened: CloserStack, openPorts: SharedPort[]): ListenOn {
     return async (address, protocolsOf, reusePort = false) => {
       const protocols = protocolsOf(() => port);
       const port: SharedPort = new SharedPort({
@@ -316,7 +316,7 @@ export class NodePorts {
     return [encrypted, ...peers, ...(isRequired ? plainRefusals : served)];
   }
 
-  #watchUsers(opened: ClosingOrder): void {
+  #watchUsers(opened: CloserStack): void {
     const { clock, observer, settings } = this.#options;
     const { nodesFile } = settings;
     if (nodesFile === undefined) return;

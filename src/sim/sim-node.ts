@@ -15,7 +15,7 @@ import type { Disk } from '../ports/disk.ts';
 import type { Observer } from '../ports/observer.ts';
 import type { CacheTrimmer } from '../replica/caches/cache-trimmer.ts';
 import type { NodeApi } from '../replica/node-api.ts';
-import type { Machine, NodeProcess } from '../replica/node-process.ts';
+import type { NodeEnvironment, NodeProcess } from '../replica/node-process.ts';
 import type { StoreCaches } from '../storage/caches/store-caches.ts';
 import { clusterFilePath } from '../storage/node-files/cluster-file.ts';
 import type { Store } from '../storage/store.ts';
@@ -240,7 +240,7 @@ export class SimNode {
   }
 
   /** Builds the simulated environment (disk, clock, network and store) for one incarnation. */
-  #machineOf(life: Life, random: SimRandom): Machine {
+  #machineOf(life: Life, random: SimRandom): NodeEnvironment {
     const config = this.#config;
     const { clock, scope, release } = life;
     const speaks = release.level;
@@ -256,11 +256,11 @@ export class SimNode {
       random,
       observer,
       checksum: crc32,
-      speaks,
+      maxLevel: speaks,
       serialStart: this.#serialStart,
-      placeOf: () => undefined,
-      joined: this.#joined,
-      claimDisk: async (opened) => opened.add(await disk.lock()),
+      addressesOf: () => undefined,
+      joinRecord: this.#joined,
+      lockDisk: async (opened) => opened.add(await disk.lock()),
       openStore: async () => {
         const onFailed = (): void => this.#exit(life);
         const opening = this.#openStore({
@@ -279,7 +279,7 @@ export class SimNode {
         life.store = isHeard ? narratedStore(this.id, store, { narrator, traceLog }) : store;
         return life.store;
       },
-      portsFor: ({ self, admission, peers, record }) => ({
+      createPorts: ({ self, admission, peers, record }) => ({
         transport: this.#network.attach({
           self,
           scope,
@@ -288,7 +288,7 @@ export class SimNode {
           record,
           speaks,
         }),
-        openToClients: async (node, opened) => {
+        startFrontends: async (node, opened) => {
           if (caches !== undefined)
             life.caches = await release.serveCaches({ node, caches, config, clock, observer }, opened);
           life.servingSinceMicros ??= this.#world.scheduler.nowMicros;

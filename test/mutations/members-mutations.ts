@@ -25,7 +25,7 @@ export const membersMutations: readonly Mutation[] = [
     guarantee: 'no cluster starts without the nodes that alone have some of its keys',
     file: 'src/replica/node-process.ts',
     find: 'if (!isGaining) return;',
-    replace: 'if (!isGaining || gone.length > 0) return;',
+    replace: 'if (!isGaining || droppedNodes.length > 0) return;',
     tests: ['src/replica/nodes-file-change.test.ts'],
   },
   {

@@ -210,8 +210,8 @@ async function serveAsWorker(settings: ServeSettings, own: OwnProcess): Promise<
       process.exit(exitCodes.workerGone);
     }
   } catch (error) {
-    const { FormerMember } = await import('../../replica/node-process.ts');
-    if (!(error instanceof FormerMember)) throw error;
+    const { FormerMemberError } = await import('../../replica/node-process.ts');
+    if (!(error instanceof FormerMemberError)) throw error;
     own.observer.log('error', 'node.refused', error.message);
     await tellFailure(error.message);
     process.exit(exitCodes.workerGone);

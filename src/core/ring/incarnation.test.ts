@@ -1,34 +1,34 @@
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 import {
-  describeKnownLife,
-  describeLife,
+  describeKnownIncarnation,
+  describeIncarnation,
   isGeneration,
-  judgeLife,
-  type LoggedLife,
-  type LogMark,
+  checkIncarnation,
+  type IncarnationWithLog,
+  type LogPosition,
 } from './incarnation.ts';
 
 const known = { incarnation: 7, life: 0x1f3a09bc, log: { generation: 'abc', since: 3, entries: 100 } };
 
-function claim(incarnation: number, life: number, log: Partial<LogMark> = {}): LoggedLife {
+function claim(incarnation: number, life: number, log: Partial<LogPosition> = {}): IncarnationWithLog {
   return { incarnation, life, log: { ...known.log, ...log } };
 }
 
-function assertRefused(claimed: LoggedLife): void {
-  assert.equal(judgeLife(claimed, known, false), 'rolled-back');
-  assert.equal(judgeLife(claimed, known, true), 'id-in-use', 'the known life is at work');
+function assertRefused(claimed: IncarnationWithLog): void {
+  assert.equal(checkIncarnation(claimed, known, false), 'rolled-back');
+  assert.equal(checkIncarnation(claimed, known, true), 'id-in-use', 'the known life is at work');
 }
 
-function assertWelcome(claimed: LoggedLife): void {
-  assert.equal(judgeLife(claimed, known, false), 'welcome');
+function assertWelcome(claimed: IncarnationWithLog): void {
+  assert.equal(checkIncarnation(claimed, known, false), 'welcome');
   const whilePresent = claimed.life === known.life ? 'welcome' : 'id-in-use';
-  assert.equal(judgeLife(claimed, known, true), whilePresent, 'two lives are never there at once');
+  assert.equal(checkIncarnation(claimed, known, true), whilePresent, 'two lives are never there at once');
 }
 
 describe('an incarnation that connects', () => {
   test('is admitted if nothing is known about the node', () => {
-    assert.equal(judgeLife(claim(1, 1, { entries: 0 }), undefined, false), 'welcome');
+    assert.equal(checkIncarnation(claim(1, 1, { entries: 0 }), undefined, false), 'welcome');
   });
 
   test('is admitted if it is the known incarnation, or a later incarnation after that has exited', () => {
@@ -64,11 +64,11 @@ describe('an incarnation that connects', () => {
   });
 
   test('is described by both numbers, and the description says if the log caused the refusal', () => {
-    assert.equal(describeLife(known), 'incarnation 7 (id 1f3a09bc)');
-    assert.equal(describeLife({ incarnation: 1, life: 10 }), 'incarnation 1 (id 0000000a)');
-    assert.equal(describeKnownLife(known, claim(6, 1)), 'incarnation 7 (id 1f3a09bc)');
+    assert.equal(describeIncarnation(known), 'incarnation 7 (id 1f3a09bc)');
+    assert.equal(describeIncarnation({ incarnation: 1, life: 10 }), 'incarnation 1 (id 0000000a)');
+    assert.equal(describeKnownIncarnation(known, claim(6, 1)), 'incarnation 7 (id 1f3a09bc)');
     assert.match(
-      describeKnownLife(known, claim(8, 1)),
+      describeKnownIncarnation(known, claim(8, 1)),
       /7 \(id 1f3a09bc\), whose log has entries that this disk lacks/,
     );
   });

@@ -1,7 +1,7 @@
 /**
  * Detects lost, rolled-back and cloned disks from a node's handshake.
  *
- * A `NodeLife` identifies one start of a node by two numbers: the incarnation (a counter stored on disk) and a random nonce. An incarnation
+ * A `IncarnationId` identifies one start of a node by two numbers: the incarnation (a counter stored on disk) and a random nonce. An incarnation
  * is reused only if the disk has no record of the earlier start. So an earlier incarnation, or the same incarnation with a different nonce,
  * reveals a disk that was lost, restored from an older copy, or cloned to a second machine.
  *
@@ -16,7 +16,7 @@
  */
 
 /** One start of a node. Both fields are unsigned 32-bit integers. */
-export interface NodeLife {
+export interface IncarnationId {
   /** The number of times that the node has started. The number is saved to disk before it is used. */
   readonly incarnation: number;
   /** A random nonce for each start. */
@@ -24,7 +24,7 @@ export interface NodeLife {
 }
 
 /** The position of a node's log. */
-export interface LogMark {
+export interface LogPosition {
   /**
    * Identifies the disk whose entries are counted. A lost or rolled-back disk gets a new generation. For the format, see `isGeneration`.
    */
@@ -39,14 +39,14 @@ export interface LogMark {
 export const logEntriesMax = 2 ** 48 - 1;
 
 /** One start of a node, with its log position either at startup or as last reported. */
-export interface LoggedLife extends NodeLife {
-  readonly log: LogMark;
+export interface IncarnationWithLog extends IncarnationId {
+  readonly log: LogPosition;
 }
 
 /** The maximum incarnation: a node that reaches it cannot start again. */
 export const incarnationMax = 0xffff_ffff;
 
-export type LifeVerdict =
+export type IncarnationVerdict =
   /** The node presents the known incarnation, or a later incarnation whose predecessor has exited. */
   | 'welcome'
   /** The node's disk has no record of a start that peers have seen, or has lost part of its log. */
@@ -55,30 +55,30 @@ export type LifeVerdict =
   | 'id-in-use';
 
 /**
- * Checks the incarnation that a node presents against the latest known incarnation. `isKnownPresent` is true if the process with the known
+ * Checks the incarnation that a node presents against the latest known incarnation. `isKnownAlive` is true if the process with the known
  * incarnation has sent a message recently.
  */
-export function judgeLife(
-  claimed: LoggedLife,
-  known: LoggedLife | undefined,
-  isKnownPresent: boolean,
-): LifeVerdict {
-  if (known === undefined || isSameLife(claimed, known)) return 'welcome';
+export function checkIncarnation(
+  presented: IncarnationWithLog,
+  known: IncarnationWithLog | undefined,
+  isKnownAlive: boolean,
+): IncarnationVerdict {
+  if (known === undefined || isSameIncarnation(presented, known)) return 'welcome';
   // A cloned disk looks like a restart of the original node, except that the original is still running.
-  if (isKnownPresent) return 'id-in-use';
-  return claimed.incarnation > known.incarnation && continues(claimed.log, known.log)
+  if (isKnownAlive) return 'id-in-use';
+  return presented.incarnation > known.incarnation && continuesLog(presented.log, known.log)
     ? 'welcome'
     : 'rolled-back';
 }
 
 /** Whether `log` is at least as long as `known` in the same generation, or belongs to a later generation. */
-function continues(log: LogMark, known: LogMark): boolean {
+function continuesLog(log: LogPosition, known: LogPosition): boolean {
   if (log.since !== known.since) return log.since > known.since;
   return log.generation === known.generation && log.entries >= known.entries;
 }
 
-export function isSameLife(one: NodeLife, other: NodeLife): boolean {
-  return one.incarnation === other.incarnation && one.life === other.life;
+export function isSameIncarnation(left: IncarnationId, right: IncarnationId): boolean {
+  return left.incarnation === right.incarnation && left.life === right.life;
 }
 
 /** Whether a string is a valid generation id: 1 to 32 lower-case letters and digits. */
@@ -86,13 +86,13 @@ export function isGeneration(text: string): boolean {
   return /^[a-z0-9]{1,32}$/.test(text);
 }
 
-/** Formats a `NodeLife` for messages: `incarnation 7 (id 1f3a09bc)`. */
-export function describeLife({ incarnation, life }: NodeLife): string {
+/** Formats a `IncarnationId` for messages: `incarnation 7 (id 1f3a09bc)`. */
+export function describeIncarnation({ incarnation, life }: IncarnationId): string {
   return `incarnation ${incarnation} (id ${life.toString(16).padStart(8, '0')})`;
 }
 
-/** Describes the known incarnation, for a message that explains why `claimed` was refused: `incarnation 7 (id 1f3a09bc), whose log …`. */
-export function describeKnownLife(known: NodeLife, claimed: NodeLife): string {
-  const isLog = claimed.incarnation > known.incarnation;
-  return describeLife(known) + (isLog ? ', whose log has entries that this disk lacks' : '');
+/** Describes the known incarnation, for a message that explains why `presented` was refused: `incarnation 7 (id 1f3a09bc), whose log …`. */
+export function describeKnownIncarnation(known: IncarnationId, presented: IncarnationId): string {
+  const isLogBehind = presented.incarnation > known.incarnation;
+  return describeIncarnation(known) + (isLogBehind ? ', whose log has entries that this disk lacks' : '');
 }

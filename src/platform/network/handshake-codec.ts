@@ -49,7 +49,7 @@ import { StoreError } from '../../core/errors.ts';
 import { isClusterId } from '../../core/ring/cluster-id.ts';
 import { firstLevel, latestLevel, levelFor } from '../../core/ring/cluster-level.ts';
 import { isPartitionerName, type PartitionerName } from '../../core/ring/partitioner.ts';
-import { isGeneration, type LoggedLife, type NodeLife } from '../../core/ring/incarnation.ts';
+import { isGeneration, type IncarnationWithLog, type IncarnationId } from '../../core/ring/incarnation.ts';
 import type { ClusterOffer } from '../../ports/transport.ts';
 
 export interface SpokenVersions {
@@ -122,7 +122,7 @@ export interface HandshakeRefusal {
   /** An operator-facing message that describes the mismatch and the remedy. */
   readonly message: string;
   /** The conflicting incarnation of the refused node, as known to the refusing node. Set with `ROLLED_BACK` and `ID_IN_USE`. */
-  readonly known?: NodeLife;
+  readonly known?: IncarnationId;
   /**
    * The version of the refusing node's cluster record. Set with `UNKNOWN_NODE` if the refused node belongs to the same cluster. For a node
    * of a removed region, it is the version that removed the region.
@@ -133,7 +133,7 @@ export interface HandshakeRefusal {
 }
 
 /** The message in which a node identifies itself. */
-export interface Hello extends LoggedLife {
+export interface Hello extends IncarnationWithLog {
   readonly id: NodeId;
   readonly clusterName: string;
   readonly clusterId?: string;
@@ -204,9 +204,9 @@ export function encodeRefusal(refusal: HandshakeRefusal, version = spokenVersion
   return joinBytes(encodeWords(kindRecordVersion, [recordVersion]), message);
 }
 
-function encodeOffer({ hasMet, clusterId, disk }: ClusterOffer): Uint8Array {
+function encodeOffer({ knowsPeer, clusterId, disk }: ClusterOffer): Uint8Array {
   const text = new TextEncoder().encode(clusterId + disk);
-  return encodeMessage(kindClusterOffer, joinBytes(Uint8Array.of(Number(hasMet)), text));
+  return encodeMessage(kindClusterOffer, joinBytes(Uint8Array.of(Number(knowsPeer)), text));
 }
 
 function encodeWords(kind: number, words: readonly number[]): Uint8Array {
@@ -338,7 +338,7 @@ function decodeOffer(body: Uint8Array): ClusterOffer {
   const [clusterId, disk] = [text.slice(0, clusterIdLength), text.slice(clusterIdLength)];
   if (!isClusterId(clusterId) || !isGeneration(disk))
     throw invalid('the cluster id or disk generation in a handshake refusal is invalid');
-  return { clusterId, disk, hasMet: body[0] === 1 };
+  return { clusterId, disk, knowsPeer: body[0] === 1 };
 }
 
 function decodeRefusal(body: Uint8Array): HandshakeRefusal {

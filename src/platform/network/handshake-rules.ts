@@ -12,8 +12,8 @@
 import type { NodeId } from '../../core/config.ts';
 import { isExpectedCluster } from '../../core/ring/cluster-id.ts';
 import type { StrangerTerms } from '../../core/ring/regions.ts';
-import { describeKnownLife, describeLife } from '../../core/ring/incarnation.ts';
-import type { ClusterAdmission, Introduction, LifeRefusal, PeerIdentity } from '../../ports/transport.ts';
+import { describeKnownIncarnation, describeIncarnation } from '../../core/ring/incarnation.ts';
+import type { ClusterAdmission, PeerInfo, IncarnationRefusal, PeerIdentity } from '../../ports/transport.ts';
 import { agreedSiblings } from './siblings-setting.ts';
 import type { Hello, HandshakeRefusal, RefusalCode, SpokenVersions } from './handshake-codec.ts';
 
@@ -22,7 +22,7 @@ export interface HandshakeContext {
   readonly speaks?: () => SpokenVersions;
   readonly own: Omit<Hello, 'clusterId'>;
   /** This node's cluster id. A node without one may adopt one during the handshake. */
-  readonly cluster?: Pick<ClusterAdmission, 'id' | 'hasMet'> | undefined;
+  readonly cluster?: Pick<ClusterAdmission, 'id' | 'knowsPeer'> | undefined;
   /**
    * Called before a hello is validated, provided that its sender has a cluster id, has the right cluster name, and passes `judgeChannel`.
    */
@@ -47,9 +47,9 @@ export interface HandshakeContext {
    */
   readonly judgeChannel: (id: NodeId) => HandshakeRefusal | undefined;
   /** Returns a refusal if this incarnation of the peer must not connect; see `Admission`. */
-  readonly judgeLife: (peer: Introduction) => LifeRefusal | undefined;
+  readonly judgeLife: (peer: PeerInfo) => IncarnationRefusal | undefined;
   /** Persists the peer's incarnation before the connection opens; see `Admission`. */
-  readonly remember: (peer: Introduction) => Promise<void> | undefined;
+  readonly remember: (peer: PeerInfo) => Promise<void> | undefined;
 }
 
 /** Whether `self` dials `peer`. The node with the smaller id dials, so that each pair has one connection. */
@@ -74,8 +74,8 @@ export function judgeHello(hello: Hello, context: HandshakeContext): HandshakeRe
   const refused = judgeClusterId(hello, context) ?? judgeNode(hello, context);
   if (refused === undefined || cluster?.id === undefined) return refused;
   // Attach this node's cluster id, because the peer acts only on refusals from its own cluster.
-  const hasMet = cluster.hasMet(introductionOf(hello));
-  return { ...refused, offer: { clusterId: cluster.id, disk: own.log.generation, hasMet } };
+  const knowsPeer = cluster.knowsPeer(introductionOf(hello));
+  return { ...refused, offer: { clusterId: cluster.id, disk: own.log.generation, knowsPeer } };
 }
 
 /** Refuses a node that belongs to the wrong cluster but uses the node id of a known peer (a member, or a node of another region). */
@@ -89,7 +89,7 @@ export function judgeClusterId(hello: Hello, context: HandshakeContext): Handsha
   const [claimed, ownId] = [hello.clusterId, context.cluster?.id];
   if (isExpectedCluster(claimed, { own: ownId, region })) {
     const isUnproven = isMember && founding === undefined && ownId === undefined;
-    if (!isUnproven || context.cluster?.hasMet(hello) !== false || context.doubts?.(hello.id) !== true)
+    if (!isUnproven || context.cluster?.knowsPeer(hello) !== false || context.doubts?.(hello.id) !== true)
       return undefined;
     return refusal(
       'NO_CLUSTER_ID',
@@ -192,18 +192,18 @@ export function identityOf({ id, incarnation, life }: Hello): PeerIdentity {
 }
 
 /** Like `introductionOf`, but adds the fingerprint of the peer's cluster if the cluster record does not list the peer. */
-export function introductionTo({ isMember }: Pick<HandshakeContext, 'isMember'>, hello: Hello): Introduction {
+export function introductionTo({ isMember }: Pick<HandshakeContext, 'isMember'>, hello: Hello): PeerInfo {
   const introduction = introductionOf(hello);
   return isMember(hello.id) ? introduction : { ...introduction, founding: hello.fingerprint };
 }
 
 /** Extracts the fields of a hello that determine whether this incarnation may connect. */
-export function introductionOf({ id, incarnation, life, log }: Hello): Introduction {
+export function introductionOf({ id, incarnation, life, log }: Hello): PeerInfo {
   return { id, incarnation, life, log };
 }
 
-function lifeRefusal(own: NodeId, hello: Hello, { code, known }: LifeRefusal): HandshakeRefusal {
-  const lives = `${hello.id} presents ${describeLife(hello)}, but ${own} has seen ${describeKnownLife(known, hello)}`;
+function lifeRefusal(own: NodeId, hello: Hello, { code, known }: IncarnationRefusal): HandshakeRefusal {
+  const lives = `${hello.id} presents ${describeIncarnation(hello)}, but ${own} has seen ${describeKnownIncarnation(known, hello)}`;
   const message =
     code === 'ROLLED_BACK'
       ? `${lives}: the data directory of ${hello.id} was lost or rolled back to an older copy`

@@ -483,7 +483,7 @@ test('cluster ids in hellos and refusals are read as they were written', () => {
     {
       clusterId: fc.stringMatching(/^[0-9a-f]{32}$/),
       disk: fc.stringMatching(/^[a-z0-9]{1,32}$/),
-      hasMet: fc.boolean(),
+      knowsPeer: fc.boolean(),
     },
     { noNullPrototype: true },
   );

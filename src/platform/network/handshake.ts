@@ -15,7 +15,7 @@
  */
 
 import { StoreError } from '../../core/errors.ts';
-import type { Introduction, PeerIdentity } from '../../ports/transport.ts';
+import type { PeerInfo, PeerIdentity } from '../../ports/transport.ts';
 import {
   encodeHello,
   encodePreface,
@@ -40,7 +40,7 @@ import {
 export type HandshakeOutcome =
   | {
       readonly kind: 'open';
-      readonly peer: Introduction;
+      readonly peer: PeerInfo;
       /** The negotiated protocol version. */
       readonly version: number;
       readonly rest: Uint8Array;

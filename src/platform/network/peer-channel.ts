@@ -5,7 +5,7 @@
 
 import { connect, type Socket } from 'node:net';
 import type { NodeId } from '../../core/config.ts';
-import type { PeerPlace } from '../../ports/transport.ts';
+import type { PeerEndpoint } from '../../ports/transport.ts';
 import { networkLimits } from '../network-limits.ts';
 import type { HandshakeRefusal } from './handshake-codec.ts';
 
@@ -14,12 +14,12 @@ export interface PeerAddress {
   /** A host name or IP address. IPv6 addresses have no brackets. */
   readonly host: string;
   readonly port: number;
-  /** The fingerprint of the peer's cluster, if the peer is in another region; see `PeerPlace`. */
+  /** The fingerprint of the peer's cluster, if the peer is in another region; see `PeerEndpoint`. */
   readonly founding?: number;
 }
 
 /** Splits `host:port`; an IPv6 host is in brackets. */
-export function peerAddressOf({ address, ...peer }: PeerPlace): PeerAddress {
+export function peerAddressOf({ address, ...peer }: PeerEndpoint): PeerAddress {
   const at = address.lastIndexOf(':');
   const host = address.slice(0, at).replace(/^\[(.*)\]$/, '$1');
   return { ...peer, host, port: Number(address.slice(at + 1)) };

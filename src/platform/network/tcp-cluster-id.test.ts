@@ -7,13 +7,13 @@ import { nodeId } from '../../../test/support/platform/transport-contract-raw-pe
 import { withTlsMembers } from '../../../test/support/platform/transport-contract-tls.ts';
 import { RecordingHandler } from '../../../test/support/ports/transport-contract.ts';
 import { levelFor } from '../../core/ring/cluster-level.ts';
-import type { PeersRecord } from '../../ports/transport.ts';
+import type { TransportConfig } from '../../ports/transport.ts';
 import { ClusterIdentity } from '../../replica/peers/identity/cluster-identity.ts';
 import { spokenAt } from './handshake-codec.ts';
 
 const [n1, n2] = [nodeId('n1'), nodeId('n2')];
 const [shop, staging] = ['a'.repeat(32), 'b'.repeat(32)];
-const record: PeersRecord = { version: 2, level: levelFor.clusterIds };
+const record: TransportConfig = { version: 2, level: levelFor.clusterIds };
 
 type Pair = readonly [TcpMember, TcpMember];
 
@@ -49,7 +49,7 @@ function misdirect(from: TcpMember, to: TcpMember): void {
 }
 
 function remember(member: TcpMember, peer: TcpMember, generation: string, incarnation = 1): void {
-  void member.admission.remember({ id: peer.id, incarnation, life: 1, log: { ...peer.log, generation } });
+  void member.admission.persist({ id: peer.id, incarnation, life: 1, log: { ...peer.log, generation } });
 }
 
 for (const [channel, withMembers] of [

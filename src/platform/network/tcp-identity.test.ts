@@ -4,7 +4,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { RecordingHandler } from '../../../test/support/ports/transport-contract.ts';
 import { refusingPort } from '../../../test/support/platform/refusing-port.ts';
-import type { PeerPlace } from '../../ports/transport.ts';
+import type { PeerEndpoint } from '../../ports/transport.ts';
 import { encodeHello, encodePreface, encodeWelcome, spokenVersions } from './handshake-codec.ts';
 import {
   helloOf,
@@ -257,7 +257,7 @@ test('a new member is dialled, and a removed member is disconnected', () =>
     await first.transport.start(handler);
     await Promise.all([second, third].map((member) => member.transport.start(new RecordingHandler())));
     await handler.untilCount('connected', 2);
-    const placeOf = ({ id, port }: TcpMember): PeerPlace => ({ id, address: `127.0.0.1:${port}` });
+    const placeOf = ({ id, port }: TcpMember): PeerEndpoint => ({ id, address: `127.0.0.1:${port}` });
     first.transport.setPeers([placeOf(second)], { version: 2, level: 1 });
     await handler.untilCount('disconnected', 1);
     assert.deepEqual([first.transport.isConnected(n2), first.transport.isConnected(third.id)], [true, false]);

@@ -10,7 +10,7 @@ import type { Socket } from 'node:net';
 import type { NodeId } from '../../core/config.ts';
 import { limits } from '../../core/limits.ts';
 import { networkLimits } from '../network-limits.ts';
-import { isSameLife, type NodeLife } from '../../core/ring/incarnation.ts';
+import { isSameIncarnation, type IncarnationId } from '../../core/ring/incarnation.ts';
 import { isExpectedCluster } from '../../core/ring/cluster-id.ts';
 import { firstLevel } from '../../core/ring/cluster-level.ts';
 import { knownRegions } from '../../core/ring/cluster-record.ts';
@@ -20,16 +20,16 @@ import type { CancelTimer, Clock } from '../../ports/clock.ts';
 import type { LogLevel, Observer } from '../../ports/observer.ts';
 import type { Random } from '../../ports/random.ts';
 import type {
-  Admission,
+  PeerAdmission,
   ClusterOffer,
-  Introduction,
+  PeerInfo,
   PeerIdentity,
-  PeerPlace,
-  PeersRecord,
+  PeerEndpoint,
+  TransportConfig,
   Transport,
   TransportHandler,
 } from '../../ports/transport.ts';
-import { LifeAdmission } from '../../replica/peers/identity/incarnation-check.ts';
+import { IncarnationCheck } from '../../replica/peers/identity/incarnation-check.ts';
 import { AddressAnswers } from './address-answers.ts';
 import { LogThrottle } from './log-throttle.ts';
 import {
@@ -57,9 +57,9 @@ import { tlsFirstByte } from '../tls/tls-acceptor.ts';
 import type { PortProtocol } from './port-sharing.ts';
 
 export interface TcpTransportOptions {
-  readonly self: Introduction;
+  readonly self: PeerInfo;
   /** Decides which incarnations of peers may connect. The default remembers only the incarnations seen since this transport started. */
-  readonly admission?: Admission;
+  readonly admission?: PeerAdmission;
   readonly clusterName: string;
   /**
    * The epoch and fingerprint of the cluster's initial placement table, as unsigned 32-bit integers. They must be the same on all nodes.
@@ -76,7 +76,7 @@ export interface TcpTransportOptions {
   readonly speaks?: (level: number) => SpokenVersions;
   /** The other nodes. `record` is the cluster record (the cluster's agreed configuration) that lists them. */
   readonly peers: readonly PeerAddress[];
-  readonly record: PeersRecord;
+  readonly record: TransportConfig;
   /** Encrypts connections and checks the certificates of peers; undefined for plain connections. */
   readonly tls?: PeerTls;
   /** Maximum frame length: the largest value plus `limits.frameOverheadBytes`. */
@@ -107,11 +107,11 @@ export class TcpTransport implements Transport {
   readonly #own: Hello;
   /** The other nodes, by id. */
   #peers: ReadonlyMap<NodeId, PeerAddress>;
-  #record: PeersRecord;
+  #record: TransportConfig;
   /** A dialler for each peer that this node dials. */
   readonly #dialers = new Map<NodeId, PeerDialer>();
   readonly #connections = new Map<NodeId, PeerConnection>();
-  readonly #admission: Admission;
+  readonly #admission: PeerAdmission;
   /** Handshakes in progress, oldest first, except those run by `#dialers`. */
   readonly #accepted = new Set<SocketHandshake>();
   #cancelKnocking: CancelTimer = () => undefined;
@@ -127,7 +127,7 @@ export class TcpTransport implements Transport {
   constructor(options: TcpTransportOptions) {
     const { self, clusterName, epoch, fingerprint, siblings = '', partitioner = 'murmur3', peers } = options;
     this.#options = options;
-    this.#admission = options.admission ?? new LifeAdmission();
+    this.#admission = options.admission ?? new IncarnationCheck();
     this.#own = {
       ...self,
       clusterName,
@@ -171,7 +171,7 @@ export class TcpTransport implements Transport {
     return Promise.resolve();
   }
 
-  setPeers(peers: readonly PeerPlace[], record: PeersRecord): void {
+  setPeers(peers: readonly PeerEndpoint[], record: TransportConfig): void {
     const before = this.#peers;
     this.#record = record;
     this.#peers = new Map(peers.map((peer) => [peer.id, peerAddressOf(peer)]));
@@ -383,7 +383,7 @@ export class TcpTransport implements Transport {
       speaks: () => this.#speaks,
       cluster: this.#admission.cluster,
       onClusterId: ({ id, clusterId, log }) => {
-        const offer = { clusterId, disk: log.generation, hasMet: false };
+        const offer = { clusterId, disk: log.generation, knowsPeer: false };
         if (dialled === undefined) this.#consider(id, offer, 'inbound');
       },
       doubts: (id) => dialled === undefined && this.#answers.doubts(id),
@@ -392,8 +392,8 @@ export class TcpTransport implements Transport {
       otherCluster: (id) => this.#peers.get(id)?.founding,
       recordVersion: () => this.#record.version,
       strangerTerms: (founding) => strangerTerms(knownRegions(this.#record), founding),
-      judgeLife: (peer) => this.#admission.judge(peer, (known) => this.#isPresent(peer.id, known)),
-      remember: (peer) => this.#admission.remember(peer),
+      judgeLife: (peer) => this.#admission.check(peer, (known) => this.#isPresent(peer.id, known)),
+      remember: (peer) => this.#admission.persist(peer),
     };
   }
 
@@ -410,7 +410,7 @@ export class TcpTransport implements Transport {
   #consider(id: NodeId, offer: ClusterOffer | undefined, direction: 'inbound' | 'outbound'): void {
     const peer = this.#peers.get(id);
     if (offer === undefined || peer === undefined || peer.founding !== undefined) return;
-    if (this.#admission.cluster?.consider(id, offer, direction) !== true) return;
+    if (this.#admission.cluster?.offerClusterId(id, offer, direction) !== true) return;
     for (const connected of this.#connections.keys())
       this.disconnect(connected, 'this node has adopted a cluster id');
   }
@@ -460,7 +460,7 @@ export class TcpTransport implements Transport {
     socket: Socket,
   ): PeerConnection | undefined {
     // Check again: another incarnation of the peer may have connected during this handshake, or the compatibility level may have risen.
-    if (this.#admission.judge(introduction, () => false) !== undefined || version < this.#speaks.oldest) {
+    if (this.#admission.check(introduction, () => false) !== undefined || version < this.#speaks.oldest) {
       socket.destroy();
       return undefined;
     }
@@ -497,15 +497,16 @@ export class TcpTransport implements Transport {
     const region = this.#record.regions?.others.find((other) => other.founding === founding);
     // Acting on a refusal can shut this node down, so refusals from another cluster are only logged.
     if (!isExpectedCluster(offer?.clusterId, { own: this.#admission.cluster?.id, region })) return;
-    if (code === 'UNKNOWN_NODE' && recordVersion !== undefined) this.#handler?.onUnknown(by, recordVersion);
+    if (code === 'UNKNOWN_NODE' && recordVersion !== undefined)
+      this.#handler?.onRefusedAsUnknown(by, recordVersion);
     if (known === undefined) return;
     if (code === 'ROLLED_BACK' || code === 'ID_IN_USE') this.#admission.refusedBy(by, { code, known });
   }
 
   /** Whether this incarnation of a peer is connected and was heard from recently. A dead process may leave its connection open. */
-  #isPresent(id: NodeId, life: NodeLife): boolean {
+  #isPresent(id: NodeId, life: IncarnationId): boolean {
     const connection = this.#connections.get(id);
-    if (connection === undefined || !isSameLife(connection.peer, life)) return false;
+    if (connection === undefined || !isSameIncarnation(connection.peer, life)) return false;
     const silentMs = this.#options.clock.monotonicNow() - connection.lastHeardMs;
     return Math.min(silentMs, this.#unansweredMs(connection.peer)) < limits.peerPresentMs;
   }

@@ -6,7 +6,7 @@ import type { Clock } from '../../ports/clock.ts';
 import type { Observer } from '../../ports/observer.ts';
 import type { StoreCaches } from '../../storage/caches/store-caches.ts';
 import type { NodeApi } from '../node-api.ts';
-import type { ClosingOrder } from '../node-process.ts';
+import type { CloserStack } from '../node-process.ts';
 import { CacheTrimmer } from './cache-trimmer.ts';
 import { ConfirmedCaches, lossBy } from './confirmed-caches.ts';
 import { UsedKeys } from './used-keys.ts';
@@ -20,7 +20,7 @@ export async function serveCaches(
     readonly clock: Clock;
     readonly observer: Observer;
   },
-  opened: ClosingOrder,
+  opened: CloserStack,
 ): Promise<CacheTrimmer> {
   const { node, caches, config } = parts;
   const { keyNews } = node.messages;

@@ -21,7 +21,7 @@ export function createMembership(
   options: NodeOptions,
   { config, lasting, liveness, tenure, serve, scan }: MembershipParts,
 ): { readonly membership: Membership; readonly requests: MembersRequests } {
-  const { identity, random, program, store } = options;
+  const { identity, random, softwareVersion, store } = options;
   const { clock, nodeClock, observer, health, regions } = lasting;
   const { isUp, conditionOf, spokenBy } = liveness;
   const states = { isUp, conditionOf, spokenBy };
@@ -35,7 +35,7 @@ export function createMembership(
     clock,
     random,
     observer,
-    program,
+    program: softwareVersion,
     voter: {
       id: config.id,
       incarnation: identity.incarnation,
@@ -51,7 +51,7 @@ export function createMembership(
     ...states,
     config,
     membership,
-    program,
+    program: softwareVersion,
     silentMs: (node) => health.silentMs(node, clock.monotonicNow()),
     stampedMs: () => nodeClock.last.wallMs,
     regions: { peers: regions, scan: (from) => scan({ from, limit: 1 }) },

@@ -76,8 +76,8 @@ export class PeerLiveness {
 
   /** The highest compatibility level that both `node` and this node support. */
   readonly spokenBy = (node: NodeId): number | undefined => {
-    const { speaks = latestLevel, transport } = this.#options;
-    return node === this.#id ? speaks : transport.levelWith(node);
+    const { maxLevel = latestLevel, transport } = this.#options;
+    return node === this.#id ? maxLevel : transport.levelWith(node);
   };
 
   /** Whether a member takes the cluster for new; undefined while it is down. */
@@ -119,7 +119,7 @@ export class PeerLiveness {
         regions.has(peer)
           ? regions.unansweredMs(peer.id)
           : this.health.unansweredMs(peer.id, clock.monotonicNow()),
-      onUnknown: (by, recordVersion) => {
+      onRefusedAsUnknown: (by, recordVersion) => {
         if (!regions.unknownTo(by, recordVersion)) membership().unknownTo(by, recordVersion);
       },
     });

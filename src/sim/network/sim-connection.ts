@@ -11,7 +11,7 @@ import type { NodeId } from '../../core/config.ts';
 import { limits } from '../../core/limits.ts';
 import type { ClusterRecord } from '../../core/ring/cluster-record.ts';
 import type { StrangerTerms } from '../../core/ring/regions.ts';
-import type { ClusterOffer, Introduction, LifeRefusal, PeersRecord } from '../../ports/transport.ts';
+import type { ClusterOffer, PeerInfo, IncarnationRefusal, TransportConfig } from '../../ports/transport.ts';
 import type { ProcessScope } from '../kernel/process-scope.ts';
 import type { Scheduler } from '../kernel/scheduler.ts';
 import type { SimRandom } from '../kernel/sim-random.ts';
@@ -38,9 +38,9 @@ export interface ConnectionNetwork {
 /** The incarnation of a node at one end of a connection. */
 export interface ConnectedLife {
   readonly id: NodeId;
-  readonly self: Introduction;
+  readonly self: PeerInfo;
   readonly speaks: number;
-  readonly record: PeersRecord & Partial<Pick<ClusterRecord, 'founding'>>;
+  readonly record: TransportConfig & Partial<Pick<ClusterRecord, 'founding'>>;
   readonly scope: Pick<ProcessScope, 'enter'>;
   readonly isListening: boolean;
   isMember(id: NodeId): boolean;
@@ -49,9 +49,9 @@ export interface ConnectedLife {
   offerTo(peer: ConnectedLife): ClusterOffer | undefined;
   consider(peer: ConnectedLife, offer: ClusterOffer | undefined, direction: 'inbound' | 'outbound'): void;
   isOfCluster(peer: ConnectedLife): boolean;
-  judge(peer: Introduction): LifeRefusal | undefined;
-  remember(peer: Introduction): Promise<void> | undefined;
-  refusedBy(peer: NodeId, refusal: LifeRefusal): void;
+  judge(peer: PeerInfo): IncarnationRefusal | undefined;
+  remember(peer: PeerInfo): Promise<void> | undefined;
+  refusedBy(peer: NodeId, refusal: IncarnationRefusal): void;
   unknownTo(peer: NodeId, recordVersion: number): void;
   accept(connection: SimConnection, end: ConnectionEnd, from: ConnectedLife): boolean;
   dialFailed(peer: NodeId): void;

@@ -39,7 +39,7 @@ class Listener implements TransportHandler {
     this.heard.push(`disconnected ${peer.id}.${peer.incarnation}: ${reason}`);
   }
 
-  onUnknown(by: NodeId, recordVersion: number): void {
+  onRefusedAsUnknown(by: NodeId, recordVersion: number): void {
     this.heard.push(`unknown to ${by}, by version ${recordVersion}`);
   }
 }

@@ -8,7 +8,7 @@
  */
 
 import type { NodeId } from '../../core/config.ts';
-import type { Admission, Introduction } from '../../ports/transport.ts';
+import type { PeerAdmission, PeerInfo } from '../../ports/transport.ts';
 import type { Narrator } from '../narrator.ts';
 import type { Scheduler } from '../kernel/scheduler.ts';
 import { healthyLink, type Blocked, type LinkConditions } from './link-conditions.ts';
@@ -62,9 +62,9 @@ export class SimNetwork implements ConnectionNetwork, TransportNetwork {
 
   /** Creates the transport for a new incarnation of a node, that is, for one run of its process. */
   attach(options: {
-    readonly self: Introduction;
+    readonly self: PeerInfo;
     readonly scope: ProcessScope;
-    readonly admission?: Admission;
+    readonly admission?: PeerAdmission;
     /** The nodes to connect to; by default all other members. */
     readonly peers?: readonly NodeId[];
     /** The version of the cluster record (membership and settings) that lists the peers; by default the initial version. */

@@ -9,19 +9,19 @@ import { isExpectedCluster } from '../../core/ring/cluster-id.ts';
 import { firstLevel, latestLevel } from '../../core/ring/cluster-level.ts';
 import { foundingVersion, knownRegions, type ClusterRecord } from '../../core/ring/cluster-record.ts';
 import { strangerTerms, type StrangerTerms } from '../../core/ring/regions.ts';
-import { isSameLife } from '../../core/ring/incarnation.ts';
+import { isSameIncarnation } from '../../core/ring/incarnation.ts';
 import type {
-  Admission,
+  PeerAdmission,
   ClusterOffer,
-  Introduction,
-  LifeRefusal,
+  PeerInfo,
+  IncarnationRefusal,
   PeerIdentity,
-  PeerPlace,
-  PeersRecord,
+  PeerEndpoint,
+  TransportConfig,
   Transport,
   TransportHandler,
 } from '../../ports/transport.ts';
-import { LifeAdmission } from '../../replica/peers/identity/incarnation-check.ts';
+import { IncarnationCheck } from '../../replica/peers/identity/incarnation-check.ts';
 import type { ProcessScope } from '../kernel/process-scope.ts';
 import { canReadEarlier } from './earlier-release.ts';
 import type { ConnectedLife, ConnectionEnd, SimConnection } from './sim-connection.ts';
@@ -53,13 +53,13 @@ interface OpenPeer {
 const redialMicros = { min: 20_000, max: 1_000_000 };
 
 export class SimTransport implements Transport, ConnectedLife {
-  readonly self: Introduction;
+  readonly self: PeerInfo;
   readonly scope: ProcessScope;
   readonly #network: TransportNetwork;
-  readonly #admission: Admission;
+  readonly #admission: PeerAdmission;
   #peerIds: readonly NodeId[];
   /** The version of the cluster record (membership and settings) that lists the current peers. */
-  record: PeersRecord & Partial<Pick<ClusterRecord, 'founding'>>;
+  record: TransportConfig & Partial<Pick<ClusterRecord, 'founding'>>;
   /** The highest compatibility level (protocol and format version) that this node supports. */
   readonly speaks: number;
   readonly #open = new Map<NodeId, OpenPeer>();
@@ -68,10 +68,10 @@ export class SimTransport implements Transport, ConnectedLife {
   #handler: TransportHandler | undefined;
 
   constructor(options: {
-    readonly self: Introduction;
+    readonly self: PeerInfo;
     readonly scope: ProcessScope;
     /** Decides which incarnations of peers may connect. The default knows only the incarnations seen since this transport started. */
-    readonly admission?: Admission;
+    readonly admission?: PeerAdmission;
     readonly network: TransportNetwork;
     readonly peers: readonly NodeId[];
     readonly record?: SimTransport['record'];
@@ -79,7 +79,7 @@ export class SimTransport implements Transport, ConnectedLife {
   }) {
     this.self = options.self;
     this.scope = options.scope;
-    this.#admission = options.admission ?? new LifeAdmission();
+    this.#admission = options.admission ?? new IncarnationCheck();
     this.#network = options.network;
     this.#peerIds = options.peers;
     this.record = options.record ?? { version: foundingVersion, level: firstLevel };
@@ -105,7 +105,7 @@ export class SimTransport implements Transport, ConnectedLife {
     return Promise.resolve();
   }
 
-  setPeers(peers: readonly PeerPlace[], record: PeersRecord): void {
+  setPeers(peers: readonly PeerEndpoint[], record: TransportConfig): void {
     const known = this.#peerIds;
     this.record = record;
     this.#peerIds = peers.map(({ id }) => id);
@@ -165,7 +165,7 @@ export class SimTransport implements Transport, ConnectedLife {
   offerTo(peer: ConnectedLife): ClusterOffer | undefined {
     const { cluster } = this.#admission;
     if (cluster?.id === undefined) return undefined;
-    return { clusterId: cluster.id, disk: this.self.log.generation, hasMet: cluster.hasMet(peer.self) };
+    return { clusterId: cluster.id, disk: this.self.log.generation, knowsPeer: cluster.knowsPeer(peer.self) };
   }
 
   /** If this node has no cluster id yet, considers adopting the id that another member has announced. */
@@ -173,7 +173,7 @@ export class SimTransport implements Transport, ConnectedLife {
     const { cluster } = this.#admission;
     if (offer === undefined || cluster === undefined || cluster.id !== undefined) return;
     if (!this.isListening || !this.isMember(peer.id) || this.#regionOf(peer) !== undefined) return;
-    if (!cluster.consider(peer.id, offer, direction)) return;
+    if (!cluster.offerClusterId(peer.id, offer, direction)) return;
     for (const { connection, end } of [...this.#open.values()]) {
       connection.close(end, 'adopted a cluster id');
       connection.closeFrom(end, 'adopted a cluster id');
@@ -195,10 +195,10 @@ export class SimTransport implements Transport, ConnectedLife {
   }
 
   /** The reason to refuse a peer's incarnation; undefined if it is accepted. */
-  judge(peer: Introduction): LifeRefusal | undefined {
-    return this.#admission.judge(peer, (known) => {
+  judge(peer: PeerInfo): IncarnationRefusal | undefined {
+    return this.#admission.check(peer, (known) => {
       const open = this.#open.get(peer.id);
-      if (open === undefined || !isSameLife(open.identity, known)) return false;
+      if (open === undefined || !isSameIncarnation(open.identity, known)) return false;
       const silentMs = (this.#network.scheduler.nowMicros - open.lastHeardMicros) / 1_000;
       return (
         Math.min(silentMs, this.#handler?.unansweredMs?.(open.identity) ?? Infinity) < limits.peerPresentMs
@@ -207,12 +207,12 @@ export class SimTransport implements Transport, ConnectedLife {
   }
 
   /** Stores a peer's incarnation. Returns a promise if the handshake must wait for a disk write, and otherwise undefined. */
-  remember(peer: Introduction): Promise<void> | undefined {
-    return this.#admission.remember(peer);
+  remember(peer: PeerInfo): Promise<void> | undefined {
+    return this.#admission.persist(peer);
   }
 
   /** Called when a peer has refused this incarnation. */
-  refusedBy(peer: NodeId, refusal: LifeRefusal): void {
+  refusedBy(peer: NodeId, refusal: IncarnationRefusal): void {
     this.scope.enter(() => {
       if (this.isListening) this.#admission.refusedBy(peer, refusal);
     });
@@ -228,7 +228,7 @@ export class SimTransport implements Transport, ConnectedLife {
   /** Called when a peer has refused the connection because this node is not in the peer's member list. */
   unknownTo(peer: NodeId, recordVersion: number): void {
     this.scope.enter(() => {
-      if (this.isListening) this.#handler?.onUnknown(peer, recordVersion);
+      if (this.isListening) this.#handler?.onRefusedAsUnknown(peer, recordVersion);
     });
   }
 
@@ -239,7 +239,7 @@ export class SimTransport implements Transport, ConnectedLife {
   accept(connection: SimConnection, end: ConnectionEnd, from: ConnectedLife): boolean {
     this.#dialling.delete(from.id);
     if (!this.isListening || this.scope.isPaused) return false;
-    if (this.#admission.judge(from.self, () => false) !== undefined || !this.canSpeakWith(from)) return false;
+    if (this.#admission.check(from.self, () => false) !== undefined || !this.canSpeakWith(from)) return false;
     const held = this.#open.get(from.id);
     if (held !== undefined) {
       // A peer redials only after abandoning the old connection, so that connection is dead even if this end has not noticed.

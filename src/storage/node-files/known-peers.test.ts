@@ -4,7 +4,7 @@ import type { NodeId } from '../../core/config.ts';
 import { crc32 } from '../../core/bytes/crc32.ts';
 import { limits } from '../../core/limits.ts';
 import { storageLimits } from '../storage-limits.ts';
-import { judgeLife } from '../../core/ring/incarnation.ts';
+import { checkIncarnation } from '../../core/ring/incarnation.ts';
 import { silentObserver, type Observer } from '../../ports/observer.ts';
 import { endsBeforeCut } from '../../../test/support/storage/power-cut.ts';
 import { SimDisk } from '../../sim/disk/sim-disk.ts';
@@ -100,7 +100,7 @@ describe('known peers', () => {
     const savedEntries: (number | undefined)[] = [];
     for (let beat = 0; beat < 31; beat++) {
       const nowMs = 1_000 + beat * 500;
-      peers.logReached({ id: n2, ...life }, log.entries + Math.min(beat, 25), nowMs);
+      peers.recordLogLength({ id: n2, ...life }, log.entries + Math.min(beat, 25), nowMs);
       assert.equal(peers.known(n2)?.log.entries, log.entries + Math.min(beat, 25));
       await settled();
       if (nowMs % 5_000 < 500) savedEntries.push((await open(disk)).known(n2)?.log.entries);
@@ -115,13 +115,13 @@ describe('known peers', () => {
 
   test('a shorter log length, or a length from another incarnation, changes nothing', async () => {
     const { disk, peers } = await openNew();
-    peers.logReached({ id: n2, incarnation: 7, life: 1 }, 5, 0);
+    peers.recordLogLength({ id: n2, incarnation: 7, life: 1 }, 5, 0);
     assert.equal(peers.known(n2), undefined);
     await peers.remember(n2, { incarnation: 7, life: 1, log });
     const operations = disk.operations;
-    peers.logReached({ id: n2, incarnation: 7, life: 1 }, 99, 10_000);
-    peers.logReached({ id: n2, incarnation: 6, life: 1 }, 1_000, 20_000);
-    peers.logReached({ id: n2, incarnation: 7, life: 2 }, 1_000, 30_000);
+    peers.recordLogLength({ id: n2, incarnation: 7, life: 1 }, 99, 10_000);
+    peers.recordLogLength({ id: n2, incarnation: 6, life: 1 }, 1_000, 20_000);
+    peers.recordLogLength({ id: n2, incarnation: 7, life: 2 }, 1_000, 30_000);
     await settled();
     assert.equal(peers.known(n2)?.log.entries, 100);
     assert.equal(disk.operations, operations, 'and nothing is saved');
@@ -131,8 +131,8 @@ describe('known peers', () => {
     const { disk, peers } = await openNew();
     const life = { incarnation: 7, life: 1 };
     await peers.remember(n2, { ...life, log });
-    peers.logReached({ id: n2, ...life }, 101, 10_000);
-    peers.logReached({ id: n2, ...life }, 102, 10_001);
+    peers.recordLogLength({ id: n2, ...life }, 101, 10_000);
+    peers.recordLogLength({ id: n2, ...life }, 102, 10_001);
     await peers.close();
     assert.equal((await open(disk)).known(n2)?.log.entries, 102);
     const operations = disk.operations;
@@ -181,7 +181,7 @@ describe('known peers', () => {
     for (const [round, entries] of [200, 300].entries()) {
       const end = disk.failNext({ operation: 'write', code: 'DISK_FULL', times: Infinity });
       for (let beat = 0; beat < 3; beat++) {
-        peers.logReached(
+        peers.recordLogLength(
           { id: n2, ...life },
           entries + beat,
           (10 * round + beat) * storageLimits.knownPeersSaveMs,
@@ -189,7 +189,11 @@ describe('known peers', () => {
         await settled();
       }
       end();
-      peers.logReached({ id: n2, ...life }, entries + 3, (10 * round + 3) * storageLimits.knownPeersSaveMs);
+      peers.recordLogLength(
+        { id: n2, ...life },
+        entries + 3,
+        (10 * round + 3) * storageLimits.knownPeersSaveMs,
+      );
       await settled();
     }
     assert.deepEqual(events, ['known-peers.unsaved', 'known-peers.unsaved']);
@@ -203,9 +207,9 @@ describe('known peers', () => {
     disk.crash({ unsynced: 'lose' });
     const known = (await open(disk)).known(n3);
     const next = { incarnation: 8, life: 2, log: { ...log, entries: log.entries + 1_000 } };
-    assert.equal(judgeLife(next, known, false), 'rolled-back');
+    assert.equal(checkIncarnation(next, known, false), 'rolled-back');
     const asNewActor = { ...next, log: { generation: 'another', since: 8, entries: 3 } };
-    assert.equal(judgeLife(asNewActor, known, false), 'welcome');
+    assert.equal(checkIncarnation(asNewActor, known, false), 'welcome');
   });
 
   test('however many members come and go, the file stays short and can be read again', async () => {

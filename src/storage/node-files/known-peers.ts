@@ -33,7 +33,7 @@ import { isNodeId, type NodeId } from '../../core/config.ts';
 import { errorMessageOf } from '../../core/errors.ts';
 import { limits } from '../../core/limits.ts';
 import { storageLimits } from '../storage-limits.ts';
-import { isSameLife, logEntriesMax, type LoggedLife } from '../../core/ring/incarnation.ts';
+import { isSameIncarnation, logEntriesMax, type IncarnationWithLog } from '../../core/ring/incarnation.ts';
 import type { Disk } from '../../ports/disk.ts';
 import type { Observer } from '../../ports/observer.ts';
 import type { PeerIdentity } from '../../ports/transport.ts';
@@ -60,9 +60,9 @@ type PeerRow = readonly [
 export class KnownPeers {
   readonly #disk: Disk;
   readonly #observer: Observer;
-  readonly #newest: Map<NodeId, LoggedLife>;
+  readonly #newest: Map<NodeId, IncarnationWithLog>;
   /** The incarnations that are currently saved in the file. */
-  #durable: ReadonlyMap<NodeId, LoggedLife>;
+  #durable: ReadonlyMap<NodeId, IncarnationWithLog>;
   #saving: Promise<void> = Promise.resolve();
   /** A queued save that has not started yet. It will include every incarnation that is recorded before it starts. */
   #nextSave: Promise<void> | undefined;
@@ -70,7 +70,7 @@ export class KnownPeers {
   #logsSavedMs = Number.NEGATIVE_INFINITY;
   #isUnsaved = false;
 
-  private constructor(disk: Disk, observer: Observer, lives: ReadonlyMap<NodeId, LoggedLife>) {
+  private constructor(disk: Disk, observer: Observer, lives: ReadonlyMap<NodeId, IncarnationWithLog>) {
     this.#disk = disk;
     this.#observer = observer;
     this.#newest = new Map(lives);
@@ -86,7 +86,7 @@ export class KnownPeers {
     readonly onGone?: (peers: readonly NodeId[]) => void;
   }): Promise<KnownPeers> {
     const { disk, members, observer, onGone } = options;
-    const lives = new Map<NodeId, LoggedLife>();
+    const lives = new Map<NodeId, IncarnationWithLog>();
     for (const [id, incarnation, life, generation, since, entries] of await load(disk, observer)) {
       if (isNodeId(id)) lives.set(id, { incarnation, life, log: { generation, since, entries } });
     }
@@ -111,12 +111,12 @@ export class KnownPeers {
   }
 
   /** Former members that are not yet marked as removed. */
-  #unmarked(members: readonly NodeId[]): [NodeId, LoggedLife][] {
+  #unmarked(members: readonly NodeId[]): [NodeId, IncarnationWithLog][] {
     return [...this.#newest].filter(([id, { log }]) => !members.includes(id) && log.entries < logEntriesMax);
   }
 
   /** The latest known incarnation of a peer, saved or about to be saved. */
-  known(peer: NodeId): LoggedLife | undefined {
+  known(peer: NodeId): IncarnationWithLog | undefined {
     return this.#newest.get(peer);
   }
 
@@ -124,13 +124,13 @@ export class KnownPeers {
    * Records the incarnation of a peer, unless a later incarnation is known. Returns undefined if it is already saved. Otherwise returns a
    * `Promise` that resolves once the save has succeeded or its failure has been logged.
    */
-  remember(peer: NodeId, life: LoggedLife): Promise<void> | undefined {
+  remember(peer: NodeId, life: IncarnationWithLog): Promise<void> | undefined {
     const newest = this.#newest.get(peer);
     if (newest === undefined || life.incarnation > newest.incarnation) {
       this.#newest.set(peer, { incarnation: life.incarnation, life: life.life, log: life.log });
     }
     const durable = this.#durable.get(peer);
-    if (durable !== undefined && isSameLife(durable, this.#newest.get(peer) ?? life)) return undefined;
+    if (durable !== undefined && isSameIncarnation(durable, this.#newest.get(peer) ?? life)) return undefined;
     return this.#saveSoon();
   }
 
@@ -138,9 +138,9 @@ export class KnownPeers {
    * Records the length of a peer's log. Ignores a length that is shorter than the known one, or that comes from another incarnation of the
    * peer.
    */
-  logReached(peer: PeerIdentity, entries: number, nowMs: number): void {
+  recordLogLength(peer: PeerIdentity, entries: number, nowMs: number): void {
     const newest = this.#newest.get(peer.id);
-    if (newest === undefined || !isSameLife(newest, peer)) return;
+    if (newest === undefined || !isSameIncarnation(newest, peer)) return;
     const log = entries > newest.log.entries ? { ...newest.log, entries } : newest.log;
     if (log !== newest.log) this.#newest.set(peer.id, { ...newest, log });
     const isDue = nowMs - this.#logsSavedMs >= storageLimits.knownPeersSaveMs;
@@ -151,7 +151,7 @@ export class KnownPeers {
 
   /** Saves the log lengths that are not on disk yet. Never rejects; a failure is logged. */
   async close(): Promise<void> {
-    const isSaved = (peer: NodeId, { log }: LoggedLife): boolean =>
+    const isSaved = (peer: NodeId, { log }: IncarnationWithLog): boolean =>
       this.#durable.get(peer)?.log.entries === log.entries;
     await this.#saving;
     if (![...this.#newest].every(([peer, life]) => isSaved(peer, life))) await this.#saveSoon();
@@ -199,7 +199,7 @@ async function load(disk: Disk, observer: Observer): Promise<readonly PeerRow[]>
   return [];
 }
 
-function contentOf(lives: ReadonlyMap<NodeId, LoggedLife>): string {
+function contentOf(lives: ReadonlyMap<NodeId, IncarnationWithLog>): string {
   const rows = Array.from(lives, ([id, { incarnation, life, log }]): PeerRow => {
     return [id, incarnation, life, log.generation, log.since, log.entries];
   });

@@ -1,41 +1,50 @@
-/** The `Admission` used by the `Transport` contract tests. It records its calls, and a test can delay `remember`. */
+/** The `PeerAdmission` used by the `Transport` contract tests. It records its calls, and a test can delay `persist`. */
 
 import type { NodeId } from '../../../src/core/config.ts';
-import { isSameLife, judgeLife, type LoggedLife } from '../../../src/core/ring/incarnation.ts';
-import type { Admission, ClusterAdmission, Introduction, LifeRefusal } from '../../../src/ports/transport.ts';
+import {
+  isSameIncarnation,
+  checkIncarnation,
+  type IncarnationWithLog,
+} from '../../../src/core/ring/incarnation.ts';
+import type {
+  PeerAdmission,
+  ClusterAdmission,
+  PeerInfo,
+  IncarnationRefusal,
+} from '../../../src/ports/transport.ts';
 
-export class RecordingAdmission implements Admission {
+export class RecordingAdmission implements PeerAdmission {
   cluster: ClusterAdmission | undefined;
   /** The distinct refusals of this node's incarnation by peers, such as `n2 knows 7.1: ROLLED_BACK`. */
   readonly refusals: string[] = [];
   /** Called on every refusal, including duplicates. */
   onRefused: () => void = () => {};
-  /** Simulates persisting a peer's incarnation: `remember` returns this hook's promise. If unset, `remember` completes immediately. */
+  /** Simulates persisting a peer's incarnation: `persist` returns this hook's promise. If unset, `persist` completes immediately. */
   keep: ((peer: NodeId) => Promise<void>) | undefined;
-  readonly #lives = new Map<NodeId, LoggedLife>();
+  readonly #lives = new Map<NodeId, IncarnationWithLog>();
 
-  known(peer: NodeId): LoggedLife | undefined {
+  known(peer: NodeId): IncarnationWithLog | undefined {
     return this.#lives.get(peer);
   }
 
-  judge(peer: Introduction, isPresent: (known: LoggedLife) => boolean): LifeRefusal | undefined {
+  check(peer: PeerInfo, isPresent: (known: IncarnationWithLog) => boolean): IncarnationRefusal | undefined {
     const known = this.#lives.get(peer.id);
     if (known === undefined) return undefined;
-    const verdict = judgeLife(peer, known, isPresent(known));
+    const verdict = checkIncarnation(peer, known, isPresent(known));
     if (verdict === 'welcome') return undefined;
     return { code: verdict === 'rolled-back' ? 'ROLLED_BACK' : 'ID_IN_USE', known };
   }
 
-  remember({ id, incarnation, life, log }: Introduction): Promise<void> | undefined {
+  persist({ id, incarnation, life, log }: PeerInfo): Promise<void> | undefined {
     const known = this.#lives.get(id);
-    if (known !== undefined && isSameLife(known, { incarnation, life })) return undefined;
+    if (known !== undefined && isSameIncarnation(known, { incarnation, life })) return undefined;
     this.#lives.set(id, { incarnation, life, log });
     return this.keep?.(id);
   }
 
   welcomedBy(): void {}
 
-  refusedBy(peer: NodeId, { code, known }: LifeRefusal): void {
+  refusedBy(peer: NodeId, { code, known }: IncarnationRefusal): void {
     const refusal = `${peer} knows ${known.incarnation}.${known.life}: ${code}`;
     if (!this.refusals.includes(refusal)) this.refusals.push(refusal);
     this.onRefused();

@@ -10,18 +10,18 @@ import { limits } from '../../../src/core/limits.ts';
 import { networkLimits } from '../../../src/platform/network-limits.ts';
 import { equalBytes } from '../../../src/core/bytes/bytes.ts';
 import type { NodeId } from '../../../src/core/config.ts';
-import type { LogMark, NodeLife } from '../../../src/core/ring/incarnation.ts';
+import type { LogPosition, IncarnationId } from '../../../src/core/ring/incarnation.ts';
 import type { RecordingAdmission } from './transport-contract-admission.ts';
 import type { PeerIdentity, Transport, TransportHandler } from '../../../src/ports/transport.ts';
 
 /** The next incarnation of a member. */
-export interface RestartedLife extends NodeLife {
+export interface RestartedLife extends IncarnationId {
   /** The log position that the member reports to its peers; unchanged by default. */
-  readonly log?: LogMark;
+  readonly log?: LogPosition;
 }
 
 /** The log position that a member initially reports to its peers. */
-export const contractLog: LogMark = { generation: 'k3f9xa', since: 0, entries: 100 };
+export const contractLog: LogPosition = { generation: 'k3f9xa', since: 0, entries: 100 };
 
 /** One node of a small cluster. */
 export interface TransportMember {
@@ -29,7 +29,7 @@ export interface TransportMember {
   /** The current incarnation number. */
   readonly incarnation: number;
   readonly life: number;
-  readonly log: LogMark;
+  readonly log: LogPosition;
   readonly transport: Transport;
   /** Admits or refuses the incarnations of peers, and records when peers refuse this node. It survives restarts of the transport. */
   readonly admission: RecordingAdmission;
@@ -79,7 +79,7 @@ export class RecordingHandler implements TransportHandler {
     this.#keep({ kind: 'disconnected', peer, reason });
   }
 
-  onUnknown(by: NodeId, recordVersion: number): void {
+  onRefusedAsUnknown(by: NodeId, recordVersion: number): void {
     this.unknownTo.push(`${by} ${recordVersion}`);
   }
 

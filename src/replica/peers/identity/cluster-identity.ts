@@ -19,11 +19,11 @@
 import type { NodeId } from '../../../core/config.ts';
 import type { ClusterRecord } from '../../../core/ring/cluster-record.ts';
 import type { Observer } from '../../../ports/observer.ts';
-import type { ClusterAdmission, ClusterOffer, Introduction } from '../../../ports/transport.ts';
-import type { LifeMemory } from './incarnation-check.ts';
+import type { ClusterAdmission, ClusterOffer, PeerInfo } from '../../../ports/transport.ts';
+import type { IncarnationStore } from './incarnation-check.ts';
 
 export class ClusterIdentity implements ClusterAdmission {
-  readonly #memory: Pick<LifeMemory, 'known'>;
+  readonly #memory: Pick<IncarnationStore, 'known'>;
   readonly #observer: Observer;
   #id: string | undefined;
   /** The latest cluster id offered by each member, on inbound and on outbound connections. */
@@ -31,7 +31,7 @@ export class ClusterIdentity implements ClusterAdmission {
   /** Members whose cluster id this node has declined. Used to log the warning only once per member. */
   readonly #declined = new Set<NodeId>();
 
-  constructor(memory: Pick<LifeMemory, 'known'>, observer: Observer) {
+  constructor(memory: Pick<IncarnationStore, 'known'>, observer: Observer) {
     this.#memory = memory;
     this.#observer = observer;
   }
@@ -45,15 +45,15 @@ export class ClusterIdentity implements ClusterAdmission {
     this.#id = id ?? this.#id;
   }
 
-  hasMet({ id, log }: Introduction): boolean {
+  knowsPeer({ id, log }: PeerInfo): boolean {
     return this.#memory.known(id)?.log.generation === log.generation;
   }
 
-  consider(peer: NodeId, offer: ClusterOffer, direction: 'inbound' | 'outbound'): boolean {
+  offerClusterId(peer: NodeId, offer: ClusterOffer, direction: 'inbound' | 'outbound'): boolean {
     if (this.#id !== undefined) return false;
     const { clusterId } = offer;
     const knownDisk = this.#memory.known(peer)?.log.generation;
-    if (!offer.hasMet && knownDisk !== offer.disk) {
+    if (!offer.knowsPeer && knownDisk !== offer.disk) {
       if (knownDisk !== undefined) {
         // Warn only on outbound connections, because an inbound handshake doesn't report whether the peer has met this node.
         if (direction === 'outbound') this.#logDeclined(peer, clusterId);

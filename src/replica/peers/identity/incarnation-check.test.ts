@@ -3,8 +3,8 @@ import { describe, test } from 'node:test';
 import type { NodeId } from '../../../core/config.ts';
 import { replicaLimits } from '../../replica-limits.ts';
 import { limits } from '../../../core/limits.ts';
-import type { LoggedLife } from '../../../core/ring/incarnation.ts';
-import { LifeAdmission } from './incarnation-check.ts';
+import type { IncarnationWithLog } from '../../../core/ring/incarnation.ts';
+import { IncarnationCheck } from './incarnation-check.ts';
 
 const n1 = 'n1' as NodeId;
 const n2 = 'n2' as NodeId;
@@ -15,14 +15,14 @@ const own = { id: n1, incarnation: 6, life: 60, log };
 class Stage {
   nowMs = 0;
   readonly told: string[] = [];
-  readonly remembered = new Map<NodeId, LoggedLife>();
-  readonly admission = new LifeAdmission({
+  readonly remembered = new Map<NodeId, IncarnationWithLog>();
+  readonly admission = new IncarnationCheck({
     self: own,
     monotonicNow: () => this.nowMs,
-    memory: {
+    store: {
       known: (peer) => this.remembered.get(peer),
       remember: (peer, life) => void this.remembered.set(peer, life),
-      logReached: (peer, entries, nowMs) => void this.told.push(`${peer.id} has ${entries} at ${nowMs}`),
+      recordLogLength: (peer, entries, nowMs) => void this.told.push(`${peer.id} has ${entries} at ${nowMs}`),
     },
     events: {
       onRolledBack: (by, known) => this.told.push(`rolled back: ${by} knows ${known.incarnation}`),
@@ -40,26 +40,26 @@ describe('the incarnations of peers', () => {
     const { admission, remembered } = new Stage();
     const claimed = { id: n2, incarnation: 3, life: 1, log };
     assert.equal(
-      admission.judge(claimed, () => false),
+      admission.check(claimed, () => false),
       undefined,
     );
-    void admission.remember(claimed);
+    void admission.persist(claimed);
     assert.equal(
-      admission.judge(claimed, () => true),
+      admission.check(claimed, () => true),
       undefined,
     );
     const known = { incarnation: 4, life: 1, log };
     remembered.set(n2, known);
     assert.deepEqual(
-      admission.judge(claimed, () => false),
+      admission.check(claimed, () => false),
       { code: 'ROLLED_BACK', known },
     );
     assert.deepEqual(
-      admission.judge(claimed, () => true),
+      admission.check(claimed, () => true),
       { code: 'ID_IN_USE', known },
     );
     assert.equal(
-      admission.judge({ ...claimed, id: n3 }, () => false),
+      admission.check({ ...claimed, id: n3 }, () => false),
       undefined,
       'each by its own',
     );
@@ -68,17 +68,17 @@ describe('the incarnations of peers', () => {
   test('are remembered with the length of their log', () => {
     const stage = new Stage();
     stage.nowMs = 70;
-    stage.admission.logReached({ id: n2, incarnation: 3, life: 1 }, 9);
+    stage.admission.recordLogLength({ id: n2, incarnation: 3, life: 1 }, 9);
     assert.deepEqual(stage.told, ['n2 has 9 at 70']);
     stage.remembered.set(n2, { incarnation: 3, life: 1, log: { ...log, entries: 9 } });
-    const refusal = stage.admission.judge({ id: n2, incarnation: 4, life: 1, log }, () => false);
+    const refusal = stage.admission.check({ id: n2, incarnation: 4, life: 1, log }, () => false);
     assert.equal(refusal?.code, 'ROLLED_BACK');
   });
 
   test('are remembered in memory if there is no file for them', () => {
-    const admission = new LifeAdmission();
-    void admission.remember({ id: n2, incarnation: 3, life: 1, log });
-    assert.equal(admission.judge({ id: n2, incarnation: 2, life: 1, log }, () => false)?.code, 'ROLLED_BACK');
+    const admission = new IncarnationCheck();
+    void admission.persist({ id: n2, incarnation: 3, life: 1, log });
+    assert.equal(admission.check({ id: n2, incarnation: 2, life: 1, log }, () => false)?.code, 'ROLLED_BACK');
     admission.refusedBy(n2, { code: 'ROLLED_BACK', known: { incarnation: 9, life: 1 } });
   });
 });

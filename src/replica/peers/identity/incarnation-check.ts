@@ -1,5 +1,5 @@
 /**
- * Admits peers, and detects that this node's own disk was lost, rolled back or copied. A `NodeLife` identifies one incarnation of a node,
+ * Admits peers, and detects that this node's own disk was lost, rolled back or copied. A `IncarnationId` identifies one incarnation of a node,
  * from process start to exit (`core/ring/incarnation.ts`).
  *
  * - A connecting peer is checked against its latest known incarnation, and against the greatest log length reported by that incarnation.
@@ -18,103 +18,109 @@
 import type { NodeId } from '../../../core/config.ts';
 import { replicaLimits } from '../../replica-limits.ts';
 import {
-  describeKnownLife,
-  describeLife,
-  judgeLife,
-  type LoggedLife,
-  type NodeLife,
+  describeKnownIncarnation,
+  describeIncarnation,
+  checkIncarnation,
+  type IncarnationWithLog,
+  type IncarnationId,
 } from '../../../core/ring/incarnation.ts';
 import type {
-  Admission,
+  PeerAdmission,
   ClusterAdmission,
-  Introduction,
-  LifeRefusal,
+  PeerInfo,
+  IncarnationRefusal,
   PeerIdentity,
 } from '../../../ports/transport.ts';
 
 /** Remembers the latest incarnation of each peer; `storage/node-files/known-peers.ts` persists them across restarts. */
-export interface LifeMemory {
-  known(peer: NodeId): LoggedLife | undefined;
+export interface IncarnationStore {
+  known(peer: NodeId): IncarnationWithLog | undefined;
   /** Stores a peer's incarnation, and resolves once it is durable. Returns undefined if no write is needed. Never rejects. */
-  remember(peer: NodeId, life: LoggedLife): Promise<void> | undefined;
+  remember(peer: NodeId, incarnationId: IncarnationWithLog): Promise<void> | undefined;
   /** Records that a peer's log now has `entries` durable entries. `nowMs` is monotonic time. */
-  logReached(peer: PeerIdentity, entries: number, nowMs: number): void;
+  recordLogLength(peer: PeerIdentity, entries: number, nowMs: number): void;
 }
 
 /** At most one of these callbacks is called, and only once. */
-interface OwnLifeEvents {
+interface IncarnationEvents {
   /**
-   * Called when a peer reveals that this node's disk was rolled back. `known` is the incarnation of this node that the peer remembers. The
+   * Called when a peer reveals that this node's disk was rolled back. `knownIncarnation` is the incarnation of this node that the peer remembers. The
    * next incarnation number must be higher.
    */
-  onRolledBack(by: NodeId, known: NodeLife): void;
+  onRolledBack(reporter: NodeId, knownIncarnation: IncarnationId): void;
   onIdInUse(reason: string): void;
 }
 
-export interface LifeAdmissionOptions {
-  readonly self: Introduction;
-  readonly memory: LifeMemory;
+export interface IncarnationCheckOptions {
+  readonly self: PeerInfo;
+  readonly store: IncarnationStore;
   readonly cluster?: ClusterAdmission;
-  readonly events: OwnLifeEvents;
+  readonly events: IncarnationEvents;
   readonly monotonicNow: () => number;
 }
 
-export class LifeAdmission implements Admission {
+export class IncarnationCheck implements PeerAdmission {
   readonly cluster: ClusterAdmission | undefined;
-  readonly #options: LifeAdmissionOptions | undefined;
-  readonly #memory: LifeMemory;
-  readonly #welcomedBy = new Set<NodeId>();
+  readonly #options: IncarnationCheckOptions | undefined;
+  readonly #store: IncarnationStore;
+  readonly #acceptedBy = new Set<NodeId>();
   /** When each peer first reported that this node's id is in use. */
   readonly #inUseSinceMs = new Map<NodeId, number>();
-  #hasTold = false;
+  #hasReported = false;
 
   /** If `options` is omitted, peers' incarnations are kept only in memory, and `onRolledBack` and `onIdInUse` are never reported. */
-  constructor(options?: LifeAdmissionOptions) {
+  constructor(options?: IncarnationCheckOptions) {
     this.#options = options;
     this.cluster = options?.cluster;
-    this.#memory = options?.memory ?? new ShortMemory();
+    this.#store = options?.store ?? new InMemoryIncarnationStore();
   }
 
-  judge(peer: Introduction, isPresent: (known: NodeLife) => boolean): LifeRefusal | undefined {
-    const known = this.#memory.known(peer.id);
-    if (known === undefined) return undefined;
-    const verdict = judgeLife(peer, known, isPresent(known));
+  check(
+    peer: PeerInfo,
+    isAlive: (knownIncarnation: IncarnationId) => boolean,
+  ): IncarnationRefusal | undefined {
+    const knownIncarnation = this.#store.known(peer.id);
+    if (knownIncarnation === undefined) return undefined;
+    const verdict = checkIncarnation(peer, knownIncarnation, isAlive(knownIncarnation));
     if (verdict === 'welcome') return undefined;
-    return { code: verdict === 'rolled-back' ? 'ROLLED_BACK' : 'ID_IN_USE', known };
+    return { code: verdict === 'rolled-back' ? 'ROLLED_BACK' : 'ID_IN_USE', known: knownIncarnation };
   }
 
-  remember(peer: Introduction): Promise<void> | undefined {
-    return this.#memory.remember(peer.id, peer);
+  persist(peer: PeerInfo): Promise<void> | undefined {
+    return this.#store.remember(peer.id, peer);
   }
 
   /** Records the number of durable entries in a peer's log, from a heartbeat. */
-  logReached(peer: PeerIdentity, entries: number): void {
-    this.#memory.logReached(peer, entries, this.#options?.monotonicNow() ?? 0);
+  recordLogLength(peer: PeerIdentity, entries: number): void {
+    this.#store.recordLogLength(peer, entries, this.#options?.monotonicNow() ?? 0);
   }
 
   welcomedBy(peer: NodeId): void {
-    this.#welcomedBy.add(peer);
+    this.#acceptedBy.add(peer);
     this.#inUseSinceMs.delete(peer);
   }
 
-  refusedBy(peer: NodeId, { code, known }: LifeRefusal): void {
-    if (this.#options === undefined || this.#hasTold) return;
+  refusedBy(peer: NodeId, { code, known: knownIncarnation }: IncarnationRefusal): void {
+    if (this.#options === undefined || this.#hasReported) return;
     const { events, self } = this.#options;
     // A peer that still sees this node's previous incarnation as alive may report the id as in use, even after accepting the current one.
-    const isOfFormerLife = code === 'ID_IN_USE' && known.incarnation < self.incarnation;
-    const hasMetAnother = this.#welcomedBy.has(peer) && !isOfFormerLife;
-    const isTaken = hasMetAnother || (code === 'ID_IN_USE' && this.#isInUseForLong(peer));
-    if (isTaken) {
-      this.#hasTold = true;
-      const met = code === 'ID_IN_USE' ? describeLife(known) : describeKnownLife(known, self);
+    const isPreviousIncarnation = code === 'ID_IN_USE' && knownIncarnation.incarnation < self.incarnation;
+    const hasSeenOtherProcess = this.#acceptedBy.has(peer) && !isPreviousIncarnation;
+    const isIdInUse = hasSeenOtherProcess || (code === 'ID_IN_USE' && this.#isInUsePastGrace(peer));
+    if (isIdInUse) {
+      this.#hasReported = true;
+      const seenText =
+        code === 'ID_IN_USE'
+          ? describeIncarnation(knownIncarnation)
+          : describeKnownIncarnation(knownIncarnation, self);
       events.onIdInUse(
-        `another process runs as ${self.id}: this process is ${describeLife(self)}, but ${peer} has seen ` +
-          `${met}. Each node needs its own id and data directory. Do not run a copy of a data ` +
+        `another process runs as ${self.id}: this process is ${describeIncarnation(self)}, but ${peer} has seen ` +
+          `${seenText}. Each node needs its own id and data directory. Do not run a copy of a data ` +
           'directory at the same time as the original',
       );
     } else if (code === 'ROLLED_BACK') {
-      this.#hasTold = true;
-      events.onRolledBack(peer, known);
+      this.#hasReported = true;
+      events.onRolledBack(peer, knownIncarnation);
     }
   }
 
@@ -122,7 +128,7 @@ export class LifeAdmission implements Admission {
    * Whether a peer has been reporting this node's id as in use for at least `idInUseGraceMs`. Peers notice a dead process within a few
    * seconds, so a longer period means that another process with this id is running.
    */
-  #isInUseForLong(peer: NodeId): boolean {
+  #isInUsePastGrace(peer: NodeId): boolean {
     const nowMs = this.#options?.monotonicNow() ?? 0;
     const sinceMs = this.#inUseSinceMs.get(peer) ?? nowMs;
     this.#inUseSinceMs.set(peer, sinceMs);
@@ -130,16 +136,16 @@ export class LifeAdmission implements Admission {
   }
 }
 
-class ShortMemory implements LifeMemory {
-  readonly #lives = new Map<NodeId, LoggedLife>();
+class InMemoryIncarnationStore implements IncarnationStore {
+  readonly #incarnations = new Map<NodeId, IncarnationWithLog>();
 
-  known(peer: NodeId): LoggedLife | undefined {
-    return this.#lives.get(peer);
+  known(peer: NodeId): IncarnationWithLog | undefined {
+    return this.#incarnations.get(peer);
   }
 
-  remember(peer: NodeId, { incarnation, life, log }: LoggedLife): undefined {
-    this.#lives.set(peer, { incarnation, life, log });
+  remember(peer: NodeId, { incarnation, life: incarnationId, log }: IncarnationWithLog): undefined {
+    this.#incarnations.set(peer, { incarnation, life: incarnationId, log });
   }
 
-  logReached(): void {}
+  recordLogLength(): void {}
 }

@@ -4,7 +4,7 @@ import type { NodeConfig, NodeId } from '../../../core/config.ts';
 import { configWith } from '../../../../test/support/replica/replica-harness-contract.ts';
 import { SimDisk } from '../../../sim/disk/sim-disk.ts';
 import { SimRandom } from '../../../sim/kernel/sim-random.ts';
-import { loadOwnState, NodeIdentity } from './node-identity.ts';
+import { loadVerifiedState, NodeIdentity } from './node-identity.ts';
 
 const config = configWith({ n: 1, r: 1, w: 1 });
 
@@ -17,7 +17,7 @@ async function open(
   return NodeIdentity.open({
     disk,
     config: own,
-    previous: await loadOwnState(disk, own),
+    previous: await loadVerifiedState(disk, own),
     random: new SimRandom(options.seed ?? 1),
     logEntries: options.logEntries ?? 0,
   });
@@ -58,7 +58,7 @@ test('the next life is durable, has a new actor, and is later than the life that
   const disk = new SimDisk();
   const first = await open(disk);
   await first.saveClockBound(5_000_000);
-  const next = await first.nextLife({ incarnation: 41, life: 9 }, 12);
+  const next = await first.nextIncarnation({ incarnation: 41, life: 9 }, 12);
   disk.crash({ unsynced: 'lose' });
   assert.equal(next.incarnation, 42);
   assert.notEqual(next.actor, first.actor);
@@ -76,7 +76,7 @@ test('a log belongs to a generation, which outlasts restarts and ends with the n
   assert.deepEqual(first.self.log, { generation, since: 0, entries: 30 });
   const second = await open(disk, { seed: 2, logEntries: 40 });
   assert.deepEqual(second.self.log, { generation, since: 0, entries: 40 });
-  const next = await second.nextLife({ incarnation: 1, life: 9 }, 41);
+  const next = await second.nextIncarnation({ incarnation: 1, life: 9 }, 41);
   assert.notEqual(next.self.log.generation, generation);
   assert.deepEqual({ ...next.self.log, generation }, { generation, since: 3, entries: 41 });
   const restarted = await open(disk, { seed: 3, logEntries: 50 });
@@ -88,7 +88,7 @@ test('a past incarnation does not overwrite the state of the next', async () => 
   const disk = new SimDisk();
   const first = await open(disk);
   const early = first.saveClockBound(1_000);
-  const next = first.nextLife({ incarnation: 41, life: 9 }, 12);
+  const next = first.nextIncarnation({ incarnation: 41, life: 9 }, 12);
   await assert.rejects(first.saveClockBound(2_000), { code: 'STOPPING' });
   await early.catch(() => undefined);
   const { incarnation } = await next;
@@ -97,7 +97,9 @@ test('a past incarnation does not overwrite the state of the next', async () => 
 
 test('there is no life after the last incarnation', async () => {
   const identity = await open(new SimDisk());
-  await assert.rejects(identity.nextLife({ incarnation: 0xffff_ffff, life: 1 }, 12), { code: 'ID_IN_USE' });
+  await assert.rejects(identity.nextIncarnation({ incarnation: 0xffff_ffff, life: 1 }, 12), {
+    code: 'ID_IN_USE',
+  });
 });
 
 test('a directory of another node, cluster or partition count is refused and left as it is', async () => {

@@ -1,23 +1,23 @@
 /**
  * The identity of this process in the cluster. It has three parts:
  * - The node's id.
- * - Its `NodeLife`, which identifies this run of the process: an incarnation number and a random number (`core/ring/incarnation.ts`). The
+ * - Its `IncarnationId`, which identifies this run of the process: an incarnation number and a random number (`core/ring/incarnation.ts`). The
  *   incarnation increases at every start, and is on disk before it is used, so replies to an earlier incarnation are ignored.
  * - Its actor: the writer id that goes into every version id that the node creates. The actor consists of the node id and the disk's
  *   generation, a random id. A node that lost its disk gets a new generation, so it never reuses a version id.
  *
  * Peers also check the length of the log within a generation: a disk that was rolled back has a shorter log. The incarnation is a plain
  * counter, not derived from a clock. So a node that returns with an old or empty disk presents an incarnation that its peers have already
- * seen, and they reject it. The node then calls `nextLife`, which picks a new generation and an incarnation higher than any that the peers
+ * seen, and they reject it. The node then calls `nextIncarnation`, which picks a new generation and an incarnation higher than any that the peers
  * have seen.
  */
 
 import type { NodeConfig, NodeId } from '../../../core/config.ts';
 import { StoreError } from '../../../core/errors.ts';
-import { incarnationMax, type NodeLife } from '../../../core/ring/incarnation.ts';
+import { incarnationMax, type IncarnationId } from '../../../core/ring/incarnation.ts';
 import type { Disk } from '../../../ports/disk.ts';
 import type { Random } from '../../../ports/random.ts';
-import type { Introduction } from '../../../ports/transport.ts';
+import type { PeerInfo } from '../../../ports/transport.ts';
 import { keepReserve } from '../../../storage/node-files/reserve.ts';
 import type { NodeClockOptions } from '../clock/node-clock.ts';
 import {
@@ -27,11 +27,11 @@ import {
   type NodeState,
 } from '../../../storage/node-files/node-state.ts';
 
-const lifeBound = 2 ** 32;
+const nonceBound = 2 ** 32;
 
 export class NodeIdentity {
   /** This process as its peers see it. */
-  readonly self: Introduction;
+  readonly self: PeerInfo;
   /** The writer id in every version id that this process creates. */
   readonly actor: string;
   /** Every timestamp used before this start is below this bound. */
@@ -42,7 +42,7 @@ export class NodeIdentity {
   readonly #random: Random;
   #state: NodeState;
   #saving: Promise<void> = Promise.resolve();
-  #isOver = false;
+  #isSuperseded = false;
 
   private constructor(disk: Disk, random: Random, state: NodeState, logEntries: number) {
     this.#disk = disk;
@@ -50,7 +50,7 @@ export class NodeIdentity {
     this.#state = state;
     const { nodeId, incarnation, generation, generationSince } = state;
     const log = { generation, since: generationSince, entries: logEntries };
-    this.self = { id: nodeId, incarnation, life: random.below(lifeBound), log };
+    this.self = { id: nodeId, incarnation, life: random.below(nonceBound), log };
     this.actor = `${state.nodeId}.${state.generation}`;
     this.clockBoundAtStartMs = state.clockBoundWallMs;
     this.promisedUntilMs = state.promisedUntilWallMs;
@@ -80,7 +80,7 @@ export class NodeIdentity {
     readonly disk: Disk;
     readonly config: NodeConfig;
     readonly random: Random;
-    /** The state that `loadOwnState` read before the store was opened. */
+    /** The state that `loadVerifiedState` read before the store was opened. */
     readonly previous: NodeState | undefined;
     /** Number of entries found in the store's log, see `StoreStatus`. */
     readonly logEntries: number;
@@ -92,7 +92,7 @@ export class NodeIdentity {
       partitions: config.partitions,
       generation: previous?.generation ?? newGeneration(random),
       generationSince: previous?.generationSince ?? 0,
-      incarnation: incarnationAfter(previous?.incarnation ?? 0),
+      incarnation: incrementIncarnation(previous?.incarnation ?? 0),
       clockBoundWallMs: previous?.clockBoundWallMs ?? 0,
       promisedUntilWallMs: previous?.promisedUntilWallMs ?? 0,
       confirmedWallMs: previous?.confirmedWallMs ?? 0,
@@ -103,15 +103,15 @@ export class NodeIdentity {
   }
 
   /**
-   * Starts a new incarnation, because a peer remembers an incarnation (`known`) of which this disk has no record. The node gets a higher
+   * Starts a new incarnation, because a peer remembers an incarnation (`knownIncarnation`) of which this disk has no record. The node gets a higher
    * incarnation number and a new actor, since the old actor may have issued version ids that were lost from this disk. Peers then take
    * `logEntries` as the expected length of this node's log. Resolves to the new identity once it is durable. The old identity rejects any
    * further saves.
    */
-  async nextLife(known: NodeLife, logEntries: number): Promise<NodeIdentity> {
-    this.#isOver = true;
+  async nextIncarnation(knownIncarnation: IncarnationId, logEntries: number): Promise<NodeIdentity> {
+    this.#isSuperseded = true;
     await this.#saving;
-    const incarnation = incarnationAfter(Math.max(known.incarnation, this.incarnation));
+    const incarnation = incrementIncarnation(Math.max(knownIncarnation.incarnation, this.incarnation));
     const state: NodeState = {
       ...this.#state,
       generation: newGeneration(this.#random),
@@ -132,7 +132,7 @@ export class NodeIdentity {
     confirmedWallMs = this.#state.confirmedWallMs ?? 0,
   ): Promise<void> {
     const save = async (): Promise<void> => {
-      if (this.#isOver) throw new StoreError('STOPPING', 'this incarnation of the node has stopped');
+      if (this.#isSuperseded) throw new StoreError('STOPPING', 'this incarnation of the node has stopped');
       const state = { ...this.#state, clockBoundWallMs: wallMs, promisedUntilWallMs, confirmedWallMs };
       await saveNodeState(this.#disk, state);
       this.#state = state;
@@ -151,18 +151,18 @@ export class NodeIdentity {
  * Must run before anything in the directory is modified, because opening the store with the wrong partition count discards its checkpoints
  * and tombstone GC watermarks.
  */
-export async function loadOwnState(disk: Disk, config: NodeConfig): Promise<NodeState | undefined> {
+export async function loadVerifiedState(disk: Disk, config: NodeConfig): Promise<NodeState | undefined> {
   const state = await loadNodeState(disk);
-  const owner = state === undefined ? undefined : foreignOwnerOf(state, config);
-  if (owner === undefined) return state;
-  throw new StoreError('CONFIG_INVALID', `the data directory belongs to ${owner}`);
+  const mismatch = state === undefined ? undefined : describeStateMismatch(state, config);
+  if (mismatch === undefined) return state;
+  throw new StoreError('CONFIG_INVALID', `the data directory belongs to ${mismatch}`);
 }
 
 /**
  * If the data directory belongs to another node or cluster, returns text that completes "it belongs to ..." with the owner and the remedy.
  * Otherwise returns undefined. If `id` is omitted, any node of this cluster is accepted as the owner.
  */
-export function foreignOwnerOf(
+export function describeStateMismatch(
   state: NodeState,
   config: Pick<NodeConfig, 'clusterName' | 'partitions'> & { readonly id?: NodeId },
 ): string | undefined {
@@ -183,7 +183,7 @@ export function foreignOwnerOf(
 }
 
 /** The next incarnation number. Throws `ID_IN_USE` if the numbers are exhausted, which does not happen in practice. */
-function incarnationAfter(incarnation: number): number {
+function incrementIncarnation(incarnation: number): number {
   if (incarnation < incarnationMax) return incarnation + 1;
   throw new StoreError(
     'ID_IN_USE',
