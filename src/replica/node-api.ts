@@ -25,7 +25,7 @@ import type { KeyTrace } from './operator/key-trace.ts';
 import type { LoadedPages, TreePages } from './pages/tree-pages.ts';
 import type { RegionsApi } from './regions/regions-api.ts';
 import type { Readiness } from './operator/readiness.ts';
-import type { SpareStatus } from './operator/spare-check.ts';
+import type { SafeToStopStatus } from './operator/spare-check.ts';
 import type {
   UpdateOutcome,
   UpdateRequest,
@@ -170,7 +170,7 @@ export interface HintStatus {
 /** Operator actions: explain a key, check whether the node may be stopped, and maintain stored data. */
 export interface OperatorApi {
   /** Reports whether this node can safely be stopped now. Queries every other member. Never rejects. */
-  checkSafeToStop(): Promise<SpareStatus>;
+  checkSafeToStop(): Promise<SafeToStopStatus>;
   /** Shows every member's versions and hints of a key, and how each arrived. Never rejects. */
   traceKey(key: Uint8Array): Promise<KeyTrace>;
   /**

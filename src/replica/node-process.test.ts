@@ -46,10 +46,10 @@ test('a store that starts empty counts as lost, and one with data as rolled back
   const store = await openStore(disk);
   const next = await startNextIncarnation(identity, store, known);
   assert.equal(next.incarnation, 10);
-  assert.equal(store.status().doubt, 'lost');
-  await store.vouchAgain();
+  assert.equal(store.status().lossReason, 'lost');
+  await store.clearLoss();
   await startNextIncarnation(next, store, { incarnation: 20, life: 1 });
-  assert.equal(store.status().doubt, 'rolled-back');
+  assert.equal(store.status().lossReason, 'rolled-back');
   assert.equal((await openIdentity(disk)).incarnation, 22);
 });
 
@@ -58,13 +58,13 @@ test('a power cut leaves an incarnation that peers refuse, or a store that vouch
   for (let at = 0; ; at++) {
     const disk = new SimDisk();
     const store = await openStore(disk);
-    await store.vouchAgain();
+    await store.clearLoss();
     const identity = await openIdentity(disk);
     const hasBegun = await endsBeforeCut(disk, at, () => startNextIncarnation(identity, store, known));
     disk.crash({ unsynced: 'lose' });
     const { incarnation } = await openIdentity(disk);
-    const { doubt } = (await openStore(disk)).status();
-    if (incarnation > known.incarnation) assert.equal(doubt, 'rolled-back', `operation ${at}`);
+    const { lossReason } = (await openStore(disk)).status();
+    if (incarnation > known.incarnation) assert.equal(lossReason, 'rolled-back', `operation ${at}`);
     seen[incarnation > known.incarnation ? 'doubted' : 'refused'] += 1;
     if (hasBegun) break;
   }

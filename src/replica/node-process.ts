@@ -41,7 +41,7 @@ import { ClusterFile, type ClusterState } from '../storage/node-files/cluster-fi
 import { KnownPeers } from '../storage/node-files/known-peers.ts';
 import { beginGeneration } from '../storage/node-files/node-state.ts';
 import type { Store } from '../storage/store.ts';
-import { vouchedAtStart } from './vouching.ts';
+import { initialAuthority } from './partition-authority.ts';
 import type { NodeOptions } from './node-options.ts';
 import { DynamoNode } from './node.ts';
 import { ClusterIdentity } from './peers/identity/cluster-identity.ts';
@@ -284,7 +284,7 @@ export class NodeProcess {
   async #saveAuthoritativePartitions(record: ClusterRecord): Promise<void> {
     const { config, observer } = this.#environment;
     const file = this.#clusterFile;
-    const authoritative = vouchedAtStart(
+    const authoritative = initialAuthority(
       file.state?.vouched,
       placementOfRecord(record, config.quorum.n),
       config.id,
@@ -414,6 +414,6 @@ export async function startNextIncarnation(
   knownIncarnation: IncarnationId,
 ): Promise<NodeIdentity> {
   // If the store started empty, the disk was lost entirely rather than rolled back.
-  await store.stopVouching(store.status().doubt === 'fresh' ? 'lost' : 'rolled-back');
+  await store.recordLoss(store.status().lossReason === 'fresh' ? 'lost' : 'rolled-back');
   return await identity.nextIncarnation(knownIncarnation, store.status().logEntries);
 }

@@ -70,7 +70,7 @@ async function startHandler(disk = new SimDisk()): Promise<Node> {
   const replica = replicaOn(store, {
     clock: nodeClock,
     observer: counters,
-    vouchesFor: () => store.status().doubt !== 'damaged',
+    vouchesFor: () => store.status().lossReason !== 'damaged',
   });
   const antiEntropy = {
     onPing: () => ({ kind: 'pong' }) as const,

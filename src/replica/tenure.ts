@@ -1,6 +1,6 @@
 /**
  * A tenure is the set of a node's components that depend on partition ownership: the replica, the tracking of complete partitions
- * (`Vouching`), repair, tombstone GC and RPCs to peers. A tenure lasts for one version of the cluster record (the agreed membership and
+ * (`PartitionAuthority`), repair, tombstone GC and RPCs to peers. A tenure lasts for one version of the cluster record (the agreed membership and
  * settings). When the members agree on a new version, these components are re-created, as after a restart, while clients stay connected.
  *
  * The switch runs in this order, so that no acknowledged write is lost:
@@ -52,7 +52,7 @@ import type { RegionPeers, RegionRequest } from './regions/region-peers.ts';
 import { RegionSending } from './regions/region-sending.ts';
 import { Replica } from './replica.ts';
 import type { Serving } from './serving.ts';
-import { Vouching } from './vouching.ts';
+import { PartitionAuthority } from './partition-authority.ts';
 import type { WorkerRequests } from './workers/worker-requests.ts';
 import type { NodeContext } from './node-context.ts';
 
@@ -129,7 +129,7 @@ export class Tenure {
   readonly removed: readonly NodeId[];
   readonly nodeContext: NodeContext;
   readonly replica: Replica;
-  readonly vouching: Vouching;
+  readonly vouching: PartitionAuthority;
   readonly antiEntropy: AntiEntropy;
   readonly trees: TreeResponder;
   readonly floor: FloorAdvancer;
@@ -158,16 +158,16 @@ export class Tenure {
     this.removed = removed;
     store.followLevel(placement.level);
     store.followExpiryHorizon(() => expiryHorizonMs({ nodeClock, placement, config }));
-    const vouching = (this.vouching = new Vouching({
+    const vouching = (this.vouching = new PartitionAuthority({
       ...lasting,
       config,
       placement,
-      former: former?.vouching,
+      previous: former?.vouching,
       isRemoved,
-      beyond: regions && ((partition) => regions.all?.map(({ replicasOf }) => replicasOf(partition))),
-      foreignAt: (member) => this.#foreignAt(member),
+      remoteReplicas: regions && ((partition) => regions.all?.map(({ replicasOf }) => replicasOf(partition))),
+      fetchForeignPartitions: (member) => this.#foreignAt(member),
     }));
-    const vouchesFor = (partition: number): boolean => vouching.vouchesFor(partition);
+    const vouchesFor = (partition: number): boolean => vouching.isAuthoritative(partition);
     this.#calls = new RemoteCalls({
       ...lasting,
       epoch: placement.epoch,

@@ -103,7 +103,7 @@ function corrupt(node: SimNode, where: 'midst' | 'end'): void {
   node.disk.corrupt(path, where === 'end' ? length - 3 : Math.floor(length / 2), 1);
 }
 
-const doubtOf = (node: SimNode): unknown => node.store?.status().doubt;
+const doubtOf = (node: SimNode): unknown => node.store?.status().lossReason;
 
 describe('a node that comes back with an old disk', () => {
   test('is noticed at its first contact, serves as a new actor, and does not vouch', () =>

@@ -126,9 +126,9 @@ async function startCluster(world: World, settings: Settings): Promise<SimCluste
   const { nodes, ...config } = settings;
   const cluster = ordinaryCluster(world, { nodes, config });
   const isUp = await cluster.startAll(startWithinMicros);
-  // Until a new node has synced with the other nodes, it is in `doubt`: its "not found" does not count toward a read quorum.
+  // Until a new node has synced with the other nodes, it is in `lossReason`: its "not found" does not count toward a read quorum.
   const isReady = (): boolean =>
-    cluster.isConnected && cluster.nodes.every(({ store }) => store?.status().doubt === false);
+    cluster.isConnected && cluster.nodes.every(({ store }) => store?.status().lossReason === false);
   if (!isUp || !(await cluster.waitUntil(isReady, connectWithinMicros))) {
     throw new StoreError('INTERNAL', `the cluster did not start: ${cluster.failedStarts.join('; ')}`);
   }

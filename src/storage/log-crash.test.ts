@@ -67,7 +67,7 @@ class Guarantees {
       if (state === 'dropped') assert.ok(!held.has(name), 'a dropped hint is gone');
     }
     const status = store.status();
-    assert.equal(status.doubt, 'fresh', JSON.stringify(status.quarantined));
+    assert.equal(status.lossReason, 'fresh', JSON.stringify(status.quarantined));
     for (const range of status.quarantined) assert.match(range.reason, /torn tail|failed write/);
   }
 }

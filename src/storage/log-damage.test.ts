@@ -113,7 +113,7 @@ describe('a truncated log', () => {
       assert.equal(store.status().logEntries, intact * 2);
       const torn = store.status().quarantined.map(({ file, offset }) => ({ file, offset }));
       assert.deepEqual(torn, end === length ? [] : [{ file: firstSegment, offset: end }]);
-      assert.equal(store.status().doubt, 'fresh', 'a torn tail was never acknowledged');
+      assert.equal(store.status().lossReason, 'fresh', 'a torn tail was never acknowledged');
       // The log continues where it was truncated, and the next start finds no corruption.
       await store.merge(recordOf({ key: 'later', wallMs: 5_000 }));
       disk.crash();
@@ -150,7 +150,7 @@ describe('a truncated log', () => {
       cut.truncateNow(firstSegment, length);
       const opened = await openTestStore(cut.session());
       await assertHolds(opened, log, log.batches.length - 1);
-      assert.equal(opened.status().doubt, 'damaged');
+      assert.equal(opened.status().lossReason, 'damaged');
       // The log grows past the end that the checkpoint has noted, which must not make the checkpoint valid again.
       const later = Array.from({ length: 4 }, (_, index) =>
         recordOf({ key: `later ${index}`, value: 'x'.repeat(50 + index), wallMs: 7_000 }),
@@ -160,7 +160,7 @@ describe('a truncated log', () => {
       const again = await openTestStore(cut.session());
       await assertHolds(again, { ...log, batches: [...log.batches, later] }, log.batches.length - 1);
       await assertHeld(again, ...later);
-      assert.equal(again.status().doubt, 'damaged', 'the loss is remembered');
+      assert.equal(again.status().lossReason, 'damaged', 'the loss is remembered');
       assert.deepEqual(again.status().quarantined, []);
     }
   });
@@ -189,7 +189,7 @@ describe('a flipped bit', () => {
         // A batch in the middle costs at most the entry that was hit.
         assert.ok(status.keys >= log.batches.length, `offset ${offset}: ${status.keys} keys`);
         assert.equal(
-          status.doubt,
+          status.lossReason,
           offset >= segmentHeaderBytes && isInEntry(extents, damaged, offset) ? 'damaged' : 'fresh',
         );
       }

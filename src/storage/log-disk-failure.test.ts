@@ -126,7 +126,7 @@ describe('a full disk', () => {
       await assertHeld(store, ...acknowledged);
       const after = await afterPowerCut(disk);
       await assertHeld(after, ...acknowledged);
-      assert.equal(after.status().doubt, 'fresh');
+      assert.equal(after.status().lossReason, 'fresh');
     }
   });
 
@@ -141,7 +141,7 @@ describe('a full disk', () => {
     assert.equal(store.status().segments, 2);
     const restarted = await afterPowerCut(disk);
     await assertHeld(restarted, before, after);
-    assert.equal(restarted.status().doubt, 'fresh');
+    assert.equal(restarted.status().lossReason, 'fresh');
   });
 
   test('loses nothing when the power fails before the first byte of the new segment', async () => {
@@ -156,7 +156,7 @@ describe('a full disk', () => {
     disk.crash({ unsynced: 'keep' });
     const restarted = await openTestStore(disk.session());
     await assertHeld(restarted, before);
-    assert.equal(restarted.status().doubt, 'fresh');
+    assert.equal(restarted.status().lossReason, 'fresh');
   });
 
   test('does not stop a close, and costs the next start a replay only', async () => {

@@ -72,7 +72,7 @@ describe('corruption in a finished segment', () => {
     const store = await openTestStore(disk.session(), { segmentBytesMax: 600 });
     assert.equal(await countHeld(store, records), records.length - 1);
     assert.ok(store.status().quarantined.every((range) => range.file === second));
-    assert.equal(store.status().doubt, 'damaged');
+    assert.equal(store.status().lossReason, 'damaged');
     assert.ok(disk.paths().some((path) => path.startsWith('quarantine/log_')));
     // The next start loads a checkpoint, and reads none of the corrupt bytes.
     await store.close();
@@ -80,10 +80,10 @@ describe('corruption in a finished segment', () => {
     for (const path of disk.paths()) if (path.startsWith('quarantine/')) disk.removeNow(path);
     const again = await openTestStore(disk.session(), { segmentBytesMax: 600 });
     assert.deepEqual(again.status().quarantined, []);
-    assert.equal(again.status().doubt, 'damaged');
-    await again.vouchAgain();
+    assert.equal(again.status().lossReason, 'damaged');
+    await again.clearLoss();
     await again.close();
-    assert.equal((await openTestStore(disk.session())).status().doubt, false);
+    assert.equal((await openTestStore(disk.session())).status().lossReason, false);
   });
 
   test('of its header loses nothing: its batches are found without the header', async () => {
@@ -112,7 +112,7 @@ describe('corruption in a finished segment', () => {
     disk.truncateNow(second, length - 1);
     const store = await openTestStore(disk.session(), { segmentBytesMax: 600 });
     assert.equal(await countHeld(store, records), records.length - 1);
-    assert.equal(store.status().doubt, 'damaged');
+    assert.equal(store.status().lossReason, 'damaged');
   });
 
   test('at its end loses only the affected entry of a batch that holds several', async () => {
@@ -126,7 +126,7 @@ describe('corruption in a finished segment', () => {
     disk.corrupt(first, segmentHeaderBytes + batchHeaderBytes + 60, 0xff);
     const restarted = await openTestStore(disk.session(), { segmentBytesMax: 600 });
     assert.equal(await countHeld(restarted, batches.flat()), 11);
-    assert.equal(restarted.status().doubt, 'damaged');
+    assert.equal(restarted.status().lossReason, 'damaged');
   });
 
   test('is not hidden by bytes in a value that look like a batch', async () => {
@@ -194,7 +194,7 @@ describe('a missing segment', () => {
       const store = await openTestStore(disk.session(), { segmentBytesMax: 600 });
       const held = await countHeld(store, records);
       assert.ok(held > 0 && held < records.length);
-      assert.equal(store.status().doubt, 'damaged', `segment ${position}`);
+      assert.equal(store.status().lossReason, 'damaged', `segment ${position}`);
       assert.match(store.status().quarantined[0]?.reason ?? '', /entries are missing before this segment/);
     }
   });
@@ -204,7 +204,7 @@ describe('a missing segment', () => {
     await mergeAll(store, recordsOf(30));
     await store.close();
     disk.removeNow(segmentPaths(disk).at(-1) ?? '');
-    assert.equal((await openTestStore(disk.session())).status().doubt, 'damaged');
+    assert.equal((await openTestStore(disk.session())).status().lossReason, 'damaged');
   });
 });
 
@@ -246,7 +246,7 @@ describe('a checkpoint', () => {
       const opened = await openTestStore(copy.session(), { partitions: 4 });
       assert.equal(await countHeld(opened, records), records.length, `offset ${offset}`);
       assert.equal(opened.hints()[0]?.count, 1);
-      assert.equal(opened.status().doubt, 'fresh');
+      assert.equal(opened.status().lossReason, 'fresh');
     }
   });
 
@@ -268,7 +268,7 @@ describe('a checkpoint', () => {
     const restarted = await openTestStore(disk.session());
     assert.equal(await countHeld(restarted, [before, after]), 1);
     assert.equal(restarted.status().keys, 1);
-    assert.equal(restarted.status().doubt, 'damaged', 'the checkpoint vouches that it had been durable');
+    assert.equal(restarted.status().lossReason, 'damaged', 'the checkpoint vouches that it had been durable');
     await restarted.merge(after);
     assert.equal(await countHeld(restarted, [before, after]), 2);
   });
@@ -366,7 +366,7 @@ describe('a log of commit faf497c with `.hint` files (test/fixtures/segment-hint
         hints.map(({ key }) => new TextDecoder().decode(key)),
         ['kept'],
       );
-      assert.deepEqual([store.status().keys, store.status().doubt], [12, 'fresh']);
+      assert.deepEqual([store.status().keys, store.status().lossReason], [12, 'fresh']);
       disk.crash({ unsynced: 'lose' });
       assert.deepEqual(
         disk.paths().filter((path) => path.endsWith('.hint')),
@@ -436,7 +436,7 @@ describe('a start', () => {
         const store = await openTestStore(disk.session());
         const held = await countHeld(store, records);
         assert.ok(held > records.length / 2 && held < records.length);
-        assert.equal(store.status().doubt, 'damaged');
+        assert.equal(store.status().lossReason, 'damaged');
         const later = recordOf({ key: 'later' });
         await store.merge(later);
         disk.crash();

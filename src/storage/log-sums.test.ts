@@ -237,7 +237,7 @@ test('a scrub finds and quarantines a corrupt record, and merging the same versi
     harness.disk.paths().some((path) => path.startsWith('quarantine/log_')),
     'its bytes are kept',
   );
-  assert.equal(store.status().doubt, 'fresh', 'what is known to be corrupt is not lost');
+  assert.equal(store.status().lossReason, 'fresh', 'what is known to be corrupt is not lost');
   await store.merge(recordOf({ key: keys[3] ?? '', value: 'v'.repeat(100) }));
   assert.deepEqual(await wholeSum(store), before);
   assert.equal((await store.scrub({ bytesPerSecond: 1e12 })).corrupt, 0);

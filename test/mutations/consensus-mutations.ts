@@ -153,7 +153,7 @@ export const agreementMutations: readonly Mutation[] = [
     name: 'agreement-lost-claims-go',
     guarantee: 'a replica that has lost data accepts repairs below its earlier promises',
     file: 'src/storage/log-store.ts',
-    find: 'if (this.#quarantine.hasLost) this.#index.forgetPromises();',
+    find: 'if (this.#quarantine.hasDataLoss) this.#index.forgetPromises();',
     replace: '',
     tests: [contract],
   },

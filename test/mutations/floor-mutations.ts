@@ -78,9 +78,9 @@ export const floorMutations: readonly Mutation[] = [
   {
     name: 'doubted-takes-what-is-below',
     guarantee: 'a node that does not vouch for a partition takes what it lacks from below the floor',
-    file: 'src/replica/vouching.ts',
-    find: 'store.setVouched(partition, this.vouchesFor(partition))',
-    replace: 'store.setVouched(partition, true)',
+    file: 'src/replica/partition-authority.ts',
+    find: 'store.setAuthoritative(partition, this.isAuthoritative(partition))',
+    replace: 'store.setAuthoritative(partition, true)',
     tests: ['src/replica/floor/floor-advancer.test.ts'],
   },
 ];

@@ -312,9 +312,9 @@ export const replicaMutations: readonly Mutation[] = [
     name: 'doubt-before-next-life',
     guarantee: 'a node with an old disk does not vouch before it has an incarnation that its peers let in',
     file: 'src/replica/node-process.ts',
-    find: "  await store.stopVouching(store.status().doubt === 'fresh' ? 'lost' : 'rolled-back');\n  return await identity.nextIncarnation(knownIncarnation, store.status().logEntries);",
+    find: "  await store.recordLoss(store.status().lossReason === 'fresh' ? 'lost' : 'rolled-back');\n  return await identity.nextIncarnation(knownIncarnation, store.status().logEntries);",
     replace:
-      "  const next = await identity.nextIncarnation(knownIncarnation, store.status().logEntries);\n  await store.stopVouching(store.status().doubt === 'fresh' ? 'lost' : 'rolled-back');\n  return next;",
+      "  const next = await identity.nextIncarnation(knownIncarnation, store.status().logEntries);\n  await store.recordLoss(store.status().lossReason === 'fresh' ? 'lost' : 'rolled-back');\n  return next;",
     tests: ['src/replica/node-process.test.ts'],
   },
   {

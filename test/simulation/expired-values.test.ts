@@ -87,7 +87,7 @@ function playOutage(
         assert.ok(await cluster.startAll(60 * second));
         const isRepaired = (): boolean =>
           areInSync({ cluster }) &&
-          stores().every((each) => each.hints().length === 0 && each.status().doubt === false);
+          stores().every((each) => each.hints().length === 0 && each.status().lossReason === false);
         assert.ok(await cluster.waitUntil(isRepaired, 120 * second), 'the replicas converge');
       },
     });

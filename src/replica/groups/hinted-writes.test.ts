@@ -327,7 +327,7 @@ describe('a hinted write of the key with the name of a new group', () => {
         cluster.start(b);
         await world.sleep(8 * second);
         separate();
-        assert.ok(await cluster.waitUntil(() => b.store?.status().doubt === false, 120 * second, 1_000));
+        assert.ok(await cluster.waitUntil(() => b.store?.status().lossReason === false, 120 * second, 1_000));
         await key.split([a]);
         await key.rewrite(c);
         cluster.network.heal();

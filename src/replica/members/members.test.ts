@@ -279,15 +279,15 @@ test('a failure to save the vouched partitions stops neither a membership change
   let refusals = 0;
   const refusing = (store: Store): Store =>
     storeWith(store, {
-      vouchAgain: () =>
-        refusals++ < 8 ? Promise.reject(new StoreError('DISK_FULL', 'no space left')) : store.vouchAgain(),
+      clearLoss: () =>
+        refusals++ < 8 ? Promise.reject(new StoreError('DISK_FULL', 'no space left')) : store.clearLoss(),
     });
   const options = { nodes: 1, quorum: { n: 1, r: 1, w: 1 }, aroundStore: refusing };
   return playOnStage(options, async (stage) => {
     await join(stage, 2);
     assert.ok(refusals > 1 && stage.machine(1).isServing);
     assert.deepEqual(stage.cluster.failedStarts, []);
-    await until(stage, () => stage.machine(1).store?.status().doubt === false);
+    await until(stage, () => stage.machine(1).store?.status().lossReason === false);
   });
 });
 

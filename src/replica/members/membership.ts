@@ -43,7 +43,7 @@ import type { Random } from '../../ports/random.ts';
 import type { NodeCondition } from '../../protocol/messages.ts';
 import type { RecordReply, RecordRequest, RecordStep } from '../../protocol/record-messages.ts';
 import { keeping, type ClusterFile, type ClusterState } from '../../storage/node-files/cluster-file.ts';
-import { keptVouched } from '../vouching.ts';
+import { retainAuthority } from '../partition-authority.ts';
 import { replicaLimits } from '../replica-limits.ts';
 import type { RemoteCalls } from '../peers/rpc/remote-calls.ts';
 import { LevelRise, type LevelRiseOptions } from './level-rise.ts';
@@ -365,7 +365,7 @@ export class Membership {
       const isFilled = record.regions?.beganEmpty === true && this.#record.regions === undefined;
       const next = ({ vouched }: ClusterState): ClusterState => ({
         ...keeping(record),
-        vouched: isFilled ? new Set() : keptVouched(vouched, placement, config.id),
+        vouched: isFilled ? new Set() : retainAuthority(vouched, placement, config.id),
       });
       const save = async (): Promise<void> => {
         if (isFilled) await forgetFloors?.();

@@ -18,7 +18,7 @@ import type { KeyTraceReply, TracedCopy } from '../../protocol/key-trace-message
 import type { Store } from '../../storage/store.ts';
 import type { NodeContext } from '../node-context.ts';
 import { readLedger } from '../transactions/ledger-reads.ts';
-import type { Vouching } from '../vouching.ts';
+import type { PartitionAuthority } from '../partition-authority.ts';
 
 export interface TracedNode {
   readonly id: NodeId;
@@ -45,12 +45,12 @@ export interface KeyTrace {
 export class KeyTracer {
   readonly #nodeContext: NodeContext;
   readonly #store: Store;
-  readonly #vouching: Vouching;
+  readonly #vouching: PartitionAuthority;
 
   constructor(options: {
     readonly nodeContext: NodeContext;
     readonly store: Store;
-    readonly vouching: Vouching;
+    readonly vouching: PartitionAuthority;
   }) {
     this.#nodeContext = options.nodeContext;
     this.#store = options.store;
@@ -67,7 +67,7 @@ export class KeyTracer {
       const copy = record && (await this.#copyOf(record));
       if (copy !== undefined) hints.push({ target, copy });
     }
-    const vouches = this.#vouching.vouchesFor(partition);
+    const vouches = this.#vouching.isAuthoritative(partition);
     try {
       const record = await this.#store.get(key, token);
       const copy = record && (await this.#copyOf(record));

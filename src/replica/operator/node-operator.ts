@@ -8,11 +8,11 @@ import type { NodeContext } from '../node-context.ts';
 import type { KeyTrace, KeyTracer } from './key-trace.ts';
 import type { OperatorApi } from '../node-api.ts';
 import type { CoordinatedBackup } from '../transactions/ledger-freeze.ts';
-import { SpareCheck, type SpareCheckOptions, type SpareStatus } from './spare-check.ts';
+import { SafeToStopCheck, type SafeToStopOptions, type SafeToStopStatus } from './spare-check.ts';
 import { repair } from '../repair/manual-repair.ts';
 import { ScrubLoop, type ScrubStatus } from '../repair/scrub-loop.ts';
 
-export interface NodeOperatorOptions extends Pick<SpareCheckOptions, 'store' | 'readinessWith'> {
+export interface NodeOperatorOptions extends Pick<SafeToStopOptions, 'store' | 'readinessWith'> {
   readonly store: Store;
   /** Returns the current instances of the components that are recreated whenever the placement changes. */
   readonly present: () => {
@@ -44,10 +44,10 @@ export class NodeOperator implements OperatorApi, CoordinatedBackup {
     await this.#scrubs.stop();
   }
 
-  checkSafeToStop(): Promise<SpareStatus> {
+  checkSafeToStop(): Promise<SafeToStopStatus> {
     const { store, readinessWith, present } = this.#options;
     const { nodeContext, takesRecords } = present();
-    return new SpareCheck({ store, readinessWith, nodeContext, takesRecords }).run();
+    return new SafeToStopCheck({ store, readinessWith, nodeContext, isWritable: takesRecords }).run();
   }
 
   traceKey(key: Uint8Array): Promise<KeyTrace> {

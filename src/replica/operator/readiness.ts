@@ -23,8 +23,8 @@ export interface ReadinessOptions {
   readonly placement: PlacementTable;
   readonly isUp: (node: NodeId) => boolean;
   /** True if `node` is authoritative for the partition. */
-  readonly vouches: (node: NodeId, partition: number) => boolean;
-  readonly takesRecords: (node: NodeId) => boolean;
+  readonly isAuthoritative: (node: NodeId, partition: number) => boolean;
+  readonly isWritable: (node: NodeId) => boolean;
   /** Why this node rejects all requests (`refusal`) or all writes (`writeRefusal`); undefined if it accepts them. */
   readonly refusal: string | undefined;
   readonly writeRefusal: string | undefined;
@@ -32,43 +32,51 @@ export interface ReadinessOptions {
    * Set only if the home region (to which writes are forwarded) is remote and unreachable: the name of that region. Setting it makes
    * `write` false, but does not affect `ready`.
    */
-  readonly home?: string | undefined;
+  readonly unreachableHome?: string | undefined;
 }
 
-export function readinessOf(options: ReadinessOptions): Readiness {
-  const { config, placement, isUp, vouches, takesRecords, refusal, writeRefusal, home } = options;
+export function computeReadiness(options: ReadinessOptions): Readiness {
+  const { config, placement, isUp, isAuthoritative, isWritable, refusal, writeRefusal, unreachableHome } =
+    options;
   const members = config.members.map((member) => member.id);
   const up = members.filter(isUp);
-  const takers = new Set(up.filter(takesRecords));
-  let [vouchingMin, ownersUpMin, takingOwnersMin] = [config.quorum.n, config.quorum.n, config.quorum.n];
+  const writable = new Set(up.filter(isWritable));
+  let [authoritativeMin, liveReplicasMin, writableReplicasMin] = [
+    config.quorum.n,
+    config.quorum.n,
+    config.quorum.n,
+  ];
   for (let partition = 0; partition < placement.partitions; partition++) {
-    const holders = getReplicaSet(placement, partition);
-    const vouching = holders.before.filter((replicaId) => isUp(replicaId) && vouches(replicaId, partition));
-    vouchingMin = Math.min(vouchingMin, vouching.length);
-    ownersUpMin = Math.min(ownersUpMin, countJointly(holders, isUp));
-    takingOwnersMin = Math.min(
-      takingOwnersMin,
-      countJointly(holders, (replicaId) => takers.has(replicaId)),
+    const replicas = getReplicaSet(placement, partition);
+    const authoritative = replicas.before.filter(
+      (replicaId) => isUp(replicaId) && isAuthoritative(replicaId, partition),
+    );
+    authoritativeMin = Math.min(authoritativeMin, authoritative.length);
+    liveReplicasMin = Math.min(liveReplicasMin, countJointly(replicas, isUp));
+    writableReplicasMin = Math.min(
+      writableReplicasMin,
+      countJointly(replicas, (replicaId) => writable.has(replicaId)),
     );
   }
   const { n, r, w } = config.quorum;
   const isSloppy = config.quorumMode === 'sloppy';
-  const holders = isSloppy ? Math.min(takers.size, n) : takingOwnersMin;
-  const holdersUp = isSloppy ? Math.min(up.length, n) : ownersUpMin;
-  const read = refusal === undefined && vouchingMin >= r;
-  const write = refusal === undefined && writeRefusal === undefined && home === undefined && holders >= w;
+  const replicas = isSloppy ? Math.min(writable.size, n) : writableReplicasMin;
+  const liveCount = isSloppy ? Math.min(up.length, n) : liveReplicasMin;
+  const read = refusal === undefined && authoritativeMin >= r;
+  const write =
+    refusal === undefined && writeRefusal === undefined && unreachableHome === undefined && replicas >= w;
   const reasons = [refusal, writeRefusal].filter((reason) => reason !== undefined);
   const down = members.filter((id) => !up.includes(id));
   if (down.length > 0) reasons.push(`down: ${down.join(', ')}`);
-  const full = up.filter((id) => !takers.has(id));
-  if (full.length > 0) reasons.push(`cannot write to disk: ${full.join(', ')}`);
-  if (vouchingMin < r) {
+  const unwritable = up.filter((id) => !writable.has(id));
+  if (unwritable.length > 0) reasons.push(`cannot write to disk: ${unwritable.join(', ')}`);
+  if (authoritativeMin < r) {
     reasons.push(
-      `at least one partition has only ${vouchingMin} of ${n} replicas up and in sync, and a read needs ${r}`,
+      `at least one partition has only ${authoritativeMin} of ${n} replicas up and in sync, and a read needs ${r}`,
     );
   }
-  if (home !== undefined) reasons.push(`the home region, ${home}, is unreachable`);
-  if (holders < w) reasons.push(`only ${holders} of the required ${w} nodes can store a write`);
-  const ready = read && writeRefusal === undefined && holdersUp >= w;
+  if (unreachableHome !== undefined) reasons.push(`the home region, ${unreachableHome}, is unreachable`);
+  if (replicas < w) reasons.push(`only ${replicas} of the required ${w} nodes can store a write`);
+  const ready = read && writeRefusal === undefined && liveCount >= w;
   return { ready, read, write, message: reasons.join('; ') || 'all nodes are up' };
 }

@@ -21,12 +21,12 @@ import type { OldestHint, Store } from '../../storage/store.ts';
 import { ownedPartitions } from '../../core/ring/owned-partitions.ts';
 import type { NodeContext } from '../node-context.ts';
 import type { Readiness } from './readiness.ts';
-import { readinessOf } from './readiness.ts';
+import { computeReadiness } from './readiness.ts';
 
 /** The fsync latency above which a disk counts as slow. Clients would wait this long for every write whose quorum needs that disk. */
 const slowSyncMs = 500;
 
-export interface SpareStatus {
+export interface SafeToStopStatus {
   /** True if the node may be stopped now. */
   readonly spare: boolean;
   /** False if the quorums need this node even when all other nodes are up, so waiting will not help. */
@@ -35,115 +35,117 @@ export interface SpareStatus {
   readonly waitingFor: readonly string[];
 }
 
-export interface SpareCheckOptions {
+export interface SafeToStopOptions {
   readonly nodeContext: NodeContext;
   readonly store: Store;
   /** True if a node can make records durable. */
-  readonly takesRecords: (node: NodeId) => boolean;
+  readonly isWritable: (node: NodeId) => boolean;
   /** Computes what readiness would be if only the nodes selected by `isUp` were up. */
   readonly readinessWith: (isUp: (node: NodeId) => boolean) => Readiness;
 }
 
-export class SpareCheck {
+export class SafeToStopCheck {
   readonly #nodeContext: NodeContext;
   readonly #store: Store;
-  readonly #takesRecords: SpareCheckOptions['takesRecords'];
-  readonly #readinessWith: SpareCheckOptions['readinessWith'];
+  readonly #isWritable: SafeToStopOptions['isWritable'];
+  readonly #readinessWith: SafeToStopOptions['readinessWith'];
 
-  constructor(options: SpareCheckOptions) {
+  constructor(options: SafeToStopOptions) {
     this.#nodeContext = options.nodeContext;
     this.#store = options.store;
-    this.#takesRecords = options.takesRecords;
+    this.#isWritable = options.isWritable;
     this.#readinessWith = options.readinessWith;
   }
 
   /** Runs the check, querying every other member. Never rejects. */
-  async run(): Promise<SpareStatus> {
+  async run(): Promise<SafeToStopStatus> {
     const { config, placement, isUp } = this.#nodeContext;
-    const leaving = this.#leaving();
-    const isStaying = (node: NodeId): boolean => !leaving.has(node);
-    const atBest = readinessOf({
+    const stopping = this.#stoppingMembers();
+    const isStaying = (node: NodeId): boolean => !stopping.has(node);
+    const bestCase = computeReadiness({
       config,
       placement,
       isUp: isStaying,
       refusal: undefined,
       writeRefusal: undefined,
-      vouches: () => true,
-      takesRecords: () => true,
+      isAuthoritative: () => true,
+      isWritable: () => true,
     });
-    if (!atBest.ready) {
+    if (!bestCase.ready) {
       const { n, r, w } = config.quorum;
-      const needed = atBest.read ? `writes (w = ${w} of ${n})` : `reads (r = ${r} of ${n})`;
-      return { spare: false, possible: false, waitingFor: [`${needed} need every node`] };
+      const operations = bestCase.read ? `writes (w = ${w} of ${n})` : `reads (r = ${r} of ${n})`;
+      return { spare: false, possible: false, waitingFor: [`${operations} need every node`] };
     }
     const others = config.members.map(({ id }) => id).filter(isStaying);
-    const found = await Promise.all([
-      this.#store.oldestHint().then((oldest) => this.#oldHintsOf(config.id, oldest)),
-      ...others.map((id) => (isUp(id) ? this.#troublesOf(id, others.filter(isUp)) : [`${id} is down`])),
+    const problems = await Promise.all([
+      this.#store.oldestHint().then((oldest) => this.#describeOldHints(config.id, oldest)),
+      ...others.map((id) => (isUp(id) ? this.#findPeerProblems(id, others.filter(isUp)) : [`${id} is down`])),
     ]);
-    const waitingFor = found.flat();
-    const without = this.#readinessWith((node) => isStaying(node) && isUp(node));
-    if (waitingFor.length === 0 && !without.ready)
-      waitingFor.push(`the cluster would not be ready without this node: ${without.message}`);
+    const waitingFor = problems.flat();
+    const readinessAfterStop = this.#readinessWith((node) => isStaying(node) && isUp(node));
+    if (waitingFor.length === 0 && !readinessAfterStop.ready)
+      waitingFor.push(`the cluster would not be ready without this node: ${readinessAfterStop.message}`);
     return { spare: waitingFor.length === 0, possible: true, waitingFor };
   }
 
   /** The members that would stop together: this member, and any other workers that run as part of the same node. */
-  #leaving(): ReadonlySet<NodeId> {
+  #stoppingMembers(): ReadonlySet<NodeId> {
     const { id, members } = this.#nodeContext.config;
-    const own = members.find((member) => member.id === id)?.node;
+    const localNode = members.find((member) => member.id === id)?.node;
     return new Set([
       id,
-      ...members.filter(({ node }) => node !== undefined && node === own).map((one) => one.id),
+      ...members.filter(({ node }) => node !== undefined && node === localNode).map((member) => member.id),
     ]);
   }
 
-  async #troublesOf(peer: NodeId, others: readonly NodeId[]): Promise<readonly string[]> {
+  async #findPeerProblems(peer: NodeId, others: readonly NodeId[]): Promise<readonly string[]> {
     const { calls, clock, config, placement } = this.#nodeContext;
     const timeoutMs = config.timing.requestTimeoutMs;
-    const { takesRecords, hasSlowDisk } = await this.#diskNow(peer);
+    const { takesRecords, hasSlowDisk } = await this.#fetchDiskState(peer);
     if (!takesRecords) return [`${peer} cannot write to its disk`];
     const slowDisk = `the disk of ${peer} is slow`;
     if (hasSlowDisk === true) return [slowDisk];
-    const known = await calls.askOne(peer, { kind: 'record', step: 'ask', timeoutMs }, timeoutMs);
-    if (known.kind !== 'record') return [`${peer} is not responding`];
-    const silent = others.filter((other) => other !== peer && !known.hears.includes(other));
-    if (silent.length > 0) return [`${peer} cannot reach ${silent.join(', ')}`];
-    const askedAtMs = clock.monotonicNow();
+    const recordReply = await calls.askOne(peer, { kind: 'record', step: 'ask', timeoutMs }, timeoutMs);
+    if (recordReply.kind !== 'record') return [`${peer} is not responding`];
+    const unreachable = others.filter((other) => other !== peer && !recordReply.hears.includes(other));
+    if (unreachable.length > 0) return [`${peer} cannot reach ${unreachable.join(', ')}`];
+    const sentAtMs = clock.monotonicNow();
     const report = calls
       .askOne(peer, { kind: 'floor-report', timeoutMs }, timeoutMs)
-      .then((reply) => ({ reply, tookMs: clock.monotonicNow() - askedAtMs }));
+      .then((reply) => ({ reply, elapsedMs: clock.monotonicNow() - sentAtMs }));
     const owned = ownedPartitions(placement, peer).map(({ partition }) => ({ partition, floorMs: 0 }));
-    let doubted = 0;
+    let syncingCount = 0;
     for (let from = 0; from < owned.length; from += replicaLimits.merklePartitionsPerRequest) {
       const partitions = owned.slice(from, from + replicaLimits.merklePartitionsPerRequest);
       const request = { kind: 'partition-sums', timeoutMs, upToMs: undefined, partitions } as const;
       const reply = await calls.askOne(peer, request, timeoutMs);
       if (reply.kind !== 'partition-sums') return [`${peer} is not responding`];
-      doubted += reply.states.filter(({ vouched }) => vouched !== 'yes').length;
+      syncingCount += reply.states.filter(({ vouched }) => vouched !== 'yes').length;
     }
-    const { reply, tookMs } = await report;
+    const { reply, elapsedMs } = await report;
     // A peer runs an fsync before it replies to `floor-report`. So the latency reveals a slow disk even if the peer has not noticed it yet,
     // or runs an earlier release that does not report slow disks.
-    if (tookMs > slowSyncMs) return [slowDisk];
+    if (elapsedMs > slowSyncMs) return [slowDisk];
     if (reply.kind !== 'floor-report') return [`${peer} is not responding`];
-    const hints = this.#oldHintsOf(peer, reply.oldestHint);
-    return doubted === 0 ? hints : [`${peer} is still syncing ${doubted} of its partitions`, ...hints];
+    const hints = this.#describeOldHints(peer, reply.oldestHint);
+    return syncingCount === 0
+      ? hints
+      : [`${peer} is still syncing ${syncingCount} of its partitions`, ...hints];
   }
 
   /** Queries the peer's current disk state, since the disk may have become full or slow after the last heartbeat. */
-  async #diskNow(peer: NodeId): Promise<Pick<NodeCondition, 'takesRecords' | 'hasSlowDisk'>> {
+  async #fetchDiskState(peer: NodeId): Promise<Pick<NodeCondition, 'takesRecords' | 'hasSlowDisk'>> {
     const { calls, config } = this.#nodeContext;
     const ping = { kind: 'ping', logEntries: this.#store.status().logEntries } as const;
     const reply = await calls.askOne(peer, ping, config.timing.requestTimeoutMs);
-    const condition = reply.kind === 'pong' ? reply.condition : undefined;
-    return condition ?? { takesRecords: this.#takesRecords(peer) };
+    const status = reply.kind === 'pong' ? reply.condition : undefined;
+    return status ?? { takesRecords: this.#isWritable(peer) };
   }
 
-  #oldHintsOf(keeper: NodeId, oldest: OldestHint | undefined): readonly string[] {
+  #describeOldHints(nodeId: NodeId, oldest: OldestHint | undefined): readonly string[] {
     const { clock, config } = this.#nodeContext;
-    const youngMs = 2 * config.timing.requestTimeoutMs + config.timing.clockSkewMsMax;
-    if (oldest === undefined || oldest.wallMs > clock.wallNow() - youngMs) return [];
-    return [`${keeper} has undelivered hints for ${oldest.target}`];
+    const inFlightMsMax = 2 * config.timing.requestTimeoutMs + config.timing.clockSkewMsMax;
+    if (oldest === undefined || oldest.wallMs > clock.wallNow() - inFlightMsMax) return [];
+    return [`${nodeId} has undelivered hints for ${oldest.target}`];
   }
 }

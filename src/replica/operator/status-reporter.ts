@@ -27,7 +27,7 @@ import {
   recordsToHandOver,
   ringStatusOf,
 } from './node-status.ts';
-import { readinessOf, type Readiness } from './readiness.ts';
+import { computeReadiness, type Readiness } from './readiness.ts';
 
 interface ReporterParts {
   readonly lasting: LastingParts;
@@ -61,19 +61,21 @@ export class StatusReporter implements StatusApi {
   readinessWith(isUp: (node: NodeId) => boolean): Readiness {
     const { config, placement, vouching } = this.#tenure();
     const { health, nodeClock, regions } = this.#lasting;
-    return readinessOf({
+    return computeReadiness({
       config,
       placement,
       isUp,
-      vouches: (node, partition) =>
-        node === config.id ? vouching.vouchesFor(partition) : health.conditionOf(node)?.vouches !== false,
-      takesRecords: (node) =>
+      isAuthoritative: (node, partition) =>
+        node === config.id
+          ? vouching.isAuthoritative(partition)
+          : health.conditionOf(node)?.vouches !== false,
+      isWritable: (node) =>
         node === config.id
           ? this.storage().state === 'open'
           : health.conditionOf(node)?.takesRecords !== false,
       refusal: this.refusal,
       writeRefusal: nodeClock.mintProblem?.message,
-      home: regions.missingHome,
+      unreachableHome: regions.missingHome,
     });
   }
 
@@ -133,9 +135,9 @@ export class StatusReporter implements StatusApi {
     return {
       wallMs: nodeClock.tell(),
       epoch: tenure.placement.epoch,
-      toFetch: tenure.vouching.toFetch,
+      toFetch: tenure.vouching.partitionsToFetch,
       toHandOver: recordsToHandOver(tenure, this.#parts.membership().record, store),
-      vouches: tenure.vouching.vouchesForAll,
+      vouches: tenure.vouching.isFullyAuthoritative,
       takesMessages: true,
       ...(this.#parts.liveness.isClusterNew ? { isNew: true } : {}),
       ...conditionOfStore(store),

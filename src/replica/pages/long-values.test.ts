@@ -163,7 +163,7 @@ test('a node whose disk is lost gets whole lists before it vouches again', () =>
     await append(node(1), numbersFrom(0, 1_000));
     machine(2).replaceDisk();
     cluster.start(machine(2));
-    const vouches = (): boolean => machine(2).store?.status().doubt === false;
+    const vouches = (): boolean => machine(2).store?.status().lossReason === false;
     assert.ok(await cluster.waitUntil(vouches, 60 * second));
     assert.equal((await disk(stage, 2)).torn, 0);
     await world.sleep(second);

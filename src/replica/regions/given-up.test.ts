@@ -92,7 +92,9 @@ describe('a region that another region has removed', () => {
         /"cart:" are permanently active-active/,
       );
       assert.ok(await eu.startAll(10 * second));
-      await until(() => eu.isConnected && eu.nodes.every(({ store }) => store?.status().doubt === false));
+      await until(
+        () => eu.isConnected && eu.nodes.every(({ store }) => store?.status().lossReason === false),
+      );
       await regions.world.sleep(second);
       await meet(us, eu, ['us', 'eu']);
       await regions.filled(eu);

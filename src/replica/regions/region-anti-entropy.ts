@@ -25,7 +25,7 @@ import { OwnerExchange } from '../repair/owner-exchange.ts';
 import type { NodeContext } from '../node-context.ts';
 import type { WholeTrees } from '../pages/whole-trees.ts';
 import type { PeerHealth } from '../peers/liveness/peer-health.ts';
-import type { Vouching } from '../vouching.ts';
+import type { PartitionAuthority } from '../partition-authority.ts';
 import type { RegionArrivals } from './region-arrivals.ts';
 import { FormerOwners } from './former-owners.ts';
 import { regionLimits } from './region-limits.ts';
@@ -34,7 +34,7 @@ import type { HeardRegion, RegionPeers } from './region-peers.ts';
 export interface RegionHealingOptions {
   readonly nodeContext: NodeContext;
   readonly store: Store;
-  readonly vouching: Vouching;
+  readonly vouching: PartitionAuthority;
   readonly wholeTrees: Pick<WholeTrees, 'fillPartition'>;
   readonly regions: Pick<RegionPeers, 'heard' | 'isUp' | 'incarnationOf' | 'clockAheadMs'>;
   readonly health: Pick<PeerHealth, 'conditionOf'>;
@@ -113,7 +113,7 @@ export class RegionHealing {
         observer.count('regions.interrupted');
         observer.log('info', 'regions.interrupted', errorMessageOf(error), { peer });
       }
-      await this.#options.vouching.settle(this.#options.nodeContext.isUp);
+      await this.#options.vouching.promoteSynced(this.#options.nodeContext.isUp);
     }
     if (this.#homes?.hasToFetch === true && this.#formerOwners.areEnough) this.#homes.hasFetched();
   }
@@ -129,7 +129,7 @@ export class RegionHealing {
       const former = comesHere ? this.#formerOwners.next(partition, up) : undefined;
       if (former === undefined && !lookedFor.has(partition)) continue;
       // To become authoritative again, this node must sync with several replicas. So prefer one of those that it has not yet synced with.
-      const peer = former ?? up.find((replicaId) => vouching.needs(partition, replicaId)) ?? up[0];
+      const peer = former ?? up.find((replicaId) => vouching.needsComparison(partition, replicaId)) ?? up[0];
       if (peer !== undefined) byPeer.set(peer, [...(byPeer.get(peer) ?? []), partition]);
     }
     return byPeer;
@@ -148,7 +148,7 @@ export class RegionHealing {
     const looksFor = (partition: number): boolean => {
       const isWhole = (replicaId: NodeId): boolean =>
         replicaId === config.id
-          ? vouching.vouchesFor(partition)
+          ? vouching.isAuthoritative(partition)
           : health.conditionOf(replicaId)?.vouches !== false;
       const takers = currentReplicas(placement, partition).filter(takesRecords);
       // If no replica can reach the other region, choose a replica anyway, so that the lag is still reported.
@@ -157,7 +157,7 @@ export class RegionHealing {
       const place = order.indexOf(config.id);
       const isNext =
         !isWhole(config.id) &&
-        order.slice(0, place).every((replicaId) => !vouching.needs(partition, replicaId));
+        order.slice(0, place).every((replicaId) => !vouching.needsComparison(partition, replicaId));
       return place === 0 || (place > 0 && isNext);
     };
     return new Set(this.#owned.filter(looksFor));

@@ -62,7 +62,9 @@ describe('a region that follows, while things change', () => {
       assert.equal((await first(us).put({ key: keyOf(3), value: bytes('new') })).kind, 'stored');
       assert.equal((await first(us).delete({ key: keyOf(4) })).kind, 'stored');
       assert.ok(await eu.startAll(10 * second));
-      await until(() => eu.isConnected && eu.nodes.every(({ store }) => store?.status().doubt === false));
+      await until(
+        () => eu.isConnected && eu.nodes.every(({ store }) => store?.status().lossReason === false),
+      );
       // By then they have reported to each other that they are in sync.
       await regions.world.sleep(second);
       await meet(us, eu, ['us', 'eu']);

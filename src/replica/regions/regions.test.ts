@@ -81,7 +81,9 @@ describe('a region that follows', () => {
       await world.sleep(20 * second);
       assert.equal((await first(us).get({ key: bytes('late') })).kind, 'unavailable');
       regions.mend();
-      await until(() => us.nodes.every(({ store }) => store?.status().doubt === false) && areInSync(regions));
+      await until(
+        () => us.nodes.every(({ store }) => store?.status().lossReason === false) && areInSync(regions),
+      );
       assert.equal(textOf(await first(us).get({ key: bytes('late') })), 'a value');
     }));
 });

@@ -25,7 +25,7 @@ import type { PartitionState, Vouched } from '../../protocol/anti-entropy-messag
 import type { RefusedRecord } from '../../protocol/messages.ts';
 import type { Store } from '../../storage/store.ts';
 import type { NodeContext } from '../node-context.ts';
-import type { Vouching } from '../vouching.ts';
+import type { PartitionAuthority } from '../partition-authority.ts';
 import { adoptFloors } from '../floor/floor-adoption.ts';
 import type { WholeTrees } from '../pages/whole-trees.ts';
 import type { AntiEntropyPace } from './anti-entropy-pace.ts';
@@ -70,7 +70,7 @@ export interface SessionProgress {
 export interface SessionParts {
   readonly nodeContext: NodeContext;
   readonly store: Store;
-  readonly vouching: Vouching;
+  readonly vouching: PartitionAuthority;
   readonly pace: AntiEntropyPace;
   readonly wholeTrees: Pick<WholeTrees, 'fillPartition'>;
   /** Whether to fetch every version in which the peer differs, even a recent one, or one that is older than the local version. */
@@ -162,7 +162,7 @@ export class AntiEntropySession {
    */
   async #dropStrays(partition: number, theirs: Vouched): Promise<void> {
     const { nodeContext, vouching, store } = this.#parts;
-    if (vouching.vouchesFor(partition) || theirs !== 'yes' || this.#failed.has(partition)) return;
+    if (vouching.isAuthoritative(partition) || theirs !== 'yes' || this.#failed.has(partition)) return;
     const { partitions } = nodeContext.placement;
     const dropped = await dropStrays({ store, client: this.#exchange, partition, partitions });
     if (dropped > 0) nodeContext.observer.count('floor.strays-dropped', dropped);
@@ -181,13 +181,14 @@ export class AntiEntropySession {
     const arrived = (): Promise<void> => nodeContext.replica.flushIncomingTrees();
     // Large values are stored as B+tree pages. A node may vouch for a partition only if it has every page of every value in that partition.
     const isWhole =
-      vouching.vouchesFor(partition) || (await wholeTrees.fillPartition(partition, this.#signal, arrived));
+      vouching.isAuthoritative(partition) ||
+      (await wholeTrees.fillPartition(partition, this.#signal, arrived));
     if (!isWhole) this.#failed.add(partition);
     if (this.#failed.has(partition)) {
       this.#progress.onPartition({ partition, kind: 'failed', theirs, isOwnerBehind: false });
       return;
     }
-    vouching.compared(partition, { peer: this.#exchange.peer, theirs, startedAtMs });
+    vouching.recordComparison(partition, { peer: this.#exchange.peer, peerAuthority: theirs, startedAtMs });
     const kind = isOwnerBehind ? 'pulled' : 'equal';
     this.#progress.onPartition({ partition, kind, theirs, isOwnerBehind });
   }
@@ -198,7 +199,7 @@ export class AntiEntropySession {
    */
   async #walk(roots: readonly number[]): Promise<readonly number[] | undefined> {
     const { nodeContext, vouching, pace } = this.#parts;
-    const urgent = roots.some((partition) => !vouching.vouchesFor(partition));
+    const urgent = roots.some((partition) => !vouching.isAuthoritative(partition));
     const upToMs = urgent || this.#parts.isExhaustive === true ? undefined : this.#cutoffMs();
     const { partitions } = nodeContext.placement;
     const walk = new TreeWalk({ roots, partitions, upToMs: upToMs ?? wallMsMax });
@@ -320,7 +321,7 @@ export class AntiEntropySession {
         const { token } = record;
         const refusal = codes.get(index);
         const partition = partitionOf(token, placement.partitions);
-        if (!vouching.vouchesFor(partition) && this.#conflictsWithGroup(record, refusal)) {
+        if (!vouching.isAuthoritative(partition) && this.#conflictsWithGroup(record, refusal)) {
           this.#awaitRound(record, partition);
           continue;
         }

@@ -3,7 +3,7 @@
 import type { NodeId } from '../../core/config.ts';
 import type { UnreadableKey } from './damage-inquiry.ts';
 import type { CatchUp, ComparisonPace } from './comparison-pace.ts';
-import type { Vouching } from '../vouching.ts';
+import type { PartitionAuthority } from '../partition-authority.ts';
 import type { PartitionResult } from './anti-entropy-session.ts';
 import type { HygieneStatus } from './ownership-hygiene.ts';
 
@@ -66,7 +66,7 @@ export interface OwnerStatus {
 export interface AntiEntropyStatus {
   readonly isEnabled: boolean;
   readonly intervalMs: number;
-  readonly doubted: Vouching['doubted'];
+  readonly doubted: PartitionAuthority['nonAuthoritative'];
   readonly lastSession:
     | {
         readonly peer: NodeId;
@@ -103,7 +103,7 @@ export interface RepairReport {
 
 export function statusOf(options: {
   readonly owners: readonly ComparedOwner[];
-  readonly doubted: Vouching['doubted'];
+  readonly doubted: PartitionAuthority['nonAuthoritative'];
   readonly isEnabled: boolean;
   readonly intervalMs: number;
   readonly nowMs: number;

@@ -10,7 +10,7 @@ import { encodeRecord } from '../../core/record/record.ts';
 import { murmur3 } from '../../core/ring/partitioner.ts';
 import { healthyLink } from '../../sim/network/link-conditions.ts';
 import type { SimNode } from '../../sim/sim-node.ts';
-import type { DoubtCause } from '../../storage/store.ts';
+import type { LossReason } from '../../storage/store.ts';
 import type { ReadOutcome } from '../requests/api/request-outcomes.ts';
 import {
   apiOf,
@@ -42,8 +42,8 @@ function emptyDisk(node: SimNode): void {
   for (const path of node?.disk.paths() ?? []) node?.disk.removeNow(path);
 }
 
-function causeOf(node: SimNode): false | DoubtCause {
-  return node?.store?.status().doubt ?? 'lost';
+function causeOf(node: SimNode): false | LossReason {
+  return node?.store?.status().lossReason ?? 'lost';
 }
 
 /** The answer of this node alone: a read with R = 1 while all other nodes are cut off. */

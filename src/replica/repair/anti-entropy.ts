@@ -7,7 +7,7 @@
  * sessions find nothing to fetch (comparison-pace.ts). One task runs the sessions sequentially, so a node with an empty disk does not fetch
  * everything twice.
  *
- * A node "vouches" for a partition if it is authoritative, meaning that it has lost no acknowledged write there (vouching.ts). Until this
+ * A node "vouches" for a partition if it is authoritative, meaning that it has lost no acknowledged write there (partition-authority.ts). Until this
  * node vouches for all its partitions, it runs sessions even if the sums are equal.
  */
 
@@ -27,7 +27,7 @@ import { OwnershipHygiene } from './ownership-hygiene.ts';
 import type { WholeTrees } from '../pages/whole-trees.ts';
 import { OwnerExchange } from './owner-exchange.ts';
 import { sharedPartitions } from '../../core/ring/owned-partitions.ts';
-import type { Vouching } from '../vouching.ts';
+import type { PartitionAuthority } from '../partition-authority.ts';
 
 /** How long the task sleeps when it is idle, unless `wake` wakes it earlier. */
 const idleMs = 1_000;
@@ -51,7 +51,7 @@ export interface ForcedSession {
 export class AntiEntropy {
   readonly #nodeContext: NodeContext;
   readonly #store: Store;
-  readonly #vouching: Vouching;
+  readonly #vouching: PartitionAuthority;
   readonly #wholeTrees: Pick<WholeTrees, 'fillPartition'>;
   readonly #isEnabled: boolean;
   readonly #incarnationOf: (peer: NodeId) => number | undefined;
@@ -66,7 +66,7 @@ export class AntiEntropy {
   constructor(options: {
     readonly nodeContext: NodeContext;
     readonly store: Store;
-    readonly vouching: Vouching;
+    readonly vouching: PartitionAuthority;
     readonly incarnationOf: (peer: NodeId) => number | undefined;
     readonly wholeTrees: Pick<WholeTrees, 'fillPartition'>;
   }) {
@@ -154,7 +154,7 @@ export class AntiEntropy {
       owner.isDifferent = false;
       owner.equalAtMs = this.#nowMs();
       // Equal sums count as a comparison, unless this node needs a real session to vouch for a partition again.
-      if (this.#vouching.doubted === undefined) owner.pace.restart(this.#nowMs(), 1);
+      if (this.#vouching.nonAuthoritative === undefined) owner.pace.restart(this.#nowMs(), 1);
       return;
     }
     owner.pace.onDifference(subtractSums(own, theirs));
@@ -226,7 +226,7 @@ export class AntiEntropy {
   status(): AntiEntropyStatus {
     return statusOf({
       owners: [...this.#owners.values()],
-      doubted: this.#vouching.doubted,
+      doubted: this.#vouching.nonAuthoritative,
       isEnabled: this.#isEnabled,
       intervalMs: this.#nodeContext.config.timing.antiEntropyMs,
       nowMs: this.#nowMs(),
@@ -266,18 +266,18 @@ export class AntiEntropy {
 
   /** Postpones the comparison while the peer catches up, unless this node needs the comparison to vouch again. */
   #defer(owner: ComparedOwner): void {
-    if (this.#vouching.doubted !== undefined) return;
+    if (this.#vouching.nonAuthoritative !== undefined) return;
     owner.pace.defer(this.#nowMs());
   }
 
   #isWanted(owner: ComparedOwner): boolean {
     if (!this.#nodeContext.isUp(owner.peer)) return false;
     if (this.#forced.get(owner.peer)?.state === 'running') return true;
-    const { doubted } = this.#vouching;
+    const { nonAuthoritative } = this.#vouching;
     const isNeeded =
-      doubted !== undefined &&
-      owner.partitions.some((partition) => this.#vouching.needs(partition, owner.peer));
-    return this.#isEnabled ? owner.isDifferent || isNeeded : isNeeded && doubted.cause === 'gained';
+      nonAuthoritative !== undefined &&
+      owner.partitions.some((partition) => this.#vouching.needsComparison(partition, owner.peer));
+    return this.#isEnabled ? owner.isDifferent || isNeeded : isNeeded && nonAuthoritative.cause === 'gained';
   }
 
   #dueAtMs(owner: ComparedOwner): number {
@@ -358,7 +358,7 @@ export class AntiEntropy {
    * the interval does not grow.
    */
   #outcomeOf(fetched: number): ComparisonOutcome {
-    return fetched > 0 || this.#vouching.doubted !== undefined ? 'fetched' : 'level';
+    return fetched > 0 || this.#vouching.nonAuthoritative !== undefined ? 'fetched' : 'level';
   }
 
   /** Creates a channel for anti-entropy RPCs to a peer. Its RPCs fail once the peer has restarted. */
@@ -397,7 +397,7 @@ export class AntiEntropy {
   }
 
   #settle(): Promise<void> {
-    return this.#vouching.settle(this.#nodeContext.isUp);
+    return this.#vouching.promoteSynced(this.#nodeContext.isUp);
   }
 
   #nowMs(): number {

@@ -46,7 +46,7 @@ for (const [obstacle, put] of Object.entries(obstacles)) {
       for (const node of [a, b]) {
         const store = node.store ?? assert.fail();
         await put(store, versionAt);
-        await store.stopVouching('fresh');
+        await store.recordLoss('fresh');
         kill(node);
       }
       await c.store?.merge(versionAt(10));

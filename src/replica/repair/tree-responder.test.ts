@@ -13,7 +13,7 @@ import type { Testimony } from '../../protocol/anti-entropy-messages.ts';
 import { SimDisk } from '../../sim/disk/sim-disk.ts';
 import { LogStoreHarness, openTestStore } from '../../../test/support/storage/log-store-harness-contract.ts';
 import type { LogStore } from '../../storage/log-store.ts';
-import type { DoubtCause } from '../../storage/store.ts';
+import type { LossReason } from '../../storage/store.ts';
 import { ownedPartitions, sharedPartitions } from '../../core/ring/owned-partitions.ts';
 import { murmur3 } from '../../core/ring/partitioner.ts';
 import { listVersions, TreeResponder } from './tree-responder.ts';
@@ -29,11 +29,11 @@ const rangeOf = (partition: number): TokenRange => treeRange(treeRoot(partition)
 
 async function responder(
   frameBytesMax = 1_000_000,
-  options: { readonly store?: LogStore; readonly cause?: DoubtCause | undefined } = { cause: 'lost' },
+  options: { readonly store?: LogStore; readonly cause?: LossReason | undefined } = { cause: 'lost' },
 ): Promise<{ store: LogStore; trees: TreeResponder }> {
   const store = options.store ?? (await openTestStore(new SimDisk(), { partitions }));
   const { cause } = options;
-  const vouching = { answerFor: () => (cause === undefined ? 'yes' : 'no') } as const;
+  const vouching = { stateOf: () => (cause === undefined ? 'yes' : 'no') } as const;
   return {
     store,
     trees: new TreeResponder({

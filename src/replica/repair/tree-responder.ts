@@ -26,7 +26,7 @@ import type {
 } from '../../protocol/anti-entropy-messages.ts';
 import type { Store, VersionPage } from '../../storage/store.ts';
 import type { Observer } from '../../ports/observer.ts';
-import type { Vouching } from '../vouching.ts';
+import type { PartitionAuthority } from '../partition-authority.ts';
 import { adoptFloors } from '../floor/floor-adoption.ts';
 
 /** The requests served here. `compare-now` goes to this node's anti-entropy task, and `trace-key` to the key tracer. */
@@ -39,7 +39,7 @@ export class TreeResponder {
   readonly #self: NodeId;
   readonly #store: Store;
   readonly #placement: PlacementTable;
-  readonly #vouching: Pick<Vouching, 'answerFor'>;
+  readonly #vouching: Pick<PartitionAuthority, 'stateOf'>;
   readonly #observer: Observer;
   readonly #frameBytesMax: number;
   /**
@@ -52,7 +52,7 @@ export class TreeResponder {
     readonly self: NodeId;
     readonly store: Store;
     readonly placement: PlacementTable;
-    readonly vouching: Pick<Vouching, 'answerFor'>;
+    readonly vouching: Pick<PartitionAuthority, 'stateOf'>;
     readonly observer: Observer;
     readonly valueBytesMax: number;
     /** The largest frame that peers accept. Stored values may exceed `valueBytesMax`, if that limit was lowered. */
@@ -164,7 +164,7 @@ export class TreeResponder {
    */
   async #testify(token: Token): Promise<Testimony> {
     const range = { first: token, last: token };
-    const vouched = this.#vouching.answerFor(partitionOf(token, this.#placement.partitions));
+    const vouched = this.#vouching.stateOf(partitionOf(token, this.#placement.partitions));
     const damaged = [...(await this.#store.listDamaged(range, 1))];
     const { versions } = await this.#store.listVersions(range, replicaLimits.merkleVersionsPerReply);
     damaged.push(...(await this.#store.listDamaged(range, 1)));
@@ -188,7 +188,7 @@ export class TreeResponder {
       ...(await this.#unreadableIn(partitions, request.upToMs)),
     ]);
     const states = partitions.map((partition, index) => ({
-      vouched: unreadable.has(partition) ? 'no' : this.#vouching.answerFor(partition),
+      vouched: unreadable.has(partition) ? 'no' : this.#vouching.stateOf(partition),
       floorMs: this.#store.floorOf(partition),
       sum: sums[index] ?? { high: 0, low: 0, count: 0 },
     }));

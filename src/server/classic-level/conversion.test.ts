@@ -85,7 +85,7 @@ async function assertHolds(store: Store, expected: Held): Promise<void> {
     assert.ok(isNodeId(target));
     assert.equal((await store.readHints(target, 100)).length, expected.hints[target]);
   }
-  assert.equal(store.status().doubt, false);
+  assert.equal(store.status().lossReason, false);
   assert.deepEqual(store.status().quarantined, []);
 }
 
@@ -141,7 +141,7 @@ test('corrupt data is reported and kept, and the rest is converted', async () =>
   const disk = await diskOf('n1');
   disk.corrupt(`${classicLevelFolder}/000012.ldb`, 8_000, 1);
   const store = await openConverted(disk);
-  assert.equal(store.status().doubt, 'damaged');
+  assert.equal(store.status().lossReason, 'damaged');
   const lines = await linesOf(store, held.n1.records);
   const found = held.n1.records.filter((line) => lines.includes(line)).length;
   assert.ok(found > 0 && found < held.n1.records.length);

@@ -30,8 +30,8 @@ import {
 import { openLogStore, type LogStore, type LogStoreOptions } from '../../storage/log-store.ts';
 import { logDirectory } from '../../storage/log/segment-name.ts';
 import { beginGeneration } from '../../storage/node-files/node-state.ts';
-import { doubtCauses, Quarantine, quarantineDirectory } from '../../storage/recovery/quarantine.ts';
-import type { DoubtCause } from '../../storage/store.ts';
+import { lossReasons, Quarantine, quarantineDirectory } from '../../storage/recovery/quarantine.ts';
+import type { LossReason } from '../../storage/store.ts';
 import { currentFileName, levelRows, type Row } from './leveldb-rows.ts';
 
 /** The folder of the database in the data directory. */
@@ -77,7 +77,7 @@ class Conversion {
     });
     let records: number;
     try {
-      for (let partition = 0; partition < partitions; partition++) store.setVouched(partition, false);
+      for (let partition = 0; partition < partitions; partition++) store.setAuthoritative(partition, false);
       records = await this.#mergeRecords(store);
       await store.sync();
       await this.#joinDoubt(store, doubt);
@@ -107,12 +107,12 @@ class Conversion {
   /** Reads the floors, and the reason (`doubt`) why the database may be missing data. These rows sort before all others. */
   async #readSettings(): Promise<{
     readonly floors: TombstoneFloors;
-    readonly doubt: false | DoubtCause;
+    readonly doubt: false | LossReason;
   }> {
     const { checksum, partitions } = this.#options;
     const floors = new TombstoneFloors({ partitions });
     // A node writes the `doubtKind` row at its first start, so a database without that row is treated as new.
-    let doubt: false | DoubtCause = 'fresh';
+    let doubt: false | LossReason = 'fresh';
     for await (const { key, value } of this.#rows()) {
       if (key[0] === floorsKind) {
         const reason = floors.decode(value, checksum);
@@ -120,7 +120,7 @@ class Conversion {
           this.#noteDamage(`cannot read the stability floors (tombstone GC watermarks): ${reason}`);
       } else if (key[0] === doubtKind) {
         const word = new TextDecoder().decode(value);
-        doubt = word === 'whole' ? false : (doubtCauses.find((cause) => cause === word) ?? 'damaged');
+        doubt = word === 'whole' ? false : (lossReasons.find((cause) => cause === word) ?? 'damaged');
       } else if (key[0] === digestKind) break;
     }
     return { floors, doubt };
@@ -140,12 +140,12 @@ class Conversion {
     await publishFloors({ ...this.#options, floors: new TombstoneFloors({ partitions }), raises });
   }
 
-  async #joinDoubt(store: LogStore, theirs: false | DoubtCause): Promise<void> {
-    const ours = store.status().doubt;
+  async #joinDoubt(store: LogStore, theirs: false | LossReason): Promise<void> {
+    const ours = store.status().lossReason;
     const isDamaged = this.#isDamaged || ours === 'damaged' || theirs === 'damaged';
     const cause = isDamaged ? 'damaged' : ours && theirs;
-    if (cause === false) await store.vouchAgain();
-    else await store.stopVouching(cause);
+    if (cause === false) await store.clearLoss();
+    else await store.recordLoss(cause);
   }
 
   /** Merges all records and hints into the store, and returns their number. */

@@ -252,7 +252,8 @@ class Mover {
     // authoritative for a partition (known to have lost no acknowledged write).
     const founders = new Set<NodeId>();
     const haveMet = (): boolean => {
-      for (const { id, store } of this.#cluster.nodes) if (store?.status().doubt === false) founders.add(id);
+      for (const { id, store } of this.#cluster.nodes)
+        if (store?.status().lossReason === false) founders.add(id);
       return this.isStopped || founders.size === this.#cluster.nodes.length;
     };
     await this.#cluster.waitUntil(haveMet, Number.MAX_SAFE_INTEGER);

@@ -50,9 +50,9 @@ async function unrestIn({ cluster, plan }: Stage, lastTimestampMs: number): Prom
     return [
       ...api.peers().flatMap((peer) => (peer.up ? [] : [`${id} considers ${peer.id} down`])),
       ...store.hints().map(({ target }) => `${id} still has hints for ${target}`),
-      ...(store.status().doubt === false
+      ...(store.status().lossReason === false
         ? []
-        : [`${id} is not yet authoritative for its partitions (cause: ${store.status().doubt})`]),
+        : [`${id} is not yet authoritative for its partitions (cause: ${store.status().lossReason})`]),
       ...(!hasFastFloors || hasFloorPast(node, lastTimestampMs)
         ? []
         : [`the tombstone floor of ${id} has not passed the last write (${[...reasons].join(', ')})`]),

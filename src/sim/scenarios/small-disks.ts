@@ -78,8 +78,9 @@ async function play({ world, plan, openStore, history }: ScenarioRun): Promise<S
   const troubles: string[] = [];
   if (!(await cluster.startAll(startWithinMicros)))
     troubles.push('a node did not start', ...cluster.failedStarts);
-  const stateOf = ({ store }: SimNode): string => `${store?.status().state}, doubt ${store?.status().doubt}`;
-  // Also wait for `doubt` (the store may lack data) to clear. A node whose disk filled up right after startup has not run anti-entropy yet.
+  const stateOf = ({ store }: SimNode): string =>
+    `${store?.status().state}, doubt ${store?.status().lossReason}`;
+  // Also wait for `lossReason` (the store may lack data) to clear. A node whose disk filled up right after startup has not run anti-entropy yet.
   // Until it does, its "not found" does not count toward a read quorum.
   const isFree = (): boolean => cluster.nodes.every((node) => stateOf(node) === 'open, doubt false');
   if (!(await cluster.waitUntil(isFree, freeWithinMicros))) {

@@ -214,8 +214,8 @@ const commands: Readonly<Record<string, StoryCommand>> = {
   incarnation: (cluster, [id]) => [String(cluster.api(id).incarnation)],
   /** Shows whether a node's "not found" counts toward a read quorum, and if not, why. */
   evidence: (cluster, [id]) => {
-    const { doubt } = cluster.api(id).storage();
-    return [doubt === false ? 'yes' : `no, ${doubt}`];
+    const { lossReason } = cluster.api(id).storage();
+    return [lossReason === false ? 'yes' : `no, ${lossReason}`];
   },
 };
 

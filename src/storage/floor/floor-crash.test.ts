@@ -60,7 +60,7 @@ class Guarantees {
       for (const older of versions) await store.merge(older).catch(expectStale);
       await this.#checkKey(store, newest);
     }
-    assert.deepEqual(store.status().doubt, false, JSON.stringify(store.status().quarantined));
+    assert.deepEqual(store.status().lossReason, false, JSON.stringify(store.status().quarantined));
   }
 
   async #checkKey(store: LogStore, newest: StoredRecord): Promise<void> {
@@ -82,7 +82,7 @@ function expectStale(error: unknown): void {
 
 async function open(disk: SimDisk): Promise<LogStore> {
   const store = await openTestStore(disk.session(), options);
-  await store.vouchAgain();
+  await store.clearLoss();
   return store;
 }
 

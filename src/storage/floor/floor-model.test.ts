@@ -182,7 +182,7 @@ class Life {
       case 'doubt':
         model.isDoubted = !model.isDoubted;
         for (let partition = 0; partition < partitions; partition++) {
-          this.#store.setVouched(partition, !model.isDoubted);
+          this.#store.setAuthoritative(partition, !model.isDoubted);
         }
         break;
       case 'hint': {

@@ -223,12 +223,12 @@ export async function loadFloors(options: {
   if (names.includes(floorFileName)) {
     const reason = await readFloors(disk, floors, checksum);
     if (reason !== undefined) {
-      quarantine.note({ file: floorFileName, offset: 0, bytes: floorsBytes(partitions), reason });
-      await quarantine.noteDoubt('damaged');
+      quarantine.report({ file: floorFileName, offset: 0, bytes: floorsBytes(partitions), reason });
+      await quarantine.tryRecordLoss('damaged');
     }
   }
   for (let partition = 0; partition < partitions; partition++) {
-    floors.setAuthoritative(partition, !quarantine.hasLost);
+    floors.setAuthoritative(partition, !quarantine.hasDataLoss);
   }
   return floors;
 }

@@ -286,7 +286,7 @@ describe('a segment in a reused file', () => {
     const { store } = await open(disk);
     assert.equal(await store.get(old.key, old.token), undefined);
     assert.equal(await newestOf(store), untilMs);
-    assert.equal(store.status().doubt, 'damaged');
+    assert.equal(store.status().lossReason, 'damaged');
   });
 
   test('is not mistaken for its earlier segment when its header is lost', async () => {

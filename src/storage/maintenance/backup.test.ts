@@ -113,7 +113,7 @@ describe('a backup', () => {
       if (!isDone) continue;
       const opened = await harness.openBackup('backup/monday');
       assert.equal(opened.status().keys, 20);
-      assert.equal(opened.status().doubt, false);
+      assert.equal(opened.status().lossReason, false);
       await opened.close();
       break;
     }

@@ -120,7 +120,7 @@ export class Checkpointer {
           actors: index.actors.names,
           branches: index.branches.names,
           segments: this.#segments(),
-          hasLost: quarantine.hasLost,
+          hasLost: quarantine.hasDataLoss,
         };
       },
     });

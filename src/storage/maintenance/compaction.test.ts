@@ -72,7 +72,7 @@ describe('compaction', () => {
     const rebuilt = await openTestStore(disk.session(), small);
     await assertHeld(rebuilt, ...newest.values());
     assert.equal(rebuilt.status().logEntries, 400);
-    assert.equal(rebuilt.status().doubt, 'fresh');
+    assert.equal(rebuilt.status().lossReason, 'fresh');
   });
 
   test('ends its file with a marker, so that truncation is detected', async () => {
@@ -85,7 +85,7 @@ describe('compaction', () => {
     for (const path of disk.paths()) if (!path.endsWith('.seg')) disk.removeNow(path);
     disk.truncateNow(first, (disk.readNow(first)?.length ?? 0) - batchHeaderBytes);
     const opened = await openTestStore(disk.session(), small);
-    assert.equal(opened.status().doubt, 'damaged');
+    assert.equal(opened.status().lossReason, 'damaged');
     assert.match(opened.status().quarantined[0]?.reason ?? '', /truncated/);
   });
 

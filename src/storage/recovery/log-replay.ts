@@ -46,8 +46,8 @@ export async function replayLog(options: LogReplayOptions): Promise<number> {
     const next = opened[position + 1];
     if (!isResumed && hasHeader && segment.sequence > sequence) {
       const reason = `${segment.sequence - sequence} entries are missing before this segment`;
-      quarantine.note({ file: segment.path, offset: 0, bytes: 0, reason });
-      await quarantine.noteDoubt('damaged');
+      quarantine.report({ file: segment.path, offset: 0, bytes: 0, reason });
+      await quarantine.tryRecordLoss('damaged');
     }
     const result = await replaySegment({
       segment,
@@ -63,7 +63,7 @@ export async function replayLog(options: LogReplayOptions): Promise<number> {
       isLast: opened.slice(position + 1).every((later) => later.size === 0),
     });
     if (!isResumed && !hasHeader && size > 0) await noteHeader(options, position);
-    if (result.hasLost) await quarantine.noteDoubt('damaged');
+    if (result.hasLost) await quarantine.tryRecordLoss('damaged');
     if (result.isDamaged || (!hasHeader && !isResumed)) segment.damaged = true;
     sequence = Math.max(sequence, result.sequence);
   }
@@ -81,7 +81,7 @@ async function noteHeader(options: LogReplayOptions, position: number): Promise<
     ? 'torn tail: the header and the first batch were not completely written'
     : 'the header of the segment does not match its checksum';
   const bytes = Math.min(size, segmentHeaderBytes);
-  await quarantine.keep({ file: segment.path, offset: 0, bytes, reason });
+  await quarantine.preserve({ file: segment.path, offset: 0, bytes, reason });
 }
 
 interface SegmentReplayOptions {
@@ -126,7 +126,7 @@ function giveUp(
   { segment, size, quarantine, nextSequence }: SegmentReplayOptions,
   error: unknown,
 ): SegmentScanResult {
-  quarantine.note({ file: segment.path, offset: 0, bytes: size, reason: errorMessageOf(error) });
+  quarantine.report({ file: segment.path, offset: 0, bytes: size, reason: errorMessageOf(error) });
   segment.end = size;
   return {
     end: size,
@@ -163,14 +163,14 @@ async function readSegment(options: SegmentReplayOptions): Promise<SegmentScanRe
       };
       // A torn tail of only zeros is not worth quarantining. It is preallocated space, or an unacknowledged write lost in a power cut.
       const isWorthless = damage.isTornTail && (await isAllZeros(segment.file, damage.offset, damage.bytes));
-      if (!isWorthless) await quarantine.keep(range);
+      if (!isWorthless) await quarantine.preserve(range);
     },
   });
   segment.end = result.end;
   segment.batchMark = result.batchMark;
   if (isCompacted && !result.endsEmpty) {
     const reason = 'the compacted segment is truncated';
-    quarantine.note({ file: segment.path, offset: result.end, bytes: 0, reason });
+    quarantine.report({ file: segment.path, offset: result.end, bytes: 0, reason });
     return { ...result, hasLost: true, isDamaged: true };
   }
   return result;

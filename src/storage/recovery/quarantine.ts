@@ -4,7 +4,7 @@
  *
  * Corruption other than a torn tail means that acknowledged data may be missing. The marker file `quarantine/evidence-lost` preserves this
  * fact across restarts, because the next startup may load a checkpoint and never see the corruption again. The marker contains the cause,
- * as a `DoubtCause` string. Any other content is read as `damaged`; earlier releases wrote an empty marker.
+ * as a `LossReason` string. Any other content is read as `damaged`; earlier releases wrote an empty marker.
  */
 
 import { errorCodeOf, errorMessageOf } from '../../core/errors.ts';
@@ -14,22 +14,22 @@ import type { Observer } from '../../ports/observer.ts';
 import { publishFile } from '../node-files/publish-file.ts';
 import { withReserve } from '../node-files/reserve.ts';
 import { asciiBytes } from '../log/segment-format.ts';
-import type { DoubtCause, QuarantinedRange } from '../store.ts';
+import type { LossReason, QuarantinedRange } from '../store.ts';
 
 export const quarantineDirectory = 'quarantine';
 const markerName = 'evidence-lost';
 const markerPath = `${quarantineDirectory}/${markerName}`;
-export const doubtCauses: readonly DoubtCause[] = ['fresh', 'lost', 'rolled-back', 'damaged'];
+export const lossReasons: readonly LossReason[] = ['fresh', 'lost', 'rolled-back', 'damaged'];
 
 export class Quarantine {
   readonly #disk: Disk;
   readonly #observer: Observer;
   readonly #ranges: QuarantinedRange[] = [];
-  #doubt: false | DoubtCause = false;
+  #lossReason: false | LossReason = false;
   /** Whether the marker file is on the disk. */
   #isMarked = false;
   /** Disk writes that are deferred until recovery has decided that the node can start. */
-  #putOff: (() => Promise<void>)[] | undefined;
+  #deferredWrites: (() => Promise<void>)[] | undefined;
 
   constructor(options: { readonly disk: Disk; readonly observer: Observer }) {
     this.#disk = options.disk;
@@ -42,63 +42,63 @@ export class Quarantine {
   }
 
   /** The reason why acknowledged data may be missing here; false if the store is complete. */
-  get doubt(): false | DoubtCause {
-    return this.#doubt;
+  get lossReason(): false | LossReason {
+    return this.#lossReason;
   }
 
   /** Whether data may have been lost. False for a new disk, which never held any data. */
-  get hasLost(): boolean {
-    return this.#doubt !== false && this.#doubt !== 'fresh';
+  get hasDataLoss(): boolean {
+    return this.#lossReason !== false && this.#lossReason !== 'fresh';
   }
 
   /** Loads the marker file that records an earlier data loss. */
   async load(): Promise<void> {
     const entries = await this.#disk.list(quarantineDirectory);
     this.#isMarked = entries.some((entry) => entry.name === markerName);
-    if (this.#isMarked) this.#doubt = await this.#readMarker();
+    if (this.#isMarked) this.#lossReason = await this.#readMarker();
   }
 
   /**
-   * Defers writing the marker file and the quarantine copies until `write` is called, so that the disk stays unchanged if the node refuses
+   * Defers writing the marker file and the quarantine copies until `flushDeferred` is called, so that the disk stays unchanged if the node refuses
    * to start.
    */
-  putOffWrites(): void {
-    this.#putOff = [];
+  deferWrites(): void {
+    this.#deferredWrites = [];
   }
 
   /** Performs the deferred writes. Never rejects. */
-  async write(): Promise<void> {
-    const writes = this.#putOff ?? [];
-    this.#putOff = undefined;
-    for (const write of writes) await write();
+  async flushDeferred(): Promise<void> {
+    const writes = this.#deferredWrites ?? [];
+    this.#deferredWrites = undefined;
+    for (const flushDeferred of writes) await flushDeferred();
   }
 
-  /** Like `stopVouching`, but never rejects, so that startup succeeds even if the marker file can't be written. */
-  async noteDoubt(cause: DoubtCause): Promise<void> {
-    if (this.#isKnown(cause)) return;
-    this.#doubt = cause;
+  /** Like `recordLoss`, but never rejects, so that startup succeeds even if the marker file can't be written. */
+  async tryRecordLoss(reason: LossReason): Promise<void> {
+    if (this.#isKnown(reason)) return;
+    this.#lossReason = reason;
     this.#isMarked = false;
-    if (this.#putOff === undefined) await this.#tryToMark(cause);
-    else this.#putOff.push(() => this.#tryToMark(cause));
+    if (this.#deferredWrites === undefined) await this.#tryWriteMarker(reason);
+    else this.#deferredWrites.push(() => this.#tryWriteMarker(reason));
   }
 
-  /** Durably records why acknowledged data may be missing; see `Store.stopVouching`. */
-  async stopVouching(cause: DoubtCause): Promise<void> {
-    if (!this.#isKnown(cause)) {
-      this.#doubt = cause;
+  /** Durably records why acknowledged data may be missing; see `Store.recordLoss`. */
+  async recordLoss(reason: LossReason): Promise<void> {
+    if (!this.#isKnown(reason)) {
+      this.#lossReason = reason;
       this.#isMarked = false;
     }
     // An earlier attempt to write the marker file may have failed.
-    if (!this.#isMarked) await this.#mark(this.#doubt || cause);
+    if (!this.#isMarked) await this.#writeMarker(this.#lossReason || reason);
   }
 
-  #isKnown(cause: DoubtCause): boolean {
-    return this.hasLost || this.#doubt === cause;
+  #isKnown(reason: LossReason): boolean {
+    return this.hasDataLoss || this.#lossReason === reason;
   }
 
-  async #tryToMark(cause: DoubtCause): Promise<void> {
+  async #tryWriteMarker(reason: LossReason): Promise<void> {
     try {
-      await this.#mark(cause);
+      await this.#writeMarker(reason);
     } catch (error) {
       this.#observer.log(
         'warn',
@@ -109,11 +109,11 @@ export class Quarantine {
     }
   }
 
-  async #mark(cause: DoubtCause): Promise<void> {
+  async #writeMarker(reason: LossReason): Promise<void> {
     await withReserve(this.#disk, async () => {
       await this.#disk.makeDirectory(quarantineDirectory);
       await this.#disk.syncDirectory('');
-      await publishFile(this.#disk, markerPath, (file) => file.write([asciiBytes(cause)], 0));
+      await publishFile(this.#disk, markerPath, (file) => file.write([asciiBytes(reason)], 0));
     });
     this.#isMarked = true;
   }
@@ -122,20 +122,20 @@ export class Quarantine {
    * Removes the marker file. Called once the store has been compared with the other replicas, so that the store's "not found" replies are
    * authoritative again.
    */
-  async vouchAgain(): Promise<void> {
+  async clearLoss(): Promise<void> {
     await this.#disk.remove(markerPath);
     try {
-      if (this.#doubt !== false) await this.#disk.syncDirectory(quarantineDirectory);
+      if (this.#lossReason !== false) await this.#disk.syncDirectory(quarantineDirectory);
     } catch (error) {
       // The operator may have removed the whole folder.
       if (errorCodeOf(error) !== 'DISK_NOT_FOUND') throw error;
     }
     this.#isMarked = false;
-    this.#doubt = false;
+    this.#lossReason = false;
   }
 
   /** Adds a range to the list and logs it, unless it is already listed. */
-  note(range: QuarantinedRange): void {
+  report(range: QuarantinedRange): void {
     if (this.#ranges.some((known) => known.file === range.file && known.offset === range.offset)) return;
     this.#ranges.push(range);
     if (this.#ranges.length > storageLimits.quarantinedMax) this.#ranges.shift();
@@ -151,15 +151,15 @@ export class Quarantine {
   /**
    * Adds a range to the list and copies its bytes to the quarantine folder. Never rejects, so that startup succeeds even if the copy fails.
    */
-  async keep(range: QuarantinedRange, file?: DiskFile): Promise<void> {
-    this.note(range);
+  async preserve(range: QuarantinedRange, file?: DiskFile): Promise<void> {
+    this.report(range);
     if (range.bytes === 0) return;
-    if (this.#putOff === undefined) await this.#tryToCopy(range, file);
-    else this.#putOff.push(() => this.#tryToCopy(range));
+    if (this.#deferredWrites === undefined) await this.#tryCopy(range, file);
+    else this.#deferredWrites.push(() => this.#tryCopy(range));
   }
 
   /** Copies a range to the quarantine folder, and logs any failure. Opens `range.file` if no open `file` is passed. */
-  async #tryToCopy(range: QuarantinedRange, file?: DiskFile): Promise<void> {
+  async #tryCopy(range: QuarantinedRange, file?: DiskFile): Promise<void> {
     try {
       if (file !== undefined) return await this.#copy(file, range);
       const opened = await this.#disk.open(range.file, 'read');
@@ -178,13 +178,13 @@ export class Quarantine {
     }
   }
 
-  async #readMarker(): Promise<DoubtCause> {
+  async #readMarker(): Promise<LossReason> {
     const marker = await this.#disk.open(markerPath, 'read');
     try {
       const bytes = new Uint8Array(16);
       const read = await marker.read(bytes, 0);
       const text = String.fromCharCode(...bytes.subarray(0, read));
-      return doubtCauses.find((cause) => cause === text) ?? 'damaged';
+      return lossReasons.find((reason) => reason === text) ?? 'damaged';
     } catch {
       // An unreadable marker file still means that data was lost.
       return 'damaged';
@@ -200,10 +200,10 @@ export class Quarantine {
     try {
       const buffer = new Uint8Array(Math.min(range.bytes, storageLimits.segmentReadBytes));
       for (let done = 0; done < range.bytes;) {
-        const piece = buffer.subarray(0, Math.min(buffer.length, range.bytes - done));
-        const read = await file.read(piece, range.offset + done);
+        const chunk = buffer.subarray(0, Math.min(buffer.length, range.bytes - done));
+        const read = await file.read(chunk, range.offset + done);
         if (read === 0) break;
-        await copy.write([piece.subarray(0, read)], done);
+        await copy.write([chunk.subarray(0, read)], done);
         done += read;
       }
       await copy.sync();

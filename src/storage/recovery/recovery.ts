@@ -83,15 +83,15 @@ class Recovery {
   async run(): Promise<RecoveredLog> {
     const { quarantine, observer, caches } = this.#options;
     await quarantine.load();
-    quarantine.putOffWrites();
+    quarantine.deferWrites();
     const reason = await caches?.load();
     if (reason !== undefined) {
-      quarantine.note({ file: cacheFile.path, offset: 0, bytes: 0, reason });
-      await quarantine.noteDoubt('damaged');
+      quarantine.report({ file: cacheFile.path, offset: 0, bytes: 0, reason });
+      await quarantine.tryRecordLoss('damaged');
     }
     const found = await this.#findSegments();
     const checkpoints = await this.#findCheckpoints();
-    if (found.length === 0 && checkpoints.length === 0) await quarantine.noteDoubt('fresh');
+    if (found.length === 0 && checkpoints.length === 0) await quarantine.tryRecordLoss('fresh');
     for (const number of checkpoints) {
       const recovered = await this.#fromCheckpoint(number, found);
       if (typeof recovered !== 'string') return recovered;
@@ -109,7 +109,7 @@ class Recovery {
     const attempt = { ...this.#newIndex(), plan, opened, checkpoint: undefined };
     const sequence = await this.#replay(attempt);
     // If the whole last segment is missing, the only sign is that the log ends before a checkpoint's position.
-    if (sequence < this.#sequenceMin) await this.#options.quarantine.noteDoubt('damaged');
+    if (sequence < this.#sequenceMin) await this.#options.quarantine.tryRecordLoss('damaged');
     return await this.#finish(attempt, sequence);
   }
 
@@ -136,7 +136,7 @@ class Recovery {
     }
     for (const { segment } of opened) await segment.file.close();
     // A checkpoint is published only after an fsync of the log, so the missing bytes were once durable.
-    await quarantine.noteDoubt('damaged');
+    await quarantine.tryRecordLoss('damaged');
     return `the end of ${cut.segment.path} is missing`;
   }
 
@@ -146,7 +146,7 @@ class Recovery {
       checksum,
       partitioner: createPartitioner(this.#options),
       onDamage: ({ segment, offset, length }, reason) =>
-        quarantine.note({ file: segment.path, offset, bytes: length, reason }),
+        quarantine.report({ file: segment.path, offset, bytes: length, reason }),
     });
     return {
       reader,
@@ -210,7 +210,7 @@ class Recovery {
     await disk.makeDirectory(logDirectory);
     await disk.makeDirectory(snapshotDirectory);
     await disk.syncDirectory('');
-    await quarantine.write();
+    await quarantine.flushDeferred();
     for (const path of [...this.#leftovers, ...this.#rejectedCheckpoints]) await disk.remove(path);
     // The removals must be durable before the log is truncated and grows again. Otherwise a rejected checkpoint could reappear and seem
     // valid.
@@ -224,7 +224,7 @@ class Recovery {
         : await this.#finishLast(last, index.segments, checkpoint?.position ?? startOfLog);
     for (const name of plan.remove) await disk.remove(segmentPath(name));
     await disk.syncDirectory(logDirectory);
-    if (checkpoint?.hasLost === true) await quarantine.noteDoubt('damaged');
+    if (checkpoint?.hasLost === true) await quarantine.tryRecordLoss('damaged');
     this.#options.caches?.recovered({ index, entries: reader, isReplayed: checkpoint === undefined });
     return {
       index,

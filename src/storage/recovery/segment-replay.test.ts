@@ -38,7 +38,7 @@ describe('a read of the log that fails during recovery', () => {
       };
       const store = await openTestStore(disk.session(), { segmentBytesMax: 400 });
       assert.equal(await readable(store), records.length, `${times} failures`);
-      assert.ok(!store.status().doubt);
+      assert.ok(!store.status().lossReason);
       assert.deepEqual(store.status().quarantined, []);
     }
   });

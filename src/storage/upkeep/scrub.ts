@@ -119,7 +119,7 @@ export class Scrubber {
         index.markDamaged(space, token, place);
         const { segment, offset, length } = place;
         const reason = 'a scrub found that the entry is corrupt';
-        await quarantine.keep({ file: segment.path, offset, bytes: length, reason }, segment.file);
+        await quarantine.preserve({ file: segment.path, offset, bytes: length, reason }, segment.file);
       }
     } finally {
       for (const { place } of page) place.segment.release();

@@ -148,7 +148,7 @@ test('versions from an old disk below the floor are replaced by the version of t
   await withStore(async (store) => {
     await store.merge(writeAt(1, 'deleted long ago'));
     await raise(store, 10);
-    for (let partition = 0; partition < partitions; partition++) store.setVouched(partition, false);
+    for (let partition = 0; partition < partitions; partition++) store.setAuthoritative(partition, false);
     await store.merge(writeAt(20, 'now'));
     assert.deepEqual(await held(store), ['now']);
   });

@@ -15,7 +15,7 @@ import { errnoOf } from '../../platform/disk/disk-error.ts';
 import { FileDisk } from '../../platform/disk/file-disk.ts';
 import { syncFolder } from '../../platform/disk/sync-folder.ts';
 import type { ReleaseLock } from '../../ports/disk.ts';
-import { vouchedAtStart } from '../../replica/vouching.ts';
+import { initialAuthority } from '../../replica/partition-authority.ts';
 import { ClusterFile, keeping } from '../../storage/node-files/cluster-file.ts';
 import { CommandFailure } from '../../program/command-failure.ts';
 import { checkFiles, type BackupManifest, type NodeBackup } from './backup-manifest.ts';
@@ -140,7 +140,7 @@ async function writeClusterFile(
   if (record === undefined && !startsEmpty) return;
   const isWhole = record !== undefined && !startsEmpty;
   const vouched = isWhole
-    ? vouchedAtStart(undefined, placementOfRecord(record, replicas), node.id)
+    ? initialAuthority(undefined, placementOfRecord(record, replicas), node.id)
     : new Set<number>();
   const file = await ClusterFile.open(new FileDisk({ root: incoming }));
   await file.update(() => ({ ...(record && keeping(record)), vouched }));

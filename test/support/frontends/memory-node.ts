@@ -534,7 +534,7 @@ export class MemoryNode implements NodeApi {
       compactions: 0,
       compactedBytes: 0,
       quarantined: [],
-      doubt: false,
+      lossReason: false,
       collectedKeys: 0,
       collectedBytes: 0,
       floorMinMs: 0,

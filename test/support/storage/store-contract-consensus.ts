@@ -221,7 +221,7 @@ export function contractOfAgreement(withStore: WithStore): void {
       assert.equal(codeOf((await store.mergeRun(runOf([next]), 'write'))[0]), undefined);
       // While a partition is being rebuilt, the store accepts even versions below the bound.
       const other = recordOf({ key: 'c', wallMs: 10, agreed: true });
-      store.setVouched(partitionOf(other.token, harness.partitions), false);
+      store.setAuthoritative(partitionOf(other.token, harness.partitions), false);
       assert.equal(codeOf((await store.mergeRun(runOf([other])))[0]), undefined);
     },
   );
@@ -304,7 +304,7 @@ export function contractOfAgreement(withStore: WithStore): void {
   withStore('a store that restarts without all of its data keeps no promises', async (store, harness) => {
     const prepare = recordOf({ key: 'a', wallMs: 5 });
     await store.prepare([prepare]);
-    await store.stopVouching('lost');
+    await store.recordLoss('lost');
     assert.deepEqual(await store.storedPromises(10), []);
     // The store must accept this record, although it is older than the discarded promise.
     const [outcome] = await store.mergeRun(runOf([recordOf({ key: 'a', wallMs: 4, agreed: true })]));

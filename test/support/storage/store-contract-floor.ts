@@ -30,7 +30,7 @@ async function raise(store: Store, floorMs: number): Promise<FloorResult> {
 }
 
 function setVouched(store: Store, isVouched: boolean): void {
-  for (let partition = 0; partition < partitions; partition++) store.setVouched(partition, isVouched);
+  for (let partition = 0; partition < partitions; partition++) store.setAuthoritative(partition, isVouched);
 }
 
 async function assertNothing(store: Store, { key, token }: StoredRecord): Promise<void> {

@@ -223,7 +223,7 @@ export function contractOfMerging(withStore: WithStore): void {
         const stale = recordOf({ key: 'a', value: 'stale', wallMs: floorMs - 1 });
         const { token } = stale;
         await store.raiseFloors([{ partition: partitionOf(token, harness.partitions), floorMs }]);
-        store.setVouched(partitionOf(token, harness.partitions), true);
+        store.setAuthoritative(partitionOf(token, harness.partitions), true);
         const fine = recordOf({ key: 'b', value: 'fine', wallMs: floorMs + 1 });
         const also = recordOf({ key: 'c', value: 'also', wallMs: floorMs + 1 });
         const outcomes = await mergeMany(store, [fine, stale, also]);

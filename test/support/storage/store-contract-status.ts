@@ -17,7 +17,7 @@ export function contractOfStatus(withStore: WithStore): void {
     assert.equal(status.logEntries, 0);
     assert.equal(status.operations, 0);
     assert.deepEqual(status.quarantined, []);
-    assert.equal(status.doubt, 'fresh');
+    assert.equal(status.lossReason, 'fresh');
   });
 
   withStore(

@@ -9,10 +9,10 @@ import assert from 'node:assert/strict';
 
 import { recordOf } from './store-contract-records.ts';
 import type { WithStore } from './with-store.ts';
-import type { DoubtCause, Store } from '../../../src/storage/store.ts';
+import type { LossReason, Store } from '../../../src/storage/store.ts';
 
-function causeOf(store: Store): false | DoubtCause {
-  return store.status().doubt;
+function causeOf(store: Store): false | LossReason {
+  return store.status().lossReason;
 }
 
 export function contractOfVouching(withStore: WithStore): void {
@@ -26,13 +26,13 @@ export function contractOfVouching(withStore: WithStore): void {
       assert.equal(causeOf(await harness.reopen()), 'fresh');
       const again = await harness.crash();
       assert.equal(causeOf(again), 'fresh');
-      await again.vouchAgain();
+      await again.clearLoss();
       assert.equal(causeOf(again), false);
     },
   );
 
   withStore('a store remembers that it vouches again, even if it is empty', async (store, harness) => {
-    await store.vouchAgain();
+    await store.clearLoss();
     assert.equal(causeOf(store), false);
     const crashed = await harness.crash();
     assert.equal(causeOf(crashed), false);
@@ -43,14 +43,14 @@ export function contractOfVouching(withStore: WithStore): void {
     withStore(
       `a store that stopped vouching (${cause}) still does not vouch after a crash and a reopen`,
       async (store, harness) => {
-        await store.stopVouching(cause);
+        await store.recordLoss(cause);
         assert.equal(causeOf(store), cause);
         const crashed = await harness.crash();
         assert.equal(causeOf(crashed), cause);
         await crashed.merge(recordOf({ key: 'a' }));
         const reopened = await harness.reopen();
         assert.equal(causeOf(reopened), cause);
-        await reopened.vouchAgain();
+        await reopened.clearLoss();
         assert.equal(causeOf(await harness.crash()), false);
       },
     );
@@ -59,15 +59,15 @@ export function contractOfVouching(withStore: WithStore): void {
   withStore(
     'a loss that a full or failing disk did not note is noted at the next attempt',
     async (store, harness) => {
-      await store.vouchAgain();
+      await store.clearLoss();
       harness.disk.failNext({ operation: 'makeDirectory', code: 'DISK_FULL' });
-      await store.stopVouching('rolled-back');
+      await store.recordLoss('rolled-back');
       assert.equal(causeOf(await harness.crash()), 'rolled-back');
       const healed = await harness.crash();
-      await healed.vouchAgain();
+      await healed.clearLoss();
       harness.disk.failNext({ operation: 'makeDirectory' });
-      await assert.rejects(healed.stopVouching('lost'));
-      await healed.stopVouching('lost');
+      await assert.rejects(healed.recordLoss('lost'));
+      await healed.recordLoss('lost');
       assert.equal(causeOf(await harness.crash()), 'lost');
     },
   );
@@ -75,17 +75,17 @@ export function contractOfVouching(withStore: WithStore): void {
   withStore(
     'a store is vouched for again although somebody has removed its quarantine',
     async (store, { disk }) => {
-      await store.stopVouching('damaged');
+      await store.recordLoss('damaged');
       disk.failNext({ operation: 'syncDirectory', pathIncludes: 'quarantine', code: 'DISK_NOT_FOUND' });
-      await store.vouchAgain();
+      await store.clearLoss();
       assert.equal(causeOf(store), false);
     },
   );
 
   withStore('the first loss is remembered', async (store, harness) => {
-    await store.vouchAgain();
-    await store.stopVouching('rolled-back');
-    for (const later of ['fresh', 'lost', 'damaged'] as const) await store.stopVouching(later);
+    await store.clearLoss();
+    await store.recordLoss('rolled-back');
+    for (const later of ['fresh', 'lost', 'damaged'] as const) await store.recordLoss(later);
     assert.equal(causeOf(store), 'rolled-back');
     assert.equal(causeOf(await harness.crash()), 'rolled-back');
   });

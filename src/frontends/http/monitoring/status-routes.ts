@@ -189,8 +189,8 @@ function persistenceJson(status: StoreStatus, paths: PersistencePaths): Record<s
     floor_min_ms: status.floorMinMs,
     floor_max_ms: status.floorMaxMs,
     quarantined: status.quarantined,
-    evidence_lost: status.doubt !== false,
-    evidence_lost_cause: status.doubt === false ? null : status.doubt,
+    evidence_lost: status.lossReason !== false,
+    evidence_lost_cause: status.lossReason === false ? null : status.lossReason,
   };
 }
 

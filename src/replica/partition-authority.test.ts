@@ -6,8 +6,13 @@ import { createPlacement, type PlacementTable } from '../core/ring/placement.ts'
 import { silentObserver } from '../ports/observer.ts';
 import type { Vouched } from '../protocol/anti-entropy-messages.ts';
 import type { ClusterState } from '../storage/node-files/cluster-file.ts';
-import type { DoubtCause, StoreStatus } from '../storage/store.ts';
-import { keptVouched, vouchedAtStart, Vouching, type VouchingOptions } from './vouching.ts';
+import type { LossReason, StoreStatus } from '../storage/store.ts';
+import {
+  retainAuthority,
+  initialAuthority,
+  PartitionAuthority,
+  type PartitionAuthorityOptions,
+} from './partition-authority.ts';
 
 const node = (index: number): NodeId => `n${index}` as NodeId;
 const [n1, n2, n3, n4] = [node(1), node(2), node(3), node(4)];
@@ -28,20 +33,20 @@ interface Setup {
   readonly n?: number;
   readonly w: number;
   readonly r?: number;
-  readonly cause?: DoubtCause | undefined;
+  readonly cause?: LossReason | undefined;
   readonly self?: NodeId;
   readonly placement?: PlacementTable;
   /** Partitions that the node vouched for on disk; all by default. */
   readonly saved?: readonly number[];
   readonly isRemoved?: boolean;
-  readonly beyond?: VouchingOptions['beyond'];
+  readonly beyond?: PartitionAuthorityOptions['remoteReplicas'];
   /** The owners by default. */
   readonly members?: readonly NodeId[];
-  readonly foreignAt?: VouchingOptions['foreignAt'];
+  readonly foreignAt?: PartitionAuthorityOptions['fetchForeignPartitions'];
 }
 
 /** A node that started at 1,000, so that a request from before its restart may be in flight until 1,500. */
-function vouchingOf(setup: Setup): { readonly vouching: Vouching; readonly notes: unknown[] } {
+function vouchingOf(setup: Setup): { readonly vouching: PartitionAuthority; readonly notes: unknown[] } {
   const {
     n = 3,
     w,
@@ -51,14 +56,14 @@ function vouchingOf(setup: Setup): { readonly vouching: Vouching; readonly notes
     placement = ownedByAll(n),
     saved = [0, 1],
     isRemoved = false,
-    beyond,
+    beyond: remoteReplicas,
     members = Array.from({ length: n }, (_, index) => node(index + 1)),
-    foreignAt = () => Promise.resolve([]),
+    foreignAt: fetchForeignPartitions = () => Promise.resolve([]),
   } = setup;
   const notes: unknown[] = [];
   let state: ClusterState = { vouched: new Set(saved) };
-  let doubt: StoreStatus['doubt'] = cause ?? false;
-  const vouching = new Vouching({
+  let lossReason: StoreStatus['lossReason'] = cause ?? false;
+  const vouching = new PartitionAuthority({
     config: {
       id: self,
       members: members.map((id) => ({ id, weight: 1, zone: '' })),
@@ -67,10 +72,10 @@ function vouchingOf(setup: Setup): { readonly vouching: Vouching; readonly notes
     },
     placement,
     store: {
-      status: () => ({ doubt }) as StoreStatus,
-      setVouched: (partition, isVouched) => notes.push({ partition, isVouched }),
-      vouchAgain: () => {
-        doubt = false;
+      status: () => ({ lossReason }) as StoreStatus,
+      setAuthoritative: (partition, isVouched) => notes.push({ partition, isVouched }),
+      clearLoss: () => {
+        lossReason = false;
         notes.push('the store vouches again');
         return Promise.resolve();
       },
@@ -86,8 +91,8 @@ function vouchingOf(setup: Setup): { readonly vouching: Vouching; readonly notes
     observer: silentObserver,
     lifeBeganAtMs: 1_000,
     isRemoved,
-    beyond,
-    foreignAt,
+    remoteReplicas,
+    fetchForeignPartitions,
   });
   return { vouching, notes };
 }
@@ -99,17 +104,18 @@ async function vouchesAfter(
   isUp: (id: NodeId) => boolean = () => false,
 ): Promise<boolean> {
   const { vouching } = vouchingOf(setup);
-  comparisons.forEach((theirs, index) => {
-    if (theirs !== undefined) vouching.compared(0, { peer: node(index + 2), theirs, startedAtMs: 1_500 });
+  comparisons.forEach((peerAuthority, index) => {
+    if (peerAuthority !== undefined)
+      vouching.recordComparison(0, { peer: node(index + 2), peerAuthority, startedAtMs: 1_500 });
   });
-  await vouching.settle(isUp);
-  return vouching.vouchesFor(0);
+  await vouching.promoteSynced(isUp);
+  return vouching.isAuthoritative(0);
 }
 
 test('a node whose disk lost nothing vouches for the partitions that it owns', () => {
   const { vouching } = vouchingOf({ w: 2 });
-  assert.deepEqual([vouching.vouchesFor(0), vouching.vouchesFor(1)], [true, false]);
-  assert.equal(vouching.doubted, undefined);
+  assert.deepEqual([vouching.isAuthoritative(0), vouching.isAuthoritative(1)], [true, false]);
+  assert.equal(vouching.nonAuthoritative, undefined);
 });
 
 test('a node that lost its disk vouches once it has compared with enough vouching replicas', async () => {
@@ -124,8 +130,8 @@ test('a node that lost its disk vouches once it has compared with enough vouchin
 });
 
 test('a removed node whose disk lost data never vouches, but a member that owns nothing does', () => {
-  const vouches = (cause: DoubtCause | undefined, isRemoved = true): boolean =>
-    vouchingOf({ w: 2, cause, isRemoved, self: n4 }).vouching.vouchesForAll;
+  const vouches = (cause: LossReason | undefined, isRemoved = true): boolean =>
+    vouchingOf({ w: 2, cause, isRemoved, self: n4 }).vouching.isFullyAuthoritative;
   assert.ok(vouches(undefined) && vouches('fresh'));
   for (const cause of ['lost', 'rolled-back', 'damaged'] as const) {
     assert.equal(vouches(cause), false);
@@ -140,12 +146,13 @@ test('a node vouches for all its partitions except those just gained, and notes 
     { partition: 0, isVouched: true },
     { partition: 1, isVouched: false },
   ]);
-  assert.deepEqual(vouching.doubted, { cause: 'gained', partitions: 1 });
-  assert.deepEqual([vouching.answerFor(1), vouching.toFetch], ['no', 1]);
-  for (const peer of [n2, n3]) vouching.compared(1, { peer, theirs: 'yes', startedAtMs: 1_500 });
-  await vouching.settle(() => true);
+  assert.deepEqual(vouching.nonAuthoritative, { cause: 'gained', partitions: 1 });
+  assert.deepEqual([vouching.stateOf(1), vouching.partitionsToFetch], ['no', 1]);
+  for (const peer of [n2, n3])
+    vouching.recordComparison(1, { peer, peerAuthority: 'yes', startedAtMs: 1_500 });
+  await vouching.promoteSynced(() => true);
   assert.deepEqual(notes, [{ partition: 1, isVouched: true }, { vouched: [0, 1] }]);
-  assert.deepEqual([vouching.doubted, vouching.toFetch], [undefined, 0]);
+  assert.deepEqual([vouching.nonAuthoritative, vouching.partitionsToFetch], [undefined, 0]);
 });
 
 test('a replica that lost data itself counts only when all replicas have been compared', async () => {
@@ -183,8 +190,8 @@ test('a partition that the nodes file gave to a node is complete once no member 
       foreignAt: (member) => Promise.resolve(member === n3 ? foreign : []),
     });
     const vouches = async (): Promise<boolean> => {
-      for (let look = 0; look < 2; look++) await vouching.settle((id) => up.has(id));
-      return vouching.vouchesFor(0);
+      for (let look = 0; look < 2; look++) await vouching.promoteSynced((id) => up.has(id));
+      return vouching.isAuthoritative(0);
     };
     assert.equal(await vouches(), false, 'nobody was heard');
     up.add(n2).add(n3);
@@ -200,9 +207,10 @@ test('where W members have each write, W - 1 of them may be down when the nodes 
   const vouches = async (...up: readonly NodeId[]): Promise<boolean> => {
     const members = [n1, n2, n3, n4, node(5)];
     const { vouching } = vouchingOf({ w: 2, saved: [], members });
-    for (const peer of [n2, n3]) vouching.compared(0, { peer, theirs: 'no', startedAtMs: 1_500 });
-    for (let look = 0; look < 2; look++) await vouching.settle((id) => up.includes(id));
-    return vouching.vouchesFor(0);
+    for (const peer of [n2, n3])
+      vouching.recordComparison(0, { peer, peerAuthority: 'no', startedAtMs: 1_500 });
+    for (let look = 0; look < 2; look++) await vouching.promoteSynced((id) => up.includes(id));
+    return vouching.isAuthoritative(0);
   };
   assert.equal(await vouches(n2, n3), false);
   assert.equal(await vouches(n2, n3, n4), true);
@@ -215,11 +223,11 @@ test('an owner that is up is waited for', async () => {
 });
 
 test('a comparison that started while requests from before the restart may be in flight proves nothing', async () => {
-  const vouches = async (cause: DoubtCause, startedAtMs: number): Promise<boolean> => {
+  const vouches = async (cause: LossReason, startedAtMs: number): Promise<boolean> => {
     const { vouching } = vouchingOf({ n: 3, w: 3, cause });
-    for (const peer of [n2, n3]) vouching.compared(0, { peer, theirs: 'yes', startedAtMs });
-    await vouching.settle(() => false);
-    return vouching.vouchesFor(0);
+    for (const peer of [n2, n3]) vouching.recordComparison(0, { peer, peerAuthority: 'yes', startedAtMs });
+    await vouching.promoteSynced(() => false);
+    return vouching.isAuthoritative(0);
   };
   assert.equal(await vouches('lost', 1_499), false);
   assert.equal(await vouches('lost', 1_500), true);
@@ -228,15 +236,18 @@ test('a comparison that started while requests from before the restart may be in
 
 test('an owner that does not vouch is compared again until it does', async () => {
   const { vouching, notes } = vouchingOf({ n: 3, w: 2, cause: 'lost' });
-  assert.equal(vouching.needs(0, n2), true);
-  vouching.compared(0, { peer: n2, theirs: 'no', startedAtMs: 2_000 });
-  assert.equal(vouching.needs(0, n2), true);
-  vouching.compared(0, { peer: n2, theirs: 'yes', startedAtMs: 2_000 });
-  assert.equal(vouching.needs(0, n2), false);
-  assert.deepEqual([vouching.doubted, vouching.answerFor(0)], [{ cause: 'lost', partitions: 1 }, 'no']);
-  vouching.compared(0, { peer: n3, theirs: 'yes', startedAtMs: 2_000 });
-  await vouching.settle(() => true);
-  assert.deepEqual([vouching.doubted, vouching.answerFor(0)], [undefined, 'yes']);
+  assert.equal(vouching.needsComparison(0, n2), true);
+  vouching.recordComparison(0, { peer: n2, peerAuthority: 'no', startedAtMs: 2_000 });
+  assert.equal(vouching.needsComparison(0, n2), true);
+  vouching.recordComparison(0, { peer: n2, peerAuthority: 'yes', startedAtMs: 2_000 });
+  assert.equal(vouching.needsComparison(0, n2), false);
+  assert.deepEqual(
+    [vouching.nonAuthoritative, vouching.stateOf(0)],
+    [{ cause: 'lost', partitions: 1 }, 'no'],
+  );
+  vouching.recordComparison(0, { peer: n3, peerAuthority: 'yes', startedAtMs: 2_000 });
+  await vouching.promoteSynced(() => true);
+  assert.deepEqual([vouching.nonAuthoritative, vouching.stateOf(0)], [undefined, 'yes']);
   assert.deepEqual(notes, [{ partition: 0, isVouched: true }, 'the store vouches again']);
 });
 
@@ -279,10 +290,10 @@ test('a pending owner compares with enough former owners to find every write', a
   const isDone = async (r: number, w: number, compared: number): Promise<boolean> => {
     const { vouching } = vouchingOf({ r, w, self: n4, placement: table(true), saved: [] });
     for (const peer of [n1, n2, n3].slice(0, compared)) {
-      vouching.compared(1, { peer, theirs: 'yes', startedAtMs: 1_500 });
+      vouching.recordComparison(1, { peer, peerAuthority: 'yes', startedAtMs: 1_500 });
     }
-    await vouching.settle(() => false);
-    return vouching.vouchesFor(1);
+    await vouching.promoteSynced(() => false);
+    return vouching.isAuthoritative(1);
   };
   assert.deepEqual([await isDone(2, 2, 1), await isDone(2, 2, 2)], [false, true]);
   assert.deepEqual(
@@ -302,32 +313,33 @@ test('after a member was removed, either of two replicas may have what the other
     [n2, false],
     [n1, true],
   ] as const) {
-    vouching.compared(0, { peer, theirs: 'yes', startedAtMs: 1_500 });
-    await vouching.settle(() => false);
-    assert.equal(vouching.vouchesFor(0), vouches);
+    vouching.recordComparison(0, { peer, peerAuthority: 'yes', startedAtMs: 1_500 });
+    await vouching.promoteSynced(() => false);
+    assert.equal(vouching.isAuthoritative(0), vouches);
   }
 });
 
 test('a new disk vouches for what it owns, and an existing disk only for what it vouched for before', () => {
-  assert.deepEqual([...vouchedAtStart(undefined, table(false), n4)], [1]);
-  assert.deepEqual([...vouchedAtStart(undefined, table(true), n4)], []);
-  assert.deepEqual([...vouchedAtStart(new Set([0]), table(false), n4)], []);
-  assert.deepEqual([...vouchedAtStart(new Set([0, 1]), table(false), n2)], [0, 1]);
+  assert.deepEqual([...initialAuthority(undefined, table(false), n4)], [1]);
+  assert.deepEqual([...initialAuthority(undefined, table(true), n4)], []);
+  assert.deepEqual([...initialAuthority(new Set([0]), table(false), n4)], []);
+  assert.deepEqual([...initialAuthority(new Set([0, 1]), table(false), n2)], [0, 1]);
 });
 
 test('what a pending owner has fetched counts after this move, but not in the next', () => {
-  assert.deepEqual([...vouchedAtStart(new Set([1]), table(true), n4)], [1], 'over a restart');
-  assert.deepEqual([...keptVouched(new Set([1]), table(false), n4)], [1]);
-  assert.deepEqual([...keptVouched(new Set([1]), table(true), n4)], []);
+  assert.deepEqual([...initialAuthority(new Set([1]), table(true), n4)], [1], 'over a restart');
+  assert.deepEqual([...retainAuthority(new Set([1]), table(false), n4)], [1]);
+  assert.deepEqual([...retainAuthority(new Set([1]), table(true), n4)], []);
 });
 
 test('where too few owners are complete, N - W + 1 owners of each other region are compared too', async () => {
   const [e1, e2, e3] = ['e1', 'e2', 'e3'] as [NodeId, NodeId, NodeId];
   const vouchesAfterAll = async (...compared: readonly (readonly [NodeId, Vouched])[]): Promise<boolean> => {
     const { vouching } = vouchingOf({ w: 2, cause: 'lost', beyond: () => [[e1, e2, e3]] });
-    for (const [peer, theirs] of compared) vouching.compared(0, { peer, theirs, startedAtMs: 1_500 });
-    await vouching.settle(() => false);
-    return vouching.vouchesFor(0);
+    for (const [peer, peerAuthority] of compared)
+      vouching.recordComparison(0, { peer, peerAuthority, startedAtMs: 1_500 });
+    await vouching.promoteSynced(() => false);
+    return vouching.isAuthoritative(0);
   };
   assert.equal(await vouchesAfterAll([n2, 'yes'], [n3, 'yes']), true, 'the region has it all');
   assert.equal(await vouchesAfterAll([n2, 'yes'], [n3, 'no']), false);
