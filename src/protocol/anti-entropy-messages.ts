@@ -34,7 +34,7 @@ import {
  * - `fresh`: it is a new node: it started on an empty disk, and its peers had never seen it before.
  * - `no`: it is still fetching missing data.
  */
-export type Vouched = 'yes' | 'fresh' | 'no';
+export type AuthorityState = 'yes' | 'fresh' | 'no';
 
 /** A partition and the sender's tombstone GC watermark (floor) for it; 0 if there is no watermark. */
 export interface PartitionFloor {
@@ -44,12 +44,12 @@ export interface PartitionFloor {
 
 /** The state of one partition at one replica. */
 export interface PartitionState {
-  readonly vouched: Vouched;
+  readonly authority: AuthorityState;
   readonly floorMs: number;
-  readonly sum: VersionSum;
+  readonly hash: VersionSum;
 }
 
-export interface PartitionSumsRequest {
+export interface PartitionHashesRequest {
   readonly kind: 'partition-sums';
   readonly timeoutMs: number;
   /** Only versions with timestamps up to this time are hashed. If undefined, all versions are hashed, which is cheaper for the receiver. */
@@ -57,8 +57,8 @@ export interface PartitionSumsRequest {
   readonly partitions: readonly PartitionFloor[];
 }
 
-export type HealingRequest =
-  | PartitionSumsRequest
+export type AntiEntropyRequest =
+  | PartitionHashesRequest
   | {
       readonly kind: 'range-sums';
       readonly timeoutMs: number;
@@ -115,13 +115,13 @@ export type HealingRequest =
   | TraceKeyRequest;
 
 /** A replica's report on the versions that it holds for one token, in reply to `testify`. */
-export interface Testimony {
+export interface TokenSummary {
   /** True if the replica has lost no acknowledged write in the token's partition, and all its versions of the token are readable. */
-  readonly vouches: boolean;
+  readonly isAuthoritative: boolean;
   /** The timestamp of the newest version that the replica has for the token, readable or not; zero if it has no version. */
   readonly newest: HlcTime;
   /** The hash of the replica's readable versions of the token. */
-  readonly sum: VersionSum;
+  readonly hash: VersionSum;
 }
 
 export interface VersionsReply {
@@ -146,15 +146,15 @@ export interface CompareProgress {
   readonly fetched: number;
 }
 
-export type HealingReply =
+export type AntiEntropyReply =
   /** One state per requested partition, in request order. */
   | { readonly kind: 'partition-sums'; readonly states: readonly PartitionState[] }
-  | { readonly kind: 'range-sums'; readonly sums: readonly VersionSum[] }
+  | { readonly kind: 'range-sums'; readonly hashes: readonly VersionSum[] }
   | VersionsReply
   | ({ readonly kind: 'branches' } & BranchList)
   | RecordsReply
   /** One report per requested token, in request order. */
-  | { readonly kind: 'testimonies'; readonly testimonies: readonly Testimony[] }
+  | { readonly kind: 'testimonies'; readonly testimonies: readonly TokenSummary[] }
   | CompareProgress
   | KeyTraceReply;
 
@@ -174,9 +174,9 @@ const next: Field<Token | undefined> = {
   write: (writer, value) =>
     token.write(writer.uint8(value === undefined ? 0 : 1), value ?? { high: 0, low: 0 }),
   read: (reader) => {
-    const isMore = reader.uint8() === 1;
+    const hasMore = reader.uint8() === 1;
     const value = token.read(reader);
-    return isMore ? value : undefined;
+    return hasMore ? value : undefined;
   },
 };
 /** This codec is written by hand instead of with `group()`, for speed: replies contain many versions. */
@@ -191,12 +191,12 @@ const version: Field<SummedVersion> = {
     checksum: reader.uint32(),
   }),
 };
-export const partitionFloor = group<PartitionFloor>({ partition: uint32, floorMs: uint48 });
-const state = group<PartitionState>({ vouched: oneOf(['yes', 'fresh', 'no']), floorMs: uint48, sum });
-const testimony = group<Testimony>({
-  vouches: flag,
+export const partitionFloorField = group<PartitionFloor>({ partition: uint32, floorMs: uint48 });
+const state = group<PartitionState>({ authority: oneOf(['yes', 'fresh', 'no']), floorMs: uint48, hash: sum });
+const tokenSummaryField = group<TokenSummary>({
+  isAuthoritative: flag,
   newest: group<HlcTime>({ wallMs: uint48, counter: uint16 }),
-  sum,
+  hash: sum,
 });
 const prefix: Field<Uint8Array> = {
   bytes: ({ length }) => 2 + length,
@@ -215,8 +215,8 @@ const tokens = items(token, limits.treeTokensPerRequest, (list) =>
   assertDisjoint(list.map((each) => ({ first: each, last: each }))),
 );
 
-export const healingRequests = formsOf<Exclude<HealingRequest, TraceKeyRequest>>({
-  'partition-sums': [16, { timeoutMs, upToMs, partitions: items(partitionFloor, limits.partitionsMax) }],
+export const antiEntropyRequestCodecs = formsOf<Exclude<AntiEntropyRequest, TraceKeyRequest>>({
+  'partition-sums': [16, { timeoutMs, upToMs, partitions: items(partitionFloorField, limits.partitionsMax) }],
   'range-sums': [17, { timeoutMs, upToMs, ranges }],
   'list-versions': [18, { timeoutMs, ranges }],
   'fetch-range': [19, { timeoutMs, range }],
@@ -227,16 +227,16 @@ export const healingRequests = formsOf<Exclude<HealingRequest, TraceKeyRequest>>
   'list-branches': [29, { timeoutMs, atMs: uint48 }],
 });
 
-export const healingReplies = formsOf<Exclude<HealingReply, KeyTraceReply>>({
+export const antiEntropyReplyCodecs = formsOf<Exclude<AntiEntropyReply, KeyTraceReply>>({
   'partition-sums': [144, { states: items(state, limits.partitionsMax) }],
-  'range-sums': [145, { sums: items(sum, limits.treeRangesPerRequest) }],
+  'range-sums': [145, { hashes: items(sum, limits.treeRangesPerRequest) }],
   versions: [146, { next, versions: items(version, limits.treeVersionsPerReply) }],
   records: [147, { next, records: items(record, Infinity) }],
   'compare-progress': [
     148,
     { state: oneOf(['running', 'done', 'failed']), compared: uint32, fetched: uint32 },
   ],
-  testimonies: [150, { testimonies: items(testimony, limits.treeTokensPerRequest) }],
+  testimonies: [150, { testimonies: items(tokenSummaryField, limits.treeTokensPerRequest) }],
   branches: [157, { isComplete: flag, branches: items(branch, limits.branchesMax) }],
 });
 
@@ -255,8 +255,11 @@ function shortList<Item>(item: Field<Item>, bytesOf: (item: Item) => number): Fi
 /** Rejects overlapping or unsorted ranges, which could make the receiver count versions twice or never finish. */
 function assertDisjoint(list: readonly TokenRange[]): void {
   list.forEach(({ first, last }, index) => {
-    const before = list[index - 1]?.last;
-    if (compareTokens(first, last) > 0 || (before !== undefined && compareTokens(before, first) >= 0)) {
+    const previousLast = list[index - 1]?.last;
+    if (
+      compareTokens(first, last) > 0 ||
+      (previousLast !== undefined && compareTokens(previousLast, first) >= 0)
+    ) {
       throw invalidFrame('tokens and token ranges must be ascending and disjoint');
     }
   });

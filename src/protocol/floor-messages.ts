@@ -9,7 +9,7 @@
 
 import type { NodeId } from '../core/config.ts';
 import { limits } from '../core/limits.ts';
-import { partitionFloor, type PartitionFloor } from './anti-entropy-messages.ts';
+import { partitionFloorField, type PartitionFloor } from './anti-entropy-messages.ts';
 import { formsOf, nodeIdIn, timeoutMs } from './message-form.ts';
 import { items, shortText, uint32, uint48, type Field } from '../core/bytes/field-codecs.ts';
 
@@ -50,7 +50,7 @@ const oldestHint: Field<FloorReport['oldestHint']> = {
 
 export const floorRequestCodecs = formsOf<FloorRequest>({
   'floor-report': [24, { timeoutMs }],
-  'raise-floors': [25, { timeoutMs, floors: items(partitionFloor, limits.floorsPerMessage) }],
+  'raise-floors': [25, { timeoutMs, floors: items(partitionFloorField, limits.floorsPerMessage) }],
 });
 
 export const floorReplyCodecs = formsOf<FloorReply>({

@@ -114,14 +114,14 @@ const healingReplies: fc.Arbitrary<Reply> = fc.oneof(
     kind: fc.constant('partition-sums' as const),
     states: fc.array(
       fc.record({
-        vouched: fc.constantFrom('yes' as const, 'fresh' as const, 'no' as const),
+        authority: fc.constantFrom('yes' as const, 'fresh' as const, 'no' as const),
         floorMs: wallTimes,
-        sum: sums,
+        hash: sums,
       }),
       { maxLength: 300 },
     ),
   }),
-  fc.record({ kind: fc.constant('range-sums' as const), sums: fc.array(sums, { maxLength: 256 }) }),
+  fc.record({ kind: fc.constant('range-sums' as const), hashes: fc.array(sums, { maxLength: 256 }) }),
   fc.record({
     kind: fc.constant('versions' as const),
     versions: fc.array(
@@ -144,9 +144,9 @@ const healingReplies: fc.Arbitrary<Reply> = fc.oneof(
     kind: fc.constant('testimonies' as const),
     testimonies: fc.array(
       fc.record({
-        vouches: fc.boolean(),
+        isAuthoritative: fc.boolean(),
         newest: fc.record({ wallMs: wallTimes, counter: fc.nat(0xffff) }),
-        sum: sums,
+        hash: sums,
       }),
       { maxLength: 300 },
     ),
@@ -464,7 +464,7 @@ test('lists that exceed their limit are refused before they are decoded', () => 
       counter: 0,
       checksum: 0,
     }));
-    const sum = { high: 0, low: 0, count: 0 };
+    const hash = { high: 0, low: 0, count: 0 };
     return [
       encodeRequest(header, { kind: 'range-sums', timeoutMs: 1, upToMs: undefined, ranges }),
       encodeRequest(header, { kind: 'list-versions', timeoutMs: 1, ranges }),
@@ -497,10 +497,10 @@ test('lists that exceed their limit are refused before they are decoded', () => 
         fingerprints: new Fingerprints(many(fingerprintWords * (limits.keysAtOnceMax + excess), () => 7)),
       }),
       encodeReply(header, { kind: 'versions', versions, next: undefined }),
-      encodeReply(header, { kind: 'range-sums', sums: ranges.map(() => sum) }),
+      encodeReply(header, { kind: 'range-sums', hashes: ranges.map(() => hash) }),
       encodeReply(header, {
         kind: 'testimonies',
-        testimonies: tokens.map(() => ({ vouches: true, newest: { wallMs: 1, counter: 0 }, sum })),
+        testimonies: tokens.map(() => ({ isAuthoritative: true, newest: { wallMs: 1, counter: 0 }, hash })),
       }),
     ];
   };

@@ -47,7 +47,7 @@ import {
 import { promiseReply, prepareRequest, leaseReplies, leaseRequests } from './prepare-codec.ts';
 import { floorReplyCodecs, floorRequestCodecs } from './floor-messages.ts';
 import { forwardReplies, forwardRequests } from './forward-messages.ts';
-import { healingReplies, healingRequests } from './anti-entropy-messages.ts';
+import { antiEntropyReplyCodecs, antiEntropyRequestCodecs } from './anti-entropy-messages.ts';
 import { keyTraceReply, keyTraceRequests } from './key-trace-messages.ts';
 import { formOf, FormTable, nodeIdIn, sum } from './message-form.ts';
 import {
@@ -90,7 +90,7 @@ const requests = new FormTable<Request>([
   formOf('ping', kinds.ping, encodePing, decodePing),
   prepareRequest,
   ...leaseRequests,
-  ...healingRequests,
+  ...antiEntropyRequestCodecs,
   ...keyTraceRequests,
   ...floorRequestCodecs,
   recordRequest,
@@ -107,7 +107,7 @@ const replies = new FormTable<Reply>([
   formOf('refused', kinds.refused, encodeRefused, decodeRefused),
   promiseReply,
   ...leaseReplies,
-  ...healingReplies,
+  ...antiEntropyReplyCodecs,
   keyTraceReply,
   ...floorReplyCodecs,
   recordReply,

@@ -4,7 +4,7 @@ import fc from 'fast-check';
 import type { NodeId } from '../core/config.ts';
 import { createPlacement, type PlacementTable } from '../core/ring/placement.ts';
 import { silentObserver } from '../ports/observer.ts';
-import type { Vouched } from '../protocol/anti-entropy-messages.ts';
+import type { AuthorityState } from '../protocol/anti-entropy-messages.ts';
 import type { ClusterState } from '../storage/node-files/cluster-file.ts';
 import type { LossReason, StoreStatus } from '../storage/store.ts';
 import {
@@ -100,7 +100,7 @@ function vouchingOf(setup: Setup): { readonly vouching: PartitionAuthority; read
 /** Returns true if the node vouches after these comparisons. By default other owners are down. */
 async function vouchesAfter(
   setup: Setup,
-  comparisons: readonly (Vouched | undefined)[],
+  comparisons: readonly (AuthorityState | undefined)[],
   isUp: (id: NodeId) => boolean = () => false,
 ): Promise<boolean> {
   const { vouching } = vouchingOf(setup);
@@ -334,7 +334,9 @@ test('what a pending owner has fetched counts after this move, but not in the ne
 
 test('where too few owners are complete, N - W + 1 owners of each other region are compared too', async () => {
   const [e1, e2, e3] = ['e1', 'e2', 'e3'] as [NodeId, NodeId, NodeId];
-  const vouchesAfterAll = async (...compared: readonly (readonly [NodeId, Vouched])[]): Promise<boolean> => {
+  const vouchesAfterAll = async (
+    ...compared: readonly (readonly [NodeId, AuthorityState])[]
+  ): Promise<boolean> => {
     const { vouching } = vouchingOf({ w: 2, cause: 'lost', beyond: () => [[e1, e2, e3]] });
     for (const [peer, peerAuthority] of compared)
       vouching.recordComparison(0, { peer, peerAuthority, startedAtMs: 1_500 });

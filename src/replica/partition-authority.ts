@@ -17,7 +17,7 @@
  * has chosen.
  *
  * **An edited nodes file** reassigns partitions in one go, while all nodes are stopped. Acknowledged writes may then be on former owners,
- * which hand them over (repair/ownership-hygiene.ts). So if too few replicas vouch, this node checks the other members too. A member counts
+ * which hand them over (repair/misplaced-data.ts). So if too few replicas vouch, this node checks the other members too. A member counts
  * as checked once it has been compared with this node, or has reported that it has no records in the partition. At most W - 1 members may
  * remain unchecked.
  *
@@ -34,7 +34,7 @@ import { sourcesNeeded } from '../core/ring/cluster-record.ts';
 import { ownedPartitions, type OwnedPartition } from '../core/ring/owned-partitions.ts';
 import type { PlacementTable } from '../core/ring/placement.ts';
 import type { Observer } from '../ports/observer.ts';
-import type { Vouched } from '../protocol/anti-entropy-messages.ts';
+import type { AuthorityState } from '../protocol/anti-entropy-messages.ts';
 import type { ClusterFile } from '../storage/node-files/cluster-file.ts';
 import type { LossReason, Store } from '../storage/store.ts';
 
@@ -72,7 +72,7 @@ interface SyncingPartition extends Pick<OwnedPartition, 'peers' | 'isNew'> {
   readonly sourcesRequired: number;
   /** True if the nodes file may have reassigned the partition, so that unknown former owners may still hold some of its records. */
   readonly isFromFile: boolean;
-  readonly compared: Map<NodeId, Vouched>;
+  readonly compared: Map<NodeId, AuthorityState>;
 }
 
 export class PartitionAuthority {
@@ -130,7 +130,7 @@ export class PartitionAuthority {
   }
 
   /** Reports to other replicas whether this node vouches for the partition, and if not, whether its disk started empty. */
-  stateOf(partition: number): Vouched {
+  stateOf(partition: number): AuthorityState {
     if (this.isAuthoritative(partition)) return 'yes';
     return this.#lossReason === 'fresh' ? 'fresh' : 'no';
   }
@@ -173,7 +173,11 @@ export class PartitionAuthority {
   /** Records a finished comparison. This node now has every record of the partition that the peer had when the comparison started. */
   recordComparison(
     partition: number,
-    comparison: { readonly peer: NodeId; readonly peerAuthority: Vouched; readonly startedAtMs: number },
+    comparison: {
+      readonly peer: NodeId;
+      readonly peerAuthority: AuthorityState;
+      readonly startedAtMs: number;
+    },
   ): void {
     const nonAuthoritative = this.#syncing.get(partition);
     if (nonAuthoritative === undefined || comparison.startedAtMs < this.#comparisonsValidFromMs) return;

@@ -74,7 +74,7 @@ async function startHandler(disk = new SimDisk()): Promise<Node> {
   });
   const antiEntropy = {
     onPing: () => ({ kind: 'pong' }) as const,
-    answer: (): Promise<Reply> => Promise.resolve({ kind: 'refused', code: 'NOT_SUPPORTED', message: '' }),
+    handle: (): Promise<Reply> => Promise.resolve({ kind: 'refused', code: 'NOT_SUPPORTED', message: '' }),
   };
   const handler = new RequestHandler({
     partitioner: murmur3,
@@ -82,7 +82,7 @@ async function startHandler(disk = new SimDisk()): Promise<Node> {
     replica,
     calls,
     antiEntropy,
-    floor: { handle: antiEntropy.answer },
+    floor: { handle: antiEntropy.handle },
     pages: { answer: () => Promise.resolve({ kind: 'pages', records: [] }) },
     leases: new LeaseKeeper(clock, defaultTiming),
     messages: { answer: () => ({ kind: 'published', deliveries: 2 }), onReply: () => undefined },
@@ -95,7 +95,7 @@ async function startHandler(disk = new SimDisk()): Promise<Node> {
     crossEpoch: {
       hearOfLater: () => undefined,
       defer: (_, frame) => void early.push(frame),
-      handleRecordRequest: antiEntropy.answer,
+      handleRecordRequest: antiEntropy.handle,
     },
   });
   const ask = (request: Request, epoch = foundingVersion, sentMs = clock.monotonicNow()): Promise<Reply> =>

@@ -30,7 +30,7 @@ import type {
 } from '../protocol/messages.ts';
 import type { RecordRequest } from '../protocol/record-messages.ts';
 import { longTailOf } from '../protocol/request-codec.ts';
-import type { HealingRequests } from './repair/anti-entropy-requests.ts';
+import type { AntiEntropyRequests } from './repair/anti-entropy-requests.ts';
 import type { LeaseKeeper } from './consensus/lease-keeper.ts';
 import type { KeyWatch } from './pubsub/key-watch.ts';
 import type { MessageExchange } from './pubsub/message-exchange.ts';
@@ -59,7 +59,7 @@ interface RequestHandlerOptions {
   readonly replica: Replica;
   readonly calls: RemoteCalls;
   /** Serves anti-entropy requests. */
-  readonly antiEntropy: Pick<HealingRequests, 'onPing' | 'answer'>;
+  readonly antiEntropy: Pick<AntiEntropyRequests, 'onPing' | 'handle'>;
   /** Serves requests from the nodes that advance the tombstone GC watermarks. */
   readonly floor: Pick<FloorAdvancer, 'handle'>;
   /** Grants leases on contended keys. */
@@ -259,7 +259,7 @@ export class RequestHandler {
           'forwarded client requests are accepted only from other regions and workers',
         );
       default:
-        return antiEntropy.answer(from.id, request);
+        return antiEntropy.handle(from.id, request);
     }
   }
 

@@ -30,7 +30,7 @@ import { expiryHorizonMs } from './floor/expiry-horizon.ts';
 import { FloorAdvancer } from './floor/floor-advancer.ts';
 import type { ClosedTimestamp } from './floor/closed-timestamp.ts';
 import { AntiEntropy } from './repair/anti-entropy.ts';
-import { HealingRequests, type OnPeerLog } from './repair/anti-entropy-requests.ts';
+import { AntiEntropyRequests, type OnPeerLog } from './repair/anti-entropy-requests.ts';
 import { HintedHandoff } from './repair/hinted-handoff.ts';
 import { TreeResponder } from './repair/tree-responder.ts';
 import type { KeyWatch } from './pubsub/key-watch.ts';
@@ -136,7 +136,7 @@ export class Tenure {
   readonly tracer: KeyTracer;
   /** False if the peer has reported that it can't store records durably. */
   readonly takesRecords: (node: NodeId) => boolean;
-  readonly healing: HealingRequests;
+  readonly healing: AntiEntropyRequests;
   readonly handler: RequestHandler;
   readonly handoff: HintedHandoff;
   readonly #calls: RemoteCalls;
@@ -213,8 +213,8 @@ export class Tenure {
     const antiEntropy = (this.antiEntropy = new AntiEntropy({
       nodeContext,
       store,
-      vouching,
-      wholeTrees,
+      authority: vouching,
+      treeCompleteness: wholeTrees,
       incarnationOf: (peer) => health.incarnationOf(peer),
     }));
     const trees = (this.trees = new TreeResponder({
@@ -238,7 +238,7 @@ export class Tenure {
     });
     const tracer = (this.tracer = new KeyTracer({ nodeContext, store, vouching }));
     this.takesRecords = (node) => health.conditionOf(node)?.takesRecords !== false;
-    this.healing = new HealingRequests({ ...lasting, antiEntropy, trees, tracer });
+    this.healing = new AntiEntropyRequests({ ...lasting, antiEntropy, merkle: trees, tracer });
     this.handler = new RequestHandler({
       ...lasting,
       replica: this.replica,

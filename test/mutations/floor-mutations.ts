@@ -15,7 +15,7 @@ export const floorMutations: readonly Mutation[] = [
     name: 'strays-dropped-before-vouching',
     guarantee: 'strays from below the floor on an old disk are dropped before its node vouches again',
     file: 'src/replica/repair/anti-entropy-session.ts',
-    find: 'await this.#dropStrays(partition, theirs);',
+    find: 'await this.#dropStrays(partition, peerAuthority);',
     replace: '',
     tests: ['src/replica/floor/floor-advancer.test.ts'],
   },

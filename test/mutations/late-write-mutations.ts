@@ -64,8 +64,8 @@ export const lateWriteMutations: readonly Mutation[] = [
     name: 'replay-hint-waits-for-quorum',
     guarantee: 'a hint stays until a quorum has the outcome of its write',
     file: replay,
-    find: 'if (isTaken || !isSettled(ofTarget)) return ofTarget;',
-    replace: 'return ofTarget;',
+    find: 'if (isDurable || !canDeleteCopy(targetRefusal)) return targetRefusal;',
+    replace: 'return targetRefusal;',
     tests: ofReplay,
   },
   {
@@ -119,7 +119,7 @@ export const lateWriteMutations: readonly Mutation[] = [
   {
     name: 'replay-after-members-change',
     guarantee: 'a hint for a former replica is replayed to a quorum too',
-    file: 'src/replica/repair/ownership-hygiene.ts',
+    file: 'src/replica/repair/misplaced-data.ts',
     find: 'records.filter((record) => needsQuorum(this.#nodeContext, record))',
     replace: 'records.slice(0, 0)',
     tests: ofReplay,
@@ -321,8 +321,8 @@ export const lateWriteMutations: readonly Mutation[] = [
     name: 'replay-evicted-is-no-vote',
     guarantee: 'a replica that has evicted a key does not count for the quorum of a replayed write',
     file: replay,
-    find: 'refusalOf(replica) === undefined)',
-    replace: 'isSettled(refusalOf(replica)))',
+    find: 'refusalOf(replicaId) === undefined)',
+    replace: 'canDeleteCopy(refusalOf(replicaId)))',
     tests: ofDeletes,
   },
   {

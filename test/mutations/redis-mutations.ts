@@ -271,7 +271,7 @@ export const redisMutations: readonly Mutation[] = [
     name: 'scan-counts-who-vouches',
     guarantee: 'a scan rests on R owners that vouch for holding all they acknowledged',
     file: 'src/replica/requests/coordinator/coordinate-scan.ts',
-    find: "return replicaIds.filter((replicaId) => states.get(replicaId)?.get(partition)?.vouched === 'yes');",
+    find: "return replicaIds.filter((replicaId) => states.get(replicaId)?.get(partition)?.authority === 'yes');",
     replace: 'return replicaIds.filter((replicaId) => states.has(replicaId));',
     tests: ['src/replica/requests/coordinator/coordinate-scan.test.ts'],
   },

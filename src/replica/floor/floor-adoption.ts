@@ -16,7 +16,7 @@ import { treeRange, treeRoot } from '../../core/tree/hash-tree.ts';
 import { limits } from '../../core/limits.ts';
 import { compareTokens, type Token, type TokenRange } from '../../core/ring/token.ts';
 import { equalSums, type SummedVersion } from '../../core/tree/version-sum.ts';
-import type { OwnerExchange } from '../repair/owner-exchange.ts';
+import type { AntiEntropyClient } from '../repair/anti-entropy-client.ts';
 
 /** Raises the local floors to `floors`. If they can't be saved, the error is logged, and the next anti-entropy comparison tries again. */
 export async function adoptFloors(
@@ -48,7 +48,7 @@ export async function adoptFloors(
  */
 export async function dropStrays(options: {
   readonly store: Store;
-  readonly client: OwnerExchange;
+  readonly client: AntiEntropyClient;
   readonly partition: number;
   readonly partitions: number;
 }): Promise<number> {
@@ -56,7 +56,7 @@ export async function dropStrays(options: {
   const floorMs = store.floorOf(partition);
   if (floorMs === 0) return 0;
   const partitionRange = treeRange(treeRoot(partition), partitions);
-  const [remoteHash] = await client.rangeSums([partitionRange], floorMs);
+  const [remoteHash] = await client.fetchRangeHashes([partitionRange], floorMs);
   const [localHash] = await store.sumRanges([partitionRange], floorMs);
   if (remoteHash !== undefined && localHash !== undefined && equalSums(localHash, remoteHash)) return 0;
   let dropped = 0;
@@ -77,11 +77,11 @@ export async function dropStrays(options: {
   return dropped;
 }
 
-async function fetchVersionIds(client: OwnerExchange, range: TokenRange): Promise<ReadonlySet<string>> {
+async function fetchVersionIds(client: AntiEntropyClient, range: TokenRange): Promise<ReadonlySet<string>> {
   const ids = new Set<string>();
   let rest: TokenRange | undefined = range;
   while (rest !== undefined) {
-    const { versions, next } = await client.versions([rest]);
+    const { versions, next } = await client.listVersions([rest]);
     for (const version of versions) ids.add(versionId(version));
     rest =
       next === undefined || compareTokens(next, range.last) > 0

@@ -27,7 +27,11 @@ import {
 import { replicaLimits } from '../replica-limits.ts';
 import { limits } from '../../core/limits.ts';
 import type { FloorReport, FloorRequest } from '../../protocol/floor-messages.ts';
-import type { HealingReply, PartitionFloor, PartitionState } from '../../protocol/anti-entropy-messages.ts';
+import type {
+  AntiEntropyReply,
+  PartitionFloor,
+  PartitionState,
+} from '../../protocol/anti-entropy-messages.ts';
 import type { Reply } from '../../protocol/messages.ts';
 import type { Store } from '../../storage/store.ts';
 import { BackgroundTask } from '../background-task.ts';
@@ -274,7 +278,7 @@ export class FloorAdvancer {
       );
       const floors = shared.map((partition) => ({ partition, floorMs: store.floorOf(partition) }));
       const request = { kind: 'partition-sums', timeoutMs, upToMs, partitions: floors } as const;
-      const reply: CallResult | HealingReply =
+      const reply: CallResult | AntiEntropyReply =
         replicaId === config.id ? await merkle.answer(request) : await this.#call(replicaId, request, signal);
       if (reply.kind !== 'partition-sums' || reply.states.length !== shared.length) return;
       states.set(replicaId, new Map(reply.states.map((state, index) => [shared[index] ?? -1, state])));
@@ -331,6 +335,6 @@ export class FloorAdvancer {
 
 function toReplicaState(
   state: PartitionState | undefined,
-): { readonly isAuthoritative: boolean; readonly hash: PartitionState['sum'] } | undefined {
-  return state === undefined ? undefined : { isAuthoritative: state.vouched === 'yes', hash: state.sum };
+): { readonly isAuthoritative: boolean; readonly hash: PartitionState['hash'] } | undefined {
+  return state === undefined ? undefined : { isAuthoritative: state.authority === 'yes', hash: state.hash };
 }

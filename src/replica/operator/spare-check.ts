@@ -120,7 +120,7 @@ export class SafeToStopCheck {
       const request = { kind: 'partition-sums', timeoutMs, upToMs: undefined, partitions } as const;
       const reply = await calls.askOne(peer, request, timeoutMs);
       if (reply.kind !== 'partition-sums') return [`${peer} is not responding`];
-      syncingCount += reply.states.filter(({ vouched }) => vouched !== 'yes').length;
+      syncingCount += reply.states.filter(({ authority }) => authority !== 'yes').length;
     }
     const { reply, elapsedMs } = await report;
     // A peer runs an fsync before it replies to `floor-report`. So the latency reveals a slow disk even if the peer has not noticed it yet,

@@ -52,7 +52,7 @@ export class PeerLiveness {
       clock,
       health: this.health,
       calls: () => tenure().nodeContext.calls,
-      pingFor: (peer) => tenure().healing.pingFor(peer),
+      pingFor: (peer) => tenure().healing.createPing(peer),
       condition,
       onPong: (...pong) => this.#onPong(...pong),
     });
@@ -183,7 +183,7 @@ export class PeerLiveness {
       if (this.isBehind(peer)) membership().hearOfLater(peer);
     }
     serving.heard(peer);
-    if (sharedSum !== undefined) tenure().healing.onSharedSum(peer, sharedSum);
+    if (sharedSum !== undefined) tenure().healing.onSharedHash(peer, sharedSum);
   }
 
   /** Bootstraps a new cluster once enough members are up, or learns from a peer that the cluster already exists. */

@@ -19,9 +19,9 @@ import { ownedPartitions } from '../../core/ring/owned-partitions.ts';
 import type { Store } from '../../storage/store.ts';
 import type { NodeCondition, RegionLag } from '../../protocol/messages.ts';
 import { BackgroundTask } from '../background-task.ts';
-import { AntiEntropyPace } from '../repair/anti-entropy-pace.ts';
+import { AntiEntropyThrottle } from '../repair/anti-entropy-throttle.ts';
 import { AntiEntropySession, settleMs } from '../repair/anti-entropy-session.ts';
-import { OwnerExchange } from '../repair/owner-exchange.ts';
+import { AntiEntropyClient } from '../repair/anti-entropy-client.ts';
 import type { NodeContext } from '../node-context.ts';
 import type { WholeTrees } from '../pages/whole-trees.ts';
 import type { PeerHealth } from '../peers/liveness/peer-health.ts';
@@ -50,7 +50,7 @@ export class RegionHealing {
   readonly task: BackgroundTask;
   readonly #options: RegionHealingOptions;
   readonly #owned: readonly number[];
-  readonly #pace: AntiEntropyPace;
+  readonly #pace: AntiEntropyThrottle;
   /**
    * For each partition, the monotonic time up to which this node has all of the other region's records. There is at most one other region
    * (`regionsMax`).
@@ -65,7 +65,7 @@ export class RegionHealing {
     this.#options = options;
     this.#owned = ownedPartitions(placement, config.id).map(({ partition }) => partition);
     this.#formerOwners = new FormerOwners(this.#owned, config.quorum);
-    this.#pace = new AntiEntropyPace(clock);
+    this.#pace = new AntiEntropyThrottle(clock);
     const pauseMs = config.timing.antiEntropyMs;
     this.task = new BackgroundTask({
       name: 'region-healing',
@@ -180,24 +180,24 @@ export class RegionHealing {
     const isExhaustive = this.#homes?.isReconciling === true && this.#homes.hasToFetch;
     const { unsettled } = arrivals;
     const session = new AntiEntropySession({
-      parts: {
+      dependencies: {
         ...this.#options,
-        pace: this.#pace,
+        throttle: this.#pace,
         isExhaustive,
-        keep: (records) => arrivals.keep(records, peer),
+        storeRecords: (records) => arrivals.keep(records, peer),
       },
-      exchange: new OwnerExchange({
+      client: new AntiEntropyClient({
         peer,
         calls: region.calls,
         timeoutMs: config.timing.requestTimeoutMs,
         signal,
-        isSameLife: () => regions.incarnationOf(peer) === incarnation,
+        isSameIncarnation: () => regions.incarnationOf(peer) === incarnation,
       }),
       signal,
       progress: {
-        onPartition: ({ partition, kind, theirs }) => {
+        onPartition: ({ partition, kind, peerAuthority }) => {
           if (kind === 'failed') return;
-          if (isForHome && theirs === 'yes' && arrivals.unsettled === unsettled)
+          if (isForHome && peerAuthority === 'yes' && arrivals.unsettled === unsettled)
             this.#formerOwners.compared(partition, peer);
           // The comparison excluded versions younger than `settleMs`.
           this.#comparedAtMs.set(partition, startedAtMs - settleMs);

@@ -44,7 +44,7 @@ function peersOf(
     onPeerLog: () => undefined,
     condition: () => assert.fail('no node asks'),
     answerRecord: () => Promise.resolve({ kind: 'refused', code: 'INTERNAL', message: 'the record' }),
-    answer: () => Promise.resolve({ kind: 'range-sums', sums: [] }),
+    answer: () => Promise.resolve({ kind: 'range-sums', hashes: [] }),
     onGivenUp,
     onSuspects: () => undefined,
   });

@@ -8,7 +8,7 @@ import { errorCodeOf, errorMessageOf } from '../../core/errors.ts';
 import type { VersionSum } from '../../core/tree/version-sum.ts';
 import type { Observer } from '../../ports/observer.ts';
 import type { PeerIdentity } from '../../ports/transport.ts';
-import type { HealingRequest } from '../../protocol/anti-entropy-messages.ts';
+import type { AntiEntropyRequest } from '../../protocol/anti-entropy-messages.ts';
 import type { Ping, Reply } from '../../protocol/messages.ts';
 import type { Store } from '../../storage/store.ts';
 import type { AntiEntropy } from './anti-entropy.ts';
@@ -18,20 +18,20 @@ import type { TreeResponder } from './tree-responder.ts';
 /** Called with the number of entries in a peer's log. `peer` identifies the incarnation that reported the number. */
 export type OnPeerLog = (peer: PeerIdentity, logEntries: number) => void;
 
-export interface HealingRequestsOptions {
+export interface AntiEntropyRequestsOptions {
   readonly antiEntropy: AntiEntropy;
-  readonly trees: TreeResponder;
+  readonly merkle: TreeResponder;
   readonly tracer: Pick<KeyTracer, 'answer'>;
   readonly store: Pick<Store, 'status'>;
   readonly observer: Observer;
   readonly onPeerLog: OnPeerLog;
 }
 
-export class HealingRequests {
-  readonly #options: HealingRequestsOptions;
+export class AntiEntropyRequests {
+  readonly #options: AntiEntropyRequestsOptions;
   readonly #antiEntropy: AntiEntropy;
 
-  constructor(options: HealingRequestsOptions) {
+  constructor(options: AntiEntropyRequestsOptions) {
     this.#options = options;
     this.#antiEntropy = options.antiEntropy;
   }
@@ -43,27 +43,29 @@ export class HealingRequests {
   onPing(from: PeerIdentity, ping: Ping, isSameEpoch: boolean): Reply & { readonly kind: 'pong' } {
     this.#options.onPeerLog(from, ping.logEntries);
     if (!isSameEpoch) return { kind: 'pong' };
-    if (ping.sharedSum !== undefined) this.onSharedSum(from.id, ping.sharedSum);
-    const sharedSum = this.#antiEntropy.sharedSum(from.id);
-    return sharedSum === undefined ? { kind: 'pong' } : { kind: 'pong', sharedSum };
+    if (ping.sharedSum !== undefined) this.onSharedHash(from.id, ping.sharedSum);
+    const sharedHash = this.#antiEntropy.sharedHash(from.id);
+    return sharedHash === undefined ? { kind: 'pong' } : { kind: 'pong', sharedSum: sharedHash };
   }
 
-  pingFor(peer: NodeId): Ping {
+  createPing(peer: NodeId): Ping {
     const { logEntries } = this.#options.store.status();
-    const sharedSum = this.#antiEntropy.sharedSum(peer);
-    return sharedSum === undefined ? { kind: 'ping', logEntries } : { kind: 'ping', logEntries, sharedSum };
+    const sharedHash = this.#antiEntropy.sharedHash(peer);
+    return sharedHash === undefined
+      ? { kind: 'ping', logEntries }
+      : { kind: 'ping', logEntries, sharedSum: sharedHash };
   }
 
-  onSharedSum(from: NodeId, theirs: VersionSum): void {
-    this.#antiEntropy.onSharedSum(from, theirs);
+  onSharedHash(from: NodeId, peerHash: VersionSum): void {
+    this.#antiEntropy.onSharedHash(from, peerHash);
   }
 
   /** Serves a peer's request. Never throws: an error is returned as a refusal. */
-  async answer(from: NodeId, request: HealingRequest): Promise<Reply> {
+  async handle(from: NodeId, request: AntiEntropyRequest): Promise<Reply> {
     try {
       if (request.kind === 'compare-now') return this.#antiEntropy.onCompareNow(from, request);
       if (request.kind === 'trace-key') return await this.#options.tracer.answer(request.key);
-      return await this.#options.trees.answer(request);
+      return await this.#options.merkle.answer(request);
     } catch (error) {
       const code = errorCodeOf(error);
       const { observer } = this.#options;

@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import { replicaLimits } from '../replica-limits.ts';
 import { compareTokens, isInRange, type Token, type TokenRange } from '../../core/ring/token.ts';
 import type { ListedVersion, VersionPage } from '../../storage/store.ts';
-import { heldInRanges, heldUnderTokens } from './anti-entropy-session.ts';
+import { listLocalVersions, listLocalVersionsByToken } from './anti-entropy-session.ts';
 
 const versionAt = (low: number, counter = 0): ListedVersion => ({
   token: { high: 1, low },
@@ -50,7 +50,7 @@ const range = (first: number, last: number): TokenRange => ({
 test('all versions of some ranges are listed in slices, yielding to the event loop', async () => {
   const shelf = new Shelf();
   const ranges = [range(0, 4_999), range(5_001, 9_000), range(9_100, 11_999)];
-  const versions = await heldInRanges(shelf, ranges, shelf.giveWay);
+  const versions = await listLocalVersions(shelf, ranges, shelf.giveWay);
   assert.deepEqual(
     versions,
     held.filter(({ token }) => ranges.some((each) => isInRange(token, each))),
@@ -66,7 +66,7 @@ test('each token is looked up once, in slices, yielding to the event loop', asyn
   const tokens = held
     .slice(0, 2_000)
     .map(({ token }): Token => ({ high: 1, low: token.low + (token.low % 3) }));
-  const versions = await heldUnderTokens(shelf, tokens, shelf.giveWay);
+  const versions = await listLocalVersionsByToken(shelf, tokens, shelf.giveWay);
   const wanted = new Set(tokens.map(({ low }) => low));
   assert.deepEqual(
     versions,

@@ -21,15 +21,15 @@ import type { StoredRecord } from '../../core/record/record.ts';
 import { compareTokens, partitionOf, type Token, type TokenRange } from '../../core/ring/token.ts';
 import { splitRanges, TreeWalk, type WalkQuestion } from '../../core/tree/tree-walk.ts';
 import { equalSums, type SummedVersion } from '../../core/tree/version-sum.ts';
-import type { PartitionState, Vouched } from '../../protocol/anti-entropy-messages.ts';
+import type { PartitionState, AuthorityState } from '../../protocol/anti-entropy-messages.ts';
 import type { RefusedRecord } from '../../protocol/messages.ts';
 import type { Store } from '../../storage/store.ts';
 import type { NodeContext } from '../node-context.ts';
 import type { PartitionAuthority } from '../partition-authority.ts';
 import { adoptFloors } from '../floor/floor-adoption.ts';
 import type { WholeTrees } from '../pages/whole-trees.ts';
-import type { AntiEntropyPace } from './anti-entropy-pace.ts';
-import type { OwnerExchange, Records } from './owner-exchange.ts';
+import type { AntiEntropyThrottle } from './anti-entropy-throttle.ts';
+import type { AntiEntropyClient, RecordPage } from './anti-entropy-client.ts';
 import { listVersions } from './tree-responder.ts';
 import { dropStrays } from '../floor/floor-adoption.ts';
 
@@ -37,7 +37,7 @@ import { dropStrays } from '../floor/floor-adoption.ts';
 export const settleMs = 1_000;
 
 /** Errors which show that this node can't store anything at present. The session stops fetching after such an error. */
-const ownTroubles: ReadonlySet<ErrorCode> = new Set([
+const localFailureCodes: ReadonlySet<ErrorCode> = new Set([
   'DISK_FULL',
   'DISK_WRITE_FAILED',
   'DISK_SYNC_FAILED',
@@ -46,19 +46,19 @@ const ownTroubles: ReadonlySet<ErrorCode> = new Set([
 ]);
 
 /** Error codes that affect only some of the peer's records. The session can still fetch the remaining records. */
-const lackingRecords: ReadonlySet<ErrorCode> = new Set(['LIMIT_EXCEEDED', 'DISK_READ_FAILED']);
+const partialFailureCodes: ReadonlySet<ErrorCode> = new Set(['LIMIT_EXCEEDED', 'DISK_READ_FAILED']);
 
 /** The result of a session for one partition. */
 export interface PartitionResult {
   readonly partition: number;
   readonly kind: 'equal' | 'pulled' | 'failed';
   /** Whether the peer vouched for the partition. */
-  readonly theirs: Vouched;
+  readonly peerAuthority: AuthorityState;
   /**
    * True if the peer lacks versions that this node has. The session infers this when it found nothing to fetch, yet the two nodes differ in
    * versions older than `settleMs`.
    */
-  readonly isOwnerBehind: boolean;
+  readonly isPeerBehind: boolean;
 }
 
 export interface SessionProgress {
@@ -67,36 +67,36 @@ export interface SessionProgress {
   onRefused(records: number): void;
 }
 
-export interface SessionParts {
+export interface SessionDependencies {
   readonly nodeContext: NodeContext;
   readonly store: Store;
   readonly vouching: PartitionAuthority;
-  readonly pace: AntiEntropyPace;
+  readonly throttle: AntiEntropyThrottle;
   readonly wholeTrees: Pick<WholeTrees, 'fillPartition'>;
   /** Whether to fetch every version in which the peer differs, even a recent one, or one that is older than the local version. */
   readonly isExhaustive?: boolean;
   /** Stores fetched records, and resolves to the records that were refused. By default, records are stored on this node only. */
-  readonly keep?: (records: readonly StoredRecord[]) => Promise<readonly RefusedRecord[]>;
+  readonly storeRecords?: (records: readonly StoredRecord[]) => Promise<readonly RefusedRecord[]>;
 }
 
 export class AntiEntropySession {
-  readonly #parts: SessionParts;
-  readonly #exchange: OwnerExchange;
+  readonly #dependencies: SessionDependencies;
+  readonly #client: AntiEntropyClient;
   readonly #progress: SessionProgress;
   readonly #signal: AbortSignal;
   /** Partitions that are unfinished, because some of their records could not be fetched or stored. */
   readonly #failed = new Set<number>();
   /** The compared partitions for which the peer vouches. */
-  readonly #vouchedByPeer = new Set<number>();
+  readonly #peerAuthoritative = new Set<number>();
 
   constructor(options: {
-    readonly parts: SessionParts;
-    readonly exchange: OwnerExchange;
+    readonly dependencies: SessionDependencies;
+    readonly client: AntiEntropyClient;
     readonly progress: SessionProgress;
     readonly signal: AbortSignal;
   }) {
-    this.#parts = options.parts;
-    this.#exchange = options.exchange;
+    this.#dependencies = options.dependencies;
+    this.#client = options.client;
     this.#progress = options.progress;
     this.#signal = options.signal;
   }
@@ -113,41 +113,45 @@ export class AntiEntropySession {
   }
 
   async #compare(partitions: readonly number[]): Promise<void> {
-    const startedAtMs = this.#parts.nodeContext.clock.monotonicNow();
-    const { store } = this.#parts;
-    const asked = partitions.map((partition) => ({ partition, floorMs: store.floorOf(partition) }));
-    const states = await this.#exchange.partitionSums(asked, undefined);
+    const startedAtMs = this.#dependencies.nodeContext.clock.monotonicNow();
+    const { store } = this.#dependencies;
+    const floors = partitions.map((partition) => ({ partition, floorMs: store.floorOf(partition) }));
+    const states = await this.#client.fetchPartitionHashes(floors, undefined);
     await this.#adoptFloors(partitions, states);
     const different: number[] = [];
-    const equal: { readonly partition: number; readonly theirs: Vouched }[] = [];
-    const vouched = new Map<number, Vouched>();
+    const equal: { readonly partition: number; readonly peerAuthority: AuthorityState }[] = [];
+    const authorityByPartition = new Map<number, AuthorityState>();
     partitions.forEach((partition, index) => {
       const state = states[index];
       if (state === undefined) return;
-      vouched.set(partition, state.vouched);
-      if (state.vouched === 'yes') this.#vouchedByPeer.add(partition);
-      if (!equalSums(store.partitionSum(partition), state.sum)) different.push(partition);
-      else equal.push({ partition, theirs: state.vouched });
+      authorityByPartition.set(partition, state.authority);
+      if (state.authority === 'yes') this.#peerAuthoritative.add(partition);
+      if (!equalSums(store.partitionSum(partition), state.hash)) different.push(partition);
+      else equal.push({ partition, peerAuthority: state.authority });
     });
-    for (const { partition, theirs } of equal) {
-      await this.#finish(partition, { theirs, startedAtMs, isOwnerBehind: false });
+    for (const { partition, peerAuthority } of equal) {
+      await this.#finish(partition, { peerAuthority, startedAtMs, isPeerBehind: false });
     }
     for (let from = 0; from < different.length; from += replicaLimits.merklePartitionsPerWalk) {
       if (this.#signal.aborted) return;
-      const group = different.slice(from, from + replicaLimits.merklePartitionsPerWalk);
-      const behind = await this.#walk(group);
-      if (behind === undefined) return;
-      for (const partition of group) {
-        const theirs = vouched.get(partition) ?? 'no';
-        await this.#dropStrays(partition, theirs);
-        await this.#finish(partition, { theirs, startedAtMs, isOwnerBehind: behind.includes(partition) });
+      const batch = different.slice(from, from + replicaLimits.merklePartitionsPerWalk);
+      const peerBehind = await this.#walk(batch);
+      if (peerBehind === undefined) return;
+      for (const partition of batch) {
+        const peerAuthority = authorityByPartition.get(partition) ?? 'no';
+        await this.#dropStrays(partition, peerAuthority);
+        await this.#finish(partition, {
+          peerAuthority,
+          startedAtMs,
+          isPeerBehind: peerBehind.includes(partition),
+        });
       }
     }
   }
 
   /** Adopts the peer's tombstone GC watermarks ("floors"), so that the comparison ignores versions that the peer has purged. */
   async #adoptFloors(partitions: readonly number[], states: readonly PartitionState[]): Promise<void> {
-    const { store, nodeContext } = this.#parts;
+    const { store, nodeContext } = this.#dependencies;
     const floors = partitions.map((partition, index) => ({
       partition,
       floorMs: states[index]?.floorMs ?? 0,
@@ -160,37 +164,37 @@ export class AntiEntropySession {
    * long ago, and the versions survived only because this node's disk was out of date. Strays must be dropped before this node vouches for
    * the partition again.
    */
-  async #dropStrays(partition: number, theirs: Vouched): Promise<void> {
-    const { nodeContext, vouching, store } = this.#parts;
-    if (vouching.isAuthoritative(partition) || theirs !== 'yes' || this.#failed.has(partition)) return;
+  async #dropStrays(partition: number, peerAuthority: AuthorityState): Promise<void> {
+    const { nodeContext, vouching, store } = this.#dependencies;
+    if (vouching.isAuthoritative(partition) || peerAuthority !== 'yes' || this.#failed.has(partition)) return;
     const { partitions } = nodeContext.placement;
-    const dropped = await dropStrays({ store, client: this.#exchange, partition, partitions });
+    const dropped = await dropStrays({ store, client: this.#client, partition, partitions });
     if (dropped > 0) nodeContext.observer.count('floor.strays-dropped', dropped);
   }
 
   async #finish(
     partition: number,
     comparison: {
-      readonly theirs: Vouched;
+      readonly peerAuthority: AuthorityState;
       readonly startedAtMs: number;
-      readonly isOwnerBehind: boolean | undefined;
+      readonly isPeerBehind: boolean | undefined;
     },
   ): Promise<void> {
-    const { theirs, startedAtMs, isOwnerBehind = false } = comparison;
-    const { vouching, wholeTrees, nodeContext } = this.#parts;
-    const arrived = (): Promise<void> => nodeContext.replica.flushIncomingTrees();
+    const { peerAuthority, startedAtMs, isPeerBehind = false } = comparison;
+    const { vouching, wholeTrees, nodeContext } = this.#dependencies;
+    const flushAccepted = (): Promise<void> => nodeContext.replica.flushIncomingTrees();
     // Large values are stored as B+tree pages. A node may vouch for a partition only if it has every page of every value in that partition.
-    const isWhole =
+    const isComplete =
       vouching.isAuthoritative(partition) ||
-      (await wholeTrees.fillPartition(partition, this.#signal, arrived));
-    if (!isWhole) this.#failed.add(partition);
+      (await wholeTrees.fillPartition(partition, this.#signal, flushAccepted));
+    if (!isComplete) this.#failed.add(partition);
     if (this.#failed.has(partition)) {
-      this.#progress.onPartition({ partition, kind: 'failed', theirs, isOwnerBehind: false });
+      this.#progress.onPartition({ partition, kind: 'failed', peerAuthority, isPeerBehind: false });
       return;
     }
-    vouching.recordComparison(partition, { peer: this.#exchange.peer, peerAuthority: theirs, startedAtMs });
-    const kind = isOwnerBehind ? 'pulled' : 'equal';
-    this.#progress.onPartition({ partition, kind, theirs, isOwnerBehind });
+    vouching.recordComparison(partition, { peer: this.#client.peer, peerAuthority, startedAtMs });
+    const kind = isPeerBehind ? 'pulled' : 'equal';
+    this.#progress.onPartition({ partition, kind, peerAuthority, isPeerBehind });
   }
 
   /**
@@ -198,105 +202,105 @@ export class AntiEntropySession {
    * in which the peer lacks versions; undefined if the walk was aborted.
    */
   async #walk(roots: readonly number[]): Promise<readonly number[] | undefined> {
-    const { nodeContext, vouching, pace } = this.#parts;
-    const urgent = roots.some((partition) => !vouching.isAuthoritative(partition));
-    const upToMs = urgent || this.#parts.isExhaustive === true ? undefined : this.#cutoffMs();
+    const { nodeContext, vouching, throttle } = this.#dependencies;
+    const isUrgent = roots.some((partition) => !vouching.isAuthoritative(partition));
+    const upToMs = isUrgent || this.#dependencies.isExhaustive === true ? undefined : this.#cutoffMs();
     const { partitions } = nodeContext.placement;
     const walk = new TreeWalk({ roots, partitions, upToMs: upToMs ?? wallMsMax });
-    const fetchedIn = new Set<number>();
-    for (let question = walk.next(); question !== undefined; question = walk.next()) {
+    const fetchedPartitions = new Set<number>();
+    for (let query = walk.next(); query !== undefined; query = walk.next()) {
       const startMs = nodeContext.clock.monotonicNow();
-      const bytesBefore = this.#exchange.receivedBytes;
-      await this.#answer(walk, question, { upToMs, fetchedIn });
+      const bytesBefore = this.#client.receivedBytes;
+      await this.#runQuery(walk, query, { upToMs, fetchedPartitions });
       if (this.#signal.aborted) return undefined;
       const workMs = nodeContext.clock.monotonicNow() - startMs;
-      const bytes = this.#exchange.receivedBytes - bytesBefore;
-      const isComparison = question.kind === 'sums' || question.kind === 'versions';
-      await pace.rest({ workMs, bytes, urgent, isComparison }, this.#signal);
+      const bytes = this.#client.receivedBytes - bytesBefore;
+      const isComparison = query.kind === 'sums' || query.kind === 'versions';
+      await throttle.pauseAfter({ workMs, bytes, isUrgent, isComparison }, this.#signal);
       if (this.#signal.aborted) return undefined;
     }
-    return walk.differentRoots.filter((partition) => !fetchedIn.has(partition));
+    return walk.differentRoots.filter((partition) => !fetchedPartitions.has(partition));
   }
 
   /** The cutoff timestamp for a comparison: versions up to this time should have reached all replicas by now. */
   #cutoffMs(): number {
-    const { clock, nodeClock } = this.#parts.nodeContext;
+    const { clock, nodeClock } = this.#dependencies.nodeContext;
     return Math.max(0, Math.max(clock.wallNow(), nodeClock.last.wallMs) - settleMs);
   }
 
-  async #answer(
+  async #runQuery(
     walk: TreeWalk,
-    question: WalkQuestion,
-    scope: { readonly upToMs: number | undefined; readonly fetchedIn: Set<number> },
+    query: WalkQuestion,
+    scope: { readonly upToMs: number | undefined; readonly fetchedPartitions: Set<number> },
   ): Promise<void> {
-    const { store, pace } = this.#parts;
-    switch (question.kind) {
+    const { store, throttle } = this.#dependencies;
+    switch (query.kind) {
       case 'sums': {
-        const { ranges } = question;
-        const [theirs, own] = await Promise.all([
-          this.#exchange.rangeSums(ranges, scope.upToMs),
+        const { ranges } = query;
+        const [remoteHashes, local] = await Promise.all([
+          this.#client.fetchRangeHashes(ranges, scope.upToMs),
           store.sumRanges(ranges, scope.upToMs ?? wallMsMax),
         ]);
-        walk.onSums(own, theirs);
+        walk.onSums(local, remoteHashes);
         return;
       }
       case 'versions': {
-        const { versions, next } = await this.#exchange.versions(question.ranges);
-        const { before, from } = splitRanges(question.ranges, next);
-        const { sparse } = question;
-        const giveWay = (): Promise<void> => pace.turn();
+        const { versions, next } = await this.#client.listVersions(query.ranges);
+        const { before, from } = splitRanges(query.ranges, next);
+        const { sparse } = query;
+        const yieldTick = (): Promise<void> => throttle.yieldTick();
         const tokens = versions.map(({ token }) => token);
-        const own = await (sparse
-          ? heldUnderTokens(store, tokens, giveWay)
-          : heldInRanges(store, before, giveWay));
+        const local = await (sparse
+          ? listLocalVersionsByToken(store, tokens, yieldTick)
+          : listLocalVersions(store, before, yieldTick));
         // During a rebuild, also fetch versions that are older than the local ones. An older version may be a key group that a later blind
         // write has hidden on this node (see `#conflictsWithGroup`).
-        const { isExhaustive = false, nodeContext } = this.#parts;
-        const wantsOlder = isExhaustive || (scope.upToMs === undefined && !nodeContext.groupKeys.isWhole);
-        walk.onVersions({ own: wantsOlder ? [] : own, theirs: versions, rest: from, sparse });
+        const { isExhaustive = false, nodeContext } = this.#dependencies;
+        const includesOlder = isExhaustive || (scope.upToMs === undefined && !nodeContext.groupKeys.isWhole);
+        walk.onVersions({ own: includesOlder ? [] : local, theirs: versions, rest: from, sparse });
         return;
       }
       case 'range': {
-        const { range } = question;
-        const partition = partitionOf(range.first, this.#parts.nodeContext.placement.partitions);
-        const fetched = await this.#fetch([range.first], () => this.#exchange.range(range));
+        const { range } = query;
+        const partition = partitionOf(range.first, this.#dependencies.nodeContext.placement.partitions);
+        const fetched = await this.#fetch([range.first], () => this.#client.range(range));
         if (fetched === undefined) return;
-        await this.#merge(fetched.records, scope.fetchedIn);
-        scope.fetchedIn.add(partition);
+        await this.#merge(fetched.records, scope.fetchedPartitions);
+        scope.fetchedPartitions.add(partition);
         walk.onFetched({
           range: fetched.next === undefined ? undefined : { first: fetched.next, last: range.last },
         });
         return;
       }
       case 'tokens': {
-        const fetched = await this.#fetch(question.tokens, () => this.#exchange.tokens(question.tokens));
+        const fetched = await this.#fetch(query.tokens, () => this.#client.tokens(query.tokens));
         if (fetched === undefined) return;
-        await this.#merge(fetched.records, scope.fetchedIn);
+        await this.#merge(fetched.records, scope.fetchedPartitions);
         const { next } = fetched;
         const isReached = (token: Token): boolean => next === undefined || compareTokens(token, next) < 0;
-        this.#noteMissing(question.tokens.filter(isReached), fetched.records);
-        walk.onFetched({ tokens: question.tokens.filter((token) => !isReached(token)) });
+        this.#failMissing(query.tokens.filter(isReached), fetched.records);
+        walk.onFetched({ tokens: query.tokens.filter((token) => !isReached(token)) });
         return;
       }
     }
   }
 
   /** Fetches records. If the peer can't serve them, marks their partitions as unfinished and returns undefined. */
-  async #fetch(tokens: readonly Token[], fetch: () => Promise<Records>): Promise<Records | undefined> {
+  async #fetch(tokens: readonly Token[], fetch: () => Promise<RecordPage>): Promise<RecordPage | undefined> {
     try {
       return await fetch();
     } catch (error) {
-      if (!lackingRecords.has(errorCodeOf(error))) throw error;
+      if (!partialFailureCodes.has(errorCodeOf(error))) throw error;
       for (const token of tokens) this.#fail(token);
       return undefined;
     }
   }
 
   /** Marks a partition as unfinished if the peer listed one of the partition's records but did not return it. */
-  #noteMissing(tokens: readonly Token[], records: readonly StoredRecord[]): void {
-    const arrived = new Set(records.map(({ token }) => `${token.high}.${token.low}`));
+  #failMissing(tokens: readonly Token[], records: readonly StoredRecord[]): void {
+    const received = new Set(records.map(({ token }) => `${token.high}.${token.low}`));
     for (const token of tokens) {
-      if (!arrived.has(`${token.high}.${token.low}`)) this.#fail(token);
+      if (!received.has(`${token.high}.${token.low}`)) this.#fail(token);
     }
   }
 
@@ -304,29 +308,30 @@ export class AntiEntropySession {
    * Stores a batch of fetched records in slices, yielding to the event loop between slices. It waits for the writes only at the end, so
    * that the slices share one or a few disk commits.
    */
-  async #merge(records: readonly StoredRecord[], fetchedIn: Set<number>): Promise<void> {
-    const { replica, checksum, placement, blockingKeys } = this.#parts.nodeContext;
-    const transfer = { kind: 'repair', peer: this.#exchange.peer } as const;
-    const { vouching } = this.#parts;
-    const origin = replica.arrivals.encodeOrigin('anti-entropy', this.#exchange.peer);
+  async #merge(records: readonly StoredRecord[], fetchedPartitions: Set<number>): Promise<void> {
+    const { replica, checksum, placement, blockingKeys } = this.#dependencies.nodeContext;
+    const transfer = { kind: 'repair', peer: this.#client.peer } as const;
+    const { vouching } = this.#dependencies;
+    const origin = replica.arrivals.encodeOrigin('anti-entropy', this.#client.peer);
     const merges: Promise<void>[] = [];
     let fetched = 0;
     let refused = 0;
-    let trouble: StoreError | undefined;
+    let localError: StoreError | undefined;
     const merge = async (slice: readonly StoredRecord[]): Promise<void> => {
-      const { keep = (records) => replica.put(runOf(records, checksum), { origin }) } = this.#parts;
-      const refusals = await keep(slice);
-      const codes = new Map(refusals.map((refusal) => [refusal.index, refusal]));
+      const { storeRecords = (records) => replica.put(runOf(records, checksum), { origin }) } =
+        this.#dependencies;
+      const refusals = await storeRecords(slice);
+      const refusalsByIndex = new Map(refusals.map((refusal) => [refusal.index, refusal]));
       for (const [index, record] of slice.entries()) {
         const { token } = record;
-        const refusal = codes.get(index);
+        const refusal = refusalsByIndex.get(index);
         const partition = partitionOf(token, placement.partitions);
         if (!vouching.isAuthoritative(partition) && this.#conflictsWithGroup(record, refusal)) {
-          this.#awaitRound(record, partition);
+          this.#resolveByRound(record, partition);
           continue;
         }
         if (refusal === undefined) {
-          fetchedIn.add(partition);
+          fetchedPartitions.add(partition);
           blockingKeys?.onSettled(transfer, record);
           continue;
         }
@@ -335,21 +340,24 @@ export class AntiEntropySession {
         // clear the promise may need this node to vouch for the partition first.
         if (refusal.code === 'CLAIMED' && vouching.wasCompleteAtPromises(partition)) continue;
         this.#fail(token);
-        if (!ownTroubles.has(refusal.code)) continue;
-        trouble = new StoreError(refusal.code, `the fetched records could not be stored: ${refusal.message}`);
+        if (!localFailureCodes.has(refusal.code)) continue;
+        localError = new StoreError(
+          refusal.code,
+          `the fetched records could not be stored: ${refusal.message}`,
+        );
       }
       fetched += slice.length - refusals.length;
       refused += refusals.length;
     };
     for (let from = 0; from < records.length; from += replicaLimits.antiEntropyMergesPerTick) {
-      if (from > 0) await this.#parts.pace.turn();
+      if (from > 0) await this.#dependencies.throttle.yieldTick();
       if (this.#signal.aborted) break;
       merges.push(merge(records.slice(from, from + replicaLimits.antiEntropyMergesPerTick)));
     }
     await Promise.all(merges);
     this.#progress.onFetched(fetched);
     if (refused > 0) this.#progress.onRefused(refused);
-    if (trouble !== undefined) throw trouble;
+    if (localError !== undefined) throw localError;
   }
 
   /**
@@ -360,7 +368,7 @@ export class AntiEntropySession {
    * a Paxos quorum could miss the group and lose all its keys.
    */
   #conflictsWithGroup(fetched: StoredRecord, refusal: RefusedRecord | undefined): boolean {
-    const { replica, groupKeys } = this.#parts.nodeContext;
+    const { replica, groupKeys } = this.#dependencies.nodeContext;
     if (!groupKeys.isGroupName(fetched)) return false;
     if (!fetched.agreed) return refusal?.code === 'NOT_READY';
     return refusal === undefined && holdsGroup(fetched) && !replica.hasConsensusVersion(fetched.token);
@@ -370,20 +378,20 @@ export class AntiEntropySession {
    * Leaves the partition unfinished, and starts a Paxos round so that the other replicas resolve the conflict. Does nothing if the peer is
    * also being rebuilt, because the round would have no quorum and both nodes would wait forever.
    */
-  #awaitRound(key: StoredRecord, partition: number): void {
-    if (!this.#vouchedByPeer.has(partition)) return;
-    const { consensus, config } = this.#parts.nodeContext;
+  #resolveByRound(key: StoredRecord, partition: number): void {
+    if (!this.#peerAuthoritative.has(partition)) return;
+    const { consensus, config } = this.#dependencies.nodeContext;
     this.#fail(key.token);
     void consensus.settle(key, config.timing.requestTimeoutMs);
   }
 
   #fail(token: Token): void {
-    this.#failed.add(partitionOf(token, this.#parts.nodeContext.placement.partitions));
+    this.#failed.add(partitionOf(token, this.#dependencies.nodeContext.placement.partitions));
   }
 }
 
 /** Yields to the event loop. */
-type GiveWay = () => Promise<void>;
+type YieldTick = () => Promise<void>;
 
 /**
  * Lists this node's versions in the given ranges, in token order. The ranges must be disjoint and ascending.
@@ -392,40 +400,40 @@ type GiveWay = () => Promise<void>;
  * to the event loop between slices. The result is therefore not a snapshot. At worst, a version that is written during the listing is
  * fetched needlessly.
  */
-export async function heldInRanges(
+export async function listLocalVersions(
   store: Pick<Store, 'listVersions'>,
   ranges: readonly TokenRange[],
-  giveWay: GiveWay,
+  yieldTick: YieldTick,
 ): Promise<readonly SummedVersion[]> {
-  const held: SummedVersion[] = [];
-  let left = ranges;
+  const localVersions: SummedVersion[] = [];
+  let remaining = ranges;
   for (;;) {
-    const { versions, next } = await listVersions(store, left, replicaLimits.merkleVersionsPerTick);
-    held.push(...versions);
-    if (next === undefined) return held;
-    left = splitRanges(left, next).from;
-    await giveWay();
+    const { versions, next } = await listVersions(store, remaining, replicaLimits.merkleVersionsPerTick);
+    localVersions.push(...versions);
+    if (next === undefined) return localVersions;
+    remaining = splitRanges(remaining, next).from;
+    await yieldTick();
   }
 }
 
-/** Like `heldInRanges`, but lists this node's versions for the given tokens. The tokens must be in ascending order, and may repeat. */
-export async function heldUnderTokens(
+/** Like `listLocalVersions`, but lists this node's versions for the given tokens. The tokens must be in ascending order, and may repeat. */
+export async function listLocalVersionsByToken(
   store: Pick<Store, 'listVersions'>,
   tokens: readonly Token[],
-  giveWay: GiveWay,
+  yieldTick: YieldTick,
 ): Promise<readonly SummedVersion[]> {
-  const held: SummedVersion[] = [];
-  let before: Token | undefined;
-  let lookedUp = 0;
+  const localVersions: SummedVersion[] = [];
+  let previous: Token | undefined;
+  let lookups = 0;
   for (const token of tokens) {
-    if (before !== undefined && compareTokens(before, token) === 0) continue;
-    before = token;
-    if (lookedUp++ === replicaLimits.merkleLookupsPerTick) {
-      await giveWay();
-      lookedUp = 1;
+    if (previous !== undefined && compareTokens(previous, token) === 0) continue;
+    previous = token;
+    if (lookups++ === replicaLimits.merkleLookupsPerTick) {
+      await yieldTick();
+      lookups = 1;
     }
     const { versions } = await store.listVersions({ first: token, last: token }, limits.treeVersionsMax);
-    held.push(...versions);
+    localVersions.push(...versions);
   }
-  return held;
+  return localVersions;
 }

@@ -1,14 +1,14 @@
 /** The status of anti-entropy for operators: when each peer was last compared, in which partitions, and the result. */
 
 import type { NodeId } from '../../core/config.ts';
-import type { UnreadableKey } from './damage-inquiry.ts';
-import type { CatchUp, ComparisonPace } from './comparison-pace.ts';
+import type { UnreadableKey } from './corruption-recovery.ts';
+import type { CatchUpDetector, ComparisonSchedule } from './comparison-schedule.ts';
 import type { PartitionAuthority } from '../partition-authority.ts';
 import type { PartitionResult } from './anti-entropy-session.ts';
-import type { HygieneStatus } from './ownership-hygiene.ts';
+import type { MisplacedDataStatus } from './misplaced-data.ts';
 
 /** The state of this node's anti-entropy sessions with one peer. */
-export interface ComparedOwner {
+export interface PeerSyncState {
   readonly peer: NodeId;
   /** Partitions that both nodes own. */
   readonly partitions: readonly number[];
@@ -18,10 +18,10 @@ export interface ComparedOwner {
   /** True if the latest session failed. */
   hasFailed: boolean;
   /** Decides when the peer is compared next. */
-  readonly pace: ComparisonPace;
+  readonly schedule: ComparisonSchedule;
   /** The peer's incarnation number when it last came up. The number changes when the peer restarts. */
   incarnation: number | undefined;
-  readonly catchUp: CatchUp;
+  readonly catchUp: CatchUpDetector;
   /** When a heartbeat last showed equal Merkle hashes. */
   equalAtMs: number | undefined;
   sessionsDone: number;
@@ -33,7 +33,7 @@ export interface ComparedOwner {
   receivedBytes: number;
 }
 
-export interface OwnerStatus {
+export interface PeerSyncStatus {
   readonly peer: NodeId;
   readonly partitions: number;
   /** The number of partitions in which the last comparison could not fetch all missing records. */
@@ -66,7 +66,7 @@ export interface OwnerStatus {
 export interface AntiEntropyStatus {
   readonly isEnabled: boolean;
   readonly intervalMs: number;
-  readonly doubted: PartitionAuthority['nonAuthoritative'];
+  readonly nonAuthoritative: PartitionAuthority['nonAuthoritative'];
   readonly lastSession:
     | {
         readonly peer: NodeId;
@@ -78,15 +78,15 @@ export interface AntiEntropyStatus {
         readonly error: string;
       }
     | undefined;
-  readonly owners: readonly OwnerStatus[];
-  /** The progress of moving records and hints that this node holds for partitions that it does not own (ownership-hygiene.ts). */
-  readonly hygiene: HygieneStatus;
+  readonly peers: readonly PeerSyncStatus[];
+  /** The progress of moving records and hints that this node holds for partitions that it does not own (misplaced-data.ts). */
+  readonly misplaced: MisplacedDataStatus;
   /** Keys whose local record is corrupt and could not be restored from the other replicas. */
   readonly unreadable: readonly UnreadableKey[];
 }
 
 /** The progress of a repair with one peer. */
-export interface RepairedPeer {
+export interface PeerRepairProgress {
   readonly peer: NodeId;
   readonly partitions: number;
   state: 'running' | 'done' | 'failed' | 'unreachable';
@@ -98,43 +98,44 @@ export interface RepairedPeer {
 }
 
 export interface RepairReport {
-  readonly peers: readonly RepairedPeer[];
+  readonly peers: readonly PeerRepairProgress[];
 }
 
-export function statusOf(options: {
-  readonly owners: readonly ComparedOwner[];
-  readonly doubted: PartitionAuthority['nonAuthoritative'];
+export function buildAntiEntropyStatus(options: {
+  readonly peers: readonly PeerSyncState[];
+  readonly nonAuthoritative: PartitionAuthority['nonAuthoritative'];
   readonly isEnabled: boolean;
   readonly intervalMs: number;
   readonly nowMs: number;
   readonly lastSession: AntiEntropyStatus['lastSession'];
-  readonly hygiene: HygieneStatus;
+  readonly misplaced: MisplacedDataStatus;
   readonly unreadable: readonly UnreadableKey[];
 }): AntiEntropyStatus {
-  const { owners, doubted, isEnabled, intervalMs, nowMs, lastSession, hygiene, unreadable } = options;
+  const { peers, nonAuthoritative, isEnabled, intervalMs, nowMs, lastSession, misplaced, unreadable } =
+    options;
   return {
     isEnabled,
     intervalMs,
-    doubted,
+    nonAuthoritative,
     lastSession,
-    owners: owners.map((owner) => ownerStatus(owner, { isEnabled, nowMs })),
-    hygiene,
+    peers: peers.map((syncState) => buildPeerSyncStatus(syncState, { isEnabled, nowMs })),
+    misplaced,
     unreadable,
   };
 }
 
-function ownerStatus(
-  owner: ComparedOwner,
+function buildPeerSyncStatus(
+  syncState: PeerSyncState,
   { isEnabled, nowMs }: { readonly isEnabled: boolean; readonly nowMs: number },
-): OwnerStatus {
-  const { peer, partitions, errors, lastError, fetched, refused, sentBytes, receivedBytes } = owner;
-  const different: OwnerStatus['different'][number][] = [];
-  let comparedAtMs = owner.equalAtMs;
+): PeerSyncStatus {
+  const { peer, partitions, errors, lastError, fetched, refused, sentBytes, receivedBytes } = syncState;
+  const different: PeerSyncStatus['different'][number][] = [];
+  let comparedAtMs = syncState.equalAtMs;
   for (const partition of partitions) {
-    const result = owner.results.get(partition);
+    const result = syncState.results.get(partition);
     if (result !== undefined) comparedAtMs = Math.max(comparedAtMs ?? 0, result.atMs);
     // Equal Merkle hashes in a later heartbeat show that every shared partition is in sync.
-    if (owner.equalAtMs !== undefined && owner.equalAtMs >= (result?.atMs ?? 0)) continue;
+    if (syncState.equalAtMs !== undefined && syncState.equalAtMs >= (result?.atMs ?? 0)) continue;
     if (result?.kind === 'equal') continue;
     const state = result === undefined ? 'not-compared' : result.kind === 'failed' ? 'unfinished' : 'ahead';
     different.push({
@@ -149,10 +150,10 @@ function ownerStatus(
     partitions: partitions.length,
     unfinished: count('unfinished'),
     ahead: count('ahead'),
-    isEqual: different.length === 0 && !owner.isDifferent,
-    lacksVersions: different.length > 0 || (owner.isDifferent && (owner.hasFailed || !isEnabled)),
+    isEqual: different.length === 0 && !syncState.isDifferent,
+    lacksVersions: different.length > 0 || (syncState.isDifferent && (syncState.hasFailed || !isEnabled)),
     lastComparedMs: comparedAtMs === undefined ? undefined : nowMs - comparedAtMs,
-    rounds: owner.sessionsDone,
+    rounds: syncState.sessionsDone,
     errors,
     lastError,
     fetched,

@@ -282,9 +282,9 @@ describe('the cost of anti-entropy', () => {
       const writers = nodes.map(async (node, index) => {
         for (let count = 0; world.scheduler.nowMicros < endMicros; count++) {
           await apiOf(node).put({ key: bytes(`w${index}-${count % 50}`), value: bytes(`${count}`) });
-          const { owners } = apiOf(node).antiEntropy();
-          unequal += owners.filter(({ isEqual }) => !isEqual).length;
-          lacking += owners.filter(({ lacksVersions }) => lacksVersions).length;
+          const { peers } = apiOf(node).antiEntropy();
+          unequal += peers.filter(({ isEqual }) => !isEqual).length;
+          lacking += peers.filter(({ lacksVersions }) => lacksVersions).length;
           await world.sleep(5_000);
         }
       });
@@ -357,7 +357,7 @@ describe('sessions that fail', () => {
       cluster.network.setLink(first.id, last.id, lossy);
       await writeAll(first, keysNamed(30), 'v');
       const isTold = (): boolean => {
-        const [owner] = apiOf(last).antiEntropy().owners;
+        const [owner] = apiOf(last).antiEntropy().peers;
         return owner !== undefined && owner.errors > 0 && owner.lacksVersions;
       };
       assert.equal(await cluster.waitUntil(isTold, 60 * second), true);
@@ -453,7 +453,7 @@ describe("the operator's view and requests", () => {
       const ownerOf = (node: SimNode, peer: SimNode) =>
         apiOf(node)
           .antiEntropy()
-          .owners.find((owner) => owner.peer === peer?.id);
+          .peers.find((owner) => owner.peer === peer?.id);
       assert.equal(ownerOf(first, last)?.isEqual, false);
       await apiOf(last).operator.repair({});
       await world.sleep(2 * second);

@@ -4,7 +4,7 @@
  * Every heartbeat carries a Merkle hash (a "sum") of the versions in the partitions that both nodes own. While the sums are equal, nothing
  * else is sent. If they differ, this node runs a session with that peer (anti-entropy-session.ts), which compares the replicas and fetches
  * missing versions. A session is due when either node has just come up, and otherwise every `antiEntropyMs`. The interval grows while
- * sessions find nothing to fetch (comparison-pace.ts). One task runs the sessions sequentially, so a node with an empty disk does not fetch
+ * sessions find nothing to fetch (comparison-schedule.ts). One task runs the sessions sequentially, so a node with an empty disk does not fetch
  * everything twice.
  *
  * A node "vouches" for a partition if it is authoritative, meaning that it has lost no acknowledged write there (partition-authority.ts). Until this
@@ -16,16 +16,16 @@ import { errorMessageOf, StoreError } from '../../core/errors.ts';
 import { addSums, emptySum, equalSums, subtractSums, type VersionSum } from '../../core/tree/version-sum.ts';
 import type { CompareProgress } from '../../protocol/anti-entropy-messages.ts';
 import type { Store } from '../../storage/store.ts';
-import { statusOf, type AntiEntropyStatus, type ComparedOwner } from './anti-entropy-status.ts';
+import { buildAntiEntropyStatus, type AntiEntropyStatus, type PeerSyncState } from './anti-entropy-status.ts';
 import { BackgroundTask } from '../background-task.ts';
-import { CatchUp, ComparisonPace, type ComparisonOutcome } from './comparison-pace.ts';
+import { CatchUpDetector, ComparisonSchedule, type ComparisonOutcome } from './comparison-schedule.ts';
 import type { NodeContext } from '../node-context.ts';
-import { DamageInquiry } from './damage-inquiry.ts';
-import { AntiEntropyPace } from './anti-entropy-pace.ts';
+import { CorruptionRecovery } from './corruption-recovery.ts';
+import { AntiEntropyThrottle } from './anti-entropy-throttle.ts';
 import { AntiEntropySession } from './anti-entropy-session.ts';
-import { OwnershipHygiene } from './ownership-hygiene.ts';
+import { MisplacedDataMover } from './misplaced-data.ts';
 import type { WholeTrees } from '../pages/whole-trees.ts';
-import { OwnerExchange } from './owner-exchange.ts';
+import { AntiEntropyClient } from './anti-entropy-client.ts';
 import { sharedPartitions } from '../../core/ring/owned-partitions.ts';
 import type { PartitionAuthority } from '../partition-authority.ts';
 
@@ -36,7 +36,7 @@ const idleMs = 1_000;
  * How many anti-entropy intervals to wait before comparing with a restarted peer, so that the peer can first fetch the writes that it
  * missed.
  */
-const pausesAfterRestart = 2;
+const intervalsAfterRestart = 2;
 
 /** A session requested by an operator or a peer. It runs even if the sums are equal. */
 export interface ForcedSession {
@@ -51,48 +51,48 @@ export interface ForcedSession {
 export class AntiEntropy {
   readonly #nodeContext: NodeContext;
   readonly #store: Store;
-  readonly #vouching: PartitionAuthority;
-  readonly #wholeTrees: Pick<WholeTrees, 'fillPartition'>;
+  readonly #authority: PartitionAuthority;
+  readonly #treeCompleteness: Pick<WholeTrees, 'fillPartition'>;
   readonly #isEnabled: boolean;
   readonly #incarnationOf: (peer: NodeId) => number | undefined;
-  readonly #pace: AntiEntropyPace;
-  readonly #owners = new Map<NodeId, ComparedOwner>();
+  readonly #throttle: AntiEntropyThrottle;
+  readonly #peers = new Map<NodeId, PeerSyncState>();
   readonly #forced = new Map<NodeId, ForcedSession>();
-  readonly #hygiene: OwnershipHygiene;
-  readonly #damage: DamageInquiry;
+  readonly #misplaced: MisplacedDataMover;
+  readonly #corruption: CorruptionRecovery;
   readonly #task: BackgroundTask;
   #lastSession: AntiEntropyStatus['lastSession'];
 
   constructor(options: {
     readonly nodeContext: NodeContext;
     readonly store: Store;
-    readonly vouching: PartitionAuthority;
+    readonly authority: PartitionAuthority;
     readonly incarnationOf: (peer: NodeId) => number | undefined;
-    readonly wholeTrees: Pick<WholeTrees, 'fillPartition'>;
+    readonly treeCompleteness: Pick<WholeTrees, 'fillPartition'>;
   }) {
     const { nodeContext, store } = options;
     this.#nodeContext = nodeContext;
     this.#store = store;
     this.#incarnationOf = options.incarnationOf;
-    this.#vouching = options.vouching;
-    this.#wholeTrees = options.wholeTrees;
+    this.#authority = options.authority;
+    this.#treeCompleteness = options.treeCompleteness;
     this.#isEnabled = nodeContext.config.antiEntropy !== false;
-    this.#pace = new AntiEntropyPace(nodeContext.clock);
-    this.#hygiene = new OwnershipHygiene({ nodeContext, store, pace: this.#pace });
-    this.#damage = new DamageInquiry({
+    this.#throttle = new AntiEntropyThrottle(nodeContext.clock);
+    this.#misplaced = new MisplacedDataMover({ nodeContext, store, throttle: this.#throttle });
+    this.#corruption = new CorruptionRecovery({
       nodeContext,
       store,
-      exchangeWith: (peer, signal) => this.exchangeWith(peer, signal),
+      createClient: (peer, signal) => this.createClient(peer, signal),
     });
     for (const [peer, partitions] of sharedPartitions(nodeContext.placement, nodeContext.config.id)) {
-      this.#owners.set(peer, {
+      this.#peers.set(peer, {
         peer,
         partitions,
         results: new Map(),
         isDifferent: false,
         hasFailed: false,
-        pace: new ComparisonPace(nodeContext.config.timing.antiEntropyMs),
-        catchUp: new CatchUp(this.#nowMs()),
+        schedule: new ComparisonSchedule(nodeContext.config.timing.antiEntropyMs),
+        catchUp: new CatchUpDetector(this.#nowMs()),
         incarnation: undefined,
         equalAtMs: undefined,
         sessionsDone: 0,
@@ -119,7 +119,7 @@ export class AntiEntropy {
    */
   async start(): Promise<void> {
     try {
-      await this.#settle();
+      await this.#updateAuthority();
     } catch (error) {
       // The next session tries again to save the list of in-sync partitions. If the node restarts before then, it must compare those
       // partitions again.
@@ -127,39 +127,39 @@ export class AntiEntropy {
       this.#nodeContext.observer.log('warn', 'evidence.not-saved', message);
     }
     this.#task.start();
-    this.#hygiene.task.start();
-    if (this.#isEnabled) this.#damage.task.start();
+    this.#misplaced.task.start();
+    if (this.#isEnabled) this.#corruption.task.start();
   }
 
   /** Stops the background tasks. A running session aborts at its next RPC. */
   async stop(): Promise<void> {
-    await Promise.all([this.#task, this.#hygiene.task, this.#damage.task].map((task) => task.stop()));
+    await Promise.all([this.#task, this.#misplaced.task, this.#corruption.task].map((task) => task.stop()));
   }
 
   /** The sum (Merkle hash) of this node's versions in the partitions that it shares with the peer; undefined if they share no partition. */
-  sharedSum(peer: NodeId): VersionSum | undefined {
-    const owner = this.#owners.get(peer);
-    if (owner === undefined) return undefined;
-    let sum = emptySum;
-    for (const partition of owner.partitions) sum = addSums(sum, this.#store.partitionSum(partition));
-    return sum;
+  sharedHash(peer: NodeId): VersionSum | undefined {
+    const syncState = this.#peers.get(peer);
+    if (syncState === undefined) return undefined;
+    let hash = emptySum;
+    for (const partition of syncState.partitions) hash = addSums(hash, this.#store.partitionSum(partition));
+    return hash;
   }
 
   /** Handles the sum from a peer's heartbeat. */
-  onSharedSum(peer: NodeId, theirs: VersionSum): void {
-    const owner = this.#owners.get(peer);
-    const own = this.sharedSum(peer);
-    if (owner === undefined || own === undefined) return;
-    if (equalSums(own, theirs)) {
-      owner.isDifferent = false;
-      owner.equalAtMs = this.#nowMs();
+  onSharedHash(peer: NodeId, peerHash: VersionSum): void {
+    const syncState = this.#peers.get(peer);
+    const localHash = this.sharedHash(peer);
+    if (syncState === undefined || localHash === undefined) return;
+    if (equalSums(localHash, peerHash)) {
+      syncState.isDifferent = false;
+      syncState.equalAtMs = this.#nowMs();
       // Equal sums count as a comparison, unless this node needs a real session to vouch for a partition again.
-      if (this.#vouching.nonAuthoritative === undefined) owner.pace.restart(this.#nowMs(), 1);
+      if (this.#authority.nonAuthoritative === undefined) syncState.schedule.restart(this.#nowMs(), 1);
       return;
     }
-    owner.pace.onDifference(subtractSums(own, theirs));
-    if (owner.catchUp.onLead(own.count - theirs.count, this.#nowMs())) this.#defer(owner);
-    owner.isDifferent = true;
+    syncState.schedule.onDifference(subtractSums(localHash, peerHash));
+    if (syncState.catchUp.onLead(localHash.count - peerHash.count, this.#nowMs())) this.#defer(syncState);
+    syncState.isDifferent = true;
     this.#task.wake();
   }
 
@@ -168,14 +168,14 @@ export class AntiEntropy {
    * running. A restarted peer usually fetches the writes that it missed, which makes the sums equal without a session from this node.
    */
   onPeerUp(peer: NodeId): void {
-    const owner = this.#owners.get(peer);
-    if (owner === undefined) return;
+    const syncState = this.#peers.get(peer);
+    if (syncState === undefined) return;
     const incarnation = this.#incarnationOf(peer);
-    const hasRestarted = owner.incarnation !== undefined && owner.incarnation !== incarnation;
-    owner.incarnation = incarnation;
-    owner.isDifferent = true;
-    owner.pace.restart(this.#nowMs(), hasRestarted ? pausesAfterRestart : 0);
-    owner.catchUp.onCompared(this.#nowMs());
+    const hasRestarted = syncState.incarnation !== undefined && syncState.incarnation !== incarnation;
+    syncState.incarnation = incarnation;
+    syncState.isDifferent = true;
+    syncState.schedule.restart(this.#nowMs(), hasRestarted ? intervalsAfterRestart : 0);
+    syncState.catchUp.onCompared(this.#nowMs());
     this.#task.wake();
   }
 
@@ -187,8 +187,8 @@ export class AntiEntropy {
     peer: NodeId,
     request: { readonly session: number; readonly partitions: readonly number[] },
   ): CompareProgress {
-    const known = this.#forced.get(peer);
-    const forced = known?.session === request.session ? known : this.force(peer, request);
+    const existing = this.#forced.get(peer);
+    const forced = existing?.session === request.session ? existing : this.force(peer, request);
     if (forced === undefined) return { kind: 'compare-progress', state: 'done', compared: 0, fetched: 0 };
     return {
       kind: 'compare-progress',
@@ -203,13 +203,13 @@ export class AntiEntropy {
     peer: NodeId,
     request: { readonly session: number; readonly partitions: readonly number[] },
   ): ForcedSession | undefined {
-    const owner = this.#owners.get(peer);
-    if (owner === undefined) return undefined;
+    const syncState = this.#peers.get(peer);
+    if (syncState === undefined) return undefined;
     const { session } = request;
     const partitions =
       request.partitions.length === 0
-        ? owner.partitions
-        : owner.partitions.filter((partition) => request.partitions.includes(partition));
+        ? syncState.partitions
+        : syncState.partitions.filter((partition) => request.partitions.includes(partition));
     const forced: ForcedSession = {
       session,
       partitions,
@@ -224,180 +224,182 @@ export class AntiEntropy {
   }
 
   status(): AntiEntropyStatus {
-    return statusOf({
-      owners: [...this.#owners.values()],
-      doubted: this.#vouching.nonAuthoritative,
+    return buildAntiEntropyStatus({
+      peers: [...this.#peers.values()],
+      nonAuthoritative: this.#authority.nonAuthoritative,
       isEnabled: this.#isEnabled,
       intervalMs: this.#nodeContext.config.timing.antiEntropyMs,
       nowMs: this.#nowMs(),
       lastSession: this.#lastSession,
-      hygiene: this.#hygiene.status(),
-      unreadable: this.#damage.unreadable,
+      misplaced: this.#misplaced.status(),
+      unreadable: this.#corruption.unreadable,
     });
   }
 
   /** Runs one session with the peer that has waited longest. Returns how long to wait before the next session. */
   async #iterate(signal: AbortSignal): Promise<number> {
-    await this.#settle();
-    const owner = this.#nextOwner();
-    if (owner === undefined || signal.aborted) return this.#waitMs();
-    await this.#runSession(owner, signal);
-    await this.#settle();
+    await this.#updateAuthority();
+    const syncState = this.#nextDuePeer();
+    if (syncState === undefined || signal.aborted) return this.#waitMs();
+    await this.#runSession(syncState, signal);
+    await this.#updateAuthority();
     return 0;
   }
 
-  #nextOwner(): ComparedOwner | undefined {
+  #nextDuePeer(): PeerSyncState | undefined {
     const nowMs = this.#nowMs();
-    const due = [...this.#owners.values()].filter(
-      (owner) => this.#isWanted(owner) && this.#dueAtMs(owner) <= nowMs,
+    const due = [...this.#peers.values()].filter(
+      (syncState) => this.#needsSession(syncState) && this.#dueAtMs(syncState) <= nowMs,
     );
-    return due.sort((left, right) => left.pace.dueAtMs - right.pace.dueAtMs)[0];
+    return due.sort((left, right) => left.schedule.dueAtMs - right.schedule.dueAtMs)[0];
   }
 
   /** The number of milliseconds until the next session is due. `wake` interrupts the wait. */
   #waitMs(): number {
     const nowMs = this.#nowMs();
     let waitMs = idleMs;
-    for (const owner of this.#owners.values()) {
-      if (this.#isWanted(owner)) waitMs = Math.min(waitMs, this.#dueAtMs(owner) - nowMs);
+    for (const syncState of this.#peers.values()) {
+      if (this.#needsSession(syncState)) waitMs = Math.min(waitMs, this.#dueAtMs(syncState) - nowMs);
     }
     return Math.max(1, waitMs);
   }
 
   /** Postpones the comparison while the peer catches up, unless this node needs the comparison to vouch again. */
-  #defer(owner: ComparedOwner): void {
-    if (this.#vouching.nonAuthoritative !== undefined) return;
-    owner.pace.defer(this.#nowMs());
+  #defer(syncState: PeerSyncState): void {
+    if (this.#authority.nonAuthoritative !== undefined) return;
+    syncState.schedule.defer(this.#nowMs());
   }
 
-  #isWanted(owner: ComparedOwner): boolean {
-    if (!this.#nodeContext.isUp(owner.peer)) return false;
-    if (this.#forced.get(owner.peer)?.state === 'running') return true;
-    const { nonAuthoritative } = this.#vouching;
+  #needsSession(syncState: PeerSyncState): boolean {
+    if (!this.#nodeContext.isUp(syncState.peer)) return false;
+    if (this.#forced.get(syncState.peer)?.state === 'running') return true;
+    const { nonAuthoritative } = this.#authority;
     const isNeeded =
       nonAuthoritative !== undefined &&
-      owner.partitions.some((partition) => this.#vouching.needsComparison(partition, owner.peer));
-    return this.#isEnabled ? owner.isDifferent || isNeeded : isNeeded && nonAuthoritative.cause === 'gained';
+      syncState.partitions.some((partition) => this.#authority.needsComparison(partition, syncState.peer));
+    return this.#isEnabled
+      ? syncState.isDifferent || isNeeded
+      : isNeeded && nonAuthoritative.cause === 'gained';
   }
 
-  #dueAtMs(owner: ComparedOwner): number {
-    return this.#forced.get(owner.peer)?.state === 'running' ? 0 : owner.pace.dueAtMs;
+  #dueAtMs(syncState: PeerSyncState): number {
+    return this.#forced.get(syncState.peer)?.state === 'running' ? 0 : syncState.schedule.dueAtMs;
   }
 
-  async #runSession(owner: ComparedOwner, signal: AbortSignal): Promise<void> {
+  async #runSession(syncState: PeerSyncState, signal: AbortSignal): Promise<void> {
     const nodeContext = this.#nodeContext;
     const { observer } = nodeContext;
-    const forced = this.#forced.get(owner.peer);
+    const forced = this.#forced.get(syncState.peer);
     const isForced = forced?.state === 'running';
     const startMs = this.#nowMs();
-    const exchange = this.exchangeWith(owner.peer, signal);
-    const fetchedBefore = owner.fetched;
-    let isOwnerBehind = false;
+    const client = this.createClient(syncState.peer, signal);
+    const fetchedBefore = syncState.fetched;
+    let isPeerBehind = false;
     let compared = 0;
     // Clear the flag before the session starts, because heartbeats during the session may show differences that the session misses.
-    owner.isDifferent = false;
+    syncState.isDifferent = false;
     const session = new AntiEntropySession({
-      parts: {
+      dependencies: {
         nodeContext,
         store: this.#store,
-        vouching: this.#vouching,
-        pace: this.#pace,
-        wholeTrees: this.#wholeTrees,
+        vouching: this.#authority,
+        throttle: this.#throttle,
+        wholeTrees: this.#treeCompleteness,
       },
-      exchange,
+      client,
       signal,
       progress: {
         onPartition: (result) => {
-          isOwnerBehind ||= result.isOwnerBehind;
+          isPeerBehind ||= result.isPeerBehind;
           compared += 1;
-          owner.results.set(result.partition, { ...result, atMs: this.#nowMs() });
+          syncState.results.set(result.partition, { ...result, atMs: this.#nowMs() });
           observer.count('anti-entropy.compared');
           if (isForced) forced.compared += 1;
         },
         onFetched: (records) => {
-          owner.fetched += records;
+          syncState.fetched += records;
           observer.count('anti-entropy.fetched', records);
           if (isForced) forced.fetched += records;
         },
         onRefused: (records) => {
-          owner.refused += records;
+          syncState.refused += records;
           observer.count('anti-entropy.refused', records);
         },
       },
     });
     let error = '';
     try {
-      await session.run(isForced ? forced.partitions : owner.partitions);
+      await session.run(isForced ? forced.partitions : syncState.partitions);
     } catch (thrown) {
       error = errorMessageOf(thrown);
-      this.#fail(owner, thrown);
+      this.#recordFailure(syncState, thrown);
     }
     if (isForced) {
       forced.state = error === '' && !signal.aborted ? 'done' : 'failed';
       forced.error = error;
     }
-    const fetched = owner.fetched - fetchedBefore;
-    this.#account(owner, exchange);
+    const fetched = syncState.fetched - fetchedBefore;
+    this.#recordTraffic(syncState, client);
     this.#lastSession = {
-      peer: owner.peer,
+      peer: syncState.peer,
       atWallMs: nodeContext.clock.wallNow(),
       elapsedMs: this.#nowMs() - startMs,
       compared,
       fetched,
       error,
     };
-    owner.catchUp.onCompared(this.#nowMs());
-    const isFruitless = error !== '' || (isOwnerBehind && fetched === 0);
-    owner.pace.onCompared(isFruitless ? 'fruitless' : this.#outcomeOf(fetched), this.#nowMs());
-    owner.hasFailed = error !== '';
-    if (owner.hasFailed) owner.isDifferent = true;
+    syncState.catchUp.onCompared(this.#nowMs());
+    const isUnproductive = error !== '' || (isPeerBehind && fetched === 0);
+    syncState.schedule.onCompared(isUnproductive ? 'fruitless' : this.#classify(fetched), this.#nowMs());
+    syncState.hasFailed = error !== '';
+    if (syncState.hasFailed) syncState.isDifferent = true;
   }
 
   /**
    * Classifies a session for scheduling. Until this node vouches for all its partitions, every session is classified as `fetched`, so that
    * the interval does not grow.
    */
-  #outcomeOf(fetched: number): ComparisonOutcome {
-    return fetched > 0 || this.#vouching.nonAuthoritative !== undefined ? 'fetched' : 'level';
+  #classify(fetched: number): ComparisonOutcome {
+    return fetched > 0 || this.#authority.nonAuthoritative !== undefined ? 'fetched' : 'level';
   }
 
   /** Creates a channel for anti-entropy RPCs to a peer. Its RPCs fail once the peer has restarted. */
-  exchangeWith(peer: NodeId, signal: AbortSignal): OwnerExchange {
+  createClient(peer: NodeId, signal: AbortSignal): AntiEntropyClient {
     const { calls, config } = this.#nodeContext;
     const incarnation = this.#incarnationOf(peer);
-    return new OwnerExchange({
+    return new AntiEntropyClient({
       peer,
       calls,
       timeoutMs: config.timing.requestTimeoutMs,
       signal,
-      isSameLife: () => this.#incarnationOf(peer) === incarnation,
+      isSameIncarnation: () => this.#incarnationOf(peer) === incarnation,
     });
   }
 
-  #fail(owner: ComparedOwner, error: unknown): void {
-    owner.errors += 1;
-    owner.lastError = errorMessageOf(error);
+  #recordFailure(syncState: PeerSyncState, error: unknown): void {
+    syncState.errors += 1;
+    syncState.lastError = errorMessageOf(error);
     const { observer } = this.#nodeContext;
     observer.count('anti-entropy.errors');
     const code = error instanceof StoreError ? error.code : 'INTERNAL';
     // It is normal for a peer to go down during a session, so do not log that as a warning.
-    observer.log(code === 'NOT_READY' ? 'info' : 'warn', 'anti-entropy.interrupted', owner.lastError, {
+    observer.log(code === 'NOT_READY' ? 'info' : 'warn', 'anti-entropy.interrupted', syncState.lastError, {
       code,
     });
   }
 
-  #account(owner: ComparedOwner, exchange: OwnerExchange): void {
+  #recordTraffic(syncState: PeerSyncState, client: AntiEntropyClient): void {
     const { observer } = this.#nodeContext;
-    owner.sessionsDone += 1;
-    owner.sentBytes += exchange.sentBytes;
-    owner.receivedBytes += exchange.receivedBytes;
+    syncState.sessionsDone += 1;
+    syncState.sentBytes += client.sentBytes;
+    syncState.receivedBytes += client.receivedBytes;
     observer.count('anti-entropy.rounds');
-    observer.count('anti-entropy.sent-bytes', exchange.sentBytes);
-    observer.count('anti-entropy.received-bytes', exchange.receivedBytes);
+    observer.count('anti-entropy.sent-bytes', client.sentBytes);
+    observer.count('anti-entropy.received-bytes', client.receivedBytes);
   }
 
-  #settle(): Promise<void> {
-    return this.#vouching.promoteSynced(this.#nodeContext.isUp);
+  #updateAuthority(): Promise<void> {
+    return this.#authority.promoteSynced(this.#nodeContext.isUp);
   }
 
   #nowMs(): number {

@@ -14,7 +14,7 @@ import type { PutRequest, RefusedRecord } from '../../protocol/messages.ts';
 import type { NodeContext } from '../node-context.ts';
 
 /** The result of handing over records. */
-export type HandOver =
+export type HandOverResult =
   /**
    * The receiver replied. `refusals` has an error code for each record, or undefined if the receiver now has that version or a later one.
    */
@@ -28,14 +28,14 @@ export async function handOver(
   receiver: NodeId,
   records: readonly StoredRecord[],
   path: PutRequest['path'] = 'handoff',
-): Promise<HandOver> {
+): Promise<HandOverResult> {
   const run = runOf(records, checksum);
   if (receiver === config.id) {
     const refusals = await replica.putDurably(run, {
       origin: replica.arrivals.encodeOrigin(path, receiver),
       path,
     });
-    return { kind: 'answered', refusals: codesOf(refusals, records.length) };
+    return { kind: 'answered', refusals: toErrorCodes(refusals, records.length) };
   }
   const request = { kind: 'put', hintFor: undefined, path, ageMsMax: undefined, run } as const;
   const result = await calls.askOne(receiver, request, config.timing.requestTimeoutMs);
@@ -43,12 +43,12 @@ export async function handOver(
   if (result.kind !== 'stored') return { kind: 'failed', reason: result.kind };
   if (result.count !== records.length)
     return { kind: 'failed', reason: 'the reply does not match the request' };
-  return { kind: 'answered', refusals: codesOf(result.refusals, records.length) };
+  return { kind: 'answered', refusals: toErrorCodes(result.refusals, records.length) };
 }
 
 /** Returns one entry per record: the error code if the record was refused, or undefined if it was accepted. */
-function codesOf(refusals: readonly RefusedRecord[], records: number): (ErrorCode | undefined)[] {
-  const codes = new Array<ErrorCode | undefined>(records).fill(undefined);
+function toErrorCodes(refusals: readonly RefusedRecord[], recordCount: number): (ErrorCode | undefined)[] {
+  const codes = new Array<ErrorCode | undefined>(recordCount).fill(undefined);
   for (const { index, code } of refusals) codes[index] = code;
   return codes;
 }
@@ -58,12 +58,12 @@ function codesOf(refusals: readonly RefusedRecord[], records: number): (ErrorCod
  * than the tombstone GC watermark (`STALE_VERSION`). Such a record is obsolete, because all replicas have already converged up to that
  * time.
  */
-export function isSettled(refusal: ErrorCode | undefined): boolean {
+export function canDeleteCopy(refusal: ErrorCode | undefined): boolean {
   return refusal === undefined || refusal === 'STALE_VERSION';
 }
 
 /** Splits records into batches within the limits. A record larger than `bytesMax` gets a batch of its own. */
-export function cutIntoBatches(
+export function splitIntoBatches(
   records: readonly StoredRecord[],
   limit: { readonly recordsMax: number; readonly bytesMax: number },
 ): StoredRecord[][] {

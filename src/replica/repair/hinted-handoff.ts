@@ -23,8 +23,8 @@ import { sleep } from '../../ports/clock.ts';
 import type { Store } from '../../storage/store.ts';
 import { BackgroundTask } from '../background-task.ts';
 import type { NodeContext } from '../node-context.ts';
-import { HandoffPace } from './handoff-pace.ts';
-import { cutIntoBatches, isSettled } from './hand-over.ts';
+import { HandoffThrottle } from './handoff-throttle.ts';
+import { splitIntoBatches, canDeleteCopy } from './hand-over.ts';
 import { deliverHints } from './replay-writes.ts';
 
 /** How long an idle task sleeps, unless `wake` wakes it earlier. */
@@ -33,7 +33,7 @@ const idleMs = 1_000;
 interface Pass {
   readonly next: Token;
   /** Whether the pass has removed any hint. */
-  readonly hasSettled: boolean;
+  readonly hasRemoved: boolean;
   /** The reason why a hint had to be kept in this pass; empty if no hint was kept. */
   readonly reason: string;
 }
@@ -42,7 +42,7 @@ export class HintedHandoff {
   readonly #nodeContext: NodeContext;
   readonly #store: Store;
   readonly #tasks = new Map<NodeId, BackgroundTask>();
-  readonly #paces = new Map<NodeId, HandoffPace>();
+  readonly #throttles = new Map<NodeId, HandoffThrottle>();
   /**
    * For each target, how far the current pass through its hints has got. Delivery resumes from there, so that undeliverable hints do not
    * block later hints.
@@ -57,7 +57,7 @@ export class HintedHandoff {
     // This node is a target too: after an ownership change, it may be a replica of a key for which it stores a hint.
     const { hintRetryMsMin, hintRetryMsMax } = config.timing;
     for (const { id } of config.members) {
-      this.#paces.set(id, new HandoffPace({ min: hintRetryMsMin, max: hintRetryMsMax }));
+      this.#throttles.set(id, new HandoffThrottle({ min: hintRetryMsMin, max: hintRetryMsMax }));
       this.#tasks.set(
         id,
         new BackgroundTask({
@@ -95,7 +95,7 @@ export class HintedHandoff {
   onPeerUp(): void {
     for (const { target } of this.#store.hints()) {
       this.#passes.delete(target);
-      this.#paces.get(target)?.targetUp();
+      this.#throttles.get(target)?.onTargetUp();
       this.#tasks.get(target)?.wake();
     }
   }
@@ -107,15 +107,21 @@ export class HintedHandoff {
   /** Delivers the target's next hints. Returns how long to wait before the next delivery. */
   async #deliver(target: NodeId, signal: AbortSignal): Promise<number> {
     const { config, clock, isUp } = this.#nodeContext;
-    const pace = this.#paces.get(target);
-    const pass = this.#passes.get(target) ?? { next: allTokens.first, hasSettled: false, reason: '' };
+    const throttle = this.#throttles.get(target);
+    const pass = this.#passes.get(target) ?? { next: allTokens.first, hasRemoved: false, reason: '' };
     this.#passes.delete(target);
-    const waiting = this.#store.hints().find((hint) => hint.target === target)?.count ?? 0;
-    if (pace === undefined || waiting === 0 || !isUp(target)) return idleMs;
-    const records = await this.#store.readHints(target, pace.batch, { ...allTokens, first: pass.next });
+    const pendingCount = this.#store.hints().find((hint) => hint.target === target)?.count ?? 0;
+    if (throttle === undefined || pendingCount === 0 || !isUp(target)) return idleMs;
+    const records = await this.#store.readHints(target, throttle.batchSize, {
+      ...allTokens,
+      first: pass.next,
+    });
     const frameBytes = Math.min(replicaLimits.hintReplayFrameBytes, config.valueBytesMax);
-    const batches = cutIntoBatches(records, { recordsMax: limits.hintReplayBatchMax, bytesMax: frameBytes });
-    let settled = 0;
+    const batches = splitIntoBatches(records, {
+      recordsMax: limits.hintReplayBatchMax,
+      bytesMax: frameBytes,
+    });
+    let removedCount = 0;
     let pauseMs = idleMs;
     let reason = '';
     for (const batch of batches) {
@@ -123,32 +129,34 @@ export class HintedHandoff {
       if (batch !== batches[0]) await sleep(clock, pauseMs, signal);
       const startMs = clock.monotonicNow();
       const outcome = await deliverHints(this.#nodeContext, { target, signal }, batch);
-      if (outcome.kind === 'failed') return this.#backOff(target, pace, outcome.reason);
+      if (outcome.kind === 'failed') return this.#backOff(target, throttle, outcome.reason);
       const { refusals } = outcome;
-      await Promise.all(batch.map((record, index) => this.#settle(target, record, refusals[index])));
-      const kept = refusals.filter((refusal) => !isSettled(refusal));
-      settled += batch.length - kept.length;
-      reason = kept[0] ?? reason;
+      await Promise.all(batch.map((record, index) => this.#removeIfDone(target, record, refusals[index])));
+      const retained = refusals.filter((refusal) => !canDeleteCopy(refusal));
+      removedCount += batch.length - retained.length;
+      reason = retained[0] ?? reason;
       const bytes = batch.reduce((sum, record) => sum + record.length, 0);
-      const tookMs = clock.monotonicNow() - startMs;
-      pauseMs = kept.length < batch.length ? pace.delivered({ bytes, tookMs }) : tookMs;
+      const elapsedMs = clock.monotonicNow() - startMs;
+      pauseMs = retained.length < batch.length ? throttle.onDelivered({ bytes, elapsedMs }) : elapsedMs;
     }
     const last = records.at(-1);
     const next = last && tokenAfter(last.token);
-    const further = { hasSettled: pass.hasSettled || settled > 0, reason: reason || pass.reason };
+    const progress = { hasRemoved: pass.hasRemoved || removedCount > 0, reason: reason || pass.reason };
     if (next !== undefined) {
-      this.#passes.set(target, { next, ...further });
+      this.#passes.set(target, { next, ...progress });
       return pauseMs;
     }
-    if (further.reason === '') return further.hasSettled ? 0 : idleMs;
-    return further.hasSettled ? config.timing.hintRetryMsMin : this.#backOff(target, pace, further.reason);
+    if (progress.reason === '') return progress.hasRemoved ? 0 : idleMs;
+    return progress.hasRemoved
+      ? config.timing.hintRetryMsMin
+      : this.#backOff(target, throttle, progress.reason);
   }
 
   /** Removes a hint if the invariant allows it, given the target's reply. */
-  async #settle(target: NodeId, record: StoredRecord, refusal: ErrorCode | undefined): Promise<void> {
+  async #removeIfDone(target: NodeId, record: StoredRecord, refusal: ErrorCode | undefined): Promise<void> {
     const { observer, blockingKeys } = this.#nodeContext;
     const transfer = { kind: 'hint', peer: target } as const;
-    if (refusal !== undefined && !isSettled(refusal)) {
+    if (refusal !== undefined && !canDeleteCopy(refusal)) {
       const isBlocking = blockingKeys?.onRefused(transfer, record, refusal) === true;
       if (!isBlocking || !record.agreed || refusal.startsWith('DISK_')) return;
     }
@@ -163,9 +171,9 @@ export class HintedHandoff {
   }
 
   /** Returns the backoff delay after a failure. Logs the first of a series of failures, and throws once the delay reaches its maximum. */
-  #backOff(target: NodeId, pace: HandoffPace, reason: string): number {
-    const pauseMs = pace.failed();
-    if (pace.failures === 1) {
+  #backOff(target: NodeId, throttle: HandoffThrottle, reason: string): number {
+    const pauseMs = throttle.onFailed();
+    if (throttle.failures === 1) {
       const message = `could not deliver hints to ${target}, will retry: ${reason}`;
       this.#nodeContext.observer.log('info', 'handoff.delayed', message, { target, pauseMs });
     }

@@ -9,10 +9,10 @@
 import { errorMessageOf } from '../../core/errors.ts';
 import { sleep } from '../../ports/clock.ts';
 import type { AntiEntropy, ForcedSession } from './anti-entropy.ts';
-import type { RepairedPeer, RepairReport } from './anti-entropy-status.ts';
+import type { PeerRepairProgress, RepairReport } from './anti-entropy-status.ts';
 import type { NodeContext } from '../node-context.ts';
 import { sharedPartitions } from '../../core/ring/owned-partitions.ts';
-import type { OwnerExchange } from './owner-exchange.ts';
+import type { AntiEntropyClient } from './anti-entropy-client.ts';
 
 /** How often a repair polls each peer for its progress. */
 const pollMs = 50;
@@ -33,13 +33,13 @@ export async function repair(options: RepairOptions): Promise<RepairReport> {
   const { nodeContext, partitions } = options;
   const { placement, config, random, isUp } = nodeContext;
   const session = 1 + random.below(0xffff_fffe);
-  const shared = [...sharedPartitions(placement, config.id)].flatMap(([peer, both]) => {
-    const wanted = both.filter((partition) => partitions?.includes(partition) ?? true);
-    return wanted.length === 0 ? [] : [{ peer, wanted }];
+  const shared = [...sharedPartitions(placement, config.id)].flatMap(([peer, common]) => {
+    const selected = common.filter((partition) => partitions?.includes(partition) ?? true);
+    return selected.length === 0 ? [] : [{ peer, selected }];
   });
-  const peers = shared.map(({ peer, wanted }): RepairedPeer => ({
+  const peers = shared.map(({ peer, selected }): PeerRepairProgress => ({
     peer,
-    partitions: wanted.length,
+    partitions: selected.length,
     state: isUp(peer) ? 'running' : 'unreachable',
     fetched: 0,
     sent: 0,
@@ -47,12 +47,12 @@ export async function repair(options: RepairOptions): Promise<RepairReport> {
   }));
   const report: RepairReport = { peers };
   await Promise.all(
-    peers.map(async (row, index) => {
-      if (row.state === 'unreachable') return;
+    peers.map(async (progress, index) => {
+      if (progress.state === 'unreachable') return;
       const onProgress = (): void => options.onProgress(report);
-      await repairWith({ ...options, onProgress }, row, {
+      await repairWith({ ...options, onProgress }, progress, {
         session,
-        partitions: shared[index]?.wanted ?? [],
+        partitions: shared[index]?.selected ?? [],
       });
       onProgress();
     }),
@@ -62,42 +62,44 @@ export async function repair(options: RepairOptions): Promise<RepairReport> {
 
 async function repairWith(
   options: Omit<RepairOptions, 'onProgress'> & { readonly onProgress: () => void },
-  row: RepairedPeer,
+  progress: PeerRepairProgress,
   request: { readonly session: number; readonly partitions: readonly number[] },
 ): Promise<void> {
   const { antiEntropy, nodeContext, signal } = options;
-  const forced = antiEntropy.force(row.peer, request);
+  const forced = antiEntropy.force(progress.peer, request);
   if (forced === undefined) return;
-  const exchange = antiEntropy.exchangeWith(row.peer, signal);
+  const client = antiEntropy.createClient(progress.peer, signal);
   try {
     do {
-      await poll(row, { forced, exchange, request });
+      await poll(progress, { forced, client, request });
       options.onProgress();
-      if (row.state === 'running') await sleep(nodeContext.clock, pollMs, signal);
-    } while (row.state === 'running' && !signal.aborted);
+      if (progress.state === 'running') await sleep(nodeContext.clock, pollMs, signal);
+    } while (progress.state === 'running' && !signal.aborted);
   } catch (error) {
-    row.state = 'failed';
-    row.error = errorMessageOf(error);
+    progress.state = 'failed';
+    progress.error = errorMessageOf(error);
   }
 }
 
 async function poll(
-  row: RepairedPeer,
-  manual: {
+  progress: PeerRepairProgress,
+  context: {
     readonly forced: ForcedSession;
-    readonly exchange: OwnerExchange;
+    readonly client: AntiEntropyClient;
     readonly request: { readonly session: number; readonly partitions: readonly number[] };
   },
 ): Promise<void> {
-  const { forced, exchange, request } = manual;
-  const theirs = await exchange.compareNow(request.session, request.partitions);
-  row.fetched = forced.fetched;
-  row.sent = theirs.fetched;
-  if (forced.state === 'failed' || theirs.state === 'failed') {
-    row.state = 'failed';
-    row.error =
-      forced.error === '' ? `${row.peer} could not fetch its missing records from this node` : forced.error;
-  } else if (forced.state === 'done' && theirs.state === 'done') {
-    row.state = 'done';
+  const { forced, client, request } = context;
+  const peerProgress = await client.compareNow(request.session, request.partitions);
+  progress.fetched = forced.fetched;
+  progress.sent = peerProgress.fetched;
+  if (forced.state === 'failed' || peerProgress.state === 'failed') {
+    progress.state = 'failed';
+    progress.error =
+      forced.error === ''
+        ? `${progress.peer} could not fetch its missing records from this node`
+        : forced.error;
+  } else if (forced.state === 'done' && peerProgress.state === 'done') {
+    progress.state = 'done';
   }
 }

@@ -18,12 +18,12 @@ import { partitionOf } from '../../core/ring/token.ts';
 import { holdsSiblings } from '../../core/siblings/sibling-record.ts';
 import { plainWriteQuorum } from '../consensus/quorum-sizes.ts';
 import type { NodeContext } from '../node-context.ts';
-import { handOver, isSettled, type HandOver } from './hand-over.ts';
+import { handOver, canDeleteCopy, type HandOverResult } from './hand-over.ts';
 
 /** A replica's reply for each record: an error code, or undefined if the replica accepted the record. */
-type Answers = ReadonlyMap<StoredRecord, ErrorCode | undefined>;
+type RefusalsByRecord = ReadonlyMap<StoredRecord, ErrorCode | undefined>;
 
-const unanswered = 'REQUEST_TIMEOUT';
+const noReplyCode = 'REQUEST_TIMEOUT';
 
 /**
  * Whether a record must reach a quorum, because a Paxos round could otherwise miss it. That applies to a plain write to a key that may use
@@ -49,56 +49,56 @@ export async function deliverHints(
   nodeContext: NodeContext,
   { target, signal }: { readonly target: NodeId; readonly signal: AbortSignal },
   hints: readonly StoredRecord[],
-): Promise<HandOver> {
+): Promise<HandOverResult> {
   const writes = new Set(hints.filter((hint) => needsQuorum(nodeContext, hint)));
   // compat(level 4): below this protocol level, replicas don't fsync a replayed write, so the write is also sent to the target with
   // `handOver`.
-  const isReplayKnown = nodeContext.placement.level >= levelFor.lateWrites;
-  const handed = hints.filter((hint) => !isReplayKnown || !writes.has(hint));
-  const outcome = handed.length === 0 ? undefined : await handOver(nodeContext, target, handed);
+  const supportsReplay = nodeContext.placement.level >= levelFor.lateWrites;
+  const directHints = hints.filter((hint) => !supportsReplay || !writes.has(hint));
+  const outcome = directHints.length === 0 ? undefined : await handOver(nodeContext, target, directHints);
   if (outcome?.kind === 'failed') return outcome;
-  const ofHanded = new Map(handed.map((hint, at) => [hint, outcome?.refusals[at]]));
-  const ofWrites = await replayWrites(nodeContext, { target, signal }, [...writes]);
-  if ([...ofWrites.values()].includes(unanswered)) return { kind: 'failed', reason: 'no answer' };
+  const directRefusals = new Map(directHints.map((hint, index) => [hint, outcome?.refusals[index]]));
+  const replayRefusals = await replayWrites(nodeContext, { target, signal }, [...writes]);
+  if ([...replayRefusals.values()].includes(noReplyCode)) return { kind: 'failed', reason: 'no answer' };
   return {
     kind: 'answered',
-    refusals: hints.map((hint) => (writes.has(hint) ? ofWrites : ofHanded).get(hint)),
+    refusals: hints.map((hint) => (writes.has(hint) ? replayRefusals : directRefusals).get(hint)),
   };
 }
 
 /**
- * Replays writes to all their replicas. Resolves to an error code or undefined for each write; pass the result to `isSettled`. If `target`
+ * Replays writes to all their replicas. Resolves to an error code or undefined for each write; pass the result to `canDeleteCopy`. If `target`
  * is given, a write is settled only if that replica has replied too. Never rejects.
  */
 export async function replayWrites(
   nodeContext: NodeContext,
   { target, signal }: { readonly target?: NodeId; readonly signal: AbortSignal },
   writes: readonly StoredRecord[],
-): Promise<Answers> {
+): Promise<RefusalsByRecord> {
   const { config, placement, consensus, groupKeys, calls } = nodeContext;
   const replicaSetOf = ({ token }: StoredRecord): ReplicaSet =>
     getReplicaSet(placement, partitionOf(token, placement.partitions));
-  const answers = await askReplicas(nodeContext, writes, replicaSetOf);
+  const replies = await sendToReplicas(nodeContext, writes, replicaSetOf);
   const settle = async (write: StoredRecord): Promise<ErrorCode | undefined> => {
     const replicaSet = replicaSetOf(write);
-    const refusalOf = (replica: NodeId): ErrorCode | undefined => {
-      const ofReplica = answers.get(replica);
-      return ofReplica?.has(write) === true ? ofReplica.get(write) : unanswered;
+    const refusalOf = (replicaId: NodeId): ErrorCode | undefined => {
+      const replicaReplies = replies.get(replicaId);
+      return replicaReplies?.has(write) === true ? replicaReplies.get(write) : noReplyCode;
     };
-    const ofTarget = target === undefined ? undefined : refusalOf(target);
+    const targetRefusal = target === undefined ? undefined : refusalOf(target);
     // The replies are valid only while the placement is unchanged.
     if (calls.isOver) return 'PLACEMENT_MISMATCH';
     const refusals = replicaSet.replicaIds.map(refusalOf);
     // Unless every replica has stored the write or refused it as stale, a quorum must have stored it. A "stale" refusal does not count
     // toward the quorum: a replica that has evicted the key may also have evicted a Paxos rewrite that the other replicas still hold.
-    const isTaken =
-      refusals.every(isSettled) ||
-      countJointly(replicaSet, (replica) => refusalOf(replica) === undefined) >=
+    const isDurable =
+      refusals.every(canDeleteCopy) ||
+      countJointly(replicaSet, (replicaId) => refusalOf(replicaId) === undefined) >=
         plainWriteQuorum(config.quorum);
     // If the key has joined a key group (a set of keys stored in one record), clients read the key from the group's record. The write must
     // then always go through `consensus.replay`.
-    if (!groupKeys.has(write) && ofTarget !== 'AGREED') {
-      if (isTaken || !isSettled(ofTarget)) return ofTarget;
+    if (!groupKeys.has(write) && targetRefusal !== 'AGREED') {
+      if (isDurable || !canDeleteCopy(targetRefusal)) return targetRefusal;
       if (!refusals.includes('AGREED') && !refusals.includes('STALE_VERSION')) return 'QUORUM_NOT_MET';
     }
     return (await consensus.replay(write, signal)) ? undefined : 'QUORUM_NOT_MET';
@@ -107,30 +107,32 @@ export async function replayWrites(
 }
 
 /** Sends the writes to their live replicas, in one RPC per replica. */
-async function askReplicas(
+async function sendToReplicas(
   nodeContext: NodeContext,
   writes: readonly StoredRecord[],
   replicaSetOf: (write: StoredRecord) => ReplicaSet,
-): Promise<ReadonlyMap<NodeId, Answers>> {
-  const shares = new Map<NodeId, StoredRecord[]>();
+): Promise<ReadonlyMap<NodeId, RefusalsByRecord>> {
+  const batches = new Map<NodeId, StoredRecord[]>();
   for (const write of writes) {
-    for (const replica of replicaSetOf(write).replicaIds.filter(nodeContext.isUp)) {
-      if (shares.get(replica)?.push(write) === undefined) shares.set(replica, [write]);
+    for (const replicaId of replicaSetOf(write).replicaIds.filter(nodeContext.isUp)) {
+      if (batches.get(replicaId)?.push(write) === undefined) batches.set(replicaId, [write]);
     }
   }
-  const asked = [...shares].map(
-    async ([replica, share]) => [replica, await ask(nodeContext, replica, share)] as const,
+  const pending = [...batches].map(
+    async ([replicaId, batch]) => [replicaId, await sendToReplica(nodeContext, replicaId, batch)] as const,
   );
-  return new Map(await Promise.all(asked));
+  return new Map(await Promise.all(pending));
 }
 
-async function ask(
+async function sendToReplica(
   nodeContext: NodeContext,
-  replica: NodeId,
+  replicaId: NodeId,
   writes: readonly StoredRecord[],
-): Promise<Answers> {
+): Promise<RefusalsByRecord> {
   // compat(level 4): earlier releases lack the `replay` path. Their `write` path refuses records by the same rule, so use that instead.
   const path = nodeContext.placement.level >= levelFor.lateWrites ? 'replay' : 'write';
-  const outcome = await handOver(nodeContext, replica, writes, path);
-  return new Map(outcome.kind === 'failed' ? [] : writes.map((write, at) => [write, outcome.refusals[at]]));
+  const outcome = await handOver(nodeContext, replicaId, writes, path);
+  return new Map(
+    outcome.kind === 'failed' ? [] : writes.map((write, index) => [write, outcome.refusals[index]]),
+  );
 }

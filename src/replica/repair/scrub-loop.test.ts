@@ -58,7 +58,7 @@ test('a node scrubs slowly, first an hour after its start and then once in every
   scrubs[0]?.resolve(clean);
   await settle();
   assert.equal(loop.status().newest?.state, 'done');
-  assert.equal(loop.status().newest?.asked, false);
+  assert.equal(loop.status().newest?.isManual, false);
   await pass(clock, 2 * hour - 1);
   assert.equal(scrubs.length, 1);
   await pass(clock, 1);
@@ -93,7 +93,7 @@ test('with a period of 0 a node scrubs only when it is asked to', async () => {
   assert.equal(scrubs[0]?.bytesPerSecond, replicaLimits.manualScrubBytesPerSecond);
   scrubs[0]?.resolve(clean);
   assert.deepEqual(await asked, clean);
-  assert.equal(loop.status().newest?.asked, true);
+  assert.equal(loop.status().newest?.isManual, true);
   await loop.stop();
 });
 

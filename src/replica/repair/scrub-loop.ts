@@ -17,7 +17,7 @@ import { BackgroundTask } from '../background-task.ts';
 
 export interface ScrubRun {
   /** True if an operator requested the scrub. */
-  readonly asked: boolean;
+  readonly isManual: boolean;
   readonly state: 'running' | 'done' | 'failed' | 'stopped';
   readonly startedAtWallMs: number;
   readonly elapsedMs: number;
@@ -38,7 +38,7 @@ export interface ScrubStatus {
 /** The longest single sleep of the background task. */
 const idleMs = 1_000;
 
-const nothingYet: ScrubReport = { records: 0, bytes: 0, corrupt: 0, sumMismatches: 0 };
+const emptyReport: ScrubReport = { records: 0, bytes: 0, corrupt: 0, sumMismatches: 0 };
 
 export class ScrubLoop {
   readonly #store: Pick<Store, 'scrub'>;
@@ -50,7 +50,7 @@ export class ScrubLoop {
   #dueAtMs: number;
   #newest: ScrubRun | undefined;
   #completed = 0;
-  #underWay: Promise<ScrubReport> | undefined;
+  #running: Promise<ScrubReport> | undefined;
 
   constructor(options: {
     readonly store: Pick<Store, 'scrub'>;
@@ -82,13 +82,13 @@ export class ScrubLoop {
     this.#stopping.abort();
     await this.#task.stop();
     // Ignore a failure here: it is reported to the caller of `runNow`.
-    await this.#underWay?.catch(() => undefined);
+    await this.#running?.catch(() => undefined);
   }
 
   /** Starts a scrub immediately. Rejects with `OVERLOADED` if a scrub is already running. */
   async runNow(onProgress?: (report: ScrubReport) => void): Promise<ScrubReport> {
     return await this.#run({
-      asked: true,
+      isManual: true,
       bytesPerSecond: replicaLimits.manualScrubBytesPerSecond,
       onProgress,
     });
@@ -107,7 +107,7 @@ export class ScrubLoop {
     if (waitMs > 0) return Math.min(waitMs, idleMs);
     this.#dueAtMs = this.#clock.monotonicNow() + Math.min(replicaLimits.scrubDelayMs, this.#periodMs);
     await this.#run({
-      asked: false,
+      isManual: false,
       bytesPerSecond: replicaLimits.scrubBytesPerSecond,
       onProgress: undefined,
     });
@@ -116,45 +116,45 @@ export class ScrubLoop {
   }
 
   async #run(options: {
-    readonly asked: boolean;
+    readonly isManual: boolean;
     readonly bytesPerSecond: number;
     readonly onProgress: ((report: ScrubReport) => void) | undefined;
   }): Promise<ScrubReport> {
     if (this.#newest?.state === 'running') {
       throw new StoreError('OVERLOADED', 'a scrub is already running', { retryable: true });
     }
-    const { asked, bytesPerSecond, onProgress } = options;
+    const { isManual, bytesPerSecond, onProgress } = options;
     const startedAtWallMs = this.#clock.wallNow();
     const startMs = this.#clock.monotonicNow();
-    const note = (state: ScrubRun['state'], report: ScrubReport, error: string): void => {
+    const recordRun = (state: ScrubRun['state'], report: ScrubReport, error: string): void => {
       const elapsedMs = this.#clock.monotonicNow() - startMs;
-      this.#newest = { asked, state, startedAtWallMs, elapsedMs, report, error };
+      this.#newest = { isManual, state, startedAtWallMs, elapsedMs, report, error };
     };
-    let latest = nothingYet;
-    note('running', latest, '');
+    let latest = emptyReport;
+    recordRun('running', latest, '');
     try {
-      this.#underWay = this.#store.scrub({
+      this.#running = this.#store.scrub({
         bytesPerSecond,
         signal: this.#stopping.signal,
         onProgress: (report) => {
           latest = report;
-          note('running', report, '');
+          recordRun('running', report, '');
           onProgress?.(report);
         },
       });
-      const report = await this.#underWay;
-      const isWhole = !this.#stopping.signal.aborted;
-      note(isWhole ? 'done' : 'stopped', report, '');
-      if (isWhole) this.#completed++;
-      this.#tell(report);
+      const report = await this.#running;
+      const isComplete = !this.#stopping.signal.aborted;
+      recordRun(isComplete ? 'done' : 'stopped', report, '');
+      if (isComplete) this.#completed++;
+      this.#report(report);
       return report;
     } catch (error) {
-      note('failed', latest, errorMessageOf(error));
+      recordRun('failed', latest, errorMessageOf(error));
       throw error;
     }
   }
 
-  #tell(report: ScrubReport): void {
+  #report(report: ScrubReport): void {
     this.#observer.count('scrub.runs');
     this.#observer.count('scrub.corrupt', report.corrupt);
     if (report.corrupt === 0 && report.sumMismatches === 0) return;

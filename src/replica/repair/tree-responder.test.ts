@@ -9,7 +9,7 @@ import { encodeRecord, type StoredRecord } from '../../core/record/record.ts';
 import { compareTokens, partitionOf, type TokenRange } from '../../core/ring/token.ts';
 import { emptySum } from '../../core/tree/version-sum.ts';
 import { silentObserver } from '../../ports/observer.ts';
-import type { Testimony } from '../../protocol/anti-entropy-messages.ts';
+import type { TokenSummary } from '../../protocol/anti-entropy-messages.ts';
 import { SimDisk } from '../../sim/disk/sim-disk.ts';
 import { LogStoreHarness, openTestStore } from '../../../test/support/storage/log-store-harness-contract.ts';
 import type { LogStore } from '../../storage/log-store.ts';
@@ -95,8 +95,8 @@ test('sums cover all versions or those up to a time, and say if this node vouche
       partitions: [{ partition: own, floorMs: 0 }],
     });
     assert.ok(reply.kind === 'partition-sums');
-    assert.equal(reply.states[0]?.vouched, 'no');
-    return reply.states[0]?.sum.count;
+    assert.equal(reply.states[0]?.authority, 'no');
+    return reply.states[0]?.hash.count;
   };
   assert.deepEqual([await ask(undefined), await ask(5), await ask(4)], [1, 1, 0]);
 });
@@ -133,26 +133,33 @@ test('a replica testifies to its readable versions, but not where it may have lo
   await store.merge(record);
   const tokens = [record.token, empty].toSorted(compareTokens);
   const at = tokens.indexOf(record.token);
-  const ask = async (trees: TreeResponder): Promise<readonly Testimony[]> => {
+  const ask = async (trees: TreeResponder): Promise<readonly TokenSummary[]> => {
     const reply = await trees.answer({ kind: 'testify', timeoutMs: 1, tokens });
     return reply.kind === 'testimonies' ? reply.testimonies : [];
   };
   const { trees } = await responder(1_000, { store, cause: undefined });
   const said = await ask(trees);
-  assert.equal(said[at]?.vouches, true);
+  assert.equal(said[at]?.isAuthoritative, true);
   assert.deepEqual(said[at].newest, { wallMs: 5, counter: 0 });
-  assert.equal(said[at].sum.count, 1);
-  assert.deepEqual(said[1 - at], { vouches: true, newest: { wallMs: 0, counter: 0 }, sum: emptySum });
+  assert.equal(said[at].hash.count, 1);
+  assert.deepEqual(said[1 - at], {
+    isAuthoritative: true,
+    newest: { wallMs: 0, counter: 0 },
+    hash: emptySum,
+  });
   const healing = await responder(1_000, { store, cause: 'damaged' });
   assert.deepEqual(
-    (await ask(healing.trees)).map(({ vouches }) => vouches),
+    (await ask(healing.trees)).map(({ isAuthoritative }) => isAuthoritative),
     [false, false],
   );
   const rotten = await harness.rot(record);
   assert.equal((await rotten.scrub({ bytesPerSecond: 1e12 })).corrupt, 1);
   const after = await ask(trees);
-  assert.deepEqual([after[at]?.vouches, after[at]?.newest.wallMs, after[at]?.sum.count], [false, 5, 0]);
-  assert.equal(after[1 - at]?.vouches, true);
+  assert.deepEqual(
+    [after[at]?.isAuthoritative, after[at]?.newest.wallMs, after[at]?.hash.count],
+    [false, 5, 0],
+  );
+  assert.equal(after[1 - at]?.isAuthoritative, true);
 });
 
 test('an unreadable version blocks the floor of its partition, but not comparisons', async () => {
@@ -164,7 +171,7 @@ test('an unreadable version blocks the floor of its partition, but not compariso
   const ask = async (upToMs: number | undefined): Promise<string | undefined> => {
     const asked = [{ partition: own, floorMs: 0 }];
     const reply = await trees.answer({ kind: 'partition-sums', timeoutMs: 1, upToMs, partitions: asked });
-    return reply.kind === 'partition-sums' ? reply.states[0]?.vouched : reply.kind;
+    return reply.kind === 'partition-sums' ? reply.states[0]?.authority : reply.kind;
   };
   assert.equal(await ask(100), 'yes');
   await (await harness.rot(record)).scrub({ bytesPerSecond: 1e12 });

@@ -17,11 +17,11 @@ import type { StoredRecord } from '../../core/record/record.ts';
 import { compareTokens, partitionOf, type Token, type TokenRange } from '../../core/ring/token.ts';
 import { RunningSum, type SummedVersion, type VersionSum } from '../../core/tree/version-sum.ts';
 import type {
-  HealingReply,
-  HealingRequest,
-  PartitionSumsRequest,
+  AntiEntropyReply,
+  AntiEntropyRequest,
+  PartitionHashesRequest,
   RecordsReply,
-  Testimony,
+  TokenSummary,
   VersionsReply,
 } from '../../protocol/anti-entropy-messages.ts';
 import type { Store, VersionPage } from '../../storage/store.ts';
@@ -30,7 +30,7 @@ import type { PartitionAuthority } from '../partition-authority.ts';
 import { adoptFloors } from '../floor/floor-adoption.ts';
 
 /** The requests served here. `compare-now` goes to this node's anti-entropy task, and `trace-key` to the key tracer. */
-export type TreeRequest = Exclude<HealingRequest, { readonly kind: 'compare-now' | 'trace-key' }>;
+export type TreeRequest = Exclude<AntiEntropyRequest, { readonly kind: 'compare-now' | 'trace-key' }>;
 
 /** A cutoff that includes all versions: later than any 48-bit timestamp. */
 const noCutoffMs = Number.MAX_SAFE_INTEGER;
@@ -73,14 +73,14 @@ export class TreeResponder {
   /**
    * Serves a request. Throws `NOT_OWNER` for a partition that this node does not own; may also throw `LIMIT_EXCEEDED` or a storage error.
    */
-  async answer(request: TreeRequest): Promise<HealingReply> {
+  async answer(request: TreeRequest): Promise<AntiEntropyReply> {
     switch (request.kind) {
       case 'partition-sums':
         return await this.#partitionSums(request);
       case 'range-sums': {
         this.#checkRanges(request.ranges);
         const sums = await this.#store.sumRanges(request.ranges, request.upToMs ?? noCutoffMs);
-        return { kind: 'range-sums', sums };
+        return { kind: 'range-sums', hashes: sums };
       }
       case 'list-versions':
         this.#checkRanges(request.ranges);
@@ -106,7 +106,7 @@ export class TreeResponder {
       }
       case 'testify': {
         for (const token of request.tokens) this.#checkOwner(partitionOf(token, this.#placement.partitions));
-        const testimonies: Testimony[] = [];
+        const testimonies: TokenSummary[] = [];
         for (const token of request.tokens) testimonies.push(await this.#testify(token));
         return { kind: 'testimonies', testimonies };
       }
@@ -159,10 +159,10 @@ export class TreeResponder {
   }
 
   /**
-   * Summarises the versions that this node holds for a token, for damage-inquiry.ts. Checks for corruption before and after listing the
+   * Summarises the versions that this node holds for a token, for corruption-recovery.ts. Checks for corruption before and after listing the
    * versions, since a version may become corrupt or be repaired in between.
    */
-  async #testify(token: Token): Promise<Testimony> {
+  async #testify(token: Token): Promise<TokenSummary> {
     const range = { first: token, last: token };
     const vouched = this.#vouching.stateOf(partitionOf(token, this.#placement.partitions));
     const damaged = [...(await this.#store.listDamaged(range, 1))];
@@ -171,10 +171,10 @@ export class TreeResponder {
     const sum = new RunningSum();
     for (const version of versions) sum.add(version);
     const newest = [...versions, ...damaged].reduce<HlcTime>(later, { wallMs: 0, counter: 0 });
-    return { vouches: vouched === 'yes' && damaged.length === 0, newest, sum: sum.value() };
+    return { isAuthoritative: vouched === 'yes' && damaged.length === 0, newest, hash: sum.value() };
   }
 
-  async #partitionSums(request: PartitionSumsRequest): Promise<HealingReply> {
+  async #partitionSums(request: PartitionHashesRequest): Promise<AntiEntropyReply> {
     const partitions = request.partitions.map(({ partition }) => partition);
     for (const partition of partitions) this.#checkOwner(partition);
     // Adopt the requester's tombstone GC watermarks ("floors"), which are valid for all replicas. If `upToMs` is set, the requester will
@@ -188,9 +188,9 @@ export class TreeResponder {
       ...(await this.#unreadableIn(partitions, request.upToMs)),
     ]);
     const states = partitions.map((partition, index) => ({
-      vouched: unreadable.has(partition) ? 'no' : this.#vouching.stateOf(partition),
+      authority: unreadable.has(partition) ? 'no' : this.#vouching.stateOf(partition),
       floorMs: this.#store.floorOf(partition),
-      sum: sums[index] ?? { high: 0, low: 0, count: 0 },
+      hash: sums[index] ?? { high: 0, low: 0, count: 0 },
     }));
     return { kind: 'partition-sums', states };
   }

@@ -74,7 +74,9 @@ export class StoryCluster {
     await meet(home, follower, [firstRegion, name]);
     // Wait for the initial replication. Until it finishes, the new region cannot tell an absent key from a key that has not arrived yet.
     const isFilled = (): boolean =>
-      follower.nodes.every(({ api }) => api?.antiEntropy().doubted === undefined && api?.readiness().ready);
+      follower.nodes.every(
+        ({ api }) => api?.antiEntropy().nonAuthoritative === undefined && api?.readiness().ready,
+      );
     if (!(await home.waitUntil(isFilled, fillMicrosMax)))
       throw new StoreError('INTERNAL', `the initial replication to region ${name} timed out`);
   }

@@ -464,7 +464,7 @@ export class MemoryNode implements NodeApi {
     return {
       isEnabled: true,
       intervalMs: 1_000,
-      doubted: { cause: 'lost', partitions: 2 },
+      nonAuthoritative: { cause: 'lost', partitions: 2 },
       lastSession: {
         peer: 'n2' as NodeId,
         atWallMs: 1_700_000_000_500,
@@ -473,7 +473,7 @@ export class MemoryNode implements NodeApi {
         fetched: 5,
         error: '',
       },
-      owners: [
+      peers: [
         {
           peer: 'n2' as NodeId,
           partitions: 86,
@@ -492,7 +492,7 @@ export class MemoryNode implements NodeApi {
           different: [{ partition: 17, state: 'unfinished', lastComparedMs: 12.3 }],
         },
       ],
-      hygiene: {
+      misplaced: {
         foreignPartitions: 1,
         foreignRecords: 6,
         strandedHints: 4,

@@ -56,7 +56,7 @@ export function memoryOperator(node: OperatedNode): OperatorApi {
       return scrubbed;
     },
     scrubStatus: () => {
-      const run = { asked: true, state: 'done', startedAtWallMs: 9, elapsedMs: 2.5, error: '' } as const;
+      const run = { isManual: true, state: 'done', startedAtWallMs: 9, elapsedMs: 2.5, error: '' } as const;
       return { periodMs: 86_400_000, completed: 1, newest: { ...run, report: scrubbed } };
     },
     compact: async () => await node.work,

@@ -99,7 +99,7 @@ export function scrubJson({ periodMs, newest, completed }: ScrubStatus): Record<
   return {
     ...base,
     state: newest.state,
-    asked: newest.asked,
+    asked: newest.isManual,
     started_ms: newest.startedAtWallMs,
     took_ms: Math.round(newest.elapsedMs),
     error: newest.error,

@@ -1,10 +1,10 @@
 /**
  * `/debug/ae`: anti-entropy status. The first fields are kept for compatibility with this project's predecessor, a demo written in Go. The
- * rest show the sync state of each peer replica (`owners`), and whether this node may have lost acknowledged writes (`evidence`).
+ * rest show the sync state of each peer replica (`peers`), and whether this node may have lost acknowledged writes (`evidence`).
  */
 
 import { textOfToken } from '../../../core/ring/token.ts';
-import type { AntiEntropyStatus, OwnerStatus } from '../../../replica/repair/anti-entropy-status.ts';
+import type { AntiEntropyStatus, PeerSyncStatus } from '../../../replica/repair/anti-entropy-status.ts';
 import type { User } from '../../access/users.ts';
 import { keyFieldsOf } from '../../values/json-key.ts';
 
@@ -12,13 +12,13 @@ const unreadableShownMax = 100;
 
 /** Builds the response. Corrupt keys are listed only if `user` may read them. Without a user, the list is not filtered. */
 export function antiEntropyJson(status: AntiEntropyStatus, user?: User): Record<string, unknown> {
-  const { isEnabled, intervalMs, doubted, lastSession, owners, hygiene, unreadable } = status;
+  const { isEnabled, intervalMs, nonAuthoritative, lastSession, peers, misplaced, unreadable } = status;
   const named =
     user === undefined || user.mayReadAll
       ? unreadable
       : unreadable.filter(({ key }) => key !== undefined && user.mayRead(key));
-  const total = (count: (owner: OwnerStatus) => number): number =>
-    owners.reduce((sum, owner) => sum + count(owner), 0);
+  const total = (count: (owner: PeerSyncStatus) => number): number =>
+    peers.reduce((sum, owner) => sum + count(owner), 0);
   return {
     enabled: isEnabled,
     interval_ms: intervalMs,
@@ -33,19 +33,19 @@ export function antiEntropyJson(status: AntiEntropyStatus, user?: User): Record<
     max_per_tick: 0,
     total_errors: total((owner) => owner.errors),
     total_pulled: total((owner) => owner.fetched),
-    level: owners.every((owner) => owner.isEqual),
+    level: peers.every((owner) => owner.isEqual),
     evidence: {
-      complete: doubted === undefined,
-      cause: doubted?.cause ?? null,
-      incomplete_partitions: doubted?.partitions ?? 0,
+      complete: nonAuthoritative === undefined,
+      cause: nonAuthoritative?.cause ?? null,
+      incomplete_partitions: nonAuthoritative?.partitions ?? 0,
     },
-    owners: owners.map(ownerJson),
+    owners: peers.map(ownerJson),
     foreign: {
-      partitions: hygiene.foreignPartitions,
-      records: hygiene.foreignRecords,
-      hints: hygiene.strandedHints,
-      handed_over: hygiene.handedOver,
-      last_error: hygiene.lastError,
+      partitions: misplaced.foreignPartitions,
+      records: misplaced.foreignRecords,
+      hints: misplaced.strandedHints,
+      handed_over: misplaced.handedOver,
+      last_error: misplaced.lastError,
     },
     unreadable: {
       count: unreadable.length,
@@ -60,7 +60,7 @@ export function antiEntropyJson(status: AntiEntropyStatus, user?: User): Record<
   };
 }
 
-function ownerJson(owner: OwnerStatus): Record<string, unknown> {
+function ownerJson(owner: PeerSyncStatus): Record<string, unknown> {
   return {
     id: owner.peer,
     partitions: owner.partitions,

@@ -180,7 +180,7 @@ const replication: readonly Metric[] = [
     name: 'mini_dynamo_owners_different',
     type: 'gauge',
     help: 'Other replicas that are out of sync with this node, not counting writes in flight.',
-    read: ({ node }) => node.antiEntropy().owners.filter(({ lacksVersions }) => lacksVersions).length,
+    read: ({ node }) => node.antiEntropy().peers.filter(({ lacksVersions }) => lacksVersions).length,
   },
   {
     name: 'mini_dynamo_unreadable_keys',

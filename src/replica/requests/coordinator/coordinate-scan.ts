@@ -259,7 +259,7 @@ class PageScan {
   /** The authoritative replicas of a partition: they still hold every write that they acknowledged in it. */
   #authoritativeReplicas(partition: number, states: ReplicaStates): readonly NodeId[] {
     const replicaIds = currentReplicas(this.#nodeContext.placement, partition);
-    return replicaIds.filter((replicaId) => states.get(replicaId)?.get(partition)?.vouched === 'yes');
+    return replicaIds.filter((replicaId) => states.get(replicaId)?.get(partition)?.authority === 'yes');
   }
 
   #findInSyncReplicas(
@@ -267,10 +267,10 @@ class PageScan {
     authoritative: readonly NodeId[],
     states: ReplicaStates,
   ): readonly NodeId[] | undefined {
-    const localHash = states.get(this.#nodeContext.config.id)?.get(partition)?.sum;
+    const localHash = states.get(this.#nodeContext.config.id)?.get(partition)?.hash;
     if (localHash === undefined) return undefined;
     const inSyncReplicas = authoritative.filter((replicaId) =>
-      equalSums(states.get(replicaId)?.get(partition)?.sum ?? emptySum, localHash),
+      equalSums(states.get(replicaId)?.get(partition)?.hash ?? emptySum, localHash),
     );
     return inSyncReplicas.length >= this.#r ? inSyncReplicas : undefined;
   }

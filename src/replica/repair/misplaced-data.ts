@@ -23,14 +23,14 @@ import { treeRange, treeRoot } from '../../core/tree/hash-tree.ts';
 import type { Store } from '../../storage/store.ts';
 import { BackgroundTask } from '../background-task.ts';
 import type { NodeContext } from '../node-context.ts';
-import { cutIntoBatches, handOver, isSettled } from './hand-over.ts';
+import { splitIntoBatches, handOver, canDeleteCopy } from './hand-over.ts';
 import { needsQuorum, replayWrites } from './replay-writes.ts';
-import type { AntiEntropyPace } from './anti-entropy-pace.ts';
+import type { AntiEntropyThrottle } from './anti-entropy-throttle.ts';
 
 /** The interval between checks for misplaced records. Refused or undelivered records are retried at the next check. */
-const lookMs = 10_000;
+const checkIntervalMs = 10_000;
 
-export interface HygieneStatus {
+export interface MisplacedDataStatus {
   /** The number of partitions that this node does not own but still has records in. */
   readonly foreignPartitions: number;
   readonly foreignRecords: number;
@@ -41,11 +41,11 @@ export interface HygieneStatus {
   readonly lastError: string;
 }
 
-export class OwnershipHygiene {
+export class MisplacedDataMover {
   readonly task: BackgroundTask;
   readonly #nodeContext: NodeContext;
   readonly #store: Store;
-  readonly #pace: AntiEntropyPace;
+  readonly #throttle: AntiEntropyThrottle;
   #strandedHints = 0;
   #handedOver = 0;
   #lastError = '';
@@ -53,24 +53,24 @@ export class OwnershipHygiene {
   constructor(options: {
     readonly nodeContext: NodeContext;
     readonly store: Store;
-    readonly pace: AntiEntropyPace;
+    readonly throttle: AntiEntropyThrottle;
   }) {
     const { clock, observer, config } = options.nodeContext;
     this.#nodeContext = options.nodeContext;
     this.#store = options.store;
-    this.#pace = options.pace;
+    this.#throttle = options.throttle;
     this.task = new BackgroundTask({
       name: 'ownership-hygiene',
       clock,
       observer,
       iterate: (signal) => this.#iterate(signal),
-      errorBackoffMs: lookMs,
+      errorBackoffMs: checkIntervalMs,
       // Delay the first check until the replicas have had time to connect. Otherwise they would appear to be down.
       initialDelayMs: config.timing.peerDownAfterMs,
     });
   }
 
-  status(): HygieneStatus {
+  status(): MisplacedDataStatus {
     const foreign = this.#foreignPartitions();
     return {
       foreignPartitions: foreign.length,
@@ -89,19 +89,19 @@ export class OwnershipHygiene {
       if (signal.aborted) break;
       await this.#handOverPartition(partition, signal);
     }
-    return lookMs;
+    return checkIntervalMs;
   }
 
   async #readdressHints(signal: AbortSignal): Promise<void> {
     const { placement } = this.#nodeContext;
-    let left = 0;
+    let stranded = 0;
     for (const { target } of this.#store.hints()) {
       for (let partition = 0; partition < placement.partitions && !signal.aborted; partition++) {
         if (placement.replicaIds(partition).includes(target)) continue;
-        left += await this.#readdressPartition(target, partition, signal);
+        stranded += await this.#readdressPartition(target, partition, signal);
       }
     }
-    this.#strandedHints = left;
+    this.#strandedHints = stranded;
   }
 
   /** Moves the target's hints in a partition to the partition's replicas. Returns the number of hints that could not be moved. */
@@ -111,15 +111,15 @@ export class OwnershipHygiene {
       const hints = await this.#store.readHints(target, limits.hintReplayBatchMax, range);
       if (hints.length === 0 || signal.aborted) return hints.length;
       const startMs = this.#nodeContext.clock.monotonicNow();
-      let left = 0;
-      for (const batch of this.#batchesOf(hints)) {
-        const placed = await this.#placeAtOwners(partition, batch, signal);
-        await Promise.all(placed.map((record) => this.#store.removeHint(target, record)));
-        this.#noteHandedOver(placed.length);
-        left += batch.length - placed.length;
+      let stranded = 0;
+      for (const batch of this.#splitIntoBatches(hints)) {
+        const delivered = await this.#deliverToReplicas(partition, batch, signal);
+        await Promise.all(delivered.map((record) => this.#store.removeHint(target, record)));
+        this.#countHandedOver(delivered.length);
+        stranded += batch.length - delivered.length;
       }
-      if (left > 0) return left;
-      await this.#rest(hints, startMs, signal);
+      if (stranded > 0) return stranded;
+      await this.#pause(hints, startMs, signal);
     }
   }
 
@@ -127,7 +127,7 @@ export class OwnershipHygiene {
    * Sends records to all replicas, and stores hints for replicas that do not accept them. Returns the records that every replica has either
    * stored or will receive through a hint.
    */
-  async #placeAtOwners(
+  async #deliverToReplicas(
     partition: number,
     records: readonly StoredRecord[],
     signal: AbortSignal,
@@ -139,28 +139,30 @@ export class OwnershipHygiene {
     // would be resent to the live replicas at every check.
     const replicaIds = placement
       .replicaIds(partition)
-      .toSorted((one, other) => Number(isUp(one)) - Number(isUp(other)));
-    let placed = records;
+      .toSorted((left, right) => Number(isUp(left)) - Number(isUp(right)));
+    let delivered = records;
     for (const replicaId of replicaIds) {
-      const refused = isUp(replicaId) ? await this.#refusedBy(replicaId, placed) : new Set(placed);
+      const refused = isUp(replicaId)
+        ? await this.#sendAndCollectRefusals(replicaId, delivered)
+        : new Set(delivered);
       const hinted = await Promise.all(
-        placed.map(async (record) => {
-          const isDone = !refused.has(record) && isSettled(replayed.get(record));
-          return isDone || (await this.#keepHint(replicaId, record, isSettled(replayed.get(record))));
+        delivered.map(async (record) => {
+          const isDone = !refused.has(record) && canDeleteCopy(replayed.get(record));
+          return isDone || (await this.#storeHint(replicaId, record, canDeleteCopy(replayed.get(record))));
         }),
       );
-      placed = placed.filter((_, index) => hinted[index] === true);
+      delivered = delivered.filter((_, index) => hinted[index] === true);
     }
-    return placed;
+    return delivered;
   }
 
-  async #keepHint(replicaId: NodeId, record: StoredRecord, isReplayed: boolean): Promise<boolean> {
+  async #storeHint(replicaId: NodeId, record: StoredRecord, isReplayed: boolean): Promise<boolean> {
     try {
       await this.#store.putHint(replicaId, record);
       return true;
     } catch (error) {
       const code = errorCodeOf(error);
-      if (isSettled(code) || (code === 'AGREED' && isReplayed)) return true;
+      if (canDeleteCopy(code) || (code === 'AGREED' && isReplayed)) return true;
       this.#lastError = `could not store a hint for ${replicaId}: ${errorMessageOf(error)}`;
       return false;
     }
@@ -170,7 +172,7 @@ export class OwnershipHygiene {
    * Sends records to a replica. Returns the records that the replica has not confirmed as durable. Each is mapped to its error code, or to
    * undefined if the whole transfer failed.
    */
-  async #refusedBy(
+  async #sendAndCollectRefusals(
     replicaId: NodeId,
     records: readonly StoredRecord[],
   ): Promise<ReadonlyMap<StoredRecord, ErrorCode | undefined>> {
@@ -181,17 +183,17 @@ export class OwnershipHygiene {
     for (const [index, code] of outcome.kind === 'failed' ? [] : outcome.refusals.entries()) {
       const record = records[index];
       if (record === undefined) continue;
-      if (code === undefined || isSettled(code)) blockingKeys?.onSettled(transfer, record);
+      if (code === undefined || canDeleteCopy(code)) blockingKeys?.onSettled(transfer, record);
       else blockingKeys?.onRefused(transfer, record, code);
     }
     const refused = records
       .map(
         (record, index) => [record, outcome.kind === 'failed' ? undefined : outcome.refusals[index]] as const,
       )
-      .filter(([, code]) => outcome.kind === 'failed' || !isSettled(code));
+      .filter(([, code]) => outcome.kind === 'failed' || !canDeleteCopy(code));
     if (refused.length > 0) {
       const reason =
-        outcome.kind === 'failed' ? outcome.reason : outcome.refusals.find((code) => !isSettled(code));
+        outcome.kind === 'failed' ? outcome.reason : outcome.refusals.find((code) => !canDeleteCopy(code));
       this.#lastError = `${replicaId} did not accept a record: ${reason}`;
     }
     return new Map(refused);
@@ -222,48 +224,52 @@ export class OwnershipHygiene {
     while (range !== undefined && !signal.aborted) {
       const startMs = clock.monotonicNow();
       const page = await this.#store.readRange(range, replicaLimits.recordBytesPerReply);
-      for (const batch of this.#batchesOf(page.records)) {
+      for (const batch of this.#splitIntoBatches(page.records)) {
         if (signal.aborted) return;
-        const given = await this.#giveToOwners(replicaIds, batch);
-        await Promise.all(given.map((record) => this.#store.removeRecord(record)));
-        this.#noteHandedOver(given.length);
+        const transferred = await this.#transferToReplicas(replicaIds, batch);
+        await Promise.all(transferred.map((record) => this.#store.removeRecord(record)));
+        this.#countHandedOver(transferred.length);
       }
       range = page.next === undefined ? undefined : { first: page.next, last: range.last };
-      await this.#rest(page.records, startMs, signal);
+      await this.#pause(page.records, startMs, signal);
     }
   }
 
   /** Sends misplaced records to all their replicas. Returns the records that this node may now delete. */
-  async #giveToOwners(
+  async #transferToReplicas(
     replicaIds: readonly NodeId[],
     batch: readonly StoredRecord[],
   ): Promise<StoredRecord[]> {
-    const refused = await Promise.all(replicaIds.map((replicaId) => this.#refusedBy(replicaId, batch)));
-    const isGiven = async (record: StoredRecord): Promise<boolean> => {
-      const lacking = replicaIds.filter((_, at) => refused[at]?.has(record));
-      if (lacking.length === 0) return true;
+    const refused = await Promise.all(
+      replicaIds.map((replicaId) => this.#sendAndCollectRefusals(replicaId, batch)),
+    );
+    const isTransferred = async (record: StoredRecord): Promise<boolean> => {
+      const refusing = replicaIds.filter((_, index) => refused[index]?.has(record));
+      if (refusing.length === 0) return true;
       if (refused.some((codes) => codes.has(record) && codes.get(record) !== 'CLAIMED')) return false;
-      if (replicaIds.length - lacking.length < this.#nodeContext.config.quorum.w) return false;
-      const hinted = await Promise.all(lacking.map((replicaId) => this.#keepHint(replicaId, record, false)));
+      if (replicaIds.length - refusing.length < this.#nodeContext.config.quorum.w) return false;
+      const hinted = await Promise.all(
+        refusing.map((replicaId) => this.#storeHint(replicaId, record, false)),
+      );
       return !hinted.includes(false);
     };
-    const given = await Promise.all(batch.map(isGiven));
-    return batch.filter((_, at) => given[at]);
+    const transferred = await Promise.all(batch.map(isTransferred));
+    return batch.filter((_, index) => transferred[index]);
   }
 
-  #batchesOf(records: readonly StoredRecord[]): StoredRecord[][] {
+  #splitIntoBatches(records: readonly StoredRecord[]): StoredRecord[][] {
     const bytesMax = Math.min(replicaLimits.hintReplayFrameBytes, this.#nodeContext.config.valueBytesMax);
-    return cutIntoBatches(records, { recordsMax: replicaLimits.antiEntropyMergesPerTick, bytesMax });
+    return splitIntoBatches(records, { recordsMax: replicaLimits.antiEntropyMergesPerTick, bytesMax });
   }
 
-  #noteHandedOver(records: number): void {
+  #countHandedOver(records: number): void {
     this.#handedOver += records;
     if (records > 0) this.#nodeContext.observer.count('ownership.handed-over', records);
   }
 
-  async #rest(records: readonly StoredRecord[], startMs: number, signal: AbortSignal): Promise<void> {
+  async #pause(records: readonly StoredRecord[], startMs: number, signal: AbortSignal): Promise<void> {
     const workMs = this.#nodeContext.clock.monotonicNow() - startMs;
     const bytes = records.reduce((sum, record) => sum + record.length, 0);
-    await this.#pace.rest({ workMs, bytes, urgent: false, isComparison: false }, signal);
+    await this.#throttle.pauseAfter({ workMs, bytes, isUrgent: false, isComparison: false }, signal);
   }
 }

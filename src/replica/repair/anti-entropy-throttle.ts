@@ -12,51 +12,51 @@
 import { replicaLimits } from '../replica-limits.ts';
 import { sleep, type Clock } from '../../ports/clock.ts';
 
-export interface HealingWork {
+export interface AntiEntropyWork {
   readonly workMs: number;
   readonly bytes: number;
   /** True if this node may be missing acknowledged writes in the partition until the work is done. */
-  readonly urgent: boolean;
+  readonly isUrgent: boolean;
   /** True if the work only compared Merkle hashes or version lists, and fetched nothing. */
   readonly isComparison: boolean;
 }
 
-/** How long to pause after a piece of work. `turnMs` is the average length of an event-loop tick. */
-export function healingPauseMs(work: HealingWork, turnMs: number): number {
+/** How long to pause after a piece of work. `tickMs` is the average length of an event-loop tick. */
+export function computePauseMs(work: AntiEntropyWork, tickMs: number): number {
   const byteRateMs = (work.bytes * 1_000) / replicaLimits.antiEntropyBytesPerSecond - work.workMs;
-  const isBusy = turnMs >= replicaLimits.antiEntropyBusyTickMs;
-  const share = work.urgent
+  const isBusy = tickMs >= replicaLimits.antiEntropyBusyTickMs;
+  const timeFraction = work.isUrgent
     ? replicaLimits.antiEntropyUrgentTimeFraction
     : replicaLimits.antiEntropyTimeFraction;
-  const shareMs = isBusy ? (work.workMs * (1 - share)) / share : 0;
-  const restMs = work.isComparison && !work.urgent ? replicaLimits.antiEntropyComparisonPauseMs : 0;
-  return Math.max(restMs, byteRateMs, shareMs);
+  const throttleMs = isBusy ? (work.workMs * (1 - timeFraction)) / timeFraction : 0;
+  const minPauseMs = work.isComparison && !work.isUrgent ? replicaLimits.antiEntropyComparisonPauseMs : 0;
+  return Math.max(minPauseMs, byteRateMs, throttleMs);
 }
 
-export class AntiEntropyPace {
+export class AntiEntropyThrottle {
   readonly #clock: Clock;
   /** The number of ticks measured since the last pause, and their total length. */
-  #turns = 0;
-  #turnsMs = 0;
+  #ticks = 0;
+  #ticksMs = 0;
 
   constructor(clock: Clock) {
     this.#clock = clock;
   }
 
   /** Resolves when the next piece of work may begin, or when `signal` aborts. */
-  async rest(work: HealingWork, signal: AbortSignal): Promise<void> {
-    await this.turn();
+  async pauseAfter(work: AntiEntropyWork, signal: AbortSignal): Promise<void> {
+    await this.yieldTick();
     // Use the average, because a single long tick may be just a garbage collection.
-    const pauseMs = healingPauseMs(work, this.#turnsMs / this.#turns);
-    this.#turns = this.#turnsMs = 0;
+    const pauseMs = computePauseMs(work, this.#ticksMs / this.#ticks);
+    this.#ticks = this.#ticksMs = 0;
     if (pauseMs >= 1) await sleep(this.#clock, pauseMs, signal);
   }
 
   /** Yields to the event loop, and measures how long the tick takes. */
-  async turn(): Promise<void> {
+  async yieldTick(): Promise<void> {
     const startMs = this.#clock.monotonicNow();
     await new Promise<void>((resolve) => this.#clock.nextTurn(resolve));
-    this.#turns += 1;
-    this.#turnsMs += this.#clock.monotonicNow() - startMs;
+    this.#ticks += 1;
+    this.#ticksMs += this.#clock.monotonicNow() - startMs;
   }
 }

@@ -13,31 +13,31 @@ import type { StoredRecord } from '../../core/record/record.ts';
 import { compareTokens, isInRange, type Token, type TokenRange } from '../../core/ring/token.ts';
 import type { SummedVersion, VersionSum } from '../../core/tree/version-sum.ts';
 import {
-  healingReplies,
-  healingRequests,
+  antiEntropyReplyCodecs,
+  antiEntropyRequestCodecs,
   type CompareProgress,
-  type HealingReply,
-  type HealingRequest,
+  type AntiEntropyReply,
+  type AntiEntropyRequest,
   type PartitionFloor,
   type PartitionState,
-  type Testimony,
+  type TokenSummary,
   type VersionsReply,
 } from '../../protocol/anti-entropy-messages.ts';
 import type { TraceKeyRequest } from '../../protocol/key-trace-messages.ts';
 import { frameBytes } from '../../protocol/message-form.ts';
 import { askUntilAborted, type RemoteCalls } from '../peers/rpc/remote-calls.ts';
 
-export interface Records {
+export interface RecordPage {
   readonly records: readonly StoredRecord[];
   /** The token at which the next request must continue; undefined if the reply is complete. */
   readonly next: Token | undefined;
 }
 
-export class OwnerExchange {
+export class AntiEntropyClient {
   readonly peer: NodeId;
   readonly #calls: Pick<RemoteCalls, 'ask'>;
   readonly #timeoutMs: number;
-  readonly #isSameLife: () => boolean;
+  readonly #isSameIncarnation: () => boolean;
   readonly #signal: AbortSignal;
   #sentBytes = 0;
   #receivedBytes = 0;
@@ -47,14 +47,14 @@ export class OwnerExchange {
     readonly calls: Pick<RemoteCalls, 'ask'>;
     readonly timeoutMs: number;
     /** Returns false once the peer has restarted. The exchange must then stop, because the peer may have lost records in the restart. */
-    readonly isSameLife: () => boolean;
+    readonly isSameIncarnation: () => boolean;
     /** Cancels the RPC in flight. */
     readonly signal: AbortSignal;
   }) {
     this.peer = options.peer;
     this.#calls = options.calls;
     this.#timeoutMs = options.timeoutMs;
-    this.#isSameLife = options.isSameLife;
+    this.#isSameIncarnation = options.isSameIncarnation;
     this.#signal = options.signal;
   }
 
@@ -66,79 +66,82 @@ export class OwnerExchange {
     return this.#receivedBytes;
   }
 
-  async partitionSums(
+  async fetchPartitionHashes(
     partitions: readonly PartitionFloor[],
     upToMs: number | undefined,
   ): Promise<readonly PartitionState[]> {
     const timeoutMs = this.#timeoutMs;
-    const reply = await this.#ask({ kind: 'partition-sums', timeoutMs, upToMs, partitions });
+    const reply = await this.#call({ kind: 'partition-sums', timeoutMs, upToMs, partitions });
     if (reply.kind !== 'partition-sums' || reply.states.length !== partitions.length) {
-      throw this.#nonsense('expected one Merkle hash per requested partition');
+      throw this.#invalidReply('expected one Merkle hash per requested partition');
     }
     return reply.states;
   }
 
-  async rangeSums(ranges: readonly TokenRange[], upToMs: number | undefined): Promise<readonly VersionSum[]> {
-    const reply = await this.#ask({ kind: 'range-sums', timeoutMs: this.#timeoutMs, upToMs, ranges });
-    if (reply.kind !== 'range-sums' || reply.sums.length !== ranges.length) {
-      throw this.#nonsense('expected one Merkle hash per requested range');
+  async fetchRangeHashes(
+    ranges: readonly TokenRange[],
+    upToMs: number | undefined,
+  ): Promise<readonly VersionSum[]> {
+    const reply = await this.#call({ kind: 'range-sums', timeoutMs: this.#timeoutMs, upToMs, ranges });
+    if (reply.kind !== 'range-sums' || reply.hashes.length !== ranges.length) {
+      throw this.#invalidReply('expected one Merkle hash per requested range');
     }
-    return reply.sums;
+    return reply.hashes;
   }
 
-  async versions(ranges: readonly TokenRange[]): Promise<VersionsReply> {
-    const reply = await this.#ask({ kind: 'list-versions', timeoutMs: this.#timeoutMs, ranges });
-    if (reply.kind !== 'versions' || !isListOf(reply.versions, ranges, reply.next)) {
-      throw this.#nonsense('expected an ordered list of versions within the requested ranges');
+  async listVersions(ranges: readonly TokenRange[]): Promise<VersionsReply> {
+    const reply = await this.#call({ kind: 'list-versions', timeoutMs: this.#timeoutMs, ranges });
+    if (reply.kind !== 'versions' || !isValidVersionList(reply.versions, ranges, reply.next)) {
+      throw this.#invalidReply('expected an ordered list of versions within the requested ranges');
     }
     return reply;
   }
 
-  async range(range: TokenRange): Promise<Records> {
-    const reply = await this.#ask({ kind: 'fetch-range', timeoutMs: this.#timeoutMs, range });
-    const isAsked =
+  async range(range: TokenRange): Promise<RecordPage> {
+    const reply = await this.#call({ kind: 'fetch-range', timeoutMs: this.#timeoutMs, range });
+    const isValid =
       reply.kind === 'records' &&
       reply.records.every((record) => isInRange(record.token, range)) &&
       (reply.next === undefined ||
         (isInRange(reply.next, range) && compareTokens(reply.next, range.first) > 0));
-    if (!isAsked) throw this.#nonsense('expected records and a cursor within the requested range');
+    if (!isValid) throw this.#invalidReply('expected records and a cursor within the requested range');
     return reply;
   }
 
-  async tokens(tokens: readonly Token[]): Promise<Records> {
-    const reply = await this.#ask({ kind: 'fetch-tokens', timeoutMs: this.#timeoutMs, tokens });
-    if (reply.kind !== 'records') throw this.#nonsense('expected a list of records');
-    const asked = new Set(tokens.map(tokenName));
+  async tokens(tokens: readonly Token[]): Promise<RecordPage> {
+    const reply = await this.#call({ kind: 'fetch-tokens', timeoutMs: this.#timeoutMs, tokens });
+    if (reply.kind !== 'records') throw this.#invalidReply('expected a list of records');
+    const requested = new Set(tokens.map(tokenId));
     const { records, next } = reply;
     const [first] = tokens;
-    const isAsked =
-      records.every((record) => asked.has(tokenName(record.token))) &&
+    const isValid =
+      records.every((record) => requested.has(tokenId(record.token))) &&
       (next === undefined ||
-        (asked.has(tokenName(next)) && first !== undefined && compareTokens(next, first) > 0));
-    if (!isAsked) throw this.#nonsense('expected records and a cursor within the requested tokens');
+        (requested.has(tokenId(next)) && first !== undefined && compareTokens(next, first) > 0));
+    if (!isValid) throw this.#invalidReply('expected records and a cursor within the requested tokens');
     return reply;
   }
 
-  async testify(tokens: readonly Token[]): Promise<readonly Testimony[]> {
-    const reply = await this.#ask({ kind: 'testify', timeoutMs: this.#timeoutMs, tokens });
+  async fetchTokenSummaries(tokens: readonly Token[]): Promise<readonly TokenSummary[]> {
+    const reply = await this.#call({ kind: 'testify', timeoutMs: this.#timeoutMs, tokens });
     if (reply.kind !== 'testimonies' || reply.testimonies.length !== tokens.length) {
-      throw this.#nonsense('expected one version summary per requested token');
+      throw this.#invalidReply('expected one version summary per requested token');
     }
     return reply.testimonies;
   }
 
   async compareNow(session: number, partitions: readonly number[]): Promise<CompareProgress> {
     const timeoutMs = this.#timeoutMs;
-    const reply = await this.#ask({ kind: 'compare-now', timeoutMs, session, partitions });
-    if (reply.kind !== 'compare-progress') throw this.#nonsense('expected a progress report');
+    const reply = await this.#call({ kind: 'compare-now', timeoutMs, session, partitions });
+    if (reply.kind !== 'compare-progress') throw this.#invalidReply('expected a progress report');
     return reply;
   }
 
-  async #ask(request: Exclude<HealingRequest, TraceKeyRequest>): Promise<HealingReply> {
-    if (!this.#isSameLife()) {
+  async #call(request: Exclude<AntiEntropyRequest, TraceKeyRequest>): Promise<AntiEntropyReply> {
+    if (!this.#isSameIncarnation()) {
       throw new StoreError('NOT_READY', `${this.peer} has restarted`, { retryable: true });
     }
-    this.#sentBytes += frameBytes(healingRequests, request);
+    this.#sentBytes += frameBytes(antiEntropyRequestCodecs, request);
     const result = await askUntilAborted(this.#calls, this.peer, request, this.#signal);
     switch (result.kind) {
       case 'partition-sums':
@@ -147,7 +150,7 @@ export class OwnerExchange {
       case 'records':
       case 'testimonies':
       case 'compare-progress':
-        this.#receivedBytes += frameBytes(healingReplies, result);
+        this.#receivedBytes += frameBytes(antiEntropyReplyCodecs, result);
         return result;
       case 'refused':
         throw new StoreError(
@@ -164,12 +167,12 @@ export class OwnerExchange {
           },
         );
       default:
-        throw this.#nonsense(`unexpected reply type ${result.kind}`);
+        throw this.#invalidReply(`unexpected reply type ${result.kind}`);
     }
   }
 
-  #nonsense(what: string): StoreError {
-    return new StoreError('FRAME_INVALID', `${this.peer} sent an invalid anti-entropy reply: ${what}`);
+  #invalidReply(detail: string): StoreError {
+    return new StoreError('FRAME_INVALID', `${this.peer} sent an invalid anti-entropy reply: ${detail}`);
   }
 }
 
@@ -177,17 +180,17 @@ export class OwnerExchange {
  * Validates a reply to `list-versions`. The versions must be in token order, within the ranges, and before the cursor `next`. The cursor
  * must be within the ranges too, and after the start of the first range.
  */
-function isListOf(
+function isValidVersionList(
   versions: readonly SummedVersion[],
   ranges: readonly TokenRange[],
   next: Token | undefined,
 ): boolean {
   if (versions.length > limits.treeVersionsPerReply) return false;
   let index = 0;
-  let before: Token | undefined;
+  let previous: Token | undefined;
   for (const { token } of versions) {
-    if (before !== undefined && compareTokens(before, token) > 0) return false;
-    before = token;
+    if (previous !== undefined && compareTokens(previous, token) > 0) return false;
+    previous = token;
     let range = ranges[index];
     while (range !== undefined && compareTokens(range.last, token) < 0) range = ranges[++index];
     if (range === undefined || !isInRange(token, range)) return false;
@@ -197,11 +200,11 @@ function isListOf(
   return (
     first !== undefined &&
     compareTokens(next, first.first) > 0 &&
-    (before === undefined || compareTokens(before, next) < 0) &&
+    (previous === undefined || compareTokens(previous, next) < 0) &&
     ranges.some((range) => isInRange(next, range))
   );
 }
 
-function tokenName(token: Token): string {
+function tokenId(token: Token): string {
   return `${token.high}.${token.low}`;
 }

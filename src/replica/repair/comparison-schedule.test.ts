@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { replicaLimits } from '../replica-limits.ts';
 import type { VersionSum } from '../../core/tree/version-sum.ts';
-import { CatchUp, ComparisonPace } from './comparison-pace.ts';
+import { CatchUpDetector, ComparisonSchedule } from './comparison-schedule.ts';
 
 const pauseMs = 1_000;
 /** The least gain between two heartbeats that counts as catching up. */
@@ -10,14 +10,14 @@ const gain = replicaLimits.catchUpVersionsMin;
 const difference = (low: number): VersionSum => ({ high: 1, low, count: 1 });
 
 /** A pace after this many comparisons that found only writes in flight, each made when it was due. */
-function afterInSync(comparisons: number): ComparisonPace {
-  const pace = new ComparisonPace(pauseMs);
+function afterInSync(comparisons: number): ComparisonSchedule {
+  const pace = new ComparisonSchedule(pauseMs);
   for (let done = 0; done < comparisons; done++) pace.onCompared('level', pace.dueAtMs);
   return pace;
 }
 
 test('while comparisons find nothing to fetch they become rare, up to a limit', () => {
-  const pace = new ComparisonPace(pauseMs);
+  const pace = new ComparisonSchedule(pauseMs);
   const pauses = Array.from({ length: 7 }, () => {
     const nowMs = pace.dueAtMs;
     pace.onCompared('level', nowMs);
@@ -46,7 +46,7 @@ test('a difference that stays the same is not a write in flight, and is compared
 });
 
 test('versions that only the peer lacks cause no early comparison', () => {
-  const pace = new ComparisonPace(pauseMs);
+  const pace = new ComparisonSchedule(pauseMs);
   for (let done = 0; done < 3; done++) pace.onCompared('fruitless', 0);
   pace.onDifference(difference(1));
   pace.onDifference(difference(1));
@@ -62,13 +62,13 @@ test('a peer that has come up is compared at the given time, even after long int
 });
 
 test('a peer that catches up from heartbeat to heartbeat is not compared', () => {
-  const catchUp = new CatchUp(0);
+  const catchUp = new CatchUpDetector(0);
   assert.equal(catchUp.onLead(10 * gain, 500), false, 'one heartbeat tells nothing');
   for (let lead = 9; lead > 0; lead--) assert.equal(catchUp.onLead(lead * gain, 1_000), true);
 });
 
 test('a peer that stalls, falls back or gains too little is compared', () => {
-  const catchUp = new CatchUp(0);
+  const catchUp = new CatchUpDetector(0);
   catchUp.onLead(10 * gain, 0);
   assert.equal(catchUp.onLead(10 * gain, 500), false);
   assert.equal(catchUp.onLead(11 * gain, 1_000), false);
@@ -76,7 +76,7 @@ test('a peer that stalls, falls back or gains too little is compared', () => {
 });
 
 test('regaining a lost position does not count as catching up', () => {
-  const catchUp = new CatchUp(0);
+  const catchUp = new CatchUpDetector(0);
   catchUp.onLead(10 * gain, 0);
   catchUp.onLead(20 * gain, 500);
   assert.equal(catchUp.onLead(10 * gain, 1_000), false);
@@ -84,13 +84,13 @@ test('regaining a lost position does not count as catching up', () => {
 });
 
 test('a peer that is not behind is compared', () => {
-  const catchUp = new CatchUp(0);
+  const catchUp = new CatchUpDetector(0);
   catchUp.onLead(gain, 0);
   assert.equal(catchUp.onLead(-gain, 500), false);
 });
 
 test('the lead is measured again after a comparison, and after a long time without one', () => {
-  const catchUp = new CatchUp(0);
+  const catchUp = new CatchUpDetector(0);
   catchUp.onLead(10 * gain, 0);
   assert.equal(catchUp.onLead(9 * gain, replicaLimits.catchUpMsMax), false);
   catchUp.onCompared(replicaLimits.catchUpMsMax);

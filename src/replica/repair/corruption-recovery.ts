@@ -5,7 +5,7 @@
  * Anti-entropy repairs a corrupt record by fetching the same version from another replica. That is impossible if the version reached only
  * this disk. Such a version would keep winning over the other replicas' older versions, so the key would stay unreadable for ever. So this
  * node runs an "inquiry": it asks every other replica which versions that replica holds for the key's token. Each reply is a summary called
- * a "testimony". If `mayForget` allows it, the other replicas' versions then replace the corrupt version. No state is kept between
+ * a "testimony". If `canDropCorrupt` allows it, the other replicas' versions then replace the corrupt version. No state is kept between
  * inquiries.
  *
  * An inquiry starts one request timeout after the corruption was detected, and only replaces versions that stayed corrupt for that whole
@@ -22,25 +22,25 @@ import { mergeHeld } from '../../core/siblings/sibling-record.ts';
 import { compareTokens, textOfToken, type Token } from '../../core/ring/token.ts';
 import { equalSums, RunningSum } from '../../core/tree/version-sum.ts';
 import { sleep } from '../../ports/clock.ts';
-import type { Testimony } from '../../protocol/anti-entropy-messages.ts';
+import type { TokenSummary } from '../../protocol/anti-entropy-messages.ts';
 import type { DamagedVersion, Store } from '../../storage/store.ts';
 import { BackgroundTask } from '../background-task.ts';
 import type { NodeContext } from '../node-context.ts';
 import { ownedPartitions, type OwnedPartition } from '../../core/ring/owned-partitions.ts';
-import type { OwnerExchange } from './owner-exchange.ts';
+import type { AntiEntropyClient } from './anti-entropy-client.ts';
 import type { Replica } from '../replica.ts';
 
 /** How long the task sleeps while nothing is corrupt. */
 const idleMs = 1_000;
 
-interface FoundDamage {
+interface CorruptPartition {
   readonly owned: OwnedPartition;
-  readonly damaged: readonly DamagedVersion[];
+  readonly corrupt: readonly DamagedVersion[];
 }
 
 /** One replica's testimonies, and the records that they describe. */
-interface Statement {
-  readonly testimonies: readonly Testimony[];
+interface ReplicaReport {
+  readonly summaries: readonly TokenSummary[];
   readonly records: readonly StoredRecord[];
 }
 
@@ -55,7 +55,7 @@ export interface UnreadableKey {
   readonly reason: string;
 }
 
-export interface DamageInquiryOptions {
+export interface CorruptionRecoveryOptions {
   readonly nodeContext: Pick<
     NodeContext,
     'placement' | 'config' | 'clock' | 'observer' | 'isUp' | 'checksum' | 'siblingKeys'
@@ -63,22 +63,25 @@ export interface DamageInquiryOptions {
     readonly replica: Pick<Replica, 'check'>;
   };
   readonly store: Pick<Store, 'listDamaged' | 'replaceDamaged' | 'get'>;
-  readonly exchangeWith: (peer: NodeId, signal: AbortSignal) => Pick<OwnerExchange, 'testify' | 'tokens'>;
+  readonly createClient: (
+    peer: NodeId,
+    signal: AbortSignal,
+  ) => Pick<AntiEntropyClient, 'fetchTokenSummaries' | 'tokens'>;
 }
 
-export class DamageInquiry {
+export class CorruptionRecovery {
   readonly task: BackgroundTask;
-  readonly #options: DamageInquiryOptions;
-  readonly #owned: readonly OwnedPartition[];
+  readonly #options: CorruptionRecoveryOptions;
+  readonly #ownedPartitions: readonly OwnedPartition[];
   /** The number of consecutive inquiries that replaced no version. */
-  #fruitless = 0;
+  #failedAttempts = 0;
   #unreadable: readonly UnreadableKey[] = [];
 
-  constructor(options: DamageInquiryOptions) {
+  constructor(options: CorruptionRecoveryOptions) {
     this.#options = options;
     const { placement, config, clock, observer } = options.nodeContext;
     // Skip partitions that are moving between nodes, because it is unknown which of their replicas should hold a given version.
-    this.#owned = ownedPartitions(placement, config.id).filter(({ isMoving }) => !isMoving);
+    this.#ownedPartitions = ownedPartitions(placement, config.id).filter(({ isMoving }) => !isMoving);
     this.task = new BackgroundTask({
       name: 'damage-inquiry',
       clock,
@@ -96,32 +99,33 @@ export class DamageInquiry {
   /** Runs an inquiry for all corrupt versions. Returns how long to wait before the next run. */
   async #iterate(signal: AbortSignal): Promise<number> {
     const { config, clock } = this.#options.nodeContext;
-    const found = await this.#find();
+    const found = await this.#findCorrupt();
     if (found.length === 0) {
-      this.#fruitless = 0;
+      this.#failedAttempts = 0;
       this.#unreadable = [];
       return idleMs;
     }
     await sleep(clock, config.timing.requestTimeoutMs, signal);
     let replaced = 0;
-    for (const { owned, damaged } of found) {
+    for (const { owned, corrupt } of found) {
       if (signal.aborted) return 0;
-      replaced += await this.#inquire(owned, damaged, signal);
+      replaced += await this.#recoverPartition(owned, corrupt, signal);
     }
-    await this.#readAgain(found);
-    this.#unreadable = await this.#leftOf(found);
-    this.#fruitless = replaced > 0 ? 0 : Math.min(this.#fruitless + 1, replicaLimits.antiEntropyBackoffMax);
-    return Math.max(1, this.#fruitless) * config.timing.antiEntropyMs;
+    await this.#reread(found);
+    this.#unreadable = await this.#listUnrepaired(found);
+    this.#failedAttempts =
+      replaced > 0 ? 0 : Math.min(this.#failedAttempts + 1, replicaLimits.antiEntropyBackoffMax);
+    return Math.max(1, this.#failedAttempts) * config.timing.antiEntropyMs;
   }
 
-  async #find(): Promise<FoundDamage[]> {
+  async #findCorrupt(): Promise<CorruptPartition[]> {
     const { store, nodeContext } = this.#options;
     const { partitions } = nodeContext.placement;
-    const found: FoundDamage[] = [];
-    for (const owned of this.#owned) {
+    const found: CorruptPartition[] = [];
+    for (const owned of this.#ownedPartitions) {
       const range = treeRange(treeRoot(owned.partition), partitions);
-      const damaged = await store.listDamaged(range, replicaLimits.corruptVersionsPerRequest);
-      if (damaged.length > 0) found.push({ owned, damaged });
+      const corrupt = await store.listDamaged(range, replicaLimits.corruptVersionsPerRequest);
+      if (corrupt.length > 0) found.push({ owned, corrupt });
     }
     return found;
   }
@@ -130,46 +134,46 @@ export class DamageInquiry {
    * Re-reads the corrupt versions, in case the read error was transient. A version stays marked as corrupt until a read succeeds, and
    * clients might never request that key.
    */
-  async #readAgain(found: readonly FoundDamage[]): Promise<void> {
+  async #reread(found: readonly CorruptPartition[]): Promise<void> {
     const { store } = this.#options;
-    const versions = found.flatMap(({ damaged }) => damaged);
+    const versions = found.flatMap(({ corrupt }) => corrupt);
     await Promise.allSettled(versions.map(async ({ key, token }) => key && (await store.get(key, token))));
   }
 
   /** Returns the keys whose versions are still corrupt after the inquiry. */
-  async #leftOf(inquired: readonly FoundDamage[]): Promise<readonly UnreadableKey[]> {
+  async #listUnrepaired(attempted: readonly CorruptPartition[]): Promise<readonly UnreadableKey[]> {
     const { isUp } = this.#options.nodeContext;
-    const known = new Set(inquired.flatMap(({ damaged }) => damaged.map(versionName)));
-    return (await this.#find()).flatMap(({ owned: { partition, peers }, damaged }) => {
+    const attemptedIds = new Set(attempted.flatMap(({ corrupt }) => corrupt.map(versionId)));
+    return (await this.#findCorrupt()).flatMap(({ owned: { partition, peers }, corrupt }) => {
       const down = peers.filter((replicaId) => !isUp(replicaId));
       const reason =
         down.length > 0 ? `${down.join(', ')} can't be reached` : 'no other replica has an intact copy';
-      const left = damaged.filter((version) => known.has(versionName(version)));
-      return left.map(({ key, token, wallMs }) => ({ key, token, partition, wallMs, reason }));
+      const remaining = corrupt.filter((version) => attemptedIds.has(versionId(version)));
+      return remaining.map(({ key, token, wallMs }) => ({ key, token, partition, wallMs, reason }));
     });
   }
 
   /** Runs the inquiry for one partition. Returns the number of versions replaced. */
-  async #inquire(
+  async #recoverPartition(
     { peers }: OwnedPartition,
-    damaged: readonly DamagedVersion[],
+    corrupt: readonly DamagedVersion[],
     signal: AbortSignal,
   ): Promise<number> {
     const { store, nodeContext } = this.#options;
     const { isUp, observer, config } = nodeContext;
     if (!peers.every(isUp)) return 0;
-    const tokens = distinct(damaged.map(({ token }) => token));
+    const tokens = sortDistinct(corrupt.map(({ token }) => token));
     observer.count('damage.inquiries');
     // The inquiry fails unless every replica replies.
-    const statements = await Promise.all(peers.map((replicaId) => this.#ask(replicaId, tokens, signal)));
+    const reports = await Promise.all(peers.map((replicaId) => this.#fetchReport(replicaId, tokens, signal)));
     let replaced = 0;
-    for (const version of damaged) {
+    for (const version of corrupt) {
       if (signal.aborted) break;
-      const at = tokens.findIndex((token) => compareTokens(token, version.token) === 0);
-      const testimonies = statements.map((statement) => confirmed(statement, at, version.token));
-      if (!mayForget(version, testimonies, config.quorum)) continue;
-      const records = statements.flatMap((statement) => ofToken(statement.records, version.token));
-      if (!(await store.replaceDamaged(version, newestOfEach(records, nodeContext)))) continue;
+      const index = tokens.findIndex((token) => compareTokens(token, version.token) === 0);
+      const summaries = reports.map((report) => verifySummary(report, index, version.token));
+      if (!canDropCorrupt(version, summaries, config.quorum)) continue;
+      const records = reports.flatMap((report) => filterByToken(report.records, version.token));
+      if (!(await store.replaceDamaged(version, newestPerKey(records, nodeContext)))) continue;
       replaced++;
       observer.count('damage.replaced');
       const token = textOfToken(version.token);
@@ -182,20 +186,24 @@ export class DamageInquiry {
     return replaced;
   }
 
-  async #ask(replicaId: NodeId, tokens: readonly Token[], signal: AbortSignal): Promise<Statement> {
-    const exchange = this.#options.exchangeWith(replicaId, signal);
+  async #fetchReport(
+    replicaId: NodeId,
+    tokens: readonly Token[],
+    signal: AbortSignal,
+  ): Promise<ReplicaReport> {
+    const client = this.#options.createClient(replicaId, signal);
     const { replica } = this.#options.nodeContext;
-    const testimonies = await exchange.testify(tokens);
+    const summaries = await client.fetchTokenSummaries(tokens);
     const records: StoredRecord[] = [];
     let rest = tokens;
     while (rest.length > 0) {
-      const page = await exchange.tokens(rest);
+      const page = await client.tokens(rest);
       for (const record of page.records) replica.check(record, undefined);
       records.push(...page.records);
       const { next } = page;
       rest = next === undefined ? [] : rest.filter((token) => compareTokens(token, next) >= 0);
     }
-    return { testimonies, records };
+    return { summaries, records };
   }
 }
 
@@ -213,62 +221,66 @@ export class DamageInquiry {
  * `others` has one testimony per other replica, or undefined for a replica that was not queried or did not reply. `quorum` is the
  * configured quorum.
  */
-export function mayForget(
-  damaged: HlcTime,
-  others: readonly (Testimony | undefined)[],
+export function canDropCorrupt(
+  corrupt: HlcTime,
+  others: readonly (TokenSummary | undefined)[],
   quorum: { readonly n: number; readonly w: number },
 ): boolean {
-  let vouching = 0;
-  for (const testimony of others) {
+  let authoritativeCount = 0;
+  for (const summary of others) {
     // An unreachable replica may hold the only other copy, if the write used a lower W than the configured one.
-    if (testimony === undefined) return false;
-    if (!testimony.vouches) continue;
-    if (testimony.sum.count > 0 && compareTimes(testimony.newest, damaged) >= 0) return false;
-    vouching++;
+    if (summary === undefined) return false;
+    if (!summary.isAuthoritative) continue;
+    if (summary.hash.count > 0 && compareTimes(summary.newest, corrupt) >= 0) return false;
+    authoritativeCount++;
   }
-  return vouching >= quorum.n - quorum.w + 1;
+  return authoritativeCount >= quorum.n - quorum.w + 1;
 }
 
 /**
  * Returns a replica's testimony for a token, if the hash in the testimony matches the records that were fetched afterwards. Otherwise
  * returns undefined.
  */
-function confirmed({ testimonies, records }: Statement, at: number, token: Token): Testimony | undefined {
-  const testimony = testimonies[at];
+function verifySummary(
+  { summaries, records }: ReplicaReport,
+  index: number,
+  token: Token,
+): TokenSummary | undefined {
+  const summary = summaries[index];
   const sum = new RunningSum();
-  for (const { version } of ofToken(records, token)) {
+  for (const { version } of filterByToken(records, token)) {
     const { wallMs, counter } = version.dot;
     sum.add({ token, wallMs, counter, checksum: version.checksum });
   }
-  return testimony !== undefined && equalSums(testimony.sum, sum) ? testimony : undefined;
+  return summary !== undefined && equalSums(summary.hash, sum) ? summary : undefined;
 }
 
-function versionName({ token, wallMs, counter, checksum }: DamagedVersion): string {
+function versionId({ token, wallMs, counter, checksum }: DamagedVersion): string {
   return `${textOfToken(token)} ${wallMs} ${counter} ${checksum}`;
 }
 
-function ofToken(records: readonly StoredRecord[], token: Token): StoredRecord[] {
+function filterByToken(records: readonly StoredRecord[], token: Token): StoredRecord[] {
   return records.filter((record) => compareTokens(record.token, token) === 0);
 }
 
-function newestOfEach(
+function newestPerKey(
   records: readonly StoredRecord[],
   { checksum, siblingKeys }: Pick<NodeContext, 'checksum' | 'siblingKeys'>,
 ): StoredRecord[] {
   const newest: StoredRecord[] = [];
   for (const record of records) {
-    const at = newest.findIndex(({ key }) => equalBytes(key, record.key));
-    const known = newest[at];
-    if (known === undefined) newest.push(record);
-    else newest[at] = mergeHeld(known, record, checksum, siblingKeys);
+    const index = newest.findIndex(({ key }) => equalBytes(key, record.key));
+    const existing = newest[index];
+    if (existing === undefined) newest.push(record);
+    else newest[index] = mergeHeld(existing, record, checksum, siblingKeys);
   }
   return newest;
 }
 
 /** Returns the tokens in ascending order, without duplicates. */
-function distinct(tokens: readonly Token[]): Token[] {
+function sortDistinct(tokens: readonly Token[]): Token[] {
   return tokens.toSorted(compareTokens).filter((token, index, all) => {
-    const before = all[index - 1];
-    return before === undefined || compareTokens(before, token) !== 0;
+    const previous = all[index - 1];
+    return previous === undefined || compareTokens(previous, token) !== 0;
   });
 }

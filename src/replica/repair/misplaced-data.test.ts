@@ -65,7 +65,7 @@ async function heldBy(node: SimNode, records: readonly StoredRecord[]): Promise<
   return held.filter((record) => record !== undefined).length;
 }
 
-const hygieneOf = (node: SimNode) => node.api?.antiEntropy().hygiene;
+const hygieneOf = (node: SimNode) => node.api?.antiEntropy().misplaced;
 
 test('misplaced records go to all their replicas, and only then are deleted here', () =>
   play(async ({ world, cluster, stranger, records, owners }) => {

@@ -18,9 +18,9 @@ import { configWith } from '../../../test/support/replica/replica-harness-contra
 import { rot } from '../../../test/support/replica/rot.ts';
 import { ManualClock } from '../../../test/support/sim/manual-clock.ts';
 import { LogStoreHarness } from '../../../test/support/storage/log-store-harness-contract.ts';
-import type { Testimony } from '../../protocol/anti-entropy-messages.ts';
+import type { TokenSummary } from '../../protocol/anti-entropy-messages.ts';
 import { recordOf } from '../../../test/support/storage/store-contract-records.ts';
-import { DamageInquiry, mayForget } from './damage-inquiry.ts';
+import { CorruptionRecovery, canDropCorrupt } from './corruption-recovery.ts';
 import { placementFor } from '../../../test/support/core/placement-for.ts';
 import {
   areInSync,
@@ -192,7 +192,7 @@ describe('an inquiry', () => {
     const clock = new ManualClock();
     const asked: NodeId[] = [];
     const newest = { wallMs: says.sum.count === 0 ? 0 : 1_500, counter: 0 };
-    const inquiry = new DamageInquiry({
+    const inquiry = new CorruptionRecovery({
       nodeContext: {
         config,
         clock,
@@ -204,10 +204,10 @@ describe('an inquiry', () => {
         checksum: crc32,
       },
       store,
-      exchangeWith: (peer) => ({
-        testify: (tokens) => {
+      createClient: (peer) => ({
+        fetchTokenSummaries: (tokens) => {
           asked.push(peer);
-          return Promise.resolve(tokens.map(() => ({ vouches: true, newest, sum: says.sum })));
+          return Promise.resolve(tokens.map(() => ({ isAuthoritative: true, newest, hash: says.sum })));
         },
         tokens: () => Promise.resolve({ records: says.records, next: undefined }),
       }),
@@ -254,51 +254,51 @@ describe('a version that is corrupt here', () => {
   const quorum = { n: 3, w: 2 };
   const damaged = { wallMs: 100, counter: 5 };
 
-  function holding(wallMs: number, counter = 0, vouches = true): Testimony {
-    return { vouches, newest: { wallMs, counter }, sum: { high: 1, low: 2, count: 1 } };
+  function holding(wallMs: number, counter = 0, isAuthoritative = true): TokenSummary {
+    return { isAuthoritative, newest: { wallMs, counter }, hash: { high: 1, low: 2, count: 1 } };
   }
 
-  const nothing: Testimony = {
-    vouches: true,
+  const nothing: TokenSummary = {
+    isAuthoritative: true,
     newest: { wallMs: 0, counter: 0 },
-    sum: { high: 0, low: 0, count: 0 },
+    hash: { high: 0, low: 0, count: 0 },
   };
-  const doubtful: Testimony = { ...nothing, vouches: false };
+  const doubtful: TokenSummary = { ...nothing, isAuthoritative: false };
 
   test('is dropped when all other replicas hold only older versions', () => {
-    assert.equal(mayForget(damaged, [holding(99), holding(100, 4)], quorum), true);
-    assert.equal(mayForget(damaged, [nothing, holding(99)], quorum), true);
-    assert.equal(mayForget(damaged, [nothing, nothing], quorum), true);
+    assert.equal(canDropCorrupt(damaged, [holding(99), holding(100, 4)], quorum), true);
+    assert.equal(canDropCorrupt(damaged, [nothing, holding(99)], quorum), true);
+    assert.equal(canDropCorrupt(damaged, [nothing, nothing], quorum), true);
   });
 
   test('stays when another replica holds it, or a newer one', () => {
     for (const at of [holding(100, 5), holding(100, 6), holding(101)]) {
-      assert.equal(mayForget(damaged, [at, nothing], quorum), false);
-      assert.equal(mayForget(damaged, [nothing, at], quorum), false);
+      assert.equal(canDropCorrupt(damaged, [at, nothing], quorum), false);
+      assert.equal(canDropCorrupt(damaged, [nothing, at], quorum), false);
     }
   });
 
   test('stays when too few of the other replicas vouch', () => {
-    assert.equal(mayForget(damaged, [nothing, doubtful], quorum), false);
-    assert.equal(mayForget(damaged, [holding(99, 0, false), nothing], quorum), false);
+    assert.equal(canDropCorrupt(damaged, [nothing, doubtful], quorum), false);
+    assert.equal(canDropCorrupt(damaged, [holding(99, 0, false), nothing], quorum), false);
   });
 
   test('stays until every other replica has answered', () => {
-    assert.equal(mayForget(damaged, [nothing, undefined], quorum), false);
-    assert.equal(mayForget(damaged, [nothing, undefined], { n: 3, w: 3 }), false);
+    assert.equal(canDropCorrupt(damaged, [nothing, undefined], quorum), false);
+    assert.equal(canDropCorrupt(damaged, [nothing, undefined], { n: 3, w: 3 }), false);
   });
 
   test('needs one vouching replica where W = N, and always stays where W = 1', () => {
-    assert.equal(mayForget(damaged, [nothing, doubtful], { n: 3, w: 3 }), true);
-    assert.equal(mayForget(damaged, [doubtful, doubtful], { n: 3, w: 3 }), false);
-    assert.equal(mayForget(damaged, [nothing, nothing], { n: 3, w: 1 }), false);
-    assert.equal(mayForget(damaged, [], { n: 1, w: 1 }), false);
+    assert.equal(canDropCorrupt(damaged, [nothing, doubtful], { n: 3, w: 3 }), true);
+    assert.equal(canDropCorrupt(damaged, [doubtful, doubtful], { n: 3, w: 3 }), false);
+    assert.equal(canDropCorrupt(damaged, [nothing, nothing], { n: 3, w: 1 }), false);
+    assert.equal(canDropCorrupt(damaged, [], { n: 1, w: 1 }), false);
   });
 
   test('without a readable timestamp is dropped only when the vouching replicas hold nothing', () => {
     const unknown = { wallMs: 0, counter: 0 };
-    assert.equal(mayForget(unknown, [nothing, nothing], quorum), true);
-    assert.equal(mayForget(unknown, [nothing, holding(1)], quorum), false);
+    assert.equal(canDropCorrupt(unknown, [nothing, nothing], quorum), true);
+    assert.equal(canDropCorrupt(unknown, [nothing, holding(1)], quorum), false);
   });
 
   test('stays whenever W replicas have held it, even if some of them have lost it', () => {
@@ -319,7 +319,7 @@ describe('a version that is corrupt here', () => {
           const testimonies = others.map(({ took, vouches, newestMs }) =>
             holding(took ? 100 : newestMs, 5, vouches),
           );
-          if (holders >= w) assert.equal(mayForget(damaged, testimonies, { n, w }), false);
+          if (holders >= w) assert.equal(canDropCorrupt(damaged, testimonies, { n, w }), false);
         },
       ),
     );

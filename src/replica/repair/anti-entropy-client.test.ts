@@ -6,8 +6,12 @@ import { encodeRecord, type StoredRecord } from '../../core/record/record.ts';
 import { tokenAfter, type Token, type TokenRange } from '../../core/ring/token.ts';
 import { murmur3 } from '../../core/ring/partitioner.ts';
 import type { SummedVersion } from '../../core/tree/version-sum.ts';
-import type { HealingRequest, RecordsReply, VersionsReply } from '../../protocol/anti-entropy-messages.ts';
-import { OwnerExchange } from './owner-exchange.ts';
+import type {
+  AntiEntropyRequest,
+  RecordsReply,
+  VersionsReply,
+} from '../../protocol/anti-entropy-messages.ts';
+import { AntiEntropyClient } from './anti-entropy-client.ts';
 import type { CallResult } from '../peers/rpc/remote-calls.ts';
 
 const n2 = 'n2' as NodeId;
@@ -16,18 +20,18 @@ const n2 = 'n2' as NodeId;
 function exchangeOf(
   answer: CallResult | undefined,
   options: { isSameLife?: () => boolean; signal?: AbortSignal } = {},
-): { readonly exchange: OwnerExchange; readonly asked: HealingRequest['kind'][] } {
-  const asked: HealingRequest['kind'][] = [];
-  const exchange = new OwnerExchange({
+): { readonly exchange: AntiEntropyClient; readonly asked: AntiEntropyRequest['kind'][] } {
+  const asked: AntiEntropyRequest['kind'][] = [];
+  const exchange = new AntiEntropyClient({
     peer: n2,
     calls: {
       ask: (_peers, request, _timeoutMs, onResult) => {
-        asked.push(request.kind as HealingRequest['kind']);
+        asked.push(request.kind as AntiEntropyRequest['kind']);
         if (answer !== undefined) onResult(n2, answer);
       },
     },
     timeoutMs: 100,
-    isSameLife: options.isSameLife ?? (() => true),
+    isSameIncarnation: options.isSameLife ?? (() => true),
     signal: options.signal ?? new AbortController().signal,
   });
   return { exchange, asked };
@@ -50,21 +54,27 @@ function recordOf(key: string): StoredRecord {
 
 describe('an invalid reply is rejected', () => {
   test('a reply of another kind, or a number of sums that was not asked for', async () => {
-    const sum = { high: 0, low: 0, count: 0 };
-    const state = { vouched: 'yes' as const, floorMs: 0, sum };
+    const hash = { high: 0, low: 0, count: 0 };
+    const state = { authority: 'yes' as const, floorMs: 0, hash };
     const one = [{ partition: 1, floorMs: 0 }];
-    await assert.rejects(exchangeOf({ kind: 'pong' }).exchange.partitionSums(one, undefined), refused);
+    await assert.rejects(exchangeOf({ kind: 'pong' }).exchange.fetchPartitionHashes(one, undefined), refused);
     await assert.rejects(
-      exchangeOf({ kind: 'partition-sums', states: [state, state] }).exchange.partitionSums(one, undefined),
+      exchangeOf({ kind: 'partition-sums', states: [state, state] }).exchange.fetchPartitionHashes(
+        one,
+        undefined,
+      ),
       refused,
     );
     await assert.rejects(
-      exchangeOf({ kind: 'range-sums', sums: [] }).exchange.rangeSums([range(1, 2)], undefined),
+      exchangeOf({ kind: 'range-sums', hashes: [] }).exchange.fetchRangeHashes([range(1, 2)], undefined),
       refused,
     );
-    await assert.rejects(exchangeOf({ kind: 'range-sums', sums: [sum] }).exchange.compareNow(1, []), refused);
-    const { exchange } = exchangeOf({ kind: 'range-sums', sums: [sum] });
-    assert.deepEqual(await exchange.rangeSums([range(1, 2)], undefined), [sum]);
+    await assert.rejects(
+      exchangeOf({ kind: 'range-sums', hashes: [hash] }).exchange.compareNow(1, []),
+      refused,
+    );
+    const { exchange } = exchangeOf({ kind: 'range-sums', hashes: [hash] });
+    assert.deepEqual(await exchange.fetchRangeHashes([range(1, 2)], undefined), [hash]);
   });
 
   test('a list that is out of order, out of range, or makes no progress', async () => {
@@ -82,10 +92,10 @@ describe('an invalid reply is rejected', () => {
       listed([12], 40),
     ];
     for (const reply of nonsense) {
-      await assert.rejects(exchangeOf(reply).exchange.versions(ranges), refused, JSON.stringify(reply));
+      await assert.rejects(exchangeOf(reply).exchange.listVersions(ranges), refused, JSON.stringify(reply));
     }
     for (const reply of [listed([]), listed([10, 10, 19, 30, 39]), listed([12], 13), listed([], 30)]) {
-      assert.deepEqual(await exchangeOf(reply).exchange.versions(ranges), reply);
+      assert.deepEqual(await exchangeOf(reply).exchange.listVersions(ranges), reply);
     }
   });
 
@@ -123,8 +133,8 @@ test('a refusal keeps its error code, and a timeout is retryable', async () => {
 });
 
 test('a peer that has restarted is asked nothing more, since it may hold less', async () => {
-  const { exchange, asked } = exchangeOf({ kind: 'range-sums', sums: [] }, { isSameLife: () => false });
-  await assert.rejects(exchange.rangeSums([], undefined), { code: 'NOT_READY' });
+  const { exchange, asked } = exchangeOf({ kind: 'range-sums', hashes: [] }, { isSameLife: () => false });
+  await assert.rejects(exchange.fetchRangeHashes([], undefined), { code: 'NOT_READY' });
   assert.deepEqual(asked, []);
 });
 

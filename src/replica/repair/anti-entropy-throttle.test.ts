@@ -1,16 +1,16 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { replicaLimits } from '../replica-limits.ts';
-import { healingPauseMs, type HealingWork } from './anti-entropy-pace.ts';
+import { computePauseMs, type AntiEntropyWork } from './anti-entropy-throttle.ts';
 
 const busy = replicaLimits.antiEntropyBusyTickMs;
 
 /** Ten milliseconds of fetching. */
-const fetching: HealingWork = { workMs: 10, bytes: 0, urgent: false, isComparison: false };
+const fetching: AntiEntropyWork = { workMs: 10, bytes: 0, isUrgent: false, isComparison: false };
 
 test('on an idle node only the byte rate limits anti-entropy', () => {
-  assert.equal(healingPauseMs({ ...fetching, workMs: 40, bytes: 1_000 }, 0), 0);
-  const second = healingPauseMs(
+  assert.equal(computePauseMs({ ...fetching, workMs: 40, bytes: 1_000 }, 0), 0);
+  const second = computePauseMs(
     { ...fetching, workMs: 100, bytes: replicaLimits.antiEntropyBytesPerSecond },
     0,
   );
@@ -18,23 +18,23 @@ test('on an idle node only the byte rate limits anti-entropy', () => {
 });
 
 test('on a busy node anti-entropy takes no more than its share of the time', () => {
-  for (const urgent of [true, false]) {
-    const share = urgent
+  for (const isUrgent of [true, false]) {
+    const share = isUrgent
       ? replicaLimits.antiEntropyUrgentTimeFraction
       : replicaLimits.antiEntropyTimeFraction;
-    const pauseMs = healingPauseMs({ ...fetching, urgent }, busy);
+    const pauseMs = computePauseMs({ ...fetching, isUrgent }, busy);
     assert.ok(Math.abs(10 / (10 + pauseMs) - share) < 1e-9);
   }
-  assert.equal(healingPauseMs(fetching, busy - 1), 0);
+  assert.equal(computePauseMs(fetching, busy - 1), 0);
 });
 
 test('a node that does not vouch yet repairs faster', () => {
-  const pause = (urgent: boolean): number => healingPauseMs({ ...fetching, urgent }, busy);
+  const pause = (isUrgent: boolean): number => computePauseMs({ ...fetching, isUrgent }, busy);
   assert.ok(pause(true) < pause(false) / 2);
 });
 
 test('comparisons pause for clients even on an idle node, unless it does not vouch yet', () => {
   const comparing = { ...fetching, isComparison: true };
-  assert.equal(healingPauseMs(comparing, 0), replicaLimits.antiEntropyComparisonPauseMs);
-  assert.equal(healingPauseMs({ ...comparing, urgent: true }, 0), 0);
+  assert.equal(computePauseMs(comparing, 0), replicaLimits.antiEntropyComparisonPauseMs);
+  assert.equal(computePauseMs({ ...comparing, isUrgent: true }, 0), 0);
 });

@@ -10,12 +10,12 @@ import { replicaLimits } from '../replica-limits.ts';
 import { limits } from '../../core/limits.ts';
 
 /** The latency target for a batch. A slower batch delays the target node's own clients. */
-const quickMs = 50;
-const increase = 64;
+const latencyTargetMs = 50;
+const batchIncrement = 64;
 
-export class HandoffPace {
+export class HandoffThrottle {
   readonly #retryMs: { readonly min: number; readonly max: number };
-  #batch: number = replicaLimits.hintReplayBatchStart;
+  #batchSize: number = replicaLimits.hintReplayBatchStart;
   #failures = 0;
 
   constructor(retryMs: { readonly min: number; readonly max: number }) {
@@ -23,8 +23,8 @@ export class HandoffPace {
   }
 
   /** The maximum number of hints in the next batch. */
-  get batch(): number {
-    return this.#batch;
+  get batchSize(): number {
+    return this.#batchSize;
   }
 
   get failures(): number {
@@ -32,27 +32,29 @@ export class HandoffPace {
   }
 
   /** Resets the backoff, because the target is reachable again. */
-  targetUp(): void {
+  onTargetUp(): void {
     this.#failures = 0;
   }
 
   /** Records a delivered batch. Returns the milliseconds to pause. */
-  delivered({ bytes, tookMs }: { readonly bytes: number; readonly tookMs: number }): number {
+  onDelivered({ bytes, elapsedMs }: { readonly bytes: number; readonly elapsedMs: number }): number {
     this.#failures = 0;
-    this.#batch =
-      tookMs <= quickMs ? Math.min(limits.hintReplayBatchMax, this.#batch + increase) : this.#halved();
-    const atLimitMs = (bytes * 1000) / replicaLimits.hintReplayBytesPerSecond;
-    return Math.min(Math.max(tookMs, atLimitMs - tookMs), this.#retryMs.max);
+    this.#batchSize =
+      elapsedMs <= latencyTargetMs
+        ? Math.min(limits.hintReplayBatchMax, this.#batchSize + batchIncrement)
+        : this.#halvedBatchSize();
+    const rateLimitMs = (bytes * 1000) / replicaLimits.hintReplayBytesPerSecond;
+    return Math.min(Math.max(elapsedMs, rateLimitMs - elapsedMs), this.#retryMs.max);
   }
 
   /** Records a batch that was lost or refused as a whole. Returns the milliseconds to back off. */
-  failed(): number {
+  onFailed(): number {
     this.#failures++;
-    this.#batch = this.#halved();
+    this.#batchSize = this.#halvedBatchSize();
     return Math.min(this.#retryMs.min * 2 ** Math.min(this.#failures - 1, 20), this.#retryMs.max);
   }
 
-  #halved(): number {
-    return Math.max(replicaLimits.hintReplayBatchMin, this.#batch >>> 1);
+  #halvedBatchSize(): number {
+    return Math.max(replicaLimits.hintReplayBatchMin, this.#batchSize >>> 1);
   }
 }

@@ -18,24 +18,24 @@ export type ComparisonOutcome =
   /** Either the comparison failed, or only the peer lacks versions. The peer fetches those versions in its own session. */
   | 'fruitless';
 
-const pausesMax = {
+const backoffFactorMax = {
   level: replicaLimits.comparisonBackoffMax,
   fruitless: replicaLimits.antiEntropyBackoffMax,
 };
 
-export class ComparisonPace {
-  readonly #pauseMs: number;
+export class ComparisonSchedule {
+  readonly #intervalMs: number;
   #dueAtMs = 0;
   /** The current delay between comparisons, as a multiple of the normal interval. */
-  #pauses = 1;
+  #backoffFactor = 1;
   #comparedAtMs = 0;
-  #latest: ComparisonOutcome = 'fetched';
+  #lastOutcome: ComparisonOutcome = 'fetched';
   /** The difference between the two nodes' Merkle hashes at the latest heartbeat. */
   #difference = emptySum;
 
-  /** `pauseMs` is the normal interval, `timing.antiEntropyMs`. */
-  constructor(pauseMs: number) {
-    this.#pauseMs = pauseMs;
+  /** `intervalMs` is the normal interval, `timing.antiEntropyMs`. */
+  constructor(intervalMs: number) {
+    this.#intervalMs = intervalMs;
   }
 
   get dueAtMs(): number {
@@ -43,33 +43,34 @@ export class ComparisonPace {
   }
 
   /**
-   * Resets the backoff, and schedules the next comparison after `pauses` intervals. Called when the peer comes up, or when its Merkle hash
+   * Resets the backoff, and schedules the next comparison after `intervals` intervals. Called when the peer comes up, or when its Merkle hash
    * matches this node's.
    */
-  restart(nowMs: number, pauses: number): void {
-    this.#pauses = 1;
-    this.#dueAtMs = nowMs + pauses * this.#pauseMs;
+  restart(nowMs: number, intervals: number): void {
+    this.#backoffFactor = 1;
+    this.#dueAtMs = nowMs + intervals * this.#intervalMs;
   }
 
   /** Delays the next comparison until one interval from now, if it is due earlier. */
   defer(nowMs: number): void {
-    this.#dueAtMs = Math.max(this.#dueAtMs, nowMs + this.#pauseMs);
+    this.#dueAtMs = Math.max(this.#dueAtMs, nowMs + this.#intervalMs);
   }
 
   /** Records the difference between the two nodes' Merkle hashes, as seen in a heartbeat. */
   onDifference(difference: VersionSum): void {
-    const isStanding = equalSums(this.#difference, difference);
+    const isPersistent = equalSums(this.#difference, difference);
     this.#difference = difference;
-    if (!isStanding || this.#latest !== 'level') return;
-    this.#pauses = 1;
-    this.#dueAtMs = Math.min(this.#dueAtMs, this.#comparedAtMs + this.#pauseMs);
+    if (!isPersistent || this.#lastOutcome !== 'level') return;
+    this.#backoffFactor = 1;
+    this.#dueAtMs = Math.min(this.#dueAtMs, this.#comparedAtMs + this.#intervalMs);
   }
 
   onCompared(outcome: ComparisonOutcome, nowMs: number): void {
-    this.#latest = outcome;
+    this.#lastOutcome = outcome;
     this.#comparedAtMs = nowMs;
-    this.#pauses = outcome === 'fetched' ? 1 : Math.min(2 * this.#pauses, pausesMax[outcome]);
-    this.#dueAtMs = nowMs + this.#pauses * this.#pauseMs;
+    this.#backoffFactor =
+      outcome === 'fetched' ? 1 : Math.min(2 * this.#backoffFactor, backoffFactorMax[outcome]);
+    this.#dueAtMs = nowMs + this.#backoffFactor * this.#intervalMs;
   }
 }
 
@@ -81,9 +82,9 @@ export class ComparisonPace {
  * Merkle tree. The comparison is postponed only while each heartbeat shows a smaller lead than all earlier ones, and for at most
  * `replicaLimits.catchUpMsMax`. A peer that stalls or falls further behind is compared at the normal interval.
  */
-export class CatchUp {
+export class CatchUpDetector {
   /** The smallest lead since the latest comparison. */
-  #leastLead = Number.POSITIVE_INFINITY;
+  #minLead = Number.POSITIVE_INFINITY;
   #comparedAtMs: number;
 
   constructor(nowMs: number) {
@@ -92,15 +93,15 @@ export class CatchUp {
 
   /** Records this node's lead from a heartbeat. Returns true if the comparison can wait for the next heartbeat. */
   onLead(versions: number, nowMs: number): boolean {
-    const gained = this.#leastLead - versions;
-    if (gained > 0) this.#leastLead = versions;
+    const gained = this.#minLead - versions;
+    if (gained > 0) this.#minLead = versions;
     const isCatchingUp = gained >= replicaLimits.catchUpVersionsMin && Number.isFinite(gained);
     return isCatchingUp && versions > 0 && nowMs - this.#comparedAtMs < replicaLimits.catchUpMsMax;
   }
 
   /** Resets the measured lead after a comparison. */
   onCompared(nowMs: number): void {
-    this.#leastLead = Number.POSITIVE_INFINITY;
+    this.#minLead = Number.POSITIVE_INFINITY;
     this.#comparedAtMs = nowMs;
   }
 }
