@@ -19,7 +19,7 @@ import { parseArgs } from 'node:util';
 import type { Redis } from 'ioredis';
 
 import type { ThrowawayCluster } from '../src/testing/throwaway-cluster.ts';
-import { hashOfKey, keyOfName } from '../src/core/btree/tree-keys.ts';
+import { decodeKeyHash, encodeNameKey } from '../src/core/btree/tree-keys.ts';
 import type { CollectionResults } from './collection-results.ts';
 import { Started } from './server-process.ts';
 import { clusterPids, residentBytesOf } from './suite/process-stats.ts';
@@ -125,7 +125,7 @@ async function answered(send: () => Promise<unknown>): Promise<void> {
 function namesInOrder(entries: number): readonly string[] {
   const hashes = Array.from({ length: entries }, (_, index) => {
     const name = nameOf(index);
-    return { name, hash: hashOfKey(keyOfName(Buffer.from(name))) };
+    return { name, hash: decodeKeyHash(encodeNameKey(Buffer.from(name))) };
   });
   return hashes.sort((one, other) => one.hash - other.hash).map(({ name }) => name);
 }

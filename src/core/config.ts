@@ -6,7 +6,7 @@
 
 import type { CacheLimit } from './caches/cache-limits.ts';
 import { limits } from './limits.ts';
-import type { PageLimits } from './pages/page-cut.ts';
+import type { PageLimits } from './btree/page-split.ts';
 import type { SiblingPrefix } from './siblings/sibling-keys.ts';
 import type { PartitionerName } from './ring/partitioner.ts';
 

@@ -10,7 +10,7 @@ import { wallMsMax, type HlcTime } from '../core/clock/hybrid-logical-clock.ts';
 import type { BranchCount, BranchList, KeyFilter } from '../core/keys/key-branch.ts';
 import { limits } from '../core/limits.ts';
 import { compareTokens, type Token, type TokenRange } from '../core/ring/token.ts';
-import type { SummedVersion, VersionSum } from '../core/tree/version-sum.ts';
+import type { HashedVersion, RangeHash } from '../core/merkle/range-hash.ts';
 import type { StoredRecord } from '../core/record/record.ts';
 import type { KeyTraceReply, TraceKeyRequest } from './key-trace-messages.ts';
 import { formsOf, record, sum, timeoutMs, token } from './message-form.ts';
@@ -46,7 +46,7 @@ export interface PartitionFloor {
 export interface PartitionState {
   readonly authority: AuthorityState;
   readonly floorMs: number;
-  readonly hash: VersionSum;
+  readonly hash: RangeHash;
 }
 
 export interface PartitionHashesRequest {
@@ -121,13 +121,13 @@ export interface TokenSummary {
   /** The timestamp of the newest version that the replica has for the token, readable or not; zero if it has no version. */
   readonly newest: HlcTime;
   /** The hash of the replica's readable versions of the token. */
-  readonly hash: VersionSum;
+  readonly hash: RangeHash;
 }
 
 export interface VersionsReply {
   readonly kind: 'versions';
   /** The versions, sorted by token. */
-  readonly versions: readonly SummedVersion[];
+  readonly versions: readonly HashedVersion[];
   /** The token at which the next page starts; undefined on the last page. */
   readonly next: Token | undefined;
 }
@@ -149,7 +149,7 @@ export interface CompareProgress {
 export type AntiEntropyReply =
   /** One state per requested partition, in request order. */
   | { readonly kind: 'partition-sums'; readonly states: readonly PartitionState[] }
-  | { readonly kind: 'range-sums'; readonly hashes: readonly VersionSum[] }
+  | { readonly kind: 'range-sums'; readonly hashes: readonly RangeHash[] }
   | VersionsReply
   | ({ readonly kind: 'branches' } & BranchList)
   | RecordsReply
@@ -180,7 +180,7 @@ const next: Field<Token | undefined> = {
   },
 };
 /** This codec is written by hand instead of with `group()`, for speed: replies contain many versions. */
-const version: Field<SummedVersion> = {
+const version: Field<HashedVersion> = {
   bytes: 20,
   write: (writer, { token: { high, low }, wallMs, counter, checksum }) =>
     writer.uint32(high).uint32(low).uint48(wallMs).uint16(counter).uint32(checksum),

@@ -37,7 +37,7 @@ import type { NodeId } from '../core/config.ts';
 import { isErrorCode } from '../core/errors.ts';
 import { shortText } from '../core/bytes/field-codecs.ts';
 import { limits } from '../core/limits.ts';
-import { emptySum, type VersionSum } from '../core/tree/version-sum.ts';
+import { emptyRangeHash, type RangeHash } from '../core/merkle/range-hash.ts';
 import {
   publishReplies,
   publishRequest,
@@ -145,7 +145,7 @@ function encodePing(header: MessageHeader, { logEntries, sharedSum, rumours }: P
   const hasSum = sharedSum !== undefined || rumours !== undefined;
   const writer = beginFrame(header, kinds.ping, pingFixedBytes + (hasSum ? sumBytes : 0) + rumourBytes);
   writer.uint48(logEntries);
-  if (hasSum) sum.write(writer, sharedSum ?? emptySum);
+  if (hasSum) sum.write(writer, sharedSum ?? emptyRangeHash);
   if (rumours !== undefined) writer.uint8(Number(sharedSum === undefined));
   for (const id of rumours ?? []) shortText.write(writer, id);
   return writer.frame;
@@ -170,7 +170,7 @@ function encodePong(header: MessageHeader, { sharedSum, condition }: Pong): Uint
   if (condition === undefined && sharedSum === undefined) return newFrame(header, kinds.pong, 0);
   const bytes = sumBytes + (condition === undefined ? 0 : conditionBytes + optionalBytesOf(condition));
   const writer = beginFrame(header, kinds.pong, bytes);
-  sum.write(writer, sharedSum ?? emptySum);
+  sum.write(writer, sharedSum ?? emptyRangeHash);
   if (condition === undefined) return writer.frame;
   const { wallMs, vouches, takesRecords, takesMessages, epoch, toFetch, toHandOver } = condition;
   const flags =
@@ -275,7 +275,7 @@ function decodeRegionLag(reader: FieldReader): RegionLag {
   return { ms: ms === unknownLagMs ? Infinity : ms, partitions: reader.uint32() };
 }
 
-function decodeSharedSum(reader: FieldReader): { readonly sharedSum?: VersionSum } {
+function decodeSharedSum(reader: FieldReader): { readonly sharedSum?: RangeHash } {
   return reader.restBytes === 0 ? {} : { sharedSum: sum.read(reader) };
 }
 

@@ -12,7 +12,7 @@ import { decodeRecord, type StoredRecord } from '../core/record/record.ts';
 import type { Token } from '../core/ring/token.ts';
 import type { Partitioner } from '../core/ring/partitioner.ts';
 import { keyBytes, keyOf, type TokenKey } from '../core/record/key-bytes.ts';
-import type { VersionSum } from '../core/tree/version-sum.ts';
+import type { RangeHash } from '../core/merkle/range-hash.ts';
 import { FieldReader } from '../core/bytes/field-io.ts';
 import { lengthOf, group, uint32, type Field, type FieldsOf } from '../core/bytes/field-codecs.ts';
 import { beginFrame, headerBytes, invalidFields, invalidFrame, type MessageHeader } from './message-frame.ts';
@@ -114,7 +114,7 @@ export const token: Field<Token> = {
   read: (reader) => ({ high: reader.uint32(), low: reader.uint32() }),
 };
 
-export const sum: Field<VersionSum> = {
+export const sum: Field<RangeHash> = {
   bytes: 12,
   write: (writer, { high, low, count }) => writer.uint32(high).uint32(low).uint32(count),
   read: (reader) => ({ high: reader.uint32(), low: reader.uint32(), count: reader.uint32() }),

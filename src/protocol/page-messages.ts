@@ -1,9 +1,9 @@
 /**
- * The RPC that fetches missing B+tree pages (core/pages/page-tree.ts) by name. It is sent only at compatibility levels that store
+ * The RPC that fetches missing B+tree pages (core/btree/btree.ts) by name. It is sent only at compatibility levels that store
  * collections as trees.
  */
 
-import { nameBytes, type PageName } from '../core/pages/page-name.ts';
+import { pageIdBytes, type PageId } from '../core/btree/page-id.ts';
 import { isTreeName, type TreeName } from '../core/btree/tree-name.ts';
 import type { StoredRecord } from '../core/record/record.ts';
 import { formsOf, record, timeoutMs } from './message-form.ts';
@@ -15,7 +15,7 @@ export interface GetPagesRequest {
   readonly timeoutMs: number;
   readonly tree: TreeName;
   /** The pages to fetch; at most `pagesPerRequest`. */
-  readonly names: readonly PageName[];
+  readonly names: readonly PageId[];
 }
 
 /** The requested pages that the replica has, up to the message size limit. The first page is included whatever its size. */
@@ -35,10 +35,10 @@ const tree: Field<TreeName> = {
     return text;
   },
 };
-const name: Field<PageName> = {
-  bytes: nameBytes,
+const name: Field<PageId> = {
+  bytes: pageIdBytes,
   write: (writer, value) => writer.bytes(value),
-  read: (reader) => reader.bytes(nameBytes),
+  read: (reader) => reader.bytes(pageIdBytes),
 };
 
 export const pageRequests = formsOf<GetPagesRequest>({

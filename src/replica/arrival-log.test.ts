@@ -2,12 +2,12 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
 import type { NodeId } from '../core/config.ts';
-import { writeVersionWords, type SummedVersion } from '../core/tree/version-sum.ts';
+import { writeVersionWords, type HashedVersion } from '../core/merkle/range-hash.ts';
 import { arrivalPaths, type ArrivalPath } from '../protocol/key-trace-messages.ts';
 import { ArrivalLog } from './arrival-log.ts';
 
 const members = ['n1', 'n2', 'n3'] as NodeId[];
-const version: SummedVersion = { token: { high: 7, low: 9 }, wallMs: 1_000, counter: 2, checksum: 5 };
+const version: HashedVersion = { token: { high: 7, low: 9 }, wallMs: 1_000, counter: 2, checksum: 5 };
 
 interface Note {
   readonly path?: ArrivalPath;
@@ -17,7 +17,7 @@ interface Note {
 
 function noteIn(
   memory: ArrivalLog,
-  noted: SummedVersion,
+  noted: HashedVersion,
   { path = 'write', from = 'n2', atWallMs = 1_234 }: Note = {},
 ): void {
   const arrived = {
@@ -41,7 +41,7 @@ test('an arrival is recorded with its path, its sender and its time', () => {
 test('only the exact version that arrived is found', () => {
   const memory = new ArrivalLog(members, 16);
   noteIn(memory, version);
-  const others: SummedVersion[] = [
+  const others: HashedVersion[] = [
     { ...version, token: { high: 8, low: 9 } },
     { ...version, token: { high: 7, low: 10 } },
     { ...version, wallMs: 1_001 },
@@ -65,7 +65,7 @@ test('the latest arrivals are found up to the capacity, each with its last origi
   fc.assert(
     fc.property(arrivals, (list) => {
       const memory = new ArrivalLog(members, 8);
-      const arrived = (low: number): SummedVersion => ({ ...version, token: { high: 0, low } });
+      const arrived = (low: number): HashedVersion => ({ ...version, token: { high: 0, low } });
       for (const { low, from } of list) noteIn(memory, arrived(low), { from });
       const latest = list.slice(-8);
       for (const { low } of list) {

@@ -11,13 +11,13 @@ import type { NodeId } from '../core/config.ts';
 import { replicaLimits } from './replica-limits.ts';
 import { limits } from '../core/limits.ts';
 import type { StoredRecord } from '../core/record/record.ts';
-import { writeVersionWords, type SummedVersion } from '../core/tree/version-sum.ts';
+import { writeVersionWords, type HashedVersion } from '../core/merkle/range-hash.ts';
 import { arrivalPaths, type Arrival, type ArrivalPath } from '../protocol/key-trace-messages.ts';
 
 /** How a version arrived and from which node, packed into one number to avoid an allocation per request. 0 means unknown. */
 export type ArrivalOrigin = number;
 
-/** A version that can write its identity as five 32-bit words (core/tree/version-sum.ts). */
+/** A version that can write its identity as five 32-bit words (core/merkle/range-hash.ts). */
 export type ArrivedVersion = Pick<StoredRecord, 'writeVersionWords'>;
 
 /**
@@ -84,14 +84,14 @@ export class ArrivalLog {
   }
 
   /** Searches the whole buffer for the last arrival of this version; undefined if it is not remembered. */
-  find(version: SummedVersion): Arrival | undefined {
+  find(version: HashedVersion): Arrival | undefined {
     const needle = new Uint32Array(5);
     writeVersionWords(version, needle, 0);
     return this.#find(needle);
   }
 
   /** Like `find`, but ignores the checksum, which is lost when a write is merged with its siblings into one record. */
-  findWrite(write: Omit<SummedVersion, 'checksum'>): Arrival | undefined {
+  findWrite(write: Omit<HashedVersion, 'checksum'>): Arrival | undefined {
     const needle = new Uint32Array(5);
     writeVersionWords({ ...write, checksum: 0 }, needle, 0);
     return this.#find(needle.subarray(0, 4));

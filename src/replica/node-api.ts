@@ -22,7 +22,7 @@ import type { ScrubStatus } from './repair/scrub-loop.ts';
 import type { MessagesApi } from './pubsub/message-exchange.ts';
 import type { MasterApi } from './advertised-node/master-tracker.ts';
 import type { KeyTrace } from './operator/key-trace.ts';
-import type { LoadedPages, TreePages } from './pages/tree-pages.ts';
+import type { PageLoader, TreePages } from './pages/tree-pages.ts';
 import type { RegionsApi } from './regions/regions-api.ts';
 import type { Readiness } from './operator/readiness.ts';
 import type { SafeToStopStatus } from './operator/spare-check.ts';
@@ -52,7 +52,7 @@ export type SnapshotOutcome =
   | {
       readonly kind: 'read';
       readonly stored: KeyValues;
-      readonly pages: LoadedPages | undefined;
+      readonly pages: PageLoader | undefined;
       readonly answered: number;
       readonly required: number;
     }

@@ -4,7 +4,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 
 import { createDeferred } from '../core/async/deferred.ts';
-import { noPages, PageTree } from '../core/pages/page-tree.ts';
+import { noPages, BTree } from '../core/btree/btree.ts';
 import { pushToken } from '../core/record/fingerprint.ts';
 import { createPlacement } from '../core/ring/placement.ts';
 import { partitionOf } from '../core/ring/token.ts';
@@ -186,7 +186,7 @@ test('while a replica fetches a large value, few of its next versions wait, and 
     const value = new TextEncoder().encode(`item ${number}`);
     return { key: new Uint8Array(0), value, expiresAtMs: 0 };
   });
-  const trees = [PageTree.of(entries, noPages)];
+  const trees = [BTree.of(entries, noPages)];
   const refused: string[] = [];
   const arrive = async (counter: number): Promise<void> => {
     const dot = { wallMs, counter, actor: 'n1.a' };

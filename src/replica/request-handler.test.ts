@@ -83,7 +83,7 @@ async function startHandler(disk = new SimDisk()): Promise<Node> {
     calls,
     antiEntropy,
     floor: { handle: antiEntropy.handle },
-    pages: { answer: () => Promise.resolve({ kind: 'pages', records: [] }) },
+    pages: { handle: () => Promise.resolve({ kind: 'pages', records: [] }) },
     leases: new LeaseKeeper(clock, defaultTiming),
     messages: { answer: () => ({ kind: 'published', deliveries: 2 }), onReply: () => undefined },
     keyWatch: {

@@ -71,7 +71,7 @@ interface RequestHandlerOptions {
   /** Serves the updates that other workers of this node forward, regardless of their epoch. */
   readonly workers?: Pick<WorkerRequests, 'answer' | 'onReply'> | undefined;
   /** Serves the pages of large collections. */
-  readonly pages: Pick<PageExchange, 'answer'>;
+  readonly pages: Pick<PageExchange, 'handle'>;
   readonly nodeClock: NodeClock;
   readonly observer: Observer;
   readonly epoch: number;
@@ -248,7 +248,7 @@ export class RequestHandler {
           })),
         );
       case 'get-pages':
-        return this.#options.pages.answer(request);
+        return this.#options.pages.handle(request);
       case 'floor-report':
       case 'raise-floors':
         return this.#options.floor.handle(request);

@@ -32,7 +32,7 @@ import type { ClosedTimestamp } from './floor/closed-timestamp.ts';
 import { AntiEntropy } from './repair/anti-entropy.ts';
 import { AntiEntropyRequests, type OnPeerLog } from './repair/anti-entropy-requests.ts';
 import { HintedHandoff } from './repair/hinted-handoff.ts';
-import { TreeResponder } from './repair/tree-responder.ts';
+import { MerkleResponder } from './repair/merkle-responder.ts';
 import type { KeyWatch } from './pubsub/key-watch.ts';
 import type { MessageExchange } from './pubsub/message-exchange.ts';
 import type { ArrivalLog } from './arrival-log.ts';
@@ -40,7 +40,7 @@ import type { Counters } from './operator/counters.ts';
 import { KeyTracer } from './operator/key-trace.ts';
 import { PageExchange } from './pages/page-exchange.ts';
 import { PageSweep } from './pages/page-sweep.ts';
-import { WholeTrees } from './pages/whole-trees.ts';
+import { TreeCompleteness } from './pages/tree-completeness.ts';
 import { BatchedCalls } from './peers/rpc/batched-calls.ts';
 import type { PeerHealth } from './peers/liveness/peer-health.ts';
 import { RemoteCalls } from './peers/rpc/remote-calls.ts';
@@ -131,7 +131,7 @@ export class Tenure {
   readonly replica: Replica;
   readonly vouching: PartitionAuthority;
   readonly antiEntropy: AntiEntropy;
-  readonly trees: TreeResponder;
+  readonly trees: MerkleResponder;
   readonly floor: FloorAdvancer;
   readonly tracer: KeyTracer;
   /** False if the peer has reported that it can't store records durably. */
@@ -185,9 +185,9 @@ export class Tenure {
       observer,
       pages: store.pages,
       removed,
-      beyond: regions,
+      remoteRegions: regions,
     }));
-    const wholeTrees = new WholeTrees({ exchange: pages, checksum });
+    const wholeTrees = new TreeCompleteness({ exchange: pages, checksum });
     this.replica = new Replica({
       ...lasting,
       trees: wholeTrees,
@@ -217,11 +217,11 @@ export class Tenure {
       treeCompleteness: wholeTrees,
       incarnationOf: (peer) => health.incarnationOf(peer),
     }));
-    const trees = (this.trees = new TreeResponder({
+    const trees = (this.trees = new MerkleResponder({
       self: config.id,
       store,
       placement,
-      vouching,
+      authority: vouching,
       observer,
       valueBytesMax: config.valueBytesMax,
       frameBytesMax: storageLimits.valueBytesCeiling + limits.frameOverheadBytes,
@@ -253,7 +253,12 @@ export class Tenure {
     this.regionHealing = regions && new RegionHealing(ofRegions);
     this.handoff = new HintedHandoff({ nodeContext, store });
     this.#promiseSweep = new PromiseSweep({ nodeContext, store });
-    this.#pageSweep = new PageSweep({ nodeContext, store, trees: wholeTrees, vouchesFor });
+    this.#pageSweep = new PageSweep({
+      nodeContext,
+      store,
+      completeness: wholeTrees,
+      isAuthoritative: vouchesFor,
+    });
   }
 
   /** Starts the background loops, and resolves once this node can serve its partitions. */
@@ -277,9 +282,9 @@ export class Tenure {
   async answerRegion(request: RegionRequest, from: NodeId): Promise<Reply> {
     try {
       if (request.kind === 'put') return await this.#regionArrivals.answer(request, from);
-      if (request.kind === 'get-pages') return await this.#pages.answer(request);
+      if (request.kind === 'get-pages') return await this.#pages.handle(request);
       if (request.kind === 'floor-report') return await this.floor.handle(request);
-      return await this.trees.answer(request);
+      return await this.trees.handle(request);
     } catch (error) {
       return { kind: 'refused', code: errorCodeOf(error), message: errorMessageOf(error) };
     }

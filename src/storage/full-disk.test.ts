@@ -5,9 +5,9 @@ import { describe, test } from 'node:test';
 
 import { crc32 } from '../core/bytes/crc32.ts';
 import { StoreError } from '../core/errors.ts';
-import { NewPages, versionName } from '../core/pages/page-name.ts';
-import { noPages, PageTree } from '../core/pages/page-tree.ts';
-import { treeName } from '../core/btree/tree-name.ts';
+import { NewPages, encodeVersionId } from '../core/btree/page-id.ts';
+import { noPages, BTree } from '../core/btree/btree.ts';
+import { formatTreeName } from '../core/btree/tree-name.ts';
 import { encodeTreeValue } from '../core/btree/tree-value.ts';
 import { runOf } from '../core/record/entry-run.ts';
 import { encodeRecord, type StoredRecord } from '../core/record/record.ts';
@@ -273,20 +273,20 @@ async function treeOf(
 ): Promise<MergeResult | StoreError | undefined> {
   const key = new TextEncoder().encode('list');
   const dot = { wallMs, counter: 0, actor: 'n1.a' };
-  const began = versionName({ ...dot, wallMs: 1 });
+  const began = encodeVersionId({ ...dot, wallMs: 1 });
   const value = new Uint8Array(10);
   const list = Array.from({ length: entries }, () => ({ key: new Uint8Array(0), value, expiresAtMs: 0 }));
   const added = new NewPages(dot);
-  const tree = PageTree.of(list, noPages, { pageBytesMax: 64, inlineBytesMax: 16, rootBytesMax: 64 });
+  const tree = BTree.of(list, noPages, { pageBytesMax: 64, inlineBytesMax: 16, rootBytesMax: 64 });
   const history = { ancestors: [], isComplete: true, isRewrite: false };
   const root = encodeRecord(
     { key, dot, value: encodeTreeValue(began, [tree.write(added)]), history, isTree: true },
     crc32,
     murmur3,
   );
-  const pages = added.pages.map(({ name, bytes }) => ({
-    tree: treeName(root.token, began),
-    record: encodeRecord({ key: name, dot, value: bytes }, crc32, murmur3),
+  const pages = added.pages.map(({ id, bytes }) => ({
+    tree: formatTreeName(root.token, began),
+    record: encodeRecord({ key: id, dot, value: bytes }, crc32, murmur3),
   }));
   const [outcome] = await store.mergeRun(runOf([root], crc32, pages), 'handoff');
   return outcome;

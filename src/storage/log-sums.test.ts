@@ -10,7 +10,7 @@ import fc from 'fast-check';
 import { isNodeId } from '../core/config.ts';
 import { errorCodeOf } from '../core/errors.ts';
 import type { StoredRecord } from '../core/record/record.ts';
-import { RunningSum, type VersionSum } from '../core/tree/version-sum.ts';
+import { RunningHash, type RangeHash } from '../core/merkle/range-hash.ts';
 import { LogStoreHarness } from '../../test/support/storage/log-store-harness-contract.ts';
 import type { LogStore } from './log-store.ts';
 import {
@@ -94,8 +94,8 @@ async function readable(
   return { records, damaged };
 }
 
-function sumOf(records: readonly StoredRecord[]): VersionSum {
-  const sum = new RunningSum();
+function sumOf(records: readonly StoredRecord[]): RangeHash {
+  const sum = new RunningHash();
   for (const { token, version } of records) {
     const { wallMs, counter } = version.dot;
     sum.add({ token, wallMs, counter, checksum: version.checksum });

@@ -249,7 +249,7 @@ export const lateWriteMutations: readonly Mutation[] = [
     name: 'late-group-cleanup',
     guarantee: 'a group expires with its keys once its migration is complete',
     file: 'src/replica/groups/group-tree.ts',
-    find: 'if (expired.length === 0 && expiresAtMs === this.#tree.endsAtMs) return',
+    find: 'if (expired.length === 0 && expiresAtMs === this.#tree.lastExpiresAtMs) return',
     replace: 'if (true) return',
     tests: ofGroups,
   },

@@ -3,7 +3,7 @@
 import type { Mutation } from './mutation.ts';
 
 const contract = 'src/storage/log-store-contract.test.ts';
-const trees = 'src/replica/pages/whole-trees.test.ts';
+const trees = 'src/replica/pages/tree-completeness.test.ts';
 const running = 'src/replica/pages/long-values.test.ts';
 const sweep = 'src/replica/pages/page-sweep.test.ts';
 
@@ -27,15 +27,15 @@ export const pageMutations: readonly Mutation[] = [
   {
     name: 'pages-leaves-first',
     guarantee: 'a replica that has a page has all pages below it',
-    file: 'src/replica/pages/whole-trees.ts',
-    find: 'if (!(await this.#bring(tree, below, given))) return false;',
-    replace: 'void this.#bring(tree, below, given);',
+    file: 'src/replica/pages/tree-completeness.ts',
+    find: 'if (!(await this.#fetchMissing(tree, childNames, received))) return false;',
+    replace: 'void this.#fetchMissing(tree, childNames, received);',
     tests: [trees],
   },
   {
     name: 'pages-of-the-line',
     guarantee: 'only versions that were made from a stored one share its older pages',
-    file: 'src/replica/pages/whole-trees.ts',
+    file: 'src/replica/pages/tree-completeness.ts',
     find: "determineOutcome(stored, record, 0) === 'took-effect'",
     replace: 'true',
     tests: [trees],
@@ -52,7 +52,7 @@ export const pageMutations: readonly Mutation[] = [
     name: 'pages-marked-from-decided',
     guarantee: 'pages are purged only behind a chosen version',
     file: 'src/replica/pages/page-sweep.ts',
-    find: 'return (await this.#holds(written)) ? written : undefined;',
+    find: 'return (await this.#hasLocally(written)) ? written : undefined;',
     replace: 'return written;',
     tests: [sweep],
   },

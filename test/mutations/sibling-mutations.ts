@@ -131,8 +131,8 @@ export const siblingMutations: readonly Mutation[] = [
     name: 'siblings-older-records-may-know-more',
     guarantee: 'anti-entropy fetches an older record of a key that keeps siblings',
     file: 'src/core/record/version-difference.ts',
-    find: 'only.joins === true || ',
+    find: 'only.hasSiblings === true || ',
     replace: '',
-    tests: ['src/core/tree/tree-walk.test.ts'],
+    tests: ['src/core/merkle/merkle-walk.test.ts'],
   },
 ];

@@ -19,7 +19,7 @@ export const transactionMutations: readonly Mutation[] = [
     guarantee: 'an error of the store never stays with one command while the others commit',
     file: 'src/frontends/redis/engine/operation.ts',
     find: 'if (!isRefusalOfCommand(error)) throw error;\n        reply = error.reply;',
-    replace: 'if (error instanceof MissingPages) throw error;\n        reply = replyOfThrown(error);',
+    replace: 'if (error instanceof MissingPagesError) throw error;\n        reply = replyOfThrown(error);',
     tests: [aborted],
   },
   {

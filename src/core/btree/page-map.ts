@@ -7,10 +7,10 @@
 
 import { outOfRange } from '../errors.ts';
 import { equalBytes } from '../bytes/bytes.ts';
-import type { PageName } from '../pages/page-name.ts';
+import type { PageId } from './page-id.ts';
 
 interface Link<Value> {
-  readonly name: PageName;
+  readonly id: PageId;
   readonly tree: string;
   value: Value;
   next: Link<Value> | undefined;
@@ -28,21 +28,21 @@ export class PageMap<Value> {
     return this.#size;
   }
 
-  get(name: PageName, tree = ''): Value | undefined {
-    return find(this.#chains.get(hashOf(name)), name, tree)?.value;
+  get(id: PageId, tree = ''): Value | undefined {
+    return find(this.#chains.get(hashOf(id)), id, tree)?.value;
   }
 
-  has(name: PageName, tree = ''): boolean {
-    return find(this.#chains.get(hashOf(name)), name, tree) !== undefined;
+  has(id: PageId, tree = ''): boolean {
+    return find(this.#chains.get(hashOf(id)), id, tree) !== undefined;
   }
 
-  set(name: PageName, value: Value, tree = ''): void {
-    const hash = hashOf(name);
+  set(id: PageId, value: Value, tree = ''): void {
+    const hash = hashOf(id);
     const first = this.#chains.get(hash);
-    const link = find(first, name, tree);
+    const link = find(first, id, tree);
     if (link !== undefined) link.value = value;
     else {
-      this.#chains.set(hash, { name, tree, value, next: first });
+      this.#chains.set(hash, { id, tree, value, next: first });
       this.#size++;
     }
   }
@@ -57,15 +57,15 @@ export class PageMap<Value> {
   }
 }
 
-function find<Value>(first: Link<Value> | undefined, name: PageName, tree: string): Link<Value> | undefined {
+function find<Value>(first: Link<Value> | undefined, id: PageId, tree: string): Link<Value> | undefined {
   let link = first;
-  while (link !== undefined && !(equalBytes(link.name, name) && link.tree === tree)) link = link.next;
+  while (link !== undefined && !(equalBytes(link.id, id) && link.tree === tree)) link = link.next;
   return link;
 }
 
 /** The FNV-1a hash, reduced to 30 bits so that V8 can store it without a heap allocation. */
-function hashOf(name: PageName): number {
+function hashOf(id: PageId): number {
   let hash = 0x811c_9dc5 | 0;
-  for (let at = 0; at < name.length; at++) hash = Math.imul(hash ^ (name[at] ?? outOfRange()), 0x0100_0193);
+  for (let at = 0; at < id.length; at++) hash = Math.imul(hash ^ (id[at] ?? outOfRange()), 0x0100_0193);
   return hash >>> 2;
 }

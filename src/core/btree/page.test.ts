@@ -4,7 +4,7 @@ import fc from 'fast-check';
 
 import { compareBytes } from '../bytes/bytes.ts';
 import { StoreError } from '../errors.ts';
-import { NewPages } from '../pages/page-name.ts';
+import { NewPages } from './page-id.ts';
 import {
   decodePage,
   encodePage,
@@ -15,7 +15,7 @@ import {
   type Page,
   type TreePage,
 } from './page.ts';
-import { decodeTreeValue, encodeTreeValue, namesBelow } from './tree-value.ts';
+import { decodeTreeValue, encodeTreeValue, rootChildIds } from './tree-value.ts';
 import { textOfName } from '../../../test/support/pages/stored-pages.ts';
 
 const record = <Fields>(fields: {
@@ -36,7 +36,7 @@ const branch = record({
   entries: fc.integer({ min: 0, max: 2 ** 40 }),
   pages: fc.nat(),
   expiresAtMs,
-  endsAtMs: expiresAtMs,
+  lastExpiresAtMs: expiresAtMs,
 });
 const treePage: fc.Arbitrary<TreePage> = fc.oneof(
   record({ kind: fc.constant('leaf' as const), entries: fc.array(entry) }),
@@ -66,8 +66,8 @@ function entryFields({ key, value, expiresAtMs }: Entry): Entry {
   return { key, value, expiresAtMs };
 }
 
-function branchFields({ key, below, entries, pages, expiresAtMs, endsAtMs }: Branch): Branch {
-  return { key, below, entries, pages, expiresAtMs, endsAtMs };
+function branchFields({ key, below, entries, pages, expiresAtMs, lastExpiresAtMs }: Branch): Branch {
+  return { key, below, entries, pages, expiresAtMs, lastExpiresAtMs };
 }
 
 test('a page round-trips through encoding and decoding', () => {
@@ -95,7 +95,7 @@ test('a stored leaf finds its entries, and reports whether it refers to other pa
       const isHeld = sorted.some(({ key }) => compareBytes(key, other) === 0);
       assert.equal(leaf.find(other) !== undefined, isHeld);
       assert.equal(
-        leaf.hasParts,
+        leaf.hasRefs,
         sorted.some(({ value }) => 'name' in value),
       );
     }),
@@ -127,14 +127,14 @@ test('a tree value holds its roots, and names the pages below them', () => {
   const below = pages.add(encodePage({ kind: 'leaf', entries: [] }));
   const inner = {
     kind: 'inner',
-    branches: [{ key: below, below, entries: 3, pages: 1, expiresAtMs: 0, endsAtMs: 0 }],
+    branches: [{ key: below, below, entries: 3, pages: 1, expiresAtMs: 0, lastExpiresAtMs: 0 }],
   } as const;
   const leaf = { kind: 'leaf', entries: [] } as const;
-  const began = Uint8Array.from({ length: 12 }, (_, index) => index);
-  const value = encodeTreeValue(began, [encodePage(inner), encodePage(leaf)]);
+  const createdBy = Uint8Array.from({ length: 12 }, (_, index) => index);
+  const value = encodeTreeValue(createdBy, [encodePage(inner), encodePage(leaf)]);
   const tree = decodeTreeValue(value);
-  assert.deepEqual({ ...tree, roots: tree.roots.map(contentOf) }, { began, roots: [inner, leaf] });
-  assert.deepEqual(namesBelow(tree).map(textOfName), [textOfName(below)]);
+  assert.deepEqual({ ...tree, roots: tree.roots.map(contentOf) }, { createdBy, roots: [inner, leaf] });
+  assert.deepEqual(rootChildIds(tree).map(textOfName), [textOfName(below)]);
   assert.throws(() => decodeTreeValue(value.subarray(0, -1)), { code: 'RECORD_INVALID' });
   assert.throws(() => decodeTreeValue(Uint8Array.of(2)), { code: 'FORMAT_UNSUPPORTED' });
 });

@@ -1,5 +1,5 @@
 /**
- * B+tree pages and their encoding. Pages are immutable: an edit creates new pages (page-tree.ts).
+ * B+tree pages and their encoding. Pages are immutable: an edit creates new pages (btree.ts).
  *
  *   page    0  u8  kind: 0 leaf, 1 inner, 2 large value, 3 nested trees of an entry
  *           1      entries, branches, the value, or the trees
@@ -9,7 +9,7 @@
  *              u48 earliest and u48 latest expiry if flagged, key length, key
  *   trees      header length, opaque header, then for each tree: root page length, root page
  *
- * A branch is an inner page's pointer to a child. A page's name is its id (page-name.ts). Lengths and counts are varints: 7 bits per byte,
+ * A branch is an inner page's pointer to a child. A page's name is its id (page-id.ts). Lengths and counts are varints: 7 bits per byte,
  * least significant first, with the top bit set if another byte follows. The key of a branch is the shortest byte string that is greater
  * than all keys in earlier branches, and not greater than any key in its own subtree (Bayer & Unterauer, "Prefix B-trees", 1977).
  */
@@ -18,10 +18,10 @@ import { takeBytes } from '../bytes/byte-pool.ts';
 import { compareBytes, copyShort, readUint48, writeUint48 } from '../bytes/bytes.ts';
 import { StoreError } from '../errors.ts';
 import type { HlcTime } from '../clock/hybrid-logical-clock.ts';
-import { isNamedFrom, nameBytes, type PageName } from '../pages/page-name.ts';
+import { isPageWrittenSince, pageIdBytes, type PageId } from './page-id.ts';
 
-export interface LongValue {
-  readonly name: PageName;
+export interface OverflowValue {
+  readonly name: PageId;
   /** Length of the value in bytes; 0 if the value consists of nested trees. */
   readonly length: number;
   /** Number of pages that the value occupies. */
@@ -29,7 +29,7 @@ export interface LongValue {
 }
 
 /** Trees nested in an entry, such as a large list that is one of many keys in a key group. */
-export interface TreesPage {
+export interface NestedTreesPage {
   readonly kind: 'trees';
   /** An opaque header that the caller stores with the trees. */
   readonly head: Uint8Array;
@@ -40,9 +40,9 @@ export interface Entry {
   /** The sort key; empty in a tree that is ordered by position. */
   readonly key: Uint8Array;
   /**
-   * The value. When the entry is stored, any nested trees move to a separate page, and this field becomes a `LongValue` that refers to it.
+   * The value. When the entry is stored, any nested trees move to a separate page, and this field becomes a `OverflowValue` that refers to it.
    */
-  readonly value: Uint8Array | LongValue | TreesPage;
+  readonly value: Uint8Array | OverflowValue | NestedTreesPage;
   /** Expiry time in wall-clock milliseconds; 0 if the entry never expires. */
   readonly expiresAtMs: number;
 }
@@ -50,13 +50,13 @@ export interface Entry {
 export interface Branch {
   readonly key: Uint8Array;
   /** The child: the page itself if it is not stored yet, otherwise its name. */
-  readonly below: TreePage | PageName;
+  readonly below: TreePage | PageId;
   readonly entries: number;
   readonly pages: number;
   /** The earliest expiry time in the subtree; 0 if no entry expires. */
   readonly expiresAtMs: number;
   /** The latest expiry time in the subtree; 0 if some entry never expires. */
-  readonly endsAtMs: number;
+  readonly lastExpiresAtMs: number;
 }
 
 export interface Leaf {
@@ -64,7 +64,7 @@ export interface Leaf {
   readonly entries: readonly Entry[];
 }
 
-interface Inner {
+interface InnerPage {
   readonly kind: 'inner';
   readonly branches: readonly Branch[];
 }
@@ -74,8 +74,8 @@ interface ValuePage {
   readonly value: Uint8Array;
 }
 
-export type TreePage = Leaf | Inner;
-export type Page = TreePage | ValuePage | TreesPage;
+export type TreePage = Leaf | InnerPage;
+export type Page = TreePage | ValuePage | NestedTreesPage;
 
 const kinds = ['leaf', 'inner', 'value', 'trees'] as const;
 const expiryBytes = 6;
@@ -91,76 +91,78 @@ export function isTreePage(page: Page): page is TreePage {
   return page.kind === 'leaf' || page.kind === 'inner';
 }
 
-export function isNamed(below: TreePage | PageName): below is PageName {
-  return below instanceof Uint8Array;
+export function isPageId(child: TreePage | PageId): child is PageId {
+  return child instanceof Uint8Array;
 }
 
 /** A branch's child page if it is not stored yet; otherwise undefined. */
-export function newPageBelow(branch: Branch): TreePage | undefined {
+export function unsavedChild(branch: Branch): TreePage | undefined {
   if (branch instanceof StoredBranch) return undefined;
-  const { below } = branch;
-  return isNamed(below) ? undefined : below;
+  const { below: child } = branch;
+  return isPageId(child) ? undefined : child;
 }
 
 /** A referenced page, and the number of pages in its subtree. */
-export interface PagePart {
-  readonly name: PageName;
+export interface PageRef {
+  readonly name: PageId;
   readonly pages: number;
   /** The length of the value, if the page holds one. */
   readonly length?: number;
 }
 
 /** The pages that `page` refers to. A replica that stores `page` must also store all of them. */
-export function partsIn(page: Page): PagePart[] {
+export function pageRefs(page: Page): PageRef[] {
   switch (page.kind) {
     case 'leaf':
-      if (page instanceof StoredLeaf && !page.hasParts) return [];
-      return page.entries.flatMap(({ value }) => (isLong(value) ? [value] : []));
+      if (page instanceof StoredLeaf && !page.hasRefs) return [];
+      return page.entries.flatMap(({ value }) => (isOverflow(value) ? [value] : []));
     case 'inner':
-      return page.branches.flatMap(({ below, pages }) => (isNamed(below) ? [{ name: below, pages }] : []));
+      return page.branches.flatMap(({ below: child, pages }) =>
+        isPageId(child) ? [{ name: child, pages }] : [],
+      );
     case 'trees':
-      return page.roots.flatMap(partsIn);
+      return page.roots.flatMap(pageRefs);
     case 'value':
       return [];
   }
 }
 
-export function namesIn(page: Page): PageName[] {
-  return partsIn(page).map(({ name }) => name);
+export function referencedIds(page: Page): PageId[] {
+  return pageRefs(page).map(({ name: id }) => id);
 }
 
 /**
  * Returns the names of the pages that an encoded page refers to, without fully decoding the page. If `from` is given, includes only pages
  * written at or after that time.
  */
-export function namesInBytes(page: Uint8Array, from?: HlcTime): PageName[] {
+export function scanReferencedIds(page: Uint8Array, from?: HlcTime): PageId[] {
   const kind = kinds[page[0] ?? kinds.length];
-  const names: PageName[] = [];
-  if (kind === 'value') return names;
+  const ids: PageId[] = [];
+  if (kind === 'value') return ids;
   const reader = new PageReader(page, 1);
-  if (kind === 'trees') reader.passText();
+  if (kind === 'trees') reader.skipPrefixed();
   while (!reader.isAtEnd) {
     if (kind === 'trees') {
-      names.push(...namesInBytes(reader.text(), from));
+      ids.push(...scanReferencedIds(reader.prefixed(), from));
       continue;
     }
-    const at = kind === 'leaf' ? reader.passEntry() : reader.passBranch();
-    if (at === undefined || (from !== undefined && !isNamedFrom(page, at, from))) continue;
-    names.push(page.subarray(at, at + nameBytes));
+    const at = kind === 'leaf' ? reader.skipEntry() : reader.skipBranch();
+    if (at === undefined || (from !== undefined && !isPageWrittenSince(page, at, from))) continue;
+    ids.push(page.subarray(at, at + pageIdBytes));
   }
-  return names;
+  return ids;
 }
 
 /** Whether a value has a stored page of its own. */
-export function isLong(value: Entry['value']): value is LongValue {
+export function isOverflow(value: Entry['value']): value is OverflowValue {
   return 'name' in value;
 }
 
 /** Whether a value needs its own page. `inlineMax` is the maximum size of an inline value. */
-export function needsPage(entry: Entry, inlineMax: number): boolean {
+export function needsOverflowPage(entry: Entry, inlineMax: number): boolean {
   if (entry instanceof StoredEntry) return entry.pages === undefined && entry.length > inlineMax;
   const { value } = entry;
-  return value instanceof Uint8Array ? value.length > inlineMax : !isLong(value);
+  return value instanceof Uint8Array ? value.length > inlineMax : !isOverflow(value);
 }
 
 /** The length of an entry's value in bytes; 0 if the value consists of nested trees. */
@@ -170,9 +172,9 @@ export function valueLength(entry: Entry): number {
 }
 
 /** Number of stored pages that an entry's value occupies; 0 if the value is inline. */
-export function partPages(entry: Entry): number {
+export function overflowPages(entry: Entry): number {
   if (entry instanceof StoredEntry) return entry.pages ?? 0;
-  return isLong(entry.value) ? entry.value.pages : 0;
+  return isOverflow(entry.value) ? entry.value.pages : 0;
 }
 
 /** The encoded size of an entry. `inlineMax` is the maximum size of an inline value. */
@@ -183,21 +185,21 @@ export function entryBytes(entry: Entry, inlineMax: number): number {
   const expiry = expiresAtMs === 0 ? 0 : expiryBytes;
   const length = 'kind' in value ? 0 : value.length;
   const isInline = value instanceof Uint8Array && length <= inlineMax;
-  const place = isInline ? length : nameBytes + numberBytes(isLong(value) ? value.pages : 1);
-  return textBytes(key.length) + numberBytes(length * 4) + expiry + place;
+  const payloadBytes = isInline ? length : pageIdBytes + varintBytes(isOverflow(value) ? value.pages : 1);
+  return prefixedBytes(key.length) + varintBytes(length * 4) + expiry + payloadBytes;
 }
 
 /** Compares the key of an entry or a branch with `key`. */
 export function compareKey(item: Entry | Branch, key: Uint8Array): number {
-  const isHere = item instanceof StoredEntry || item instanceof StoredBranch;
-  return isHere ? item.compareKey(key) : compareBytes(item.key, key);
+  const isEncoded = item instanceof StoredEntry || item instanceof StoredBranch;
+  return isEncoded ? item.compareKey(key) : compareBytes(item.key, key);
 }
 
 export function branchBytes(branch: Branch): number {
   if (branch instanceof StoredBranch) return branch.bytes;
-  const { key, entries, pages, expiresAtMs, endsAtMs } = branch;
-  const expiry = (expiresAtMs === 0 ? 0 : expiryBytes) + (endsAtMs === 0 ? 0 : expiryBytes);
-  return nameBytes + numberBytes(entries * 4) + numberBytes(pages) + expiry + textBytes(key.length);
+  const { key, entries, pages, expiresAtMs, lastExpiresAtMs } = branch;
+  const expiry = (expiresAtMs === 0 ? 0 : expiryBytes) + (lastExpiresAtMs === 0 ? 0 : expiryBytes);
+  return pageIdBytes + varintBytes(entries * 4) + varintBytes(pages) + expiry + prefixedBytes(key.length);
 }
 
 /** Encodes a page. Every page that it refers to must already have a name. */
@@ -210,16 +212,16 @@ export function encodePage(page: Page): Uint8Array {
   }
   if (page.kind === 'trees') {
     const parts = [page.head, ...page.roots.map(encodePage)];
-    const writer = new PageWriter(parts.reduce((sum, part) => sum + textBytes(part.length), 1));
-    writer.number(kinds.indexOf('trees'));
-    for (const part of parts) writer.text(part);
+    const writer = new PageWriter(parts.reduce((sum, part) => sum + prefixedBytes(part.length), 1));
+    writer.varint(kinds.indexOf('trees'));
+    for (const part of parts) writer.prefixed(part);
     return writer.end();
   }
   let length = 1;
   if (page.kind === 'leaf') for (const entry of page.entries) length += entryBytes(entry, Infinity);
   else for (const branch of page.branches) length += branchBytes(branch);
   const writer = new PageWriter(length);
-  writer.number(kinds.indexOf(page.kind));
+  writer.varint(kinds.indexOf(page.kind));
   if (page.kind === 'leaf') for (const entry of page.entries) writer.entry(entry);
   else for (const branch of page.branches) writer.branch(branch);
   return writer.end();
@@ -232,19 +234,19 @@ export function decodePage(bytes: Uint8Array): Page {
   if (kind === 'leaf') return new StoredLeaf(bytes);
   const reader = new PageReader(bytes, 1);
   if (kind === 'trees') {
-    const head = reader.text();
+    const header = reader.prefixed();
     const roots: TreePage[] = [];
     while (!reader.isAtEnd) {
-      const root = decodePage(reader.text());
-      if (!isTreePage(root)) throw invalid(`the root of a nested tree is a "${root.kind}" page`);
+      const root = decodePage(reader.prefixed());
+      if (!isTreePage(root)) throw invalidPageError(`the root of a nested tree is a "${root.kind}" page`);
       roots.push(root);
     }
-    return { kind, head, roots };
+    return { kind, head: header, roots };
   }
-  if (kind === undefined) throw invalid(`unknown page type ${bytes[0] ?? 'none'}`);
+  if (kind === undefined) throw invalidPageError(`unknown page type ${bytes[0] ?? 'none'}`);
   const branches: Branch[] = [];
   while (!reader.isAtEnd) branches.push(reader.branch());
-  if (branches.length === 0) throw invalid('an inner page has no children');
+  if (branches.length === 0) throw invalidPageError('an inner page has no children');
   return { kind, branches };
 }
 
@@ -252,7 +254,7 @@ export function decodePage(bytes: Uint8Array): Page {
 export class StoredLeaf implements Leaf {
   readonly kind = 'leaf';
   /** Whether the leaf refers to other pages. */
-  readonly hasParts: boolean = false;
+  readonly hasRefs: boolean = false;
   /** The number of entries. */
   readonly count: number = 0;
   readonly #bytes: Uint8Array;
@@ -262,7 +264,7 @@ export class StoredLeaf implements Leaf {
   constructor(bytes: Uint8Array) {
     this.#bytes = bytes;
     const reader = new PageReader(bytes, 1);
-    for (; !reader.isAtEnd; this.count++) if (reader.passEntry() !== undefined) this.hasParts = true;
+    for (; !reader.isAtEnd; this.count++) if (reader.skipEntry() !== undefined) this.hasRefs = true;
   }
 
   get entries(): readonly Entry[] {
@@ -282,10 +284,10 @@ export class StoredLeaf implements Leaf {
   find(key: Uint8Array): Entry | undefined {
     const reader = new PageReader(this.#bytes, 1);
     while (!reader.isAtEnd) {
-      const order = reader.compareText(key);
+      const order = reader.comparePrefixed(key);
       if (order === 0) return reader.entry();
       if (order > 0) return undefined;
-      reader.passEntry();
+      reader.skipEntry();
     }
     return undefined;
   }
@@ -309,14 +311,14 @@ class StoredEntry implements Entry {
   constructor(page: Uint8Array, reader: PageReader) {
     this.page = page;
     this.start = reader.at;
-    reader.passText();
-    const head = reader.number();
-    const isInline = (head & 1) === 0;
-    this.length = Math.floor(head / 4);
-    this.expiresAtMs = (head & 2) === 0 ? 0 : reader.expiry();
+    reader.skipPrefixed();
+    const header = reader.varint();
+    const isInline = (header & 1) === 0;
+    this.length = Math.floor(header / 4);
+    this.expiresAtMs = (header & 2) === 0 ? 0 : reader.expiry();
     this.#valueStart = reader.at;
-    reader.pass(isInline ? this.length : nameBytes);
-    this.pages = isInline ? undefined : reader.number();
+    reader.skip(isInline ? this.length : pageIdBytes);
+    this.pages = isInline ? undefined : reader.varint();
     this.end = reader.at;
   }
 
@@ -325,17 +327,17 @@ class StoredEntry implements Entry {
   }
 
   get key(): Uint8Array {
-    return new PageReader(this.page, this.start).text();
+    return new PageReader(this.page, this.start).prefixed();
   }
 
-  get value(): Uint8Array | LongValue {
+  get value(): Uint8Array | OverflowValue {
     const { length, pages } = this;
     if (pages === undefined) return this.page.subarray(this.#valueStart, this.end);
-    return { name: this.page.subarray(this.#valueStart, this.#valueStart + nameBytes), length, pages };
+    return { name: this.page.subarray(this.#valueStart, this.#valueStart + pageIdBytes), length, pages };
   }
 
   compareKey(key: Uint8Array): number {
-    return new PageReader(this.page, this.start).compareText(key);
+    return new PageReader(this.page, this.start).comparePrefixed(key);
   }
 }
 
@@ -344,7 +346,7 @@ class StoredBranch implements Branch {
   readonly entries: number;
   readonly pages: number;
   readonly expiresAtMs: number;
-  readonly endsAtMs: number;
+  readonly lastExpiresAtMs: number;
   readonly page: Uint8Array;
   readonly start: number;
   readonly #keyStart: number;
@@ -353,14 +355,14 @@ class StoredBranch implements Branch {
   constructor(page: Uint8Array, reader: PageReader) {
     this.page = page;
     this.start = reader.at;
-    reader.pass(nameBytes);
-    const head = reader.number();
-    this.entries = Math.floor(head / 4);
-    this.pages = reader.number();
-    this.expiresAtMs = (head & 1) === 0 ? 0 : reader.expiry();
-    this.endsAtMs = (head & 2) === 0 ? 0 : reader.expiry();
+    reader.skip(pageIdBytes);
+    const header = reader.varint();
+    this.entries = Math.floor(header / 4);
+    this.pages = reader.varint();
+    this.expiresAtMs = (header & 1) === 0 ? 0 : reader.expiry();
+    this.lastExpiresAtMs = (header & 2) === 0 ? 0 : reader.expiry();
     this.#keyStart = reader.at;
-    reader.passText();
+    reader.skipPrefixed();
     this.end = reader.at;
   }
 
@@ -368,31 +370,31 @@ class StoredBranch implements Branch {
     return this.end - this.start;
   }
 
-  get below(): PageName {
-    return this.page.subarray(this.start, this.start + nameBytes);
+  get below(): PageId {
+    return this.page.subarray(this.start, this.start + pageIdBytes);
   }
 
   get key(): Uint8Array {
-    return new PageReader(this.page, this.#keyStart).text();
+    return new PageReader(this.page, this.#keyStart).prefixed();
   }
 
   compareKey(key: Uint8Array): number {
-    return new PageReader(this.page, this.#keyStart).compareText(key);
+    return new PageReader(this.page, this.#keyStart).comparePrefixed(key);
   }
 }
 
-function invalid(what: string): StoreError {
-  return new StoreError('RECORD_INVALID', `invalid B+tree: ${what}`);
+function invalidPageError(problem: string): StoreError {
+  return new StoreError('RECORD_INVALID', `invalid B+tree: ${problem}`);
 }
 
-function numberBytes(number: number): number {
+function varintBytes(number: number): number {
   let bytes = 1;
   for (let rest = number; rest >= 0x80; rest /= 0x80) bytes++;
   return bytes;
 }
 
-function textBytes(length: number): number {
-  return numberBytes(length) + length;
+function prefixedBytes(length: number): number {
+  return varintBytes(length) + length;
 }
 
 class PageWriter {
@@ -416,7 +418,7 @@ class PageWriter {
     return this.#bytes;
   }
 
-  number(number: number): void {
+  varint(number: number): void {
     let rest = number;
     for (; rest >= 0x80; rest = Math.floor(rest / 0x80)) this.#bytes[this.#at++] = (rest % 0x80) + 0x80;
     this.#bytes[this.#at++] = rest;
@@ -426,26 +428,27 @@ class PageWriter {
     if (entry instanceof StoredEntry) return this.#copy(entry.page, entry.start, entry.end);
     this.#copy(noBytes, 0, 0);
     const { key, value, expiresAtMs } = entry;
-    if ('kind' in value) throw invalid('cannot encode an entry before its nested trees are stored');
-    this.text(key);
-    this.number(value.length * 4 + (isLong(value) ? 1 : 0) + (expiresAtMs === 0 ? 0 : 2));
+    if ('kind' in value) throw invalidPageError('cannot encode an entry before its nested trees are stored');
+    this.prefixed(key);
+    this.varint(value.length * 4 + (isOverflow(value) ? 1 : 0) + (expiresAtMs === 0 ? 0 : 2));
     this.#expiry(expiresAtMs);
-    if (!isLong(value)) return this.#put(value);
+    if (!isOverflow(value)) return this.#put(value);
     this.#put(value.name);
-    this.number(value.pages);
+    this.varint(value.pages);
   }
 
   branch(branch: Branch): void {
     if (branch instanceof StoredBranch) return this.#copy(branch.page, branch.start, branch.end);
     this.#copy(noBytes, 0, 0);
-    const { key, below, entries, pages, expiresAtMs, endsAtMs } = branch;
-    if (!isNamed(below)) throw invalid('cannot encode an inner page before its children are stored');
-    this.#put(below);
-    this.number(entries * 4 + (expiresAtMs === 0 ? 0 : 1) + (endsAtMs === 0 ? 0 : 2));
-    this.number(pages);
+    const { key, below: child, entries, pages, expiresAtMs, lastExpiresAtMs } = branch;
+    if (!isPageId(child))
+      throw invalidPageError('cannot encode an inner page before its children are stored');
+    this.#put(child);
+    this.varint(entries * 4 + (expiresAtMs === 0 ? 0 : 1) + (lastExpiresAtMs === 0 ? 0 : 2));
+    this.varint(pages);
     this.#expiry(expiresAtMs);
-    this.#expiry(endsAtMs);
-    this.text(key);
+    this.#expiry(lastExpiresAtMs);
+    this.prefixed(key);
   }
 
   /** Extends the pending range, or copies it and starts a new range. */
@@ -466,8 +469,8 @@ class PageWriter {
     this.#at += expiryBytes;
   }
 
-  text(bytes: Uint8Array): void {
-    this.number(bytes.length);
+  prefixed(bytes: Uint8Array): void {
+    this.varint(bytes.length);
     this.#put(bytes);
   }
 
@@ -499,73 +502,73 @@ class PageReader {
   }
 
   /** Skips an entry. If the entry refers to another page, returns the offset of that page's name. */
-  passEntry(): number | undefined {
-    this.passText();
-    const head = this.number();
-    if ((head & 2) !== 0) this.pass(expiryBytes);
+  skipEntry(): number | undefined {
+    this.skipPrefixed();
+    const header = this.varint();
+    if ((header & 2) !== 0) this.skip(expiryBytes);
     const { at } = this;
-    const isLong = (head & 1) !== 0;
-    this.pass(isLong ? nameBytes : Math.floor(head / 4));
-    if (!isLong) return undefined;
-    this.number();
+    const isOverflow = (header & 1) !== 0;
+    this.skip(isOverflow ? pageIdBytes : Math.floor(header / 4));
+    if (!isOverflow) return undefined;
+    this.varint();
     return at;
   }
 
   /** Skips a branch. Returns the offset of the child page's name. */
-  passBranch(): number {
+  skipBranch(): number {
     const { at } = this;
-    this.pass(nameBytes);
-    const head = this.number();
-    this.number();
-    if ((head & 1) !== 0) this.pass(expiryBytes);
-    if ((head & 2) !== 0) this.pass(expiryBytes);
-    this.passText();
+    this.skip(pageIdBytes);
+    const header = this.varint();
+    this.varint();
+    if ((header & 1) !== 0) this.skip(expiryBytes);
+    if ((header & 2) !== 0) this.skip(expiryBytes);
+    this.skipPrefixed();
     return at;
   }
 
   /** Compares the length-prefixed byte string at the current position with `other`, without advancing. */
-  compareText(other: Uint8Array): number {
-    const place = this.at;
-    const length = this.number();
+  comparePrefixed(other: Uint8Array): number {
+    const saved = this.at;
+    const length = this.varint();
     const start = this.at;
-    this.at = place;
-    const shared = Math.min(length, other.length);
-    for (let index = 0; index < shared; index++) {
+    this.at = saved;
+    const commonLength = Math.min(length, other.length);
+    for (let index = 0; index < commonLength; index++) {
       const difference = (this.#bytes[start + index] ?? 0) - (other[index] ?? 0);
       if (difference !== 0) return difference;
     }
     return length - other.length;
   }
 
-  text(): Uint8Array {
-    const length = this.number();
+  prefixed(): Uint8Array {
+    const length = this.varint();
     const start = this.at;
-    this.pass(length);
+    this.skip(length);
     return this.#bytes.subarray(start, this.at);
   }
 
-  passText(): void {
-    this.pass(this.number());
+  skipPrefixed(): void {
+    this.skip(this.varint());
   }
 
   expiry(): number {
     const start = this.at;
-    this.pass(expiryBytes);
+    this.skip(expiryBytes);
     return readUint48(this.#bytes, start);
   }
 
-  number(): number {
+  varint(): number {
     let number = 0;
     for (let unit = 1; ; unit *= 0x80) {
       const byte = this.#bytes[this.at++];
-      if (byte === undefined || unit > 2 ** 42) throw invalid('a page is truncated');
+      if (byte === undefined || unit > 2 ** 42) throw invalidPageError('a page is truncated');
       number += (byte & 0x7f) * unit;
       if (byte < 0x80) return number;
     }
   }
 
-  pass(length: number): void {
+  skip(length: number): void {
     this.at += length;
-    if (this.at > this.#bytes.length) throw invalid('a page is truncated');
+    if (this.at > this.#bytes.length) throw invalidPageError('a page is truncated');
   }
 }

@@ -5,12 +5,12 @@ import fc from 'fast-check';
 import { compareBytes } from '../bytes/bytes.ts';
 import {
   hashBytes,
-  hashOfKey,
-  keyOfHash,
-  keyOfName,
-  keyOfScore,
+  decodeKeyHash,
+  encodeHashKey,
+  encodeNameKey,
+  encodeScoreKey,
   scoreBytes,
-  scoreOfKey,
+  decodeKeyScore,
 } from './tree-keys.ts';
 
 const score = fc.oneof(
@@ -23,10 +23,10 @@ test('members are ordered by score, and those of one score by their bytes', () =
   fc.assert(
     fc.property(score, member, score, member, (left, leftMember, right, rightMember) => {
       const order = left === right ? compareBytes(leftMember, rightMember) : left - right;
-      const found = compareBytes(keyOfScore(left, leftMember), keyOfScore(right, rightMember));
+      const found = compareBytes(encodeScoreKey(left, leftMember), encodeScoreKey(right, rightMember));
       assert.equal(Math.sign(found), Math.sign(order));
-      assert.equal(scoreOfKey(keyOfScore(left, leftMember)), left + 0);
-      assert.deepEqual(keyOfScore(left, leftMember).subarray(scoreBytes), leftMember);
+      assert.equal(decodeKeyScore(encodeScoreKey(left, leftMember)), left + 0);
+      assert.deepEqual(encodeScoreKey(left, leftMember).subarray(scoreBytes), leftMember);
     }),
   );
 });
@@ -34,9 +34,9 @@ test('members are ordered by score, and those of one score by their bytes', () =
 test("a name's key is a hash, from which a scan can resume, followed by the name", () => {
   fc.assert(
     fc.property(member, (name) => {
-      const key = keyOfName(name);
+      const key = encodeNameKey(name);
       assert.deepEqual(key.subarray(hashBytes), name);
-      assert.ok(compareBytes(keyOfHash(hashOfKey(key)), key) <= 0);
+      assert.ok(compareBytes(encodeHashKey(decodeKeyHash(key)), key) <= 0);
     }),
   );
 });

@@ -14,7 +14,7 @@ const signBit = 0x8000_0000;
 /** A shared scratch buffer. Creating a `DataView` for each call would cost more than the rest of the call. */
 const scoreView = new DataView(new ArrayBuffer(scoreBytes));
 
-export function keyOfName(name: Uint8Array): Uint8Array {
+export function encodeNameKey(name: Uint8Array): Uint8Array {
   const key = new Uint8Array(hashBytes + name.length);
   writeUint32(key, 0, murmurHash(name).high);
   key.set(name, hashBytes);
@@ -22,18 +22,18 @@ export function keyOfName(name: Uint8Array): Uint8Array {
 }
 
 /** The smallest key with this hash. */
-export function keyOfHash(hash: number): Uint8Array {
+export function encodeHashKey(hash: number): Uint8Array {
   const key = new Uint8Array(hashBytes);
   writeUint32(key, 0, hash);
   return key;
 }
 
-export function hashOfKey(key: Uint8Array): number {
+export function decodeKeyHash(key: Uint8Array): number {
   return readUint32(key, 0);
 }
 
 /** Encodes a score and a member as a key. If `member` is omitted, the key sorts before all members with this score. */
-export function keyOfScore(score: number, member: Uint8Array = new Uint8Array(0)): Uint8Array {
+export function encodeScoreKey(score: number, member: Uint8Array = new Uint8Array(0)): Uint8Array {
   const key = new Uint8Array(scoreBytes + member.length);
   // Adding zero normalises -0 to 0, so that both get the same key.
   scoreView.setFloat64(0, score + 0);
@@ -46,7 +46,7 @@ export function keyOfScore(score: number, member: Uint8Array = new Uint8Array(0)
   return key;
 }
 
-export function scoreOfKey(key: Uint8Array): number {
+export function decodeKeyScore(key: Uint8Array): number {
   const [high, low] = [readUint32(key, 0), readUint32(key, 4)];
   const isNegative = (high & signBit) === 0;
   scoreView.setUint32(0, isNegative ? ~high : high ^ signBit);

@@ -9,27 +9,27 @@
  */
 
 import { textOfToken, type Token } from '../ring/token.ts';
-import { versionNameBytes } from '../pages/page-name.ts';
+import { versionIdBytes } from './page-id.ts';
 
 export type TreeName = string & { readonly __brand: 'TreeName' };
 
-const form = new RegExp(`^\\.tree[0-9a-f]{16}[0-9a-f]{${2 * versionNameBytes}}$`);
+const pattern = new RegExp(`^\\.tree[0-9a-f]{16}[0-9a-f]{${2 * versionIdBytes}}$`);
 const tokenStart = '.tree'.length;
-const textOfByte = Array.from({ length: 256 }, (_, byte) => byte.toString(16).padStart(2, '0'));
+const hexDigits = Array.from({ length: 256 }, (_, byte) => byte.toString(16).padStart(2, '0'));
 
-/** Builds a tree name. `began` is the id of the version that created the tree, as encoded by `versionName`. */
-export function treeName(token: Token, began: Uint8Array): TreeName {
+/** Builds a tree name. `createdBy` is the id of the version that created the tree, as encoded by `encodeVersionId`. */
+export function formatTreeName(token: Token, createdBy: Uint8Array): TreeName {
   let version = '';
-  for (const byte of began) version += textOfByte[byte] ?? '';
+  for (const byte of createdBy) version += hexDigits[byte] ?? '';
   return `.tree${textOfToken(token)}${version}` as TreeName;
 }
 
 export function isTreeName(name: string): name is TreeName {
-  return form.test(name);
+  return pattern.test(name);
 }
 
 /** The token of the tree's key. */
-export function tokenOfTree(name: TreeName): Token {
-  const half = (start: number): number => Number.parseInt(name.slice(start, start + 8), 16);
-  return { high: half(tokenStart), low: half(tokenStart + 8) };
+export function parseTreeToken(name: TreeName): Token {
+  const parseHalf = (start: number): number => Number.parseInt(name.slice(start, start + 8), 16);
+  return { high: parseHalf(tokenStart), low: parseHalf(tokenStart + 8) };
 }

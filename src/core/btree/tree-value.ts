@@ -5,7 +5,7 @@
  *   0  u8   format, 1
  *   1  u8   number of roots
  *   2  u16  zero
- *   4       version that created the tree (12 bytes, page-name.ts)
+ *   4       version that created the tree (12 bytes, page-id.ts)
  *  16       roots: u32 length, page
  *
  * A sorted set has two roots: one ordered by member and one by score. The id of the version that created the tree distinguishes its pages
@@ -14,29 +14,29 @@
 
 import { readUint32, writeUint32 } from '../bytes/bytes.ts';
 import { StoreError } from '../errors.ts';
-import { versionNameBytes } from '../pages/page-name.ts';
-import { pagesBelow } from '../pages/page-cut.ts';
-import { decodePage, isTreePage, namesIn, type TreePage } from './page.ts';
-import type { PageName } from '../pages/page-name.ts';
+import { versionIdBytes } from './page-id.ts';
+import { countDescendants } from './page-split.ts';
+import { decodePage, isTreePage, referencedIds, type TreePage } from './page.ts';
+import type { PageId } from './page-id.ts';
 
 const format = 1;
-const headBytes = 4 + versionNameBytes;
+const headerBytes = 4 + versionIdBytes;
 const lengthBytes = 4;
-const usualPageBytes = 900;
+const typicalPageBytes = 900;
 
 export interface TreeValue {
   /** The version that created the tree, encoded as in page names. */
-  readonly began: Uint8Array;
+  readonly createdBy: Uint8Array;
   readonly roots: readonly TreePage[];
 }
 
-/** Encodes the roots that `PageTree.write` returned. */
-export function encodeTreeValue(began: Uint8Array, roots: readonly Uint8Array[]): Uint8Array {
-  const bytes = new Uint8Array(roots.reduce((sum, root) => sum + lengthBytes + root.length, headBytes));
+/** Encodes the roots that `BTree.write` returned. */
+export function encodeTreeValue(createdBy: Uint8Array, roots: readonly Uint8Array[]): Uint8Array {
+  const bytes = new Uint8Array(roots.reduce((sum, root) => sum + lengthBytes + root.length, headerBytes));
   bytes[0] = format;
   bytes[1] = roots.length;
-  bytes.set(began, 4);
-  let at = headBytes;
+  bytes.set(createdBy, 4);
+  let at = headerBytes;
   for (const root of roots) {
     writeUint32(bytes, at, root.length);
     bytes.set(root, at + lengthBytes);
@@ -47,18 +47,18 @@ export function encodeTreeValue(began: Uint8Array, roots: readonly Uint8Array[])
 
 /** Decodes a tree value. Throws `FORMAT_UNSUPPORTED` for an unknown format, and `RECORD_INVALID` if the value is malformed. */
 export function decodeTreeValue(bytes: Uint8Array): TreeValue {
-  const { began, roots } = splitTreeValue(bytes);
+  const { createdBy, roots } = splitTreeValue(bytes);
   const pages = roots.map((root) => {
     const page = decodePage(root);
-    if (!isTreePage(page)) throw invalid();
+    if (!isTreePage(page)) throw invalidTreeError();
     return page;
   });
-  return { began, roots: pages };
+  return { createdBy, roots: pages };
 }
 
 /** Reads a tree value without decoding its roots. */
 export function splitTreeValue(bytes: Uint8Array): {
-  readonly began: Uint8Array;
+  readonly createdBy: Uint8Array;
   readonly roots: readonly Uint8Array[];
 } {
   if (bytes[0] !== format) {
@@ -68,38 +68,38 @@ export function splitTreeValue(bytes: Uint8Array): {
     );
   }
   const roots: Uint8Array[] = [];
-  let at = headBytes;
-  for (let left = bytes[1] ?? 0; left > 0; left--) {
+  let at = headerBytes;
+  for (let remaining = bytes[1] ?? 0; remaining > 0; remaining--) {
     const start = at + lengthBytes;
     const end = start + readUint32(bytes, at);
-    if (end > bytes.length) throw invalid();
+    if (end > bytes.length) throw invalidTreeError();
     roots.push(bytes.subarray(start, end));
     at = end;
   }
-  if (at !== bytes.length) throw invalid();
-  return { began: bytes.subarray(4, headBytes), roots };
+  if (at !== bytes.length) throw invalidTreeError();
+  return { createdBy: bytes.subarray(4, headerBytes), roots };
 }
 
 /** Number of pages below the roots. */
-export function pagesOf({ roots }: TreeValue): number {
+export function countPages({ roots }: TreeValue): number {
   // A stored tree already has its large values on separate pages, so no inline limit is needed.
   return roots.reduce(
-    (sum, root) => sum + pagesBelow(root, { pageBytesMax: 0, inlineBytesMax: Infinity }),
+    (sum, root) => sum + countDescendants(root, { pageBytesMax: 0, inlineBytesMax: Infinity }),
     0,
   );
 }
 
 /** Estimates the stored size of a tree in bytes from its page count. */
-export function storedBytes(pages: number): number {
-  return pages * usualPageBytes;
+export function estimateTreeBytes(pages: number): number {
+  return pages * typicalPageBytes;
 }
 
 /** The names of the pages that the roots refer to directly. */
-export function namesBelow({ roots }: TreeValue): PageName[] {
-  return roots.flatMap(namesIn);
+export function rootChildIds({ roots }: TreeValue): PageId[] {
+  return roots.flatMap(referencedIds);
 }
 
-function invalid(): StoreError {
+function invalidTreeError(): StoreError {
   return new StoreError(
     'RECORD_INVALID',
     'invalid B+tree: the root pages are malformed or do not match the length of the value',

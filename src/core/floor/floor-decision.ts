@@ -9,7 +9,7 @@
 
 import type { NodeId } from '../config.ts';
 import { durationText } from '../text/format-duration.ts';
-import { equalSums, type VersionSum } from '../tree/version-sum.ts';
+import { equalHashes, type RangeHash } from '../merkle/range-hash.ts';
 
 /** A member's reply. `closedTimestampMs` is undefined if the member did not reply. */
 export type MemberReply =
@@ -70,7 +70,7 @@ export function describeForeignRecords(replies: readonly MemberReply[], partitio
  */
 export interface ReplicaReply {
   readonly node: NodeId;
-  readonly state: { readonly isAuthoritative: boolean; readonly hash: VersionSum } | undefined;
+  readonly state: { readonly isAuthoritative: boolean; readonly hash: RangeHash } | undefined;
 }
 
 /** Explains why the replicas of a partition are not in sync; empty if they are. */
@@ -81,7 +81,7 @@ export function describeDivergence(replies: readonly ReplicaReply[]): string {
     if (!state.isAuthoritative) return `blocked by ${node}: its replica may be incomplete`;
   }
   for (const { node, state } of replies) {
-    if (state === undefined || first === undefined || !equalSums(state.hash, first.hash)) {
+    if (state === undefined || first === undefined || !equalHashes(state.hash, first.hash)) {
       return `blocked by ${node}: its replica differs from that of ${replies[0]?.node ?? 'the other nodes'}`;
     }
   }

@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import fc from 'fast-check';
 import { Fingerprints } from './fingerprint.ts';
 import { compareTimes, wallMsMax, zeroTime } from '../clock/hybrid-logical-clock.ts';
-import { writeVersionWords } from '../tree/version-sum.ts';
+import { writeVersionWords } from '../merkle/range-hash.ts';
 
 const versions = fc.record({
   wallMs: fc.oneof(

@@ -6,7 +6,7 @@
  *
  *   0 wall ms >>> 16   1 (wall ms & 0xffff) << 16 | counter   2 checksum
  *
- * Anti-entropy distinguishes versions by the same words (version-sum.ts). The checksum covers the key, actor, expiry and flags. No version
+ * Anti-entropy distinguishes versions by the same words (range-hash.ts). The checksum covers the key, actor, expiry and flags. No version
  * has timestamp 0, so that timestamp marks a missing version. The last word is then `nothing` (the key is absent) or `unsure` (the replica
  * cannot tell).
  *

@@ -9,15 +9,15 @@
  */
 
 import { compareTokens, type Token } from '../ring/token.ts';
-import type { SummedVersion } from '../tree/version-sum.ts';
+import type { HashedVersion } from '../merkle/range-hash.ts';
 
 /**
  * Returns the tokens to fetch, in ascending order. Both lists must be sorted by token and cover the same tokens completely. Versions in
  * `theirs` with timestamps later than `upToMs` are ignored, since most of those writes are still in flight.
  */
 export function tokensToFetch(lists: {
-  readonly own: readonly SummedVersion[];
-  readonly theirs: readonly SummedVersion[];
+  readonly own: readonly HashedVersion[];
+  readonly theirs: readonly HashedVersion[];
   readonly upToMs: number;
 }): Token[] {
   const { own, theirs, upToMs } = lists;
@@ -39,7 +39,7 @@ export function tokensToFetch(lists: {
 const noToken: Token = { high: 0, low: 0 };
 
 /** Skips the consecutive versions with `token`, starting at `index`. Returns the index of the first version that was not skipped. */
-function endOfToken(versions: readonly SummedVersion[], index: number, token: Token): number {
+function endOfToken(versions: readonly HashedVersion[], index: number, token: Token): number {
   let end = index;
   for (; end < versions.length; end++) {
     const version = versions[end];
@@ -48,13 +48,13 @@ function endOfToken(versions: readonly SummedVersion[], index: number, token: To
   return end;
 }
 
-function lacksAny(own: readonly SummedVersion[], theirs: readonly SummedVersion[]): boolean {
+function lacksAny(own: readonly HashedVersion[], theirs: readonly HashedVersion[]): boolean {
   const [only] = own;
   // If each side has one version and the peer's is older, there is nothing to fetch. The exception is a key that keeps siblings (concurrent
   // versions).
   if (only !== undefined && own.length === 1 && theirs.length === 1) {
     return theirs.some(
-      (version) => !isSame(only, version) && (only.joins === true || !isOlder(version, only)),
+      (version) => !isSame(only, version) && (only.hasSiblings === true || !isOlder(version, only)),
     );
   }
   const rest = [...own];
@@ -65,10 +65,10 @@ function lacksAny(own: readonly SummedVersion[], theirs: readonly SummedVersion[
   });
 }
 
-function isSame(left: SummedVersion, right: SummedVersion): boolean {
+function isSame(left: HashedVersion, right: HashedVersion): boolean {
   return left.wallMs === right.wallMs && left.counter === right.counter && left.checksum === right.checksum;
 }
 
-function isOlder(version: SummedVersion, than: SummedVersion): boolean {
+function isOlder(version: HashedVersion, than: HashedVersion): boolean {
   return version.wallMs < than.wallMs || (version.wallMs === than.wallMs && version.counter < than.counter);
 }

@@ -2,7 +2,7 @@
 
 import { errorCodeOf, errorMessageOf, StoreError } from '../../core/errors.ts';
 import type { Token } from '../../core/ring/token.ts';
-import { PagesBehind, type LoadedPages } from '../../replica/pages/tree-pages.ts';
+import { DelegatingPageLoader, type PageLoader } from '../../replica/pages/tree-pages.ts';
 import type { ReadMemoryBudget } from '../../replica/requests/api/request-outcomes.ts';
 import type { Reservation } from './reservation.ts';
 
@@ -36,13 +36,13 @@ export class ReadMeter implements ReadMemoryBudget {
   }
 
   /** Wraps the pages of a large collection, so that each load is reserved first. */
-  loading(pages: LoadedPages): LoadedPages {
+  loading(pages: PageLoader): PageLoader {
     const load = (): Promise<boolean> => {
       this.#readBytes = Math.max(this.#readBytes, pages.bytes ?? 0);
       this.require(0, 'growing');
       return pages.load();
     };
-    return new PagesBehind(() => pages.isLacking, load);
+    return new DelegatingPageLoader(() => pages.hasMissing, load);
   }
 
   #cover(growth: number): boolean {

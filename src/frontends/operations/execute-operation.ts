@@ -13,7 +13,12 @@ import { noDot } from '../../core/record/dot.ts';
 import { exactTime, type TimeBounds } from '../../core/clock/time-bounds.ts';
 import type { Partitioner } from '../../core/ring/partitioner.ts';
 import type { NodeApi } from '../../replica/node-api.ts';
-import { PagesBehind, restIsAway, withPages, type LoadedPages } from '../../replica/pages/tree-pages.ts';
+import {
+  DelegatingPageLoader,
+  pagesUnavailable,
+  withPages,
+  type PageLoader,
+} from '../../replica/pages/tree-pages.ts';
 import {
   createCurrentValue,
   type UpdateOutcome,
@@ -132,7 +137,7 @@ async function retryUpdate<Result>(
   return mayBeApplied ? { ...outcome, kind: 'unknown', attempts: operation.retryOf ?? [] } : outcome;
 }
 
-const pagesUnavailableOutcome = { kind: 'refused', ...restIsAway } as const;
+const pagesUnavailableOutcome = { kind: 'refused', ...pagesUnavailable } as const;
 
 async function executeSnapshotRead<Result>(
   access: NodeAccess,
@@ -172,7 +177,7 @@ async function executeByQuorum<Result>(
   const pages = trees.filter((tree) => tree !== undefined);
   const decision = await runDecide(access, operation, {
     stored: getValue,
-    pages: pages[0] && PagesBehind.all(pages),
+    pages: pages[0] && DelegatingPageLoader.all(pages),
   });
   // A page of a large collection could not be fetched, so retry once. A membership change may have aborted the RPC. Or a write may have
   // replaced the version that was read, and freed that version's pages.
@@ -305,7 +310,7 @@ function getLocalTime({ node, wallNow }: NodeAccess, mode: AccessMode): TimeBoun
 async function runDecide<Result>(
   access: NodeAccess,
   { decide, mode, options }: Operation<Result>,
-  { stored, pages }: { readonly stored: KeyValues; readonly pages: LoadedPages | undefined },
+  { stored, pages }: { readonly stored: KeyValues; readonly pages: PageLoader | undefined },
 ): Promise<MultiKeyDecision<Result> | undefined> {
   let loads = 0;
   const load = (): Promise<boolean> => {
@@ -314,7 +319,7 @@ async function runDecide<Result>(
     loads++;
     return pages?.load() ?? Promise.resolve(false);
   };
-  const loader = pages && new PagesBehind(() => pages.isLacking, load);
+  const loader = pages && new DelegatingPageLoader(() => pages.hasMissing, load);
   const run = (): ReturnType<typeof decide> => {
     // Newly loaded pages may be from another point in time. Changing the version after each load makes a long-running `decide` restart.
     const version = String(loads);

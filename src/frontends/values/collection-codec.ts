@@ -13,7 +13,7 @@
  */
 
 import { StoreError } from '../../core/errors.ts';
-import type { PageTree } from '../../core/pages/page-tree.ts';
+import type { BTree } from '../../core/btree/btree.ts';
 import { sizeText } from '../../core/text/format-size.ts';
 import { clientLimits } from '../client-limits.ts';
 import type { Element } from './collections/collection.ts';
@@ -36,7 +36,7 @@ export interface StoredValue {
 
 interface KindOfCollection {
   readonly contentType: string;
-  readonly create: (trees?: readonly PageTree[]) => Collection;
+  readonly create: (trees?: readonly BTree[]) => Collection;
   /** Reads `count` entries; undefined if they are invalid for this kind. */
   readonly read: (reader: TextReader, count: number) => Collection | undefined;
 }

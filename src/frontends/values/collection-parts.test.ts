@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 
-import { noPages, PageTree } from '../../core/pages/page-tree.ts';
+import { noPages, BTree } from '../../core/btree/btree.ts';
 import type { Entry, TreePage } from '../../core/btree/page.ts';
 import type { Collection } from './collection-codec.ts';
 import { partsOf } from './collection-parts.ts';
@@ -14,14 +14,17 @@ import { Stream } from './streams/stream.ts';
 const key = new Uint8Array([1]);
 
 /** A tree with one entry, whose branch page claims more entries. */
-function miscounted(levels: number): PageTree {
+function miscounted(levels: number): BTree {
   const entry: Entry = { key, value: key, expiresAtMs: 0 };
   let below: TreePage = { kind: 'leaf', entries: [entry] };
   for (let level = 0; level < levels; level++) {
     const entries = level === levels - 1 ? 3 : 1;
-    below = { kind: 'inner', branches: [{ key, below, entries, pages: 1, expiresAtMs: 0, endsAtMs: 0 }] };
+    below = {
+      kind: 'inner',
+      branches: [{ key, below, entries, pages: 1, expiresAtMs: 0, lastExpiresAtMs: 0 }],
+    };
   }
-  return new PageTree(below, noPages);
+  return new BTree(below, noPages);
 }
 
 test('a collection whose pages have too few entries fails with an error', () => {

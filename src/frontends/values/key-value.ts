@@ -6,8 +6,8 @@
  */
 
 import { StoreError } from '../../core/errors.ts';
-import type { PageTree } from '../../core/pages/page-tree.ts';
-import { storedBytes } from '../../core/btree/tree-value.ts';
+import type { BTree } from '../../core/btree/btree.ts';
+import { estimateTreeBytes } from '../../core/btree/tree-value.ts';
 import {
   collectionKinds,
   decodeCollection,
@@ -28,7 +28,7 @@ export type ValueKind = KeyValue['kind'];
 
 /** The stored form of a large collection. */
 export interface StoredTrees {
-  readonly trees: readonly PageTree[];
+  readonly trees: readonly BTree[];
   readonly contentType: string;
 }
 
@@ -81,14 +81,14 @@ class LaterTrees implements StoredTrees {
   readonly contentType: string;
   expiresAtMs = 0;
   readonly #collection: Collection;
-  #made: readonly PageTree[] | undefined;
+  #made: readonly BTree[] | undefined;
 
   constructor(collection: Collection) {
     this.contentType = collectionKinds[collection.kind].contentType;
     this.#collection = collection;
   }
 
-  get trees(): readonly PageTree[] {
+  get trees(): readonly BTree[] {
     return (this.#made ??= this.#collection.trees);
   }
 }
@@ -97,7 +97,7 @@ class LaterTrees implements StoredTrees {
 export function storedBytesOf(value: KeyValue): number {
   const stored = storedOf(value, Number.MAX_VALUE);
   if ('value' in stored) return stored.value.length;
-  return stored.trees.reduce((sum, { pages }) => sum + storedBytes(1 + pages), 0);
+  return stored.trees.reduce((sum, { pages }) => sum + estimateTreeBytes(1 + pages), 0);
 }
 
 /** The Redis type of a stored value. */

@@ -1,6 +1,6 @@
 /** The type and size of a collection, computed from its root pages alone. */
 
-import { noPages, PageTree } from '../../core/pages/page-tree.ts';
+import { noPages, BTree } from '../../core/btree/btree.ts';
 import { decodeTreeValue } from '../../core/btree/tree-value.ts';
 import type { Version } from '../../core/record/record.ts';
 import type { TreePages } from '../../replica/pages/tree-pages.ts';
@@ -24,7 +24,7 @@ export function shapeOf(
 ): ValueShape | undefined {
   const trees =
     pages?.trees ??
-    (isTree === true ? decodeTreeValue(value).roots.map((root) => new PageTree(root, noPages)) : undefined);
+    (isTree === true ? decodeTreeValue(value).roots.map((root) => new BTree(root, noPages)) : undefined);
   const held =
     trees === undefined ? decodeValue({ value, contentType }) : longValueOf({ trees, contentType });
   if (held.kind === 'string') return undefined;

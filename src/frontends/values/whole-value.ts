@@ -1,11 +1,11 @@
 /** Assembles large collections into one value, for HTTP reads. They are converted part by part, from one version, within a reservation. */
 
 import { StoreError } from '../../core/errors.ts';
-import { storedBytes } from '../../core/btree/tree-value.ts';
+import { estimateTreeBytes } from '../../core/btree/tree-value.ts';
 import { sizeText } from '../../core/text/format-size.ts';
 import type { KeyValueApi } from '../../replica/node-api.ts';
 import type { ReadOutcome } from '../../replica/requests/api/request-outcomes.ts';
-import { restIsAway, withPages, type TreePages } from '../../replica/pages/tree-pages.ts';
+import { pagesUnavailable, withPages, type TreePages } from '../../replica/pages/tree-pages.ts';
 import { clientLimits } from '../client-limits.ts';
 import type { ReadMeter } from '../memory/metered-read.ts';
 import { nextSlice } from '../operations/time-slices.ts';
@@ -83,7 +83,7 @@ class PartReader {
     const count = pages.trees[0]?.pages ?? 0;
     // Use the page count to refuse an oversized value before its pages are loaded.
     if (count * pageBytesMin > bytesMax) throw tooLong();
-    this.expectedBytes = Math.min(storedBytes(count), bytesMax);
+    this.expectedBytes = Math.min(estimateTreeBytes(count), bytesMax);
     this.require(2 * this.expectedBytes);
   }
 
@@ -181,7 +181,7 @@ async function storedInParts(reader: PartReader): Promise<Uint8Array> {
 
 /** Creates the retryable error for a page that cannot be fetched. */
 export function outOfReach(): StoreError {
-  return new StoreError(restIsAway.code, restIsAway.message, { retryable: true });
+  return new StoreError(pagesUnavailable.code, pagesUnavailable.message, { retryable: true });
 }
 
 function tooLong(): StoreError {

@@ -16,7 +16,7 @@ import { murmur3, type Partitioner } from '../../core/ring/partitioner.ts';
 import { readPartitioner } from '../../storage/node-files/partitioner-marker.ts';
 import { mergeHeld } from '../../core/siblings/sibling-record.ts';
 import { decodeLedger, isLedgerKey } from '../../core/transactions/ledger.ts';
-import { treeRange, treeRoot } from '../../core/tree/hash-tree.ts';
+import { merkleRange, merkleRoot } from '../../core/merkle/merkle-tree.ts';
 import type { Clock } from '../../ports/clock.ts';
 import type { Disk } from '../../ports/disk.ts';
 import { silentObserver } from '../../ports/observer.ts';
@@ -33,7 +33,7 @@ import {
   supersedesOutside,
   type KeyContent,
 } from '../groups/group-contents.ts';
-import { PagesOfStores } from '../pages/pages-of-stores.ts';
+import { OfflinePages } from '../pages/offline-pages.ts';
 import { refuseNewerFormats } from '../../storage/recovery/format-check.ts';
 import type { Store } from '../../storage/store.ts';
 
@@ -49,7 +49,7 @@ export interface BackupOptions {
 export class BackupRecords implements AsyncDisposable {
   readonly partitions: number;
   readonly #stores: readonly Store[];
-  readonly #pages: PagesOfStores;
+  readonly #pages: OfflinePages;
   /** The eviction cutoffs of each node. */
   readonly #cutoffs: readonly CacheCuts[];
   readonly #checksum: Checksum;
@@ -57,7 +57,7 @@ export class BackupRecords implements AsyncDisposable {
 
   private constructor(stores: readonly Store[], cutoffs: readonly CacheCuts[], options: BackupOptions) {
     this.#stores = stores;
-    this.#pages = new PagesOfStores(stores.map(({ pages }) => pages));
+    this.#pages = new OfflinePages(stores.map(({ pages }) => pages));
     this.#cutoffs = cutoffs;
     this.#checksum = options.checksum;
     this.#partitioner = stores[0]?.partitioner ?? murmur3;
@@ -82,7 +82,7 @@ export class BackupRecords implements AsyncDisposable {
 
   /** Yields the records of a partition in batches, including tombstones. */
   async *readBatches(partition: number): AsyncGenerator<readonly StoredRecord[]> {
-    const range = treeRange(treeRoot(partition), this.partitions);
+    const range = merkleRange(merkleRoot(partition), this.partitions);
     for (let from: Token | undefined = range.first; from !== undefined;) {
       const batch = await this.#readBatch({ first: from, last: range.last });
       const resolved = await Promise.all(

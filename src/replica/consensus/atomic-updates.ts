@@ -371,7 +371,7 @@ function createAdoption(record: StoredRecord, pages: TreePages | undefined, nowM
   const [value, written] = [toCurrentValue(record, nowMs, pages), lastWriteTime(record)];
   if (value === undefined) return { kind: 'delete', written };
   const change = toPutMutation(value, written);
-  return change.kind === 'put-trees' ? { ...change, createdBy: pages?.value.began } : change;
+  return change.kind === 'put-trees' ? { ...change, createdBy: pages?.value.createdBy } : change;
 }
 
 /**

@@ -9,7 +9,7 @@
 import { append } from '../../core/append.ts';
 import { assert, errorCodeOf } from '../../core/errors.ts';
 import type { MaybePromise } from '../../core/async/maybe-promise.ts';
-import { MissingPages } from '../../core/pages/page-tree.ts';
+import { MissingPagesError } from '../../core/btree/btree.ts';
 import { compareDots, type Dot } from '../../core/record/dot.ts';
 import type { RunPage } from '../../core/record/entry-run.ts';
 import { determineOutcome, nextHistory, isPlainValue, type WriteOutcome } from '../../core/record/history.ts';
@@ -18,7 +18,7 @@ import type { TimeBounds } from '../../core/clock/time-bounds.ts';
 import { nextTurn } from '../../ports/clock.ts';
 import { expiryHorizonMs } from '../floor/expiry-horizon.ts';
 import type { NodeContext } from '../node-context.ts';
-import { PagesBehind, withPages, type LoadedPages, type TreePages } from '../pages/tree-pages.ts';
+import { DelegatingPageLoader, withPages, type PageLoader, type TreePages } from '../pages/tree-pages.ts';
 import { replicaLimits } from '../replica-limits.ts';
 import type { CurrentValue, KeyMutation, UpdateInput } from '../requests/api/update-request.ts';
 import {
@@ -113,10 +113,10 @@ export function decide(
 /** Applies updates again and again, until they have their pages, have finished, and fit in the round. */
 class Decider {
   readonly #deciding: DecideContext;
-  readonly #pages: LoadedPages | undefined;
+  readonly #pages: PageLoader | undefined;
   readonly #startedAtMs: number;
 
-  constructor(context: DecideContext, pages: LoadedPages | undefined) {
+  constructor(context: DecideContext, pages: PageLoader | undefined) {
     this.#deciding = context;
     this.#pages = pages;
     this.#startedAtMs = context.nodeContext.clock.monotonicNow();
@@ -160,7 +160,7 @@ class Decider {
 
   #onError(updates: readonly PendingUpdate[], error: unknown): MaybePromise<DecideResult> {
     // No loader knows of this missing page. That is no outcome for a client, so the round fails and is retried.
-    if (error instanceof MissingPages) return undefined;
+    if (error instanceof MissingPagesError) return undefined;
     // The updates write more B+tree pages than a single version may add.
     if (errorCodeOf(error) !== 'VALUE_TOO_LARGE') throw error;
     return this.#runHalf(updates, toRefusal(error));
@@ -211,7 +211,7 @@ function decideOnce(updates: readonly PendingUpdate[], context: DecideContext): 
   let decided: DecidedUpdate[] = [];
   // Clients identify versions by dots, so each update gets its own dot.
   let counter = dot.counter - updates.length;
-  let missing: MissingPages | undefined;
+  let missing: MissingPagesError | undefined;
   for (const update of updates) {
     const updateDot = ++counter === dot.counter ? dot : { wallMs: dot.wallMs, counter, actor: dot.actor };
     const applying: ApplyContext = { states, time, dot: updateDot, writtenKeys: [] };
@@ -223,7 +223,7 @@ function decideOnce(updates: readonly PendingUpdate[], context: DecideContext): 
       outcome ??= apply(update, applying, context);
     } catch (error) {
       // Continue, so that the pages of all updates are fetched at once.
-      if (error instanceof MissingPages) missing ??= error;
+      if (error instanceof MissingPagesError) missing ??= error;
       outcome = { kind: 'refused', ...toRefusal(error) };
     }
     if (outcome === undefined || update.missingKeys.length > 0) continue;
@@ -428,9 +428,9 @@ function replaceDot(updates: readonly DecidedUpdate[], last: Dot, dot: Dot): voi
 /** Adds this round's loader to the `earlierPages` of the updates. Returns a loader for the pages of this round and of all earlier ones. */
 function trackPages(
   updates: readonly PendingUpdate[],
-  pages: LoadedPages | undefined,
-): LoadedPages | undefined {
-  let all: Set<LoadedPages> | undefined;
+  pages: PageLoader | undefined,
+): PageLoader | undefined {
+  let all: Set<PageLoader> | undefined;
   const first = pages === undefined ? undefined : [pages];
   for (const update of updates) {
     const { earlierPages } = update;
@@ -438,14 +438,14 @@ function trackPages(
     if (first !== undefined)
       update.earlierPages = earlierPages.length === 0 ? first : [...earlierPages, ...first];
   }
-  return all === undefined ? pages : PagesBehind.all([...all]);
+  return all === undefined ? pages : DelegatingPageLoader.all([...all]);
 }
 
 /** Combines the pages of several trees, so that they are loaded together. */
-function combinePages(roundRecords: readonly RoundRecord[]): LoadedPages | undefined {
+function combinePages(roundRecords: readonly RoundRecord[]): PageLoader | undefined {
   if (roundRecords.length === 1) return roundRecords[0]?.pages;
   const trees = roundRecords.flatMap(({ pages }) => pages ?? []);
-  return trees.length === 0 ? undefined : PagesBehind.all(trees);
+  return trees.length === 0 ? undefined : DelegatingPageLoader.all(trees);
 }
 
 /** Whether each record's new pages fit in one RPC. */

@@ -4,9 +4,9 @@
  */
 
 import { StoreError } from '../../core/errors.ts';
-import { NewPages, versionName, type NewPage } from '../../core/pages/page-name.ts';
-import type { PageTree } from '../../core/pages/page-tree.ts';
-import { treeName } from '../../core/btree/tree-name.ts';
+import { NewPages, encodeVersionId, type NewPage } from '../../core/btree/page-id.ts';
+import type { BTree } from '../../core/btree/btree.ts';
+import { formatTreeName } from '../../core/btree/tree-name.ts';
 import { encodeTreeValue } from '../../core/btree/tree-value.ts';
 import { compareTimes, type HlcTime } from '../../core/clock/hybrid-logical-clock.ts';
 import { copyHistoryAfter } from '../../core/record/copied-history.ts';
@@ -129,7 +129,7 @@ export class KeyState {
   constructor(promised: PrepareResult, nowMs: number, pages?: TreePages, horizonMs = 0) {
     const { newest, isUnreadable = false } = promised;
     this.promised = promised;
-    this.#treeOrigin = isUnreadable ? undefined : pages?.value.began;
+    this.#treeOrigin = isUnreadable ? undefined : pages?.value.createdBy;
     this.#newest = isUnreadable ? undefined : newest;
     this.#isUnreadable = isUnreadable;
     this.#current = isUnreadable ? new UnreadableValue() : toCurrentValue(newest, nowMs, pages);
@@ -258,15 +258,15 @@ export class KeyState {
   }
 
   #writeTrees(
-    trees: readonly PageTree[],
+    trees: readonly BTree[],
     { contentType, expiresAtMs }: Pick<CurrentValue, 'contentType' | 'expiresAtMs'>,
     token: Token,
     dot: Dot,
   ): ReturnType<KeyState['buildContent']> {
-    const treeOrigin = this.#treeOrigin ?? versionName(dot);
+    const treeOrigin = this.#treeOrigin ?? encodeVersionId(dot);
     const newPages = new NewPages(dot);
     const roots = trees.map((tree) => tree.write(newPages));
-    const tree = treeName(token, treeOrigin);
+    const tree = formatTreeName(token, treeOrigin);
     return {
       content: { value: encodeTreeValue(treeOrigin, roots), contentType, expiresAtMs, isTree: true },
       pages: newPages.pages.map((page) => ({ ...page, tree })),
@@ -279,8 +279,8 @@ function encodePages(
   dot: Dot,
   { checksum, partitioner }: RecordFormat,
 ): readonly RunPage[] {
-  return pages.map(({ tree, name, bytes }) => ({
+  return pages.map(({ tree, id, bytes }) => ({
     tree,
-    record: encodeRecord({ key: name, dot, value: bytes }, checksum, partitioner),
+    record: encodeRecord({ key: id, dot, value: bytes }, checksum, partitioner),
   }));
 }

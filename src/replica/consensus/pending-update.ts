@@ -14,7 +14,7 @@ import { copyOf, keyBytes, keyText, type TokenKey } from '../../core/record/key-
 import type { StoredRecord } from '../../core/record/record.ts';
 import type { Partitioner } from '../../core/ring/partitioner.ts';
 import type { CancelTimer, Clock } from '../../ports/clock.ts';
-import type { LoadedPages } from '../pages/tree-pages.ts';
+import type { PageLoader } from '../pages/tree-pages.ts';
 import { replicaLimits } from '../replica-limits.ts';
 import type { UpdateOutcome, MultiKeyUpdateRequest } from '../requests/api/update-request.ts';
 import type { QuorumFailure } from '../requests/api/request-outcomes.ts';
@@ -103,7 +103,7 @@ export class PendingUpdate {
    * The page loaders of the update's earlier rounds. An update function may resume a run, or reuse a result, from such a round. The B+trees
    * of that run still report their missing pages to that round's loader.
    */
-  earlierPages: readonly LoadedPages[] = none;
+  earlierPages: readonly PageLoader[] = none;
   /** The number of failed rounds for this update. */
   failures = 0;
   isSettled = false;

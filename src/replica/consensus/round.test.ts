@@ -8,7 +8,7 @@ import { SiblingKeys } from '../../core/siblings/sibling-keys.ts';
 import { defaultTiming, type NodeId } from '../../core/config.ts';
 import { crc32 } from '../../core/bytes/crc32.ts';
 import { nextHistory } from '../../core/record/history.ts';
-import { noPages, PageTree } from '../../core/pages/page-tree.ts';
+import { noPages, BTree } from '../../core/btree/btree.ts';
 import { encodeRecord, type StoredRecord } from '../../core/record/record.ts';
 import { latestLevel } from '../../core/ring/cluster-level.ts';
 import { murmur3 } from '../../core/ring/partitioner.ts';
@@ -129,7 +129,7 @@ class ScriptedOwners {
   }
 
   /** Pages that are missing once. */
-  #pages(): Pick<TreePages, 'isLacking' | 'load' | 'trees' | 'value' | 'remember'> | undefined {
+  #pages(): Pick<TreePages, 'hasMissing' | 'load' | 'trees' | 'value' | 'cacheWritten'> | undefined {
     const { whileLacking } = this;
     if (whileLacking === undefined) return undefined;
     this.whileLacking = undefined;
@@ -140,13 +140,13 @@ class ScriptedOwners {
       return Promise.resolve(true);
     };
     return {
-      get isLacking() {
+      get hasMissing() {
         return isLacking;
       },
       load,
       trees: [],
-      value: { began: new Uint8Array(12), roots: [] },
-      remember: () => {},
+      value: { createdBy: new Uint8Array(12), roots: [] },
+      cacheWritten: () => {},
     };
   }
 
@@ -298,7 +298,7 @@ test('an update with more pages than a version can reference does not fail other
   const item = { key: new Uint8Array(0), value: new Uint8Array(2), expiresAtMs: 0 };
   const limits = { pageBytesMax: 1_024, inlineBytesMax: 1 };
   const trees = [
-    PageTree.of(
+    BTree.of(
       Array.from({ length: 70_000 }, () => item),
       noPages,
       limits,

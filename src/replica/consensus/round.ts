@@ -696,7 +696,7 @@ export class Round {
 
   #settle({ updates, roundRecords }: RoundProposal, { mode }: Ballot): RoundResult {
     if (mode !== 'prepared') this.#nodeContext.observer.count('agreement.quick', updates.length);
-    for (const { roundRecord, newPages } of roundRecords) roundRecord.pages?.remember(newPages);
+    for (const { roundRecord, newPages } of roundRecords) roundRecord.pages?.cacheWritten(newPages);
     const written: StoredRecord | undefined = roundRecords.length === 1 ? roundRecords[0]?.record : undefined;
     for (const { update, outcome } of updates) update.settle(outcome, written);
     return 'done';

@@ -12,10 +12,10 @@ import { errorMessageOf } from '../../core/errors.ts';
 import type { Observer } from '../../ports/observer.ts';
 import type { PartitionFloor } from '../../protocol/anti-entropy-messages.ts';
 import type { FloorResult, Store } from '../../storage/store.ts';
-import { treeRange, treeRoot } from '../../core/tree/hash-tree.ts';
+import { merkleRange, merkleRoot } from '../../core/merkle/merkle-tree.ts';
 import { limits } from '../../core/limits.ts';
 import { compareTokens, type Token, type TokenRange } from '../../core/ring/token.ts';
-import { equalSums, type SummedVersion } from '../../core/tree/version-sum.ts';
+import { equalHashes, type HashedVersion } from '../../core/merkle/range-hash.ts';
 import type { AntiEntropyClient } from '../repair/anti-entropy-client.ts';
 
 /** Raises the local floors to `floors`. If they can't be saved, the error is logged, and the next anti-entropy comparison tries again. */
@@ -55,10 +55,10 @@ export async function dropStrays(options: {
   const { store, client, partition, partitions } = options;
   const floorMs = store.floorOf(partition);
   if (floorMs === 0) return 0;
-  const partitionRange = treeRange(treeRoot(partition), partitions);
+  const partitionRange = merkleRange(merkleRoot(partition), partitions);
   const [remoteHash] = await client.fetchRangeHashes([partitionRange], floorMs);
   const [localHash] = await store.sumRanges([partitionRange], floorMs);
-  if (remoteHash !== undefined && localHash !== undefined && equalSums(localHash, remoteHash)) return 0;
+  if (remoteHash !== undefined && localHash !== undefined && equalHashes(localHash, remoteHash)) return 0;
   let dropped = 0;
   let range: TokenRange | undefined = partitionRange;
   while (range !== undefined) {
@@ -91,6 +91,6 @@ async function fetchVersionIds(client: AntiEntropyClient, range: TokenRange): Pr
   return ids;
 }
 
-function versionId({ token, wallMs, counter, checksum }: SummedVersion): string {
+function versionId({ token, wallMs, counter, checksum }: HashedVersion): string {
   return `${token.high}.${token.low}.${wallMs}.${counter}.${checksum}`;
 }

@@ -41,7 +41,7 @@ import { adoptFloors } from './floor-adoption.ts';
 import type { FloorStatus } from '../node-api.ts';
 import { ownedPartitions } from '../../core/ring/owned-partitions.ts';
 import { askUntilAborted, type CallResult } from '../peers/rpc/remote-calls.ts';
-import type { TreeResponder } from '../repair/tree-responder.ts';
+import type { MerkleResponder } from '../repair/merkle-responder.ts';
 import type { HeardRegion, RegionPeers } from '../regions/region-peers.ts';
 import type { ClosedTimestamp } from './closed-timestamp.ts';
 
@@ -50,7 +50,7 @@ export interface FloorAdvancerOptions {
   /** Removed members that may come back with older versions. They block the floor just as current members do. */
   readonly removed: readonly NodeId[];
   readonly store: Store;
-  readonly merkle: Pick<TreeResponder, 'answer'>;
+  readonly merkle: Pick<MerkleResponder, 'handle'>;
   readonly closedTimestamp: ClosedTimestamp;
   /** Returns the milliseconds since this node last heard from a peer; undefined if it never has. */
   readonly silentMs: (peer: NodeId) => number | undefined;
@@ -279,7 +279,7 @@ export class FloorAdvancer {
       const floors = shared.map((partition) => ({ partition, floorMs: store.floorOf(partition) }));
       const request = { kind: 'partition-sums', timeoutMs, upToMs, partitions: floors } as const;
       const reply: CallResult | AntiEntropyReply =
-        replicaId === config.id ? await merkle.answer(request) : await this.#call(replicaId, request, signal);
+        replicaId === config.id ? await merkle.handle(request) : await this.#call(replicaId, request, signal);
       if (reply.kind !== 'partition-sums' || reply.states.length !== shared.length) return;
       states.set(replicaId, new Map(reply.states.map((state, index) => [shared[index] ?? -1, state])));
     });

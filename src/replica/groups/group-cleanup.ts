@@ -7,7 +7,7 @@
 import { equalBytes } from '../../core/bytes/bytes.ts';
 import type { GroupKeys } from '../../core/groups/group-keys.ts';
 import { groupType } from '../../core/groups/group-record.ts';
-import { pageLimits } from '../../core/pages/page-tree.ts';
+import { pageLimits } from '../../core/btree/btree.ts';
 import { keyBytes } from '../../core/record/key-bytes.ts';
 import type { Partitioner } from '../../core/ring/partitioner.ts';
 import { replicaLimits } from '../replica-limits.ts';

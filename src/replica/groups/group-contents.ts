@@ -4,7 +4,7 @@
 
 import { StoreError } from '../../core/errors.ts';
 import { compareTimes } from '../../core/clock/hybrid-logical-clock.ts';
-import { pageLimits } from '../../core/pages/page-tree.ts';
+import { pageLimits } from '../../core/btree/btree.ts';
 import { lastWriteTime } from '../../core/record/history.ts';
 import type { StoredRecord, Version } from '../../core/record/record.ts';
 import { toCurrentValue } from '../consensus/key-state.ts';

@@ -22,7 +22,7 @@ import type {
   ScanPosition,
   ScanRequest,
 } from '../requests/api/request-outcomes.ts';
-import { restIsAway, withPages, type TreePages } from '../pages/tree-pages.ts';
+import { pagesUnavailable, withPages, type TreePages } from '../pages/tree-pages.ts';
 import { replicaLimits } from '../replica-limits.ts';
 import type { GroupTree, ListedKey } from './group-tree.ts';
 
@@ -94,7 +94,12 @@ export class GroupScan {
         const left = splitsGroups ? limit - entries.length : Infinity;
         const listed = await listKeys(group, { start, prefix }, left);
         if (listed === undefined)
-          return { kind: 'unavailable', ...restIsAway, answered: group.answered, required: group.required };
+          return {
+            kind: 'unavailable',
+            ...pagesUnavailable,
+            answered: group.answered,
+            required: group.required,
+          };
         entries.push(...listed.keys.map((key) => entryOf(key, entry, place)));
         const last = listed.keys.at(-1);
         if (listed.isCut && last !== undefined) {

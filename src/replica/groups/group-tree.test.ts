@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { mock, test } from 'node:test';
 
-import { pageLimits } from '../../core/pages/page-tree.ts';
+import { pageLimits } from '../../core/btree/btree.ts';
 import type { CurrentValue } from '../requests/api/update-request.ts';
 import { GroupTree } from './group-tree.ts';
 

@@ -29,8 +29,8 @@
 
 import { readUint16, readUint48, writeUint16, writeUint48 } from '../../core/bytes/bytes.ts';
 import { groupType } from '../../core/groups/group-record.ts';
-import type { PageLimits } from '../../core/pages/page-cut.ts';
-import { noPages, PageTree, type KeyEdit } from '../../core/pages/page-tree.ts';
+import type { PageLimits } from '../../core/btree/page-split.ts';
+import { noPages, BTree, type KeyEdit } from '../../core/btree/btree.ts';
 import type { Entry } from '../../core/btree/page.ts';
 import { compareDots, type Dot } from '../../core/record/dot.ts';
 import { compareTimes, type HlcTime } from '../../core/clock/hybrid-logical-clock.ts';
@@ -79,7 +79,7 @@ export interface KeyPlace {
   /** The id of the migration attempt, if the key is being migrated. */
   readonly takenInAs?: Dot;
   /** The part of a large collection that the migration attempt has copied so far. */
-  readonly copied?: readonly PageTree[] | undefined;
+  readonly copied?: readonly BTree[] | undefined;
 }
 
 /** A batch of entries from a large collection that is being migrated. */
@@ -99,10 +99,10 @@ export interface ListedKey {
 }
 
 export class GroupTree {
-  readonly #tree: PageTree;
+  readonly #tree: BTree;
   readonly #keepsWriteTimes: boolean;
 
-  private constructor(tree: PageTree, ofRecord: WriteTimes | undefined) {
+  private constructor(tree: BTree, ofRecord: WriteTimes | undefined) {
     this.#tree = tree;
     this.#keepsWriteTimes = ofRecord !== undefined;
   }
@@ -119,7 +119,7 @@ export class GroupTree {
   ): GroupTree {
     const [tree] = held?.trees ?? [];
     if (held?.contentType === groupType && tree !== undefined) return new GroupTree(tree, ofRecord);
-    const empty = tree?.removeRange(0, tree.length) ?? PageTree.of([], noPages, limits);
+    const empty = tree?.removeRange(0, tree.length) ?? BTree.of([], noPages, limits);
     // An ordinary key may have had the same name as the group. That key's value becomes the group's first entry. If the key had no value
     // and write times are kept, the first entry is a tombstone.
     const first =
@@ -205,7 +205,7 @@ export class GroupTree {
   copied(key: Uint8Array, part: CopiedPart, limits: PageLimits): Mutation {
     const { takenInAs, copied = [] } = this.placeOf(key);
     if (takenInAs === undefined || compareDots(takenInAs, part.takenInAs) !== 0) return { kind: 'keep' };
-    const tree = copied[part.index] ?? PageTree.of([], noPages, limits);
+    const tree = copied[part.index] ?? BTree.of([], noPages, limits);
     // Skip entries that are already present, since another node may be copying the same batch.
     const added = part.entries.slice(tree.length - part.start);
     const trees = copied.slice();
@@ -234,7 +234,7 @@ export class GroupTree {
     // Remove expired entries only after the migration, because keys that are being migrated also look expired.
     const isWhole = mayBeOutside === undefined;
     const expiredMax = changes.length + replicaLimits.expiredPerUpdate;
-    for (const { key } of isWhole ? this.#tree.expired(nowMs, expiredMax) : []) {
+    for (const { key } of isWhole ? this.#tree.findExpired(nowMs, expiredMax) : []) {
       edits.set(keyText(keyBytes(key)), { key });
     }
     let isChanged = false;
@@ -259,8 +259,8 @@ export class GroupTree {
    * argument is the record's current value.
    */
   cleaned({ expiresAtMs }: CurrentValue, nowMs: number): Mutation {
-    const expired = this.#tree.expired(nowMs, replicaLimits.expiredPerUpdate);
-    if (expired.length === 0 && expiresAtMs === this.#tree.endsAtMs) return { kind: 'keep' };
+    const expired = this.#tree.findExpired(nowMs, replicaLimits.expiredPerUpdate);
+    if (expired.length === 0 && expiresAtMs === this.#tree.lastExpiresAtMs) return { kind: 'keep' };
     return this.#changeTo(this.#tree.edit(expired.map(({ key }) => ({ key }))));
   }
 
@@ -280,10 +280,10 @@ export class GroupTree {
     return entryOf(key, change, dot, flags, before && timesAfter(readEntry(this.#tree, before), change, dot));
   }
 
-  #changeTo(tree: PageTree): Mutation {
+  #changeTo(tree: BTree): Mutation {
     if (tree.length === 0) return { kind: 'delete' };
     // The record must not expire while write times are kept, or while a key is being migrated.
-    const expiresAtMs = this.#keepsWriteTimes || tree.expiresAtMs === takenInMs ? 0 : tree.endsAtMs;
+    const expiresAtMs = this.#keepsWriteTimes || tree.expiresAtMs === takenInMs ? 0 : tree.lastExpiresAtMs;
     return { kind: 'put-trees', trees: [tree], contentType: groupType, expiresAtMs };
   }
 }
@@ -382,7 +382,7 @@ interface ReadEntry extends Pick<CurrentValue, 'value' | 'trees' | 'contentType'
   readonly times: WriteTimes;
 }
 
-function readEntry(tree: PageTree, entry: Entry): ReadEntry {
+function readEntry(tree: BTree, entry: Entry): ReadEntry {
   const content = tree.contentOf(entry);
   const [bytes, trees] = content instanceof Uint8Array ? [content, undefined] : [content.head, content.trees];
   const [actorBytes = 0, typeBytes = 0, flags = 0] = bytes.subarray(8, headBytes);
@@ -406,11 +406,11 @@ function readEntry(tree: PageTree, entry: Entry): ReadEntry {
 /** The value of a key, decoded on first use. */
 class GroupedValue implements CurrentValue {
   readonly expiresAtMs: number;
-  readonly #tree: PageTree;
+  readonly #tree: BTree;
   readonly #entry: Entry;
   #read: ReadEntry | undefined;
 
-  constructor(tree: PageTree, entry: Entry) {
+  constructor(tree: BTree, entry: Entry) {
     this.#tree = tree;
     this.#entry = entry;
     this.expiresAtMs = entry.expiresAtMs;
@@ -424,7 +424,7 @@ class GroupedValue implements CurrentValue {
     return this.#content.value;
   }
 
-  get trees(): readonly PageTree[] | undefined {
+  get trees(): readonly BTree[] | undefined {
     return this.#content.trees;
   }
 

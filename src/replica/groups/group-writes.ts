@@ -11,7 +11,7 @@ import { countWithin } from '../../core/bytes/bytes.ts';
 import { limits } from '../../core/limits.ts';
 import { compareDots, noDot, type Dot } from '../../core/record/dot.ts';
 import { compareWritten } from '../../core/record/former-dot.ts';
-import { pageLimits } from '../../core/pages/page-tree.ts';
+import { pageLimits } from '../../core/btree/btree.ts';
 import { copyOf as copyOfKey, keyBytes, keyOf, keyText } from '../../core/record/key-bytes.ts';
 import type { WriteOutcome } from '../requests/api/request-outcomes.ts';
 import {

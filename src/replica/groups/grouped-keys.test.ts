@@ -9,7 +9,7 @@ import {
   second,
   type Stage,
 } from '../../../test/support/replica/stage-harness-contract.ts';
-import { noPages, PageTree } from '../../core/pages/page-tree.ts';
+import { noPages, BTree } from '../../core/btree/btree.ts';
 import { compareDots, type Dot } from '../../core/record/dot.ts';
 import { readsAsDeleted } from '../../core/record/record.ts';
 import { murmurHash } from '../../core/ring/token.ts';
@@ -224,7 +224,7 @@ test('keys from before their group was configured stay available, and are migrat
     const { node, cluster, machine } = stage;
     const names = ['{shop}', '{shop}a', '{shop}b', '{shop}c', '{shop}d', 'bull:1', 'plain'];
     for (const name of names) await put(node(1), name, `old ${name}`);
-    const long = PageTree.of(
+    const long = BTree.of(
       Array.from({ length: 2_000 }, (_, number) => ({
         key: new Uint8Array(0),
         value: bytes(`${number}`),
@@ -282,7 +282,7 @@ test('a collection that exceeds one update is still migrated into its group', ()
       const outcome = await node(1).update({
         key,
         decide: (held) => {
-          const tree = held?.trees?.[0] ?? PageTree.of([], noPages);
+          const tree = held?.trees?.[0] ?? BTree.of([], noPages);
           const trees = [tree.insertAt(tree.length, added)];
           return { mutation: { kind: 'put-trees', trees, contentType: 'list' }, result: undefined };
         },
@@ -364,7 +364,7 @@ test(
       value: bytes(`item ${number}`),
       expiresAtMs: 0,
     });
-    const list = PageTree.of(
+    const list = BTree.of(
       Array.from({ length: 5_000 }, (_, number) => item(number)),
       noPages,
     );

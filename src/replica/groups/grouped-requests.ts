@@ -4,10 +4,10 @@
  */
 
 import type { GroupKeys } from '../../core/groups/group-keys.ts';
-import { MissingPages } from '../../core/pages/page-tree.ts';
+import { MissingPagesError } from '../../core/btree/btree.ts';
 import { copyOf, keyBytes, keyOf, keyText, type KeyBytes } from '../../core/record/key-bytes.ts';
 import type { NodeApi } from '../node-api.ts';
-import { PagesBehind, restIsAway, withPages } from '../pages/tree-pages.ts';
+import { DelegatingPageLoader, pagesUnavailable, withPages } from '../pages/tree-pages.ts';
 import type {
   ClientRequest,
   ClientRequests,
@@ -114,7 +114,7 @@ export class GroupedRequests implements ClientRequests {
       if (isLarge && reads.length === 1) refusal = first.memory?.admit(first.token, bytes);
       return (!isLarge || (reads.length === 1 && refusal === undefined)) && (await pages?.load()) === true;
     };
-    const found = await withPages(pages && new PagesBehind(() => pages.isLacking, load), () =>
+    const found = await withPages(pages && new DelegatingPageLoader(() => pages.hasMissing, load), () =>
       reads.map((request) => keyIn(view, keyOf(request))),
     );
     if (found !== undefined) return found.result;
@@ -123,7 +123,7 @@ export class GroupedRequests implements ClientRequests {
       return (await Promise.all(reads.map((read) => this.#readAll([read])))).flat();
     return reads.map(() => ({
       kind: 'unavailable' as const,
-      ...(refusal ?? restIsAway),
+      ...(refusal ?? pagesUnavailable),
       answered,
       required,
     }));
@@ -148,8 +148,8 @@ function keyIn({ stored: valueOf, pagesOf, answered, required }: KeysRead, key: 
     if (pages === undefined) return { kind: 'found', version, answered, required };
     return { kind: 'found', version: { ...version, isTree: true }, pages, answered, required };
   } catch (error) {
-    if (error instanceof MissingPages)
-      return { kind: 'unavailable' as const, ...restIsAway, answered, required };
+    if (error instanceof MissingPagesError)
+      return { kind: 'unavailable' as const, ...pagesUnavailable, answered, required };
     return { kind: 'unavailable', ...toRefusal(error), answered, required };
   }
 }

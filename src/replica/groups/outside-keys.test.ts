@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 
 import { recordOf } from '../../../test/support/storage/store-contract-records.ts';
-import { pageLimits } from '../../core/pages/page-tree.ts';
+import { pageLimits } from '../../core/btree/btree.ts';
 import { compareDots } from '../../core/record/dot.ts';
 import { exactTime } from '../../core/clock/time-bounds.ts';
 import { toCurrentValue } from '../consensus/key-state.ts';

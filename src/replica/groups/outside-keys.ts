@@ -20,9 +20,9 @@
 
 import { countWithin, equalBytes } from '../../core/bytes/bytes.ts';
 import { assert } from '../../core/errors.ts';
-import type { PageTree } from '../../core/pages/page-tree.ts';
+import type { BTree } from '../../core/btree/btree.ts';
 import type { Entry } from '../../core/btree/page.ts';
-import type { PageLimits } from '../../core/pages/page-cut.ts';
+import type { PageLimits } from '../../core/btree/page-split.ts';
 import type { HlcTime } from '../../core/clock/hybrid-logical-clock.ts';
 import { compareDots, type Dot } from '../../core/record/dot.ts';
 import { writtenTime } from '../../core/record/former-dot.ts';
@@ -33,7 +33,7 @@ import { toCurrentValue } from '../consensus/key-state.ts';
 import type { ReadOutcome } from '../requests/api/request-outcomes.ts';
 import type { NodeApi } from '../node-api.ts';
 import { replicaLimits } from '../replica-limits.ts';
-import { restIsAway, withPages, type TreePages } from '../pages/tree-pages.ts';
+import { pagesUnavailable, withPages, type TreePages } from '../pages/tree-pages.ts';
 import {
   toMultiKeyRequest,
   type Mutation,
@@ -199,7 +199,7 @@ export class OutsideKeys {
         const pages = records.pagesOf(record);
         const tree = pages?.trees[index];
         const read = await withPages(pages, () => tree && entriesFrom(tree, start, valueBytesMax()));
-        if (read?.result === undefined) return restIsAway;
+        if (read?.result === undefined) return pagesUnavailable;
         const part = { takenInAs, index, start, entries: read.result };
         const copy = await this.#change(group, (to) => ({
           change: to.copied(key, part, limits()),
@@ -309,7 +309,7 @@ export function valueRead(
  * Reads a batch of entries and their values from position `start`. The batch has at most `bytesMax` bytes, unless its first entry alone is
  * larger.
  */
-function entriesFrom(tree: PageTree, start: number, bytesMax: number): readonly Entry[] {
+function entriesFrom(tree: BTree, start: number, bytesMax: number): readonly Entry[] {
   const entries = tree.slice(start, start + replicaLimits.entriesPerCopyBatch);
   const bytesOf = ({ key, value }: (typeof entries)[number]): number =>
     key.length + ('length' in value ? value.length : 0);

@@ -7,7 +7,7 @@ import { hasValueOf } from '../../core/record/history.ts';
 import { copyOf, keyBytes, keyText } from '../../core/record/key-bytes.ts';
 import { exactTime } from '../../core/clock/time-bounds.ts';
 import type { SnapshotOutcome } from '../node-api.ts';
-import { PagesBehind, type TreePages } from '../pages/tree-pages.ts';
+import { DelegatingPageLoader, type TreePages } from '../pages/tree-pages.ts';
 import { replicaLimits } from '../replica-limits.ts';
 import type { KeyValues, CurrentValue } from '../requests/api/update-request.ts';
 import type { ReadOutcome } from '../requests/api/request-outcomes.ts';
@@ -68,7 +68,7 @@ export async function readTogether(
       return values.has(name) ? values.get(name) : want(record);
     };
     const { held } = new KeysInRecords(request, valueOf, exactTime(nowMs));
-    return { held, trees, pages: PagesBehind.all(trees.flatMap((each) => each ?? [])) };
+    return { held, trees, pages: DelegatingPageLoader.all(trees.flatMap((each) => each ?? [])) };
   };
   let view = viewOf(first);
   let hasFailed = false;
@@ -94,8 +94,8 @@ export async function readTogether(
   return {
     kind: 'read',
     stored: held,
-    pages: new PagesBehind(
-      () => isOutdated() || view.pages.isLacking,
+    pages: new DelegatingPageLoader(
+      () => isOutdated() || view.pages.hasMissing,
       load,
       () => view.pages.bytes,
     ),

@@ -5,7 +5,7 @@
  * and does not compare clocks. The result shows which nodes are down or missed the deadline.
  */
 
-import { decodeTreeValue, pagesOf, storedBytes } from '../../core/btree/tree-value.ts';
+import { decodeTreeValue, countPages, estimateTreeBytes } from '../../core/btree/tree-value.ts';
 import type { NodeId } from '../../core/config.ts';
 import { limitText } from '../../core/text/format-duration.ts';
 import { errorCodeOf, errorMessageOf } from '../../core/errors.ts';
@@ -159,7 +159,7 @@ export class KeyTracer {
 
 /** The approximate size of a large collection's pages, capped to fit the 32-bit field in the reply. */
 function bytesBelow(value: Uint8Array): number {
-  return Math.min(2 ** 31, storedBytes(pagesOf(decodeTreeValue(value))));
+  return Math.min(2 ** 31, estimateTreeBytes(countPages(decodeTreeValue(value))));
 }
 
 /** The latest version among all copies and hints. */

@@ -5,7 +5,7 @@ import { test } from 'node:test';
 
 import { playOnStage, second, type Stage } from '../../../test/support/replica/stage-harness-contract.ts';
 import { apply, id, join, until } from '../../../test/support/replica/members-stage.ts';
-import { noPages, PageTree } from '../../core/pages/page-tree.ts';
+import { noPages, BTree } from '../../core/btree/btree.ts';
 import type { Entry } from '../../core/btree/page.ts';
 import { treesOf } from '../../sim/checkers/trees-are-whole.ts';
 import { ordinaryDisk } from '../../sim/disk/disk-latency.ts';
@@ -39,7 +39,7 @@ async function tryToAppend(
   to = key,
 ): Promise<UpdateOutcome<number>> {
   const decide = (held: CurrentValue | undefined): Decision<number> => {
-    const tree = held?.trees?.[0] ?? PageTree.of([], noPages);
+    const tree = held?.trees?.[0] ?? BTree.of([], noPages);
     const next = tree.insertAt(tree.length, numbers.map(line));
     return { mutation: { kind: 'put-trees', trees: [next], contentType: '' }, result: next.length };
   };
@@ -69,8 +69,8 @@ function pagesWith(pages: PageStore, get: PageStore['get']): PageStore {
     put: (run) => pages.put(run),
     roots: (...place) => pages.roots(...place),
     stored: () => pages.stored(),
-    keyState: (tree) => pages.keyState(tree),
-    forget: (...tree) => pages.forget(...tree),
+    rootFingerprint: (tree) => pages.rootFingerprint(tree),
+    deleteUnreferenced: (...tree) => pages.deleteUnreferenced(...tree),
   };
 }
 
@@ -125,7 +125,7 @@ test('names that do not fit into the uppermost pages are refused at once', () =>
   playOnStage({}, async ({ node }) => {
     // Two of them are longer than the longest value.
     const name = new Uint8Array(60_000);
-    const tree = PageTree.of([{ key: name, value: new Uint8Array(0), expiresAtMs: 0 }], noPages);
+    const tree = BTree.of([{ key: name, value: new Uint8Array(0), expiresAtMs: 0 }], noPages);
     const mutation = { kind: 'put-trees', trees: [tree, tree], contentType: '' } as const;
     const outcome = await node(1).update({ key, decide: () => ({ mutation, result: undefined }) });
     assert.ok(outcome.kind === 'refused' && outcome.code === 'VALUE_TOO_LARGE');

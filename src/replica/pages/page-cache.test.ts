@@ -4,24 +4,31 @@ import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 
 import { encodePage, type Branch } from '../../core/btree/page.ts';
-import { NewPages, versionName, type PageName } from '../../core/pages/page-name.ts';
-import { treeName } from '../../core/btree/tree-name.ts';
+import { NewPages, encodeVersionId, type PageId } from '../../core/btree/page-id.ts';
+import { formatTreeName } from '../../core/btree/tree-name.ts';
 import { encodeRecord } from '../../core/record/record.ts';
 import { murmur3 } from '../../core/ring/partitioner.ts';
 import { zlibChecksum } from '../../platform/zlib-checksum.ts';
 import { PageCache } from './page-cache.ts';
 
 const dot = { wallMs: 1_000, counter: 0, actor: 'n1.a' };
-const tree = treeName({ high: 1, low: 2 }, versionName(dot));
+const tree = formatTreeName({ high: 1, low: 2 }, encodeVersionId(dot));
 const branches = Array.from({ length: 40 }, (_, index): Branch => {
   const below = new Uint8Array(14).fill(index);
-  return { key: Uint8Array.of(index, 1, 2, 3, 4), below, entries: 30, pages: 1, expiresAtMs: 0, endsAtMs: 0 };
+  return {
+    key: Uint8Array.of(index, 1, 2, 3, 4),
+    below,
+    entries: 30,
+    pages: 1,
+    expiresAtMs: 0,
+    lastExpiresAtMs: 0,
+  };
 });
 
 /** Reads an inner page through the cache; returns its length. */
-function read(cache: PageCache, name: PageName): number {
+function read(cache: PageCache, name: PageId): number {
   const value = encodePage({ kind: 'inner', branches });
-  cache.keep(tree, encodeRecord({ key: name, dot, value }, zlibChecksum, murmur3));
+  cache.put(tree, encodeRecord({ key: name, dot, value }, zlibChecksum, murmur3));
   return value.length;
 }
 
@@ -54,7 +61,7 @@ test('two trees may have pages of one name, since keys that change together have
   const cache = new PageCache();
   const name = new NewPages(dot).add(new Uint8Array(0));
   read(cache, name);
-  assert.equal(cache.get(treeName({ high: 9, low: 2 }, versionName(dot)), name), undefined);
+  assert.equal(cache.get(formatTreeName({ high: 9, low: 2 }, encodeVersionId(dot)), name), undefined);
   assert.notEqual(cache.get(tree, name), undefined);
 });
 

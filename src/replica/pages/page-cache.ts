@@ -7,7 +7,7 @@
  */
 
 import { PageMap } from '../../core/btree/page-map.ts';
-import type { PageName } from '../../core/pages/page-name.ts';
+import type { PageId } from '../../core/btree/page-id.ts';
 import { decodePage, isInnerPage, type Page } from '../../core/btree/page.ts';
 import type { TreeName } from '../../core/btree/tree-name.ts';
 import type { StoredRecord } from '../../core/record/record.ts';
@@ -22,10 +22,10 @@ const bytesMax = 2_048;
 const slabBytes = 64 * 1024;
 
 export class PageCache {
-  readonly #inner = new RecentPages(innerMax);
-  readonly #leaves = new RecentPages(leavesMax);
+  readonly #inner = new GenerationalCache(innerMax);
+  readonly #leaves = new GenerationalCache(leavesMax);
 
-  get(tree: TreeName, name: PageName): Page | undefined {
+  get(tree: TreeName, name: PageId): Page | undefined {
     const bytes = this.#inner.get(tree, name) ?? this.#leaves.get(tree, name);
     return bytes && decodePage(bytes);
   }
@@ -34,7 +34,7 @@ export class PageCache {
    * Returns the bytes of a page, and caches them unless they exceed `bytesMax`. Pages are cached encoded, because a decoded page takes
    * several times the memory.
    */
-  keep(tree: TreeName, { key: name, version: { value } }: StoredRecord): Uint8Array {
+  put(tree: TreeName, { key: name, version: { value } }: StoredRecord): Uint8Array {
     if (value.length > bytesMax) return value;
     return (isInnerPage(value) ? this.#inner : this.#leaves).add(tree, name, value);
   }
@@ -44,7 +44,7 @@ export class PageCache {
  * An approximate LRU cache with two generations. A hit copies the page to the newer generation. When the newer generation is full, the
  * entire older one is dropped, and with it the slabs that hold its pages.
  */
-class RecentPages {
+class GenerationalCache {
   readonly #max: number;
   #newer = new PageMap<Uint8Array>();
   #older = new PageMap<Uint8Array>();
@@ -57,7 +57,7 @@ class RecentPages {
     this.#max = max;
   }
 
-  get(tree: TreeName, name: PageName): Uint8Array | undefined {
+  get(tree: TreeName, name: PageId): Uint8Array | undefined {
     const newer = this.#newer.get(name, tree);
     if (newer !== undefined) return newer;
     const older = this.#older.get(name, tree);
@@ -65,7 +65,7 @@ class RecentPages {
   }
 
   /** Caches a copy of a page, since `name` and `bytes` may be views of a much larger buffer. Returns the copy. */
-  add(tree: TreeName, name: PageName, bytes: Uint8Array): Uint8Array {
+  add(tree: TreeName, name: PageId, bytes: Uint8Array): Uint8Array {
     if (this.#copies++ >= this.#max / 2) {
       this.#older = this.#newer;
       this.#newer = new PageMap();

@@ -5,11 +5,11 @@
 
 import type { NodeId } from '../../core/config.ts';
 import { equalBytes } from '../../core/bytes/bytes.ts';
-import type { PageLimits } from '../../core/pages/page-cut.ts';
-import { pageLimits } from '../../core/pages/page-tree.ts';
+import type { PageLimits } from '../../core/btree/page-split.ts';
+import { pageLimits } from '../../core/btree/btree.ts';
 import { PageMap } from '../../core/btree/page-map.ts';
-import type { PageName } from '../../core/pages/page-name.ts';
-import { tokenOfTree, type TreeName } from '../../core/btree/tree-name.ts';
+import type { PageId } from '../../core/btree/page-id.ts';
+import { parseTreeToken, type TreeName } from '../../core/btree/tree-name.ts';
 import { verifyRecord, type StoredRecord } from '../../core/record/record.ts';
 import { partitionOf } from '../../core/ring/token.ts';
 import { pagesPerRequest, type GetPagesRequest, type PagesReply } from '../../protocol/page-messages.ts';
@@ -18,7 +18,7 @@ import type { NodeContext } from '../node-context.ts';
 import { LargeFetches } from '../requests/admission/large-fetch-limiter.ts';
 import type { RegionPeers } from '../regions/region-peers.ts';
 import { PageCache } from './page-cache.ts';
-import { pagesOfTree, type PageSources, type TreePages } from './tree-pages.ts';
+import { openTreePages, type PageSources, type TreePages } from './tree-pages.ts';
 
 /** The maximum total size of the pages in one reply. Only unusually large pages reach this limit. */
 const pagesBytesMax = 1024 * 1024;
@@ -31,7 +31,7 @@ export interface PageExchangeOptions extends Pick<
   /** Former members. One of them may come back online with pages that no other node has. */
   readonly removed: readonly NodeId[];
   /** The peers in other regions. A region that replicates a record to this region also has that record's pages. */
-  readonly beyond?: Pick<RegionPeers, 'heard' | 'isUp'> | undefined;
+  readonly remoteRegions?: Pick<RegionPeers, 'heard' | 'isUp'> | undefined;
 }
 
 /** A node that may have the missing pages, and the RPC client for it. */
@@ -55,11 +55,11 @@ export class PageExchange implements PageSources {
 
   /** The pages of a record whose value is a B+tree; undefined for any other record. */
   pagesOf(record: StoredRecord | undefined): TreePages | undefined {
-    return pagesOfTree(record, this);
+    return openTreePages(record, this);
   }
 
   /** Handles a peer's request for pages. The reply omits pages that this node does not have. Never rejects. */
-  async answer({ tree, names }: Pick<GetPagesRequest, 'tree' | 'names'>): Promise<PagesReply> {
+  async handle({ tree, names }: Pick<GetPagesRequest, 'tree' | 'names'>): Promise<PagesReply> {
     const records: StoredRecord[] = [];
     let bytes = 0;
     for (const name of names) {
@@ -76,27 +76,28 @@ export class PageExchange implements PageSources {
    * Fetches pages until all are found or all nodes have been tried. Tries the key's replicas first, then all other members, and finally the
    * key's replicas in other regions. Returns the pages that were found. Never rejects.
    */
-  async fetch(tree: TreeName, names: readonly PageName[], valueBytes = 0): Promise<readonly StoredRecord[]> {
+  async fetch(tree: TreeName, names: readonly PageId[], valueBytes = 0): Promise<readonly StoredRecord[]> {
     if (valueBytes === 0) return await this.#fetch(tree, names);
     await new Promise<void>((start) => this.#largeFetches.enter(valueBytes, start));
     return await this.#fetch(tree, names).finally(() => this.#largeFetches.leave(valueBytes));
   }
 
-  async #fetch(tree: TreeName, names: readonly PageName[]): Promise<readonly StoredRecord[]> {
+  async #fetch(tree: TreeName, names: readonly PageId[]): Promise<readonly StoredRecord[]> {
     const found = new PageMap<StoredRecord>();
     let missing = names;
-    for (const { peer, calls } of this.#sources(tree)) {
+    for (const { peer, calls } of this.#listSources(tree)) {
       while (missing.length > 0) {
-        const asked = missing.slice(0, pagesPerRequest);
+        const requested = missing.slice(0, pagesPerRequest);
         const received = new PageMap<StoredRecord>();
-        for (const record of await this.#ask(peer, calls, tree, asked)) received.set(record.key, record);
-        const left = asked.filter((name) => {
+        for (const record of await this.#requestPages(peer, calls, tree, requested))
+          received.set(record.key, record);
+        const stillMissing = requested.filter((name) => {
           const record = received.get(name);
           if (record !== undefined) found.set(name, record);
           return record === undefined;
         });
-        if (left.length === asked.length) break;
-        missing = [...left, ...missing.slice(asked.length)];
+        if (stillMissing.length === requested.length) break;
+        missing = [...stillMissing, ...missing.slice(requested.length)];
       }
       if (missing.length === 0) break;
     }
@@ -105,35 +106,35 @@ export class PageExchange implements PageSources {
     return found.values();
   }
 
-  #sources(tree: TreeName): readonly Source[] {
-    const { config, placement, isUp, removed, calls, beyond } = this.#options;
-    const partition = partitionOf(tokenOfTree(tree), placement.partitions);
+  #listSources(tree: TreeName): readonly Source[] {
+    const { config, placement, isUp, removed, calls, remoteRegions } = this.#options;
+    const partition = partitionOf(parseTreeToken(tree), placement.partitions);
     const replicaIds = placement.replicaIds(partition);
     const others = [...config.members.map(({ id }) => id), ...removed].filter(
       (id) => !replicaIds.includes(id),
     );
-    const here = [...replicaIds, ...others].filter((id) => id !== config.id && isUp(id));
-    const far = (beyond?.heard ?? []).flatMap((region) =>
+    const localPeers = [...replicaIds, ...others].filter((id) => id !== config.id && isUp(id));
+    const remoteSources = (remoteRegions?.heard ?? []).flatMap((region) =>
       region
         .replicasOf(partition)
-        .filter((id) => beyond?.isUp(id) === true)
+        .filter((id) => remoteRegions?.isUp(id) === true)
         .map((peer) => ({ peer, calls: region.calls })),
     );
-    return [...here.map((peer) => ({ peer, calls })), ...far];
+    return [...localPeers.map((peer) => ({ peer, calls })), ...remoteSources];
   }
 
-  async #ask(
+  async #requestPages(
     peer: NodeId,
     calls: Source['calls'],
     tree: TreeName,
-    names: readonly PageName[],
+    names: readonly PageId[],
   ): Promise<readonly StoredRecord[]> {
     const { config, checksum } = this.#options;
     const { requestTimeoutMs: timeoutMs } = config.timing;
     const reply = await calls.askOne(peer, { kind: 'get-pages', timeoutMs, tree, names }, timeoutMs);
     if (reply.kind !== 'pages') return [];
-    const isWanted = (record: StoredRecord): boolean =>
+    const isValid = (record: StoredRecord): boolean =>
       verifyRecord(record, checksum) && names.some((name) => equalBytes(name, record.key));
-    return reply.records.filter(isWanted);
+    return reply.records.filter(isValid);
   }
 }

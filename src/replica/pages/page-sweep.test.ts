@@ -7,9 +7,9 @@ import { defaultTiming } from '../../core/config.ts';
 import { crc32 } from '../../core/bytes/crc32.ts';
 import { exactTime } from '../../core/clock/time-bounds.ts';
 import { StoreError } from '../../core/errors.ts';
-import { NewPages, versionName } from '../../core/pages/page-name.ts';
-import { noPages, pageLimits, PageTree } from '../../core/pages/page-tree.ts';
-import { treeName } from '../../core/btree/tree-name.ts';
+import { NewPages, encodeVersionId } from '../../core/btree/page-id.ts';
+import { noPages, pageLimits, BTree } from '../../core/btree/btree.ts';
+import { formatTreeName } from '../../core/btree/tree-name.ts';
 import { encodeTreeValue } from '../../core/btree/tree-value.ts';
 import { runOf } from '../../core/record/entry-run.ts';
 import { encodeRecord, type StoredRecord } from '../../core/record/record.ts';
@@ -23,10 +23,10 @@ import { replicaOn } from '../../../test/support/replica/replica-harness-contrac
 import type { NodeContext } from '../node-context.ts';
 import type { Replica } from '../replica.ts';
 import { PageSweep } from './page-sweep.ts';
-import { WholeTrees } from './whole-trees.ts';
+import { TreeCompleteness } from './tree-completeness.ts';
 
 const key = new TextEncoder().encode('board');
-const began = versionName({ wallMs: 1, counter: 0, actor: 'n1.a' });
+const began = encodeVersionId({ wallMs: 1, counter: 0, actor: 'n1.a' });
 
 /** Writes a version whose pages are all new. */
 async function write(store: LogStore, wallMs: number, limits = pageLimits): Promise<StoredRecord> {
@@ -36,12 +36,12 @@ async function write(store: LogStore, wallMs: number, limits = pageLimits): Prom
     return { key: new Uint8Array(0), value, expiresAtMs: 0 };
   });
   const added = new NewPages(dot);
-  const value = encodeTreeValue(began, [PageTree.of(entries, noPages, limits).write(added)]);
+  const value = encodeTreeValue(began, [BTree.of(entries, noPages, limits).write(added)]);
   const history = { ancestors: [], isComplete: true, isRewrite: false };
   const root = encodeRecord({ key, dot, value, history, isTree: true }, crc32, murmur3);
-  const pages = added.pages.map(({ name, bytes }) => ({
-    tree: treeName(root.token, began),
-    record: encodeRecord({ key: name, dot, value: bytes }, crc32, murmur3),
+  const pages = added.pages.map(({ id, bytes }) => ({
+    tree: formatTreeName(root.token, began),
+    record: encodeRecord({ key: id, dot, value: bytes }, crc32, murmur3),
   }));
   await store.mergeRun(runOf([root], crc32, pages), 'write');
   return root;
@@ -92,8 +92,8 @@ function sweepOf(
     consensus: { settle: () => Promise.resolve(decided()) },
   } as unknown as NodeContext;
   const exchange = { store: store.pages, fetch: () => Promise.resolve([]) };
-  const trees = new WholeTrees({ exchange, checksum: crc32 });
-  return new PageSweep({ nodeContext, store, trees, vouchesFor: () => true });
+  const completeness = new TreeCompleteness({ exchange, checksum: crc32 });
+  return new PageSweep({ nodeContext, store, completeness, isAuthoritative: () => true });
 }
 
 test('pages are deleted only up to a chosen version that this node holds', async () => {
@@ -145,7 +145,7 @@ test('pages from below the stability floor are kept while their version comes', 
   const store = await openTestStore(new SimDisk().session());
   await store.raiseFloors([{ partition: partitionOf(root.token, 16), floorMs: 20 }]);
   let sweeps = 0;
-  const trees = new WholeTrees({
+  const trees = new TreeCompleteness({
     exchange: {
       store: store.pages,
       fetch: async (tree, names) => {

@@ -13,27 +13,27 @@
 import { compareDots, type Dot } from '../../core/record/dot.ts';
 import { isExpiredBy } from '../../core/record/expired-stub.ts';
 import type { StoredRecord } from '../../core/record/record.ts';
-import { tokenOfTree, treeName, type TreeName } from '../../core/btree/tree-name.ts';
-import { decodeTreeValue, pagesOf } from '../../core/btree/tree-value.ts';
+import { parseTreeToken, formatTreeName, type TreeName } from '../../core/btree/tree-name.ts';
+import { decodeTreeValue, countPages } from '../../core/btree/tree-value.ts';
 import { partitionOf } from '../../core/ring/token.ts';
-import type { HeldTree } from '../../storage/pages/page-store.ts';
+import type { StoredTree } from '../../storage/pages/page-store.ts';
 import type { Store } from '../../storage/store.ts';
 import { nextTurn, sleep } from '../../ports/clock.ts';
 import { BackgroundTask } from '../background-task.ts';
 import { expiryHorizonMs } from '../floor/expiry-horizon.ts';
 import type { NodeContext } from '../node-context.ts';
 import { replicaLimits } from '../replica-limits.ts';
-import type { WholeTrees } from './whole-trees.ts';
+import type { TreeCompleteness } from './tree-completeness.ts';
 
-/** A tree is swept once it has more than `live * deadShareMax + deadMin` dead pages. */
-const deadShareMax = 1 / 2;
+/** A tree is swept once it has more than `live * deadRatioMax + deadMin` dead pages. */
+const deadRatioMax = 1 / 2;
 const deadMin = 8;
-const lookMs = 10_000;
+const sweepIntervalMs = 10_000;
 /** How long to wait for a committed version to reach the local disk, which may be the slowest of all replicas. */
-const ownWriteMs = 500;
+const localWriteWaitMs = 500;
 
 /** Maximum trees visited per event-loop tick. Reading this many takes 1 to 2 ms. */
-const treesPerTurn = 64;
+const treesPerTick = 64;
 
 /**
  * When to visit a tree again:
@@ -46,7 +46,7 @@ const treesPerTurn = 64;
 type NextVisit = 'next-sweep' | 'changed' | 'floor-raised' | { readonly expiresAtMs: number };
 
 /** A tree that needs no visit while its state stays the same. */
-interface SettledTree {
+interface SweptTree {
   readonly state: string;
   /**
    * The partition's tombstone GC watermark at the last visit; undefined if the tree need not be visited again when the watermark changes.
@@ -62,21 +62,21 @@ const lastActor = '\u007e';
 export class PageSweep {
   readonly #nodeContext: NodeContext;
   readonly #store: Pick<Store, 'pages' | 'readTokens' | 'listDamaged' | 'floorOf'>;
-  readonly #trees: WholeTrees;
-  readonly #vouchesFor: (partition: number) => boolean;
+  readonly #completeness: TreeCompleteness;
+  readonly #isAuthoritative: (partition: number) => boolean;
   readonly #task: BackgroundTask;
-  #settled = new Map<TreeName, SettledTree>();
+  #swept = new Map<TreeName, SweptTree>();
 
   constructor(options: {
     readonly nodeContext: NodeContext;
     readonly store: Pick<Store, 'pages' | 'readTokens' | 'listDamaged' | 'floorOf'>;
-    readonly trees: WholeTrees;
-    readonly vouchesFor: (partition: number) => boolean;
+    readonly completeness: TreeCompleteness;
+    readonly isAuthoritative: (partition: number) => boolean;
   }) {
     this.#nodeContext = options.nodeContext;
     this.#store = options.store;
-    this.#trees = options.trees;
-    this.#vouchesFor = options.vouchesFor;
+    this.#completeness = options.completeness;
+    this.#isAuthoritative = options.isAuthoritative;
     const { clock, observer } = options.nodeContext;
     const iterate = (signal: AbortSignal): Promise<number> => this.sweep(signal);
     this.#task = new BackgroundTask({
@@ -84,8 +84,8 @@ export class PageSweep {
       clock,
       observer,
       iterate,
-      errorBackoffMs: lookMs,
-      initialDelayMs: lookMs,
+      errorBackoffMs: sweepIntervalMs,
+      initialDelayMs: sweepIntervalMs,
     });
   }
 
@@ -100,38 +100,38 @@ export class PageSweep {
   /** Sweeps the trees that have changed. Returns the delay before the next sweep, in ms. */
   async sweep(signal: AbortSignal): Promise<number> {
     const { clock, placement } = this.#nodeContext;
-    const settled = new Map<TreeName, SettledTree>();
+    const swept = new Map<TreeName, SweptTree>();
     const horizonMs = expiryHorizonMs(this.#nodeContext);
-    for (const [number, held] of this.#store.pages.stored().entries()) {
-      if (number % treesPerTurn === treesPerTurn - 1) await nextTurn(clock);
+    for (const [index, storedTree] of this.#store.pages.stored().entries()) {
+      if (index % treesPerTick === treesPerTick - 1) await nextTurn(clock);
       if (signal.aborted) return 0;
-      const { tree, pages, damaged } = held;
+      const { tree, pages, corruptPages } = storedTree;
       // Capture the state before the visit, so that a concurrent change triggers another visit.
-      const state = `${pages} ${damaged}${this.#store.pages.keyState(tree)}`;
-      const floorMs = this.#store.floorOf(partitionOf(tokenOfTree(tree), placement.partitions));
-      const known = this.#settled.get(tree);
+      const state = `${pages} ${corruptPages}${this.#store.pages.rootFingerprint(tree)}`;
+      const floorMs = this.#store.floorOf(partitionOf(parseTreeToken(tree), placement.partitions));
+      const previous = this.#swept.get(tree);
       if (
-        known?.state === state &&
-        (known.floorMs ?? floorMs) === floorMs &&
-        !isExpiredBy(known, horizonMs)
+        previous?.state === state &&
+        (previous.floorMs ?? floorMs) === floorMs &&
+        !isExpiredBy(previous, horizonMs)
       ) {
-        settled.set(tree, known);
+        swept.set(tree, previous);
         continue;
       }
-      const next = await this.#sweepTree(held, signal);
+      const next = await this.#sweepTree(storedTree, signal);
       if (next === 'next-sweep') continue;
       const expiresAtMs = typeof next === 'object' ? next.expiresAtMs : 0;
-      settled.set(tree, { state, floorMs: next === 'floor-raised' ? floorMs : undefined, expiresAtMs });
+      swept.set(tree, { state, floorMs: next === 'floor-raised' ? floorMs : undefined, expiresAtMs });
     }
-    this.#settled = settled;
-    return lookMs;
+    this.#swept = swept;
+    return sweepIntervalMs;
   }
 
-  async #sweepTree({ tree, pages, damaged }: HeldTree, signal: AbortSignal): Promise<NextVisit> {
+  async #sweepTree({ tree, pages, corruptPages }: StoredTree, signal: AbortSignal): Promise<NextVisit> {
     const { replica, placement, observer } = this.#nodeContext;
-    const token = tokenOfTree(tree);
+    const token = parseTreeToken(tree);
     const partition = partitionOf(token, placement.partitions);
-    if (replica.owns(token) && !this.#vouchesFor(partition)) return 'next-sweep';
+    if (replica.owns(token) && !this.#isAuthoritative(partition)) return 'next-sweep';
     const { records } = await this.#store.readTokens([token], replicaLimits.recordBytesPerReply);
     // Keep all pages if a record is unreadable, since it may refer to any of them.
     if ((await this.#store.listDamaged({ first: token, last: token }, 1)).length > 0) return 'next-sweep';
@@ -141,34 +141,35 @@ export class PageSweep {
     if (root === undefined && replica.isReceivingTree(tree)) return 'next-sweep';
     if (!replica.owns(token)) {
       // This node is no longer a replica of the key. Once the record has been handed over, the new replicas have the pages.
-      if (records.length === 0) await this.#store.pages.forget(tree, { live: [], until: endOf(Infinity) });
+      if (records.length === 0)
+        await this.#store.pages.deleteUnreferenced(tree, { live: [], until: lastDotAt(Infinity) });
       return records.length === 0 ? 'next-sweep' : 'changed';
     }
     // A transaction's write intent may need the pages of both the old and the new version. Intents are resolved quickly, so retry later.
-    if (!this.#vouchesFor(partition) || records.some(({ isIntent }) => isIntent)) return 'next-sweep';
+    if (!this.#isAuthoritative(partition) || records.some(({ isIntent }) => isIntent)) return 'next-sweep';
     // The round below replaces a long-expired tree with a tombstone, which releases all its pages.
     if (root !== undefined && !this.#isAbandoned(root, partition)) {
-      const isWhole = damaged === 0 || (await this.#trees.mend(root));
-      const live = pagesOf(decodeTreeValue(root.version.value));
-      if (pages <= live * (1 + deadShareMax) + deadMin)
-        return isWhole ? { expiresAtMs: root.expiresAtMs } : 'next-sweep';
+      const isComplete = corruptPages === 0 || (await this.#completeness.repair(root));
+      const live = countPages(decodeTreeValue(root.version.value));
+      if (pages <= live * (1 + deadRatioMax) + deadMin)
+        return isComplete ? { expiresAtMs: root.expiresAtMs } : 'next-sweep';
     }
     const [record, ...others] = records;
     // If several keys share the token, their dead pages are not collected. Such collisions are very rare.
     if (others.length > 0) return 'changed';
-    let until = endOf(this.#store.floorOf(partition));
-    let live: Awaited<ReturnType<WholeTrees['namesBelow']>> = [];
+    let until = lastDotAt(this.#store.floorOf(partition));
+    let live: Awaited<ReturnType<TreeCompleteness['listReachablePages']>> = [];
     // If the key has no version written by consensus, all pages up to the tombstone GC watermark are dead.
     if (record?.agreed === true) {
-      const decided = await this.#decided(record, signal);
-      if (decided === undefined) return 'next-sweep';
-      until = decided.version.dot;
-      if (isRootOf(decided, tree)) live = await this.#trees.namesBelow(decided);
+      const chosen = await this.#recommit(record, signal);
+      if (chosen === undefined) return 'next-sweep';
+      until = chosen.version.dot;
+      if (isRootOf(chosen, tree)) live = await this.#completeness.listReachablePages(chosen);
     }
     if (live === undefined) return 'next-sweep';
-    const forgotten = await this.#store.pages.forget(tree, { live, until });
-    observer.count('pages.forgotten', forgotten);
-    return forgotten > 0 ? 'next-sweep' : 'floor-raised';
+    const deletedCount = await this.#store.pages.deleteUnreferenced(tree, { live, until });
+    observer.count('pages.forgotten', deletedCount);
+    return deletedCount > 0 ? 'next-sweep' : 'floor-raised';
   }
 
   /**
@@ -186,27 +187,29 @@ export class PageSweep {
    * Commits the key's value again in a new Paxos round. Returns the chosen version, provided that this node holds that version or a later
    * one. A version is chosen as soon as a quorum has it, so it may not have reached the local disk yet.
    */
-  async #decided(key: StoredRecord, signal: AbortSignal): Promise<StoredRecord | undefined> {
+  async #recommit(key: StoredRecord, signal: AbortSignal): Promise<StoredRecord | undefined> {
     const { consensus, config, clock, homes } = this.#nodeContext;
     // This region does not run consensus for the key. Later versions are blind writes or come from the key's home region, and bring their
     // own pages.
     if (homes?.isAgreedHere(key) === false) return key;
     const written = await consensus.settle(key, config.timing.requestTimeoutMs, signal);
     if (written === undefined) return undefined;
-    if (!(await this.#holds(written))) await sleep(clock, ownWriteMs, signal);
-    return (await this.#holds(written)) ? written : undefined;
+    if (!(await this.#hasLocally(written))) await sleep(clock, localWriteWaitMs, signal);
+    return (await this.#hasLocally(written)) ? written : undefined;
   }
 
-  async #holds(written: StoredRecord): Promise<boolean> {
+  async #hasLocally(written: StoredRecord): Promise<boolean> {
     const { records } = await this.#store.readTokens([written.token], replicaLimits.recordBytesPerReply);
     return records.some((record) => record.hasKey(written.key) && compareDots(record, written) >= 0);
   }
 }
 
 function isRootOf(record: StoredRecord, tree: string): boolean {
-  return record.isTree && treeName(record.token, decodeTreeValue(record.version.value).began) === tree;
+  return (
+    record.isTree && formatTreeName(record.token, decodeTreeValue(record.version.value).createdBy) === tree
+  );
 }
 
-function endOf(wallMs: number): Dot {
+function lastDotAt(wallMs: number): Dot {
   return { wallMs, counter: 0xffff, actor: lastActor };
 }

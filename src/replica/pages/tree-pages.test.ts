@@ -3,11 +3,11 @@ import { test } from 'node:test';
 
 import { crc32 } from '../../core/bytes/crc32.ts';
 import { compareBytes } from '../../core/bytes/bytes.ts';
-import { NewPages, versionName } from '../../core/pages/page-name.ts';
+import { NewPages, encodeVersionId } from '../../core/btree/page-id.ts';
 import { encodePage } from '../../core/btree/page.ts';
-import { noPages, pageLimits, PageTree } from '../../core/pages/page-tree.ts';
+import { noPages, pageLimits, BTree } from '../../core/btree/btree.ts';
 import { decodeTreeValue, encodeTreeValue } from '../../core/btree/tree-value.ts';
-import { treeName } from '../../core/btree/tree-name.ts';
+import { formatTreeName } from '../../core/btree/tree-name.ts';
 import { encodeRecord } from '../../core/record/record.ts';
 import { murmur3 } from '../../core/ring/partitioner.ts';
 import { PageCache } from './page-cache.ts';
@@ -18,8 +18,8 @@ test('pages that were just written are available, although the disk may not have
   const dot = { wallMs: 1_000, counter: 0, actor: 'n1.a' };
   const written = new NewPages(dot);
   const name = written.add(encodePage({ kind: 'leaf', entries: [] }));
-  const tree = treeName({ high: 1, low: 2 }, name);
-  const pages = written.pages.map(({ name: key, bytes }) => ({
+  const tree = formatTreeName({ high: 1, low: 2 }, name);
+  const pages = written.pages.map(({ id: key, bytes }) => ({
     tree,
     record: encodeRecord({ key, dot, value: bytes }, crc32, murmur3),
   }));
@@ -29,11 +29,11 @@ test('pages that were just written are available, although the disk may not have
     limits: pageLimits,
     fetch: () => Promise.resolve([]),
   };
-  const options = { name: tree, value: { began: name, roots: [] }, sources };
-  new TreePages(options).remember(pages);
+  const options = { name: tree, value: { createdBy: name, roots: [] }, sources };
+  new TreePages(options).cacheWritten(pages);
   const next = new TreePages(options);
   assert.equal(next.page(name)?.kind, 'leaf');
-  assert.equal(next.isLacking, false);
+  assert.equal(next.hasMissing, false);
 });
 
 test('a command that reads entry after entry reruns a few times, not once for each page', async () => {
@@ -43,20 +43,20 @@ test('a command that reads entry after entry reruns a few times, not once for ea
     return { key: keyAt(index), value: new Uint8Array(300).fill(index), expiresAtMs: 0 };
   });
   const written = new NewPages(dot);
-  const root = PageTree.of(
+  const root = BTree.of(
     entries.toSorted((one, other) => compareBytes(one.key, other.key)),
     noPages,
   ).write(written);
-  const began = versionName(dot);
+  const began = encodeVersionId(dot);
   const held = new Map(
-    written.pages.map(({ name: key, bytes }) => [
+    written.pages.map(({ id: key, bytes }) => [
       textOfName(key),
       encodeRecord({ key, dot, value: bytes }, crc32, murmur3),
     ]),
   );
   assert.ok(held.size > 3_000);
   const pages = new TreePages({
-    name: treeName({ high: 1, low: 2 }, began),
+    name: formatTreeName({ high: 1, low: 2 }, began),
     value: decodeTreeValue(encodeTreeValue(began, [root])),
     sources: {
       store: { get: () => undefined },

@@ -7,15 +7,15 @@
  */
 
 import { PageMap } from '../../core/btree/page-map.ts';
-import type { PageName } from '../../core/pages/page-name.ts';
-import { PageTree, type PageSource } from '../../core/pages/page-tree.ts';
-import { decodePage, partsIn, type Page } from '../../core/btree/page.ts';
-import { treeName, type TreeName } from '../../core/btree/tree-name.ts';
+import type { PageId } from '../../core/btree/page-id.ts';
+import { BTree, type PageSource } from '../../core/btree/btree.ts';
+import { decodePage, pageRefs, type Page } from '../../core/btree/page.ts';
+import { formatTreeName, type TreeName } from '../../core/btree/tree-name.ts';
 import { decodeTreeValue, type TreeValue } from '../../core/btree/tree-value.ts';
 import type { MaybePromise } from '../../core/async/maybe-promise.ts';
 import type { RunPage } from '../../core/record/entry-run.ts';
 import type { StoredRecord } from '../../core/record/record.ts';
-import type { PageLimits } from '../../core/pages/page-cut.ts';
+import type { PageLimits } from '../../core/btree/page-split.ts';
 import type { PageStore } from '../../storage/pages/page-store.ts';
 import type { PageCache } from './page-cache.ts';
 
@@ -32,10 +32,10 @@ export const treeThresholdBytes = 8_192;
 const decodedMax = 1_024;
 
 /** The number of `load` calls that a command needs to get from the root to a leaf. Prefetching starts only after this many calls. */
-const loadsWithoutMore = 3;
+const loadsBeforePrefetch = 3;
 /** The maximum number of pages that one `load` call prefetches, and their maximum size. */
-const morePagesMax = 8_192;
-const moreBytesMax = 8 * 1024 * 1024;
+const prefetchPagesMax = 8_192;
+const prefetchBytesMax = 8 * 1024 * 1024;
 /** The memory that a loaded leaf or inner page takes. */
 const pageBytes = 1_280;
 /** A page with a larger value is cached only if it had to be loaded. */
@@ -51,14 +51,14 @@ export interface PageSources {
   /** The size limits of new pages. */
   readonly limits: PageLimits;
   /** Fetches pages that are not in the local store. The result omits unavailable pages. `valueBytes` is the size of the largest of them, if that holds a large value. */
-  fetch(tree: TreeName, names: readonly PageName[], valueBytes?: number): Promise<readonly StoredRecord[]>;
+  fetch(tree: TreeName, names: readonly PageId[], valueBytes?: number): Promise<readonly StoredRecord[]>;
 }
 
 /** The pages of a record whose value is a B+tree; undefined for any other record. */
-export function pagesOfTree(record: StoredRecord | undefined, sources: PageSources): TreePages | undefined {
+export function openTreePages(record: StoredRecord | undefined, sources: PageSources): TreePages | undefined {
   if (record?.isTree !== true) return undefined;
   const value = decodeTreeValue(record.version.value);
-  return new TreePages({ name: treeName(record.token, value.began), value, sources });
+  return new TreePages({ name: formatTreeName(record.token, value.createdBy), value, sources });
 }
 
 export class TreePages implements PageSource {
@@ -66,7 +66,7 @@ export class TreePages implements PageSource {
   readonly value: TreeValue;
   readonly #sources: PageSources;
   readonly #decoded = new PageMap<Page>();
-  #missing = new PageMap<PageName>();
+  #missing = new PageMap<PageId>();
   #loads = 0;
   #loadedBytes = 0;
   #missingBytes = 0;
@@ -84,19 +84,19 @@ export class TreePages implements PageSource {
   }
 
   /** The B+trees of the stored value, one for each root. */
-  get trees(): readonly PageTree[] {
-    return this.value.roots.map((root) => new PageTree(root, this, this.#sources.limits));
+  get trees(): readonly BTree[] {
+    return this.value.roots.map((root) => new BTree(root, this, this.#sources.limits));
   }
 
   /** Returns a `TreePages` for `trees`, which are nested in one entry of this value. The result shares this object's page sources. */
-  within(trees: readonly PageTree[]): TreePages {
-    const value = { began: this.value.began, roots: trees.map(({ root }) => root) };
+  within(trees: readonly BTree[]): TreePages {
+    const value = { createdBy: this.value.createdBy, roots: trees.map(({ root }) => root) };
     return new TreePages({ name: this.name, value, sources: this.#sources });
   }
 
-  page(name: PageName, bytes = 0): Page | undefined {
-    const known = this.#decoded.get(name);
-    if (known !== undefined) return known;
+  page(name: PageId, bytes = 0): Page | undefined {
+    const decoded = this.#decoded.get(name);
+    if (decoded !== undefined) return decoded;
     const page =
       bytes > directValueBytesMax
         ? undefined
@@ -110,16 +110,16 @@ export class TreePages implements PageSource {
   }
 
   /** Reads a page from the local store; undefined if the page is absent or can't be read synchronously. */
-  #read(name: PageName): Page | undefined {
+  #read(name: PageId): Page | undefined {
     const { cache, store } = this.#sources;
     const record = store.get(this.name, name);
     return record === undefined || record instanceof Promise
       ? undefined
-      : decodePage(cache.keep(this.name, record));
+      : decodePage(cache.put(this.name, record));
   }
 
   /** Whether any page lookup has missed since the last `load`. */
-  get isLacking(): boolean {
+  get hasMissing(): boolean {
     return this.#missing.size > 0;
   }
 
@@ -132,46 +132,48 @@ export class TreePages implements PageSource {
   async load(): Promise<boolean> {
     const { store } = this.#sources;
     const missing = this.#missing.values();
-    const more = this.#behindMissing(Math.min(morePagesMax, 2 ** (++this.#loads - loadsWithoutMore)));
+    const prefetched = this.#choosePrefetch(
+      Math.min(prefetchPagesMax, 2 ** (++this.#loads - loadsBeforePrefetch)),
+    );
     this.#missing = new PageMap();
     const valueBytes = this.#missingValueBytes;
     this.#missingBytes = this.#missingValueBytes = 0;
-    const wanted = [...missing, ...more];
-    const held = await Promise.all(wanted.map(async (name) => await store.get(this.name, name)));
-    const others = wanted.filter((_, index) => held[index] === undefined);
-    const fetched = others.length === 0 ? [] : await this.#sources.fetch(this.name, others, valueBytes);
-    for (const record of [...held, ...fetched]) if (record !== undefined) this.#keep(record);
+    const names = [...missing, ...prefetched];
+    const stored = await Promise.all(names.map(async (name) => await store.get(this.name, name)));
+    const notStored = names.filter((_, index) => stored[index] === undefined);
+    const fetched = notStored.length === 0 ? [] : await this.#sources.fetch(this.name, notStored, valueBytes);
+    for (const record of [...stored, ...fetched]) if (record !== undefined) this.#addLoaded(record);
     return missing.every((name) => this.#decoded.has(name));
   }
 
   /** Selects up to `count` unloaded pages to prefetch. The search starts after the first missing page, in tree order, and wraps around. */
-  #behindMissing(count: number): Iterable<PageName> {
-    const found = new PageMap<PageName>();
-    let isBehind = false;
+  #choosePrefetch(count: number): Iterable<PageId> {
+    const found = new PageMap<PageId>();
+    let isPastMissing = false;
     // Large values are prefetched only in proportion to what the request has asked for.
-    let bytesLeft = Math.min(moreBytesMax, this.bytes);
-    const look = (page: Page): void => {
-      for (const { name, length = 0 } of partsIn(page)) {
+    let bytesLeft = Math.min(prefetchBytesMax, this.bytes);
+    const visit = (page: Page): void => {
+      for (const { name, length = 0 } of pageRefs(page)) {
         if (found.size >= count || bytesLeft < 0) return;
-        const below = this.#decoded.get(name) ?? this.#sources.cache.get(this.name, name);
-        if (this.#missing.has(name)) isBehind = true;
-        else if (below !== undefined) look(below);
-        else if (isBehind && (length <= cachedValueBytesMax || (bytesLeft -= length) >= 0))
+        const child = this.#decoded.get(name) ?? this.#sources.cache.get(this.name, name);
+        if (this.#missing.has(name)) isPastMissing = true;
+        else if (child !== undefined) visit(child);
+        else if (isPastMissing && (length <= cachedValueBytesMax || (bytesLeft -= length) >= 0))
           found.set(name, name);
       }
     };
-    for (let pass = 0; pass < 2 && count > 1; pass++) for (const { root } of this.trees) look(root);
+    for (let pass = 0; pass < 2 && count > 1; pass++) for (const { root } of this.trees) visit(root);
     return found.values();
   }
 
   /** Caches newly written pages, because the next update may need them before they reach the local disk. */
-  remember(pages: readonly RunPage[]): void {
-    for (const { record } of pages) this.#sources.cache.keep(this.name, record);
+  cacheWritten(pages: readonly RunPage[]): void {
+    for (const { record } of pages) this.#sources.cache.put(this.name, record);
   }
 
-  #keep(record: StoredRecord): void {
+  #addLoaded(record: StoredRecord): void {
     this.#loadedBytes += Math.max(pageBytes, record.length);
-    this.#decoded.set(record.key, decodePage(this.#sources.cache.keep(this.name, record)));
+    this.#decoded.set(record.key, decodePage(this.#sources.cache.put(this.name, record)));
   }
 }
 
@@ -180,64 +182,64 @@ export class TreePages implements PageSource {
  * a `Promise` only if a page must be loaded.
  */
 export function withPages<Result>(
-  pages: LoadedPages | undefined,
+  pages: PageLoader | undefined,
   run: () => Result,
 ): MaybePromise<{ readonly result: Result } | undefined> {
-  return pages === undefined ? { result: run() } : (runOnce(pages, run) ?? runWhenThere(pages, run));
+  return pages === undefined ? { result: run() } : (runOnce(pages, run) ?? loadAndRun(pages, run));
 }
 
 /** The error to report when `withPages` returns undefined because a page is unavailable. */
-export const restIsAway = {
+export const pagesUnavailable = {
   code: 'QUORUM_NOT_MET',
   message: 'part of this value is not available on any reachable node',
 } as const;
 
-export type LoadedPages = Pick<TreePages, 'isLacking' | 'load'> & Partial<Pick<TreePages, 'bytes'>>;
+export type PageLoader = Pick<TreePages, 'hasMissing' | 'load'> & Partial<Pick<TreePages, 'bytes'>>;
 
-/** Wraps functions as `LoadedPages`, so that `withPages` can use a custom loader. */
-export class PagesBehind implements LoadedPages {
-  readonly #isLacking: () => boolean;
+/** Wraps functions as `PageLoader`, so that `withPages` can use a custom loader. */
+export class DelegatingPageLoader implements PageLoader {
+  readonly #hasMissing: () => boolean;
   readonly #bytes: (() => number) | undefined;
   readonly load: () => Promise<boolean>;
 
-  constructor(isLacking: () => boolean, load: () => Promise<boolean>, bytes?: () => number) {
+  constructor(hasMissing: () => boolean, load: () => Promise<boolean>, bytes?: () => number) {
     this.#bytes = bytes;
-    this.#isLacking = isLacking;
+    this.#hasMissing = hasMissing;
     this.load = load;
   }
 
   /** Combines the loaders of several trees into one. */
-  static all(trees: readonly LoadedPages[]): PagesBehind {
+  static all(trees: readonly PageLoader[]): DelegatingPageLoader {
     const load = async (): Promise<boolean> => {
-      const lacking = trees.filter(({ isLacking }) => isLacking);
-      return (await Promise.all(lacking.map((pages) => pages.load()))).every(Boolean);
+      const incomplete = trees.filter(({ hasMissing }) => hasMissing);
+      return (await Promise.all(incomplete.map((pages) => pages.load()))).every(Boolean);
     };
     const bytes = (): number => trees.reduce((sum, pages) => sum + (pages.bytes ?? 0), 0);
-    return new PagesBehind(() => trees.some(({ isLacking }) => isLacking), load, bytes);
+    return new DelegatingPageLoader(() => trees.some(({ hasMissing }) => hasMissing), load, bytes);
   }
 
   get bytes(): number {
     return this.#bytes?.() ?? 0;
   }
 
-  get isLacking(): boolean {
-    return this.#isLacking();
+  get hasMissing(): boolean {
+    return this.#hasMissing();
   }
 }
 
 /** Calls `run` once. Returns undefined if `run` needed a missing page. */
-function runOnce<Result>(pages: LoadedPages, run: () => Result): { readonly result: Result } | undefined {
+function runOnce<Result>(pages: PageLoader, run: () => Result): { readonly result: Result } | undefined {
   try {
     const result = run();
-    return pages.isLacking ? undefined : { result };
+    return pages.hasMissing ? undefined : { result };
   } catch (error) {
-    if (pages.isLacking) return undefined;
+    if (pages.hasMissing) return undefined;
     throw error;
   }
 }
 
-async function runWhenThere<Result>(
-  pages: LoadedPages,
+async function loadAndRun<Result>(
+  pages: PageLoader,
   run: () => Result,
 ): Promise<{ readonly result: Result } | undefined> {
   while (await pages.load()) {

@@ -23,7 +23,7 @@ import { AntiEntropyThrottle } from '../repair/anti-entropy-throttle.ts';
 import { AntiEntropySession, settleMs } from '../repair/anti-entropy-session.ts';
 import { AntiEntropyClient } from '../repair/anti-entropy-client.ts';
 import type { NodeContext } from '../node-context.ts';
-import type { WholeTrees } from '../pages/whole-trees.ts';
+import type { TreeCompleteness } from '../pages/tree-completeness.ts';
 import type { PeerHealth } from '../peers/liveness/peer-health.ts';
 import type { PartitionAuthority } from '../partition-authority.ts';
 import type { RegionArrivals } from './region-arrivals.ts';
@@ -35,7 +35,7 @@ export interface RegionHealingOptions {
   readonly nodeContext: NodeContext;
   readonly store: Store;
   readonly vouching: PartitionAuthority;
-  readonly wholeTrees: Pick<WholeTrees, 'fillPartition'>;
+  readonly wholeTrees: Pick<TreeCompleteness, 'fillPartition'>;
   readonly regions: Pick<RegionPeers, 'heard' | 'isUp' | 'incarnationOf' | 'clockAheadMs'>;
   readonly health: Pick<PeerHealth, 'conditionOf'>;
   /** The status that this node reports in heartbeats. */

@@ -38,7 +38,7 @@ import type { GetPagesRequest } from '../../protocol/page-messages.ts';
 import type { RecordRequest } from '../../protocol/record-messages.ts';
 import { longTailOf } from '../../protocol/request-codec.ts';
 import type { OnPeerLog } from '../repair/anti-entropy-requests.ts';
-import type { TreeRequest } from '../repair/tree-responder.ts';
+import type { MerkleRequest } from '../repair/merkle-responder.ts';
 import type { RecordEdit } from '../members/membership.ts';
 import { Heartbeat, type Pong } from '../peers/liveness/heartbeat.ts';
 import { PeerHealth } from '../peers/liveness/peer-health.ts';
@@ -56,7 +56,7 @@ import type { RegionStatus } from './regions-api.ts';
  */
 export type RegionRequest =
   | PutRequest
-  | TreeRequest
+  | MerkleRequest
   | GetPagesRequest
   | Extract<FloorRequest, { readonly kind: 'floor-report' }>;
 

@@ -5,7 +5,7 @@ import { crc32 } from '../../core/bytes/crc32.ts';
 import { encodeRecord, type StoredRecord } from '../../core/record/record.ts';
 import { tokenAfter, type Token, type TokenRange } from '../../core/ring/token.ts';
 import { murmur3 } from '../../core/ring/partitioner.ts';
-import type { SummedVersion } from '../../core/tree/version-sum.ts';
+import type { HashedVersion } from '../../core/merkle/range-hash.ts';
 import type {
   AntiEntropyRequest,
   RecordsReply,
@@ -40,7 +40,7 @@ function exchangeOf(
 const refused = { code: 'FRAME_INVALID' };
 const token = (high: number): Token => ({ high, low: 0 });
 const range = (first: number, last: number): TokenRange => ({ first: token(first), last: token(last) });
-const version = (high: number): SummedVersion => ({ token: token(high), wallMs: 1, counter: 0, checksum: 0 });
+const version = (high: number): HashedVersion => ({ token: token(high), wallMs: 1, counter: 0, checksum: 0 });
 const listed = (versions: number[], next?: number): VersionsReply => ({
   kind: 'versions',
   versions: versions.map(version),

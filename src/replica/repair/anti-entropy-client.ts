@@ -11,7 +11,7 @@ import { StoreError } from '../../core/errors.ts';
 import { limits } from '../../core/limits.ts';
 import type { StoredRecord } from '../../core/record/record.ts';
 import { compareTokens, isInRange, type Token, type TokenRange } from '../../core/ring/token.ts';
-import type { SummedVersion, VersionSum } from '../../core/tree/version-sum.ts';
+import type { HashedVersion, RangeHash } from '../../core/merkle/range-hash.ts';
 import {
   antiEntropyReplyCodecs,
   antiEntropyRequestCodecs,
@@ -81,7 +81,7 @@ export class AntiEntropyClient {
   async fetchRangeHashes(
     ranges: readonly TokenRange[],
     upToMs: number | undefined,
-  ): Promise<readonly VersionSum[]> {
+  ): Promise<readonly RangeHash[]> {
     const reply = await this.#call({ kind: 'range-sums', timeoutMs: this.#timeoutMs, upToMs, ranges });
     if (reply.kind !== 'range-sums' || reply.hashes.length !== ranges.length) {
       throw this.#invalidReply('expected one Merkle hash per requested range');
@@ -181,7 +181,7 @@ export class AntiEntropyClient {
  * must be within the ranges too, and after the start of the first range.
  */
 function isValidVersionList(
-  versions: readonly SummedVersion[],
+  versions: readonly HashedVersion[],
   ranges: readonly TokenRange[],
   next: Token | undefined,
 ): boolean {

@@ -5,7 +5,7 @@
 
 import type { NodeId } from '../../core/config.ts';
 import { errorCodeOf, errorMessageOf } from '../../core/errors.ts';
-import type { VersionSum } from '../../core/tree/version-sum.ts';
+import type { RangeHash } from '../../core/merkle/range-hash.ts';
 import type { Observer } from '../../ports/observer.ts';
 import type { PeerIdentity } from '../../ports/transport.ts';
 import type { AntiEntropyRequest } from '../../protocol/anti-entropy-messages.ts';
@@ -13,14 +13,14 @@ import type { Ping, Reply } from '../../protocol/messages.ts';
 import type { Store } from '../../storage/store.ts';
 import type { AntiEntropy } from './anti-entropy.ts';
 import type { KeyTracer } from '../operator/key-trace.ts';
-import type { TreeResponder } from './tree-responder.ts';
+import type { MerkleResponder } from './merkle-responder.ts';
 
 /** Called with the number of entries in a peer's log. `peer` identifies the incarnation that reported the number. */
 export type OnPeerLog = (peer: PeerIdentity, logEntries: number) => void;
 
 export interface AntiEntropyRequestsOptions {
   readonly antiEntropy: AntiEntropy;
-  readonly merkle: TreeResponder;
+  readonly merkle: MerkleResponder;
   readonly tracer: Pick<KeyTracer, 'answer'>;
   readonly store: Pick<Store, 'status'>;
   readonly observer: Observer;
@@ -56,7 +56,7 @@ export class AntiEntropyRequests {
       : { kind: 'ping', logEntries, sharedSum: sharedHash };
   }
 
-  onSharedHash(from: NodeId, peerHash: VersionSum): void {
+  onSharedHash(from: NodeId, peerHash: RangeHash): void {
     this.#antiEntropy.onSharedHash(from, peerHash);
   }
 
@@ -65,7 +65,7 @@ export class AntiEntropyRequests {
     try {
       if (request.kind === 'compare-now') return this.#antiEntropy.onCompareNow(from, request);
       if (request.kind === 'trace-key') return await this.#options.tracer.answer(request.key);
-      return await this.#options.merkle.answer(request);
+      return await this.#options.merkle.handle(request);
     } catch (error) {
       const code = errorCodeOf(error);
       const { observer } = this.#options;

@@ -12,7 +12,7 @@ const versionAt = (low: number, counter = 0): ListedVersion => ({
   checksum: low,
   tombstone: false,
   expires: false,
-  joins: false,
+  hasSiblings: false,
 });
 
 /** Tokens 0, 2, 4 … of the upper half 1, with two versions under every tenth of them. */

@@ -19,18 +19,18 @@ import { limits } from '../../core/limits.ts';
 import { runOf } from '../../core/record/entry-run.ts';
 import type { StoredRecord } from '../../core/record/record.ts';
 import { compareTokens, partitionOf, type Token, type TokenRange } from '../../core/ring/token.ts';
-import { splitRanges, TreeWalk, type WalkQuestion } from '../../core/tree/tree-walk.ts';
-import { equalSums, type SummedVersion } from '../../core/tree/version-sum.ts';
+import { splitRanges, MerkleWalk, type WalkRequest } from '../../core/merkle/merkle-walk.ts';
+import { equalHashes, type HashedVersion } from '../../core/merkle/range-hash.ts';
 import type { PartitionState, AuthorityState } from '../../protocol/anti-entropy-messages.ts';
 import type { RefusedRecord } from '../../protocol/messages.ts';
 import type { Store } from '../../storage/store.ts';
 import type { NodeContext } from '../node-context.ts';
 import type { PartitionAuthority } from '../partition-authority.ts';
 import { adoptFloors } from '../floor/floor-adoption.ts';
-import type { WholeTrees } from '../pages/whole-trees.ts';
+import type { TreeCompleteness } from '../pages/tree-completeness.ts';
 import type { AntiEntropyThrottle } from './anti-entropy-throttle.ts';
 import type { AntiEntropyClient, RecordPage } from './anti-entropy-client.ts';
-import { listVersions } from './tree-responder.ts';
+import { listVersions } from './merkle-responder.ts';
 import { dropStrays } from '../floor/floor-adoption.ts';
 
 /** The time that a write normally needs to reach all replicas, including hints and retries. Younger versions may still be in flight. */
@@ -72,7 +72,7 @@ export interface SessionDependencies {
   readonly store: Store;
   readonly vouching: PartitionAuthority;
   readonly throttle: AntiEntropyThrottle;
-  readonly wholeTrees: Pick<WholeTrees, 'fillPartition'>;
+  readonly wholeTrees: Pick<TreeCompleteness, 'fillPartition'>;
   /** Whether to fetch every version in which the peer differs, even a recent one, or one that is older than the local version. */
   readonly isExhaustive?: boolean;
   /** Stores fetched records, and resolves to the records that were refused. By default, records are stored on this node only. */
@@ -126,7 +126,7 @@ export class AntiEntropySession {
       if (state === undefined) return;
       authorityByPartition.set(partition, state.authority);
       if (state.authority === 'yes') this.#peerAuthoritative.add(partition);
-      if (!equalSums(store.partitionSum(partition), state.hash)) different.push(partition);
+      if (!equalHashes(store.partitionSum(partition), state.hash)) different.push(partition);
       else equal.push({ partition, peerAuthority: state.authority });
     });
     for (const { partition, peerAuthority } of equal) {
@@ -206,7 +206,7 @@ export class AntiEntropySession {
     const isUrgent = roots.some((partition) => !vouching.isAuthoritative(partition));
     const upToMs = isUrgent || this.#dependencies.isExhaustive === true ? undefined : this.#cutoffMs();
     const { partitions } = nodeContext.placement;
-    const walk = new TreeWalk({ roots, partitions, upToMs: upToMs ?? wallMsMax });
+    const walk = new MerkleWalk({ roots, partitions, upToMs: upToMs ?? wallMsMax });
     const fetchedPartitions = new Set<number>();
     for (let query = walk.next(); query !== undefined; query = walk.next()) {
       const startMs = nodeContext.clock.monotonicNow();
@@ -219,7 +219,7 @@ export class AntiEntropySession {
       await throttle.pauseAfter({ workMs, bytes, isUrgent, isComparison }, this.#signal);
       if (this.#signal.aborted) return undefined;
     }
-    return walk.differentRoots.filter((partition) => !fetchedPartitions.has(partition));
+    return walk.divergentPartitions.filter((partition) => !fetchedPartitions.has(partition));
   }
 
   /** The cutoff timestamp for a comparison: versions up to this time should have reached all replicas by now. */
@@ -229,8 +229,8 @@ export class AntiEntropySession {
   }
 
   async #runQuery(
-    walk: TreeWalk,
-    query: WalkQuestion,
+    walk: MerkleWalk,
+    query: WalkRequest,
     scope: { readonly upToMs: number | undefined; readonly fetchedPartitions: Set<number> },
   ): Promise<void> {
     const { store, throttle } = this.#dependencies;
@@ -241,7 +241,7 @@ export class AntiEntropySession {
           this.#client.fetchRangeHashes(ranges, scope.upToMs),
           store.sumRanges(ranges, scope.upToMs ?? wallMsMax),
         ]);
-        walk.onSums(local, remoteHashes);
+        walk.onHashes(local, remoteHashes);
         return;
       }
       case 'versions': {
@@ -404,8 +404,8 @@ export async function listLocalVersions(
   store: Pick<Store, 'listVersions'>,
   ranges: readonly TokenRange[],
   yieldTick: YieldTick,
-): Promise<readonly SummedVersion[]> {
-  const localVersions: SummedVersion[] = [];
+): Promise<readonly HashedVersion[]> {
+  const localVersions: HashedVersion[] = [];
   let remaining = ranges;
   for (;;) {
     const { versions, next } = await listVersions(store, remaining, replicaLimits.merkleVersionsPerTick);
@@ -421,8 +421,8 @@ export async function listLocalVersionsByToken(
   store: Pick<Store, 'listVersions'>,
   tokens: readonly Token[],
   yieldTick: YieldTick,
-): Promise<readonly SummedVersion[]> {
-  const localVersions: SummedVersion[] = [];
+): Promise<readonly HashedVersion[]> {
+  const localVersions: HashedVersion[] = [];
   let previous: Token | undefined;
   let lookups = 0;
   for (const token of tokens) {

@@ -13,7 +13,13 @@
 
 import type { NodeId } from '../../core/config.ts';
 import { errorMessageOf, StoreError } from '../../core/errors.ts';
-import { addSums, emptySum, equalSums, subtractSums, type VersionSum } from '../../core/tree/version-sum.ts';
+import {
+  addHashes,
+  emptyRangeHash,
+  equalHashes,
+  subtractHashes,
+  type RangeHash,
+} from '../../core/merkle/range-hash.ts';
 import type { CompareProgress } from '../../protocol/anti-entropy-messages.ts';
 import type { Store } from '../../storage/store.ts';
 import { buildAntiEntropyStatus, type AntiEntropyStatus, type PeerSyncState } from './anti-entropy-status.ts';
@@ -24,7 +30,7 @@ import { CorruptionRecovery } from './corruption-recovery.ts';
 import { AntiEntropyThrottle } from './anti-entropy-throttle.ts';
 import { AntiEntropySession } from './anti-entropy-session.ts';
 import { MisplacedDataMover } from './misplaced-data.ts';
-import type { WholeTrees } from '../pages/whole-trees.ts';
+import type { TreeCompleteness } from '../pages/tree-completeness.ts';
 import { AntiEntropyClient } from './anti-entropy-client.ts';
 import { sharedPartitions } from '../../core/ring/owned-partitions.ts';
 import type { PartitionAuthority } from '../partition-authority.ts';
@@ -52,7 +58,7 @@ export class AntiEntropy {
   readonly #nodeContext: NodeContext;
   readonly #store: Store;
   readonly #authority: PartitionAuthority;
-  readonly #treeCompleteness: Pick<WholeTrees, 'fillPartition'>;
+  readonly #treeCompleteness: Pick<TreeCompleteness, 'fillPartition'>;
   readonly #isEnabled: boolean;
   readonly #incarnationOf: (peer: NodeId) => number | undefined;
   readonly #throttle: AntiEntropyThrottle;
@@ -68,7 +74,7 @@ export class AntiEntropy {
     readonly store: Store;
     readonly authority: PartitionAuthority;
     readonly incarnationOf: (peer: NodeId) => number | undefined;
-    readonly treeCompleteness: Pick<WholeTrees, 'fillPartition'>;
+    readonly treeCompleteness: Pick<TreeCompleteness, 'fillPartition'>;
   }) {
     const { nodeContext, store } = options;
     this.#nodeContext = nodeContext;
@@ -137,27 +143,27 @@ export class AntiEntropy {
   }
 
   /** The sum (Merkle hash) of this node's versions in the partitions that it shares with the peer; undefined if they share no partition. */
-  sharedHash(peer: NodeId): VersionSum | undefined {
+  sharedHash(peer: NodeId): RangeHash | undefined {
     const syncState = this.#peers.get(peer);
     if (syncState === undefined) return undefined;
-    let hash = emptySum;
-    for (const partition of syncState.partitions) hash = addSums(hash, this.#store.partitionSum(partition));
+    let hash = emptyRangeHash;
+    for (const partition of syncState.partitions) hash = addHashes(hash, this.#store.partitionSum(partition));
     return hash;
   }
 
   /** Handles the sum from a peer's heartbeat. */
-  onSharedHash(peer: NodeId, peerHash: VersionSum): void {
+  onSharedHash(peer: NodeId, peerHash: RangeHash): void {
     const syncState = this.#peers.get(peer);
     const localHash = this.sharedHash(peer);
     if (syncState === undefined || localHash === undefined) return;
-    if (equalSums(localHash, peerHash)) {
+    if (equalHashes(localHash, peerHash)) {
       syncState.isDifferent = false;
       syncState.equalAtMs = this.#nowMs();
       // Equal sums count as a comparison, unless this node needs a real session to vouch for a partition again.
       if (this.#authority.nonAuthoritative === undefined) syncState.schedule.restart(this.#nowMs(), 1);
       return;
     }
-    syncState.schedule.onDifference(subtractSums(localHash, peerHash));
+    syncState.schedule.onDifference(subtractHashes(localHash, peerHash));
     if (syncState.catchUp.onLead(localHash.count - peerHash.count, this.#nowMs())) this.#defer(syncState);
     syncState.isDifferent = true;
     this.#task.wake();

@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { replicaLimits } from '../replica-limits.ts';
-import type { VersionSum } from '../../core/tree/version-sum.ts';
+import type { RangeHash } from '../../core/merkle/range-hash.ts';
 import { CatchUpDetector, ComparisonSchedule } from './comparison-schedule.ts';
 
 const pauseMs = 1_000;
 /** The least gain between two heartbeats that counts as catching up. */
 const gain = replicaLimits.catchUpVersionsMin;
-const difference = (low: number): VersionSum => ({ high: 1, low, count: 1 });
+const difference = (low: number): RangeHash => ({ high: 1, low, count: 1 });
 
 /** A pace after this many comparisons that found only writes in flight, each made when it was due. */
 function afterInSync(comparisons: number): ComparisonSchedule {

@@ -8,7 +8,7 @@
  */
 
 import { replicaLimits } from '../replica-limits.ts';
-import { emptySum, equalSums, type VersionSum } from '../../core/tree/version-sum.ts';
+import { emptyRangeHash, equalHashes, type RangeHash } from '../../core/merkle/range-hash.ts';
 
 /** The result of a comparison. */
 export type ComparisonOutcome =
@@ -31,7 +31,7 @@ export class ComparisonSchedule {
   #comparedAtMs = 0;
   #lastOutcome: ComparisonOutcome = 'fetched';
   /** The difference between the two nodes' Merkle hashes at the latest heartbeat. */
-  #difference = emptySum;
+  #difference = emptyRangeHash;
 
   /** `intervalMs` is the normal interval, `timing.antiEntropyMs`. */
   constructor(intervalMs: number) {
@@ -57,8 +57,8 @@ export class ComparisonSchedule {
   }
 
   /** Records the difference between the two nodes' Merkle hashes, as seen in a heartbeat. */
-  onDifference(difference: VersionSum): void {
-    const isPersistent = equalSums(this.#difference, difference);
+  onDifference(difference: RangeHash): void {
+    const isPersistent = equalHashes(this.#difference, difference);
     this.#difference = difference;
     if (!isPersistent || this.#lastOutcome !== 'level') return;
     this.#backoffFactor = 1;

@@ -11,7 +11,7 @@ import { defaultTiming, type NodeId } from '../../core/config.ts';
 import { crc32 } from '../../core/bytes/crc32.ts';
 import type { StoredRecord } from '../../core/record/record.ts';
 import { murmurHash } from '../../core/ring/token.ts';
-import { emptySum, RunningSum, type VersionSum } from '../../core/tree/version-sum.ts';
+import { emptyRangeHash, RunningHash, type RangeHash } from '../../core/merkle/range-hash.ts';
 import { silentObserver } from '../../ports/observer.ts';
 import type { SimNode } from '../../sim/sim-node.ts';
 import { configWith } from '../../../test/support/replica/replica-harness-contract.ts';
@@ -168,7 +168,7 @@ describe('a version that may have been acknowledged', () => {
 describe('an inquiry', () => {
   const older = recordOf({ key: 'k', value: 'older', wallMs: 1_500 });
   const rotten = recordOf({ key: 'k', value: 'rotten', wallMs: 1_600 });
-  const sum = new RunningSum();
+  const sum = new RunningHash();
   sum.add({ token: older.token, wallMs: 1_500, counter: 0, checksum: older.version.checksum });
 
   interface Asked {
@@ -181,7 +181,7 @@ describe('an inquiry', () => {
 
   /** One node with a corrupt record. Its peers report older versions and return `records`. */
   async function inquire(
-    says: { readonly sum: VersionSum; readonly records: readonly StoredRecord[] },
+    says: { readonly sum: RangeHash; readonly records: readonly StoredRecord[] },
     story: (stage: Asked) => Promise<void>,
   ): Promise<void> {
     const harness = new LogStoreHarness();
@@ -238,7 +238,7 @@ describe('an inquiry', () => {
   test("replaces nothing if an owner's records differ from its testimony", async () => {
     for (const says of [
       { sum: sum.value(), records: [] },
-      { sum: emptySum, records: [older] },
+      { sum: emptyRangeHash, records: [older] },
     ]) {
       await inquire(says, async ({ clock, asked, heldMs, settle }) => {
         clock.advance(defaultTiming.requestTimeoutMs);

@@ -14,13 +14,13 @@
 
 import { equalBytes } from '../../core/bytes/bytes.ts';
 import type { NodeId } from '../../core/config.ts';
-import { treeRange, treeRoot } from '../../core/tree/hash-tree.ts';
+import { merkleRange, merkleRoot } from '../../core/merkle/merkle-tree.ts';
 import { compareTimes, type HlcTime } from '../../core/clock/hybrid-logical-clock.ts';
 import { replicaLimits } from '../replica-limits.ts';
 import type { StoredRecord } from '../../core/record/record.ts';
 import { mergeHeld } from '../../core/siblings/sibling-record.ts';
 import { compareTokens, textOfToken, type Token } from '../../core/ring/token.ts';
-import { equalSums, RunningSum } from '../../core/tree/version-sum.ts';
+import { equalHashes, RunningHash } from '../../core/merkle/range-hash.ts';
 import { sleep } from '../../ports/clock.ts';
 import type { TokenSummary } from '../../protocol/anti-entropy-messages.ts';
 import type { DamagedVersion, Store } from '../../storage/store.ts';
@@ -123,7 +123,7 @@ export class CorruptionRecovery {
     const { partitions } = nodeContext.placement;
     const found: CorruptPartition[] = [];
     for (const owned of this.#ownedPartitions) {
-      const range = treeRange(treeRoot(owned.partition), partitions);
+      const range = merkleRange(merkleRoot(owned.partition), partitions);
       const corrupt = await store.listDamaged(range, replicaLimits.corruptVersionsPerRequest);
       if (corrupt.length > 0) found.push({ owned, corrupt });
     }
@@ -247,12 +247,12 @@ function verifySummary(
   token: Token,
 ): TokenSummary | undefined {
   const summary = summaries[index];
-  const sum = new RunningSum();
+  const sum = new RunningHash();
   for (const { version } of filterByToken(records, token)) {
     const { wallMs, counter } = version.dot;
     sum.add({ token, wallMs, counter, checksum: version.checksum });
   }
-  return summary !== undefined && equalSums(summary.hash, sum) ? summary : undefined;
+  return summary !== undefined && equalHashes(summary.hash, sum) ? summary : undefined;
 }
 
 function versionId({ token, wallMs, counter, checksum }: DamagedVersion): string {

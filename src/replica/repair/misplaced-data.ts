@@ -19,7 +19,7 @@ import { limits } from '../../core/limits.ts';
 import { replicaLimits } from '../replica-limits.ts';
 import type { StoredRecord } from '../../core/record/record.ts';
 import type { TokenRange } from '../../core/ring/token.ts';
-import { treeRange, treeRoot } from '../../core/tree/hash-tree.ts';
+import { merkleRange, merkleRoot } from '../../core/merkle/merkle-tree.ts';
 import type { Store } from '../../storage/store.ts';
 import { BackgroundTask } from '../background-task.ts';
 import type { NodeContext } from '../node-context.ts';
@@ -106,7 +106,7 @@ export class MisplacedDataMover {
 
   /** Moves the target's hints in a partition to the partition's replicas. Returns the number of hints that could not be moved. */
   async #readdressPartition(target: NodeId, partition: number, signal: AbortSignal): Promise<number> {
-    const range = treeRange(treeRoot(partition), this.#nodeContext.placement.partitions);
+    const range = merkleRange(merkleRoot(partition), this.#nodeContext.placement.partitions);
     for (;;) {
       const hints = await this.#store.readHints(target, limits.hintReplayBatchMax, range);
       if (hints.length === 0 || signal.aborted) return hints.length;
@@ -220,7 +220,7 @@ export class MisplacedDataMover {
       this.#lastError = `can't hand over partition ${partition}: at least one of its replicas (${replicaIds.join(', ')}) is down`;
       return;
     }
-    let range: TokenRange | undefined = treeRange(treeRoot(partition), placement.partitions);
+    let range: TokenRange | undefined = merkleRange(merkleRoot(partition), placement.partitions);
     while (range !== undefined && !signal.aborted) {
       const startMs = clock.monotonicNow();
       const page = await this.#store.readRange(range, replicaLimits.recordBytesPerReply);

@@ -8,7 +8,7 @@
 import { equalBytes } from '../../core/bytes/bytes.ts';
 import type { StoredRecord } from '../../core/record/record.ts';
 import { describeVersion } from '../narrator.ts';
-import { equalSums, type VersionSum } from '../../core/tree/version-sum.ts';
+import { equalHashes, type RangeHash } from '../../core/merkle/range-hash.ts';
 import type { Violation } from './broken-promise.ts';
 
 export interface CopiesOfKey {
@@ -20,7 +20,7 @@ export interface CopiesOfKey {
 export interface SumsOfPartition {
   readonly partition: number;
   /** The partition's Merkle root hash on each replica. */
-  readonly sums: readonly { readonly node: string; readonly sum: VersionSum }[];
+  readonly sums: readonly { readonly node: string; readonly sum: RangeHash }[];
 }
 
 export function replicasConverge(evidence: {
@@ -29,7 +29,7 @@ export function replicasConverge(evidence: {
 }): Violation[] {
   const broken: Violation[] = (evidence.sums ?? []).flatMap(({ partition, sums }) => {
     const [first] = sums;
-    if (first === undefined || sums.every(({ sum }) => equalSums(sum, first.sum))) return [];
+    if (first === undefined || sums.every(({ sum }) => equalHashes(sum, first.sum))) return [];
     const counts = sums.map(({ node, sum }) => `${node}: ${sum.count} versions`).join(', ');
     const message = `the Merkle hashes of partition ${partition} differ: ${counts}`;
     return [{ guarantee: 'replicas-converge', key: undefined, message }];

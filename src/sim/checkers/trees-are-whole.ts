@@ -3,10 +3,10 @@
  * of idle nodes.
  */
 
-import type { PageName } from '../../core/pages/page-name.ts';
-import { decodePage, namesIn } from '../../core/btree/page.ts';
-import { treeName, type TreeName } from '../../core/btree/tree-name.ts';
-import { decodeTreeValue, namesBelow } from '../../core/btree/tree-value.ts';
+import type { PageId } from '../../core/btree/page-id.ts';
+import { decodePage, referencedIds } from '../../core/btree/page.ts';
+import { formatTreeName, type TreeName } from '../../core/btree/tree-name.ts';
+import { decodeTreeValue, rootChildIds } from '../../core/btree/tree-value.ts';
 import type { StoredRecord } from '../../core/record/record.ts';
 import type { Token } from '../../core/ring/token.ts';
 import type { PageStore } from '../../storage/pages/page-store.ts';
@@ -28,8 +28,8 @@ export async function treesOf(store: PageStore, partitions: number): Promise<Tre
   for (let partition = 0; partition < partitions; partition++) {
     for (const record of await rootsIn(store, partition)) {
       const value = decodeTreeValue(record.version.value);
-      const name = treeName(record.token, value.began);
-      const count = await countBelow(store, name, namesBelow(value));
+      const name = formatTreeName(record.token, value.createdBy);
+      const count = await countBelow(store, name, rootChildIds(value));
       if (count === undefined) torn.push(name);
       else needed.set(name, count);
     }
@@ -55,12 +55,12 @@ async function rootsIn(store: PageStore, partition: number): Promise<readonly St
 async function countBelow(
   store: PageStore,
   tree: TreeName,
-  names: readonly PageName[],
+  names: readonly PageId[],
 ): Promise<number | undefined> {
   let count = 0;
   for (const name of names) {
     const record = await store.get(tree, name);
-    const below = record && (await countBelow(store, tree, namesIn(decodePage(record.version.value))));
+    const below = record && (await countBelow(store, tree, referencedIds(decodePage(record.version.value))));
     if (below === undefined) return undefined;
     count += 1 + below;
   }

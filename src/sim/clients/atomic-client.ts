@@ -1,7 +1,7 @@
 /** Shared code of the simulated clients that perform atomic updates: list appends and account transfers. */
 
 import type { Entry } from '../../core/btree/page.ts';
-import type { PageTree } from '../../core/pages/page-tree.ts';
+import type { BTree } from '../../core/btree/btree.ts';
 import type { Dot } from '../../core/record/dot.ts';
 import type { NodeApi } from '../../replica/node-api.ts';
 import type { UpdateOutcome } from '../../replica/requests/api/update-request.ts';
@@ -95,7 +95,7 @@ export function entryOf(id: number): Entry {
 }
 
 /** Decodes a list of operation ids from a B+tree or from a comma-separated string. */
-export function listIn(value: Uint8Array, trees: readonly PageTree[] | undefined): number[] {
+export function listIn(value: Uint8Array, trees: readonly BTree[] | undefined): number[] {
   const decoder = new TextDecoder();
   const [tree] = trees ?? [];
   if (tree === undefined) return decoder.decode(value).split(',').map(Number);

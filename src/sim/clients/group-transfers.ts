@@ -7,7 +7,7 @@
  * invariant holds, each transfer took effect exactly once, and no client saw a partial transaction.
  */
 
-import { noPages, PageTree } from '../../core/pages/page-tree.ts';
+import { noPages, BTree } from '../../core/btree/btree.ts';
 import type { Dot } from '../../core/record/dot.ts';
 import { withPages } from '../../replica/pages/tree-pages.ts';
 import type { NodeApi } from '../../replica/node-api.ts';
@@ -269,7 +269,7 @@ function logChange(
   { group, isAt, list }: { readonly group: Group; readonly isAt: string; readonly list: readonly number[] },
 ): Mutation {
   if (group === '{bank}') return { kind: 'put', value: encoder.encode(list.join(',')) };
-  const [tree = PageTree.of([], noPages, shortPages)] = held(keyIn(group, isAt))?.trees ?? [];
+  const [tree = BTree.of([], noPages, shortPages)] = held(keyIn(group, isAt))?.trees ?? [];
   return {
     kind: 'put-trees',
     trees: [tree.insertAt(tree.length, list.slice(-1).map(entryOf))],

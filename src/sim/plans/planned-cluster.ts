@@ -3,7 +3,7 @@
 import { isNodeId, type Member, type NodeConfig, type NodeId } from '../../core/config.ts';
 import { StoreError } from '../../core/errors.ts';
 import { firstLevel } from '../../core/ring/cluster-level.ts';
-import type { PageLimits } from '../../core/pages/page-cut.ts';
+import type { PageLimits } from '../../core/btree/page-split.ts';
 import { siblingPrefix } from '../clients/sibling-writers.ts';
 import type { SimNetwork } from '../network/sim-network.ts';
 import { drawnEarlierLevels, presentProgramAt } from '../other-release.ts';

@@ -9,7 +9,7 @@
  * end all faults are healed, and no Paxos promise may remain outstanding.
  */
 
-import { noPages, PageTree } from '../../core/pages/page-tree.ts';
+import { noPages, BTree } from '../../core/btree/btree.ts';
 import { formatDot, type Dot } from '../../core/record/dot.ts';
 import type { NodeApi } from '../../replica/node-api.ts';
 import { withPages } from '../../replica/pages/tree-pages.ts';
@@ -265,7 +265,7 @@ function decisionOn(
     const added = tree === undefined ? next : next.slice(-1);
     const entries = added.map(entryOf);
     const trees = [
-      tree === undefined ? PageTree.of(entries, noPages, shortPages) : tree.insertAt(tree.length, entries),
+      tree === undefined ? BTree.of(entries, noPages, shortPages) : tree.insertAt(tree.length, entries),
     ];
     return { mutation: { kind: 'put-trees', trees, contentType: '' }, result: next };
   };

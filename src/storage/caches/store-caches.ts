@@ -21,7 +21,7 @@ import { AgeBytes, type AgePiece } from '../../core/caches/age-bytes.ts';
 import { compareSettings, type CacheCut, type CacheSettings } from '../../core/caches/cache-limits.ts';
 import { equalBytes } from '../../core/bytes/bytes.ts';
 import { errorMessageOf } from '../../core/errors.ts';
-import { tokenOfTree } from '../../core/btree/tree-name.ts';
+import { parseTreeToken } from '../../core/btree/tree-name.ts';
 import { keyBytes, type KeyBytes } from '../../core/record/key-bytes.ts';
 import { partitionOf, textOfToken, type Token } from '../../core/ring/token.ts';
 import type { Clock } from '../../ports/clock.ts';
@@ -65,7 +65,7 @@ export interface RecoveredIndex {
 }
 
 type ServedStore = Pick<Store, 'sync' | 'checkpoint' | 'status'> & {
-  readonly pages: Pick<Store['pages'], 'forget'>;
+  readonly pages: Pick<Store['pages'], 'deleteUnreferenced'>;
 };
 
 interface CacheState {
@@ -330,7 +330,7 @@ export class StoreCaches {
       return false;
     });
     for (const [tree, { bytes }] of index.trees) {
-      const token = tokenOfTree(tree);
+      const token = parseTreeToken(tree);
       const table = index.own.table(token);
       const slot = table.find(token);
       if (slot >= 0) trees.add(bytes, isUnder(table, slot));
@@ -357,9 +357,12 @@ export class StoreCaches {
     });
     if (trees.size === 0) return;
     for (const tree of [...index.trees.keys()]) {
-      const wallMs = trees.get(textOfToken(tokenOfTree(tree)));
+      const wallMs = trees.get(textOfToken(parseTreeToken(tree)));
       if (wallMs === undefined) continue;
-      await this.#store?.pages.forget(tree, { live: [], until: { wallMs, counter: 0xffff, actor: '~' } });
+      await this.#store?.pages.deleteUnreferenced(tree, {
+        live: [],
+        until: { wallMs, counter: 0xffff, actor: '~' },
+      });
     }
   }
 
@@ -383,7 +386,7 @@ export class StoreCaches {
       });
     }
     for (const [tree, { bytes }] of index.trees) {
-      const token = tokenOfTree(tree);
+      const token = parseTreeToken(tree);
       const table = own.table(token);
       const slot = table.find(token);
       if (slot < 0 || !partitions.has(partitionOf(token, own.tables.length))) continue;

@@ -5,7 +5,7 @@ import fc from 'fast-check';
 import { slotEntryOf } from '../../../test/support/storage/slot-entry.ts';
 import { allTokens, murmurHash } from '../../core/ring/token.ts';
 import { isCollectable } from '../../core/floor/tombstone-floor.ts';
-import { RunningSum } from '../../core/tree/version-sum.ts';
+import { RunningHash } from '../../core/merkle/range-hash.ts';
 import { blockSlots, BlockTimes } from './block-times.ts';
 import { slotWords, type SlotEntry } from './index-slot.ts';
 import { PartitionIndex } from './partition-index.ts';
@@ -31,7 +31,7 @@ function oldKeys(count: number): PartitionIndex {
 }
 
 function checkAt(table: PartitionIndex, atMs: number): void {
-  const sum = new RunningSum();
+  const sum = new RunningHash();
   table.addRangeTo(sum, 0, { last: allTokens.last, upToMs: atMs, budget: { slots: Infinity } });
   assert.deepEqual(table.sumUpTo(atMs, Infinity)?.sum, sum.value());
   let from = 0;

@@ -17,7 +17,7 @@
 
 import { assert, outOfRange } from '../../core/errors.ts';
 import type { Token } from '../../core/ring/token.ts';
-import type { RunningSum } from '../../core/tree/version-sum.ts';
+import type { RunningHash } from '../../core/merkle/range-hash.ts';
 
 /** The content of a slot, which describes one key. */
 export interface SlotEntry {
@@ -342,7 +342,7 @@ export interface SlotRange {
  * Adds intact versions to the Merkle hash `sum`, from position `at` to the token `range.last`. Versions later than `range.upToMs` are
  * skipped. If the budget runs out, stops at the next token boundary and returns that position. Otherwise returns -1.
  */
-export function addSlotRange(words: Uint32Array, at: number, sum: RunningSum, range: SlotRange): number {
+export function addSlotRange(words: Uint32Array, at: number, sum: RunningHash, range: SlotRange): number {
   const { budget, upToMs, last } = range;
   let beforeHigh = -1;
   let beforeLow = -1;

@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import fc from 'fast-check';
 import { slotEntryOf } from '../../../test/support/storage/slot-entry.ts';
 import { compareTokens, murmurHash, type Token } from '../../core/ring/token.ts';
-import { RunningSum, type VersionSum } from '../../core/tree/version-sum.ts';
+import { RunningHash, type RangeHash } from '../../core/merkle/range-hash.ts';
 import { slotWords, type SlotEntry } from './index-slot.ts';
 import { PartitionIndex } from './partition-index.ts';
 
@@ -67,8 +67,8 @@ class SortedModel {
   }
 
   /** The sum by definition. */
-  sum(): VersionSum {
-    const sum = new RunningSum();
+  sum(): RangeHash {
+    const sum = new RunningHash();
     for (const entry of this.entries) if (!entry.damaged) sum.add({ ...entry, token: tokenOfEntry(entry) });
     return sum.value();
   }
@@ -396,7 +396,7 @@ test('a loaded or recounted table has the sum of its slots', () => {
   index.markDamaged(index.firstSlot());
   const loaded = new PartitionIndex({ partitionBits: 0 });
   loaded.loadSorted(index.dump(), index.count);
-  const ofSlots = new RunningSum();
+  const ofSlots = new RunningHash();
   const last = { high: 0xffff_ffff, low: 0xffff_ffff };
   const upToMs = 1_790_000_000_456;
   for (let slot = index.firstSlot(); slot >= 0;) {

@@ -13,7 +13,7 @@
  * So a lookup is a short probe, and a scan in token order walks the array. Probing never wraps around. Instead, a few overflow ("slack")
  * slots follow the last home slot.
  *
- * The table also maintains the Merkle hash ("sum") of its intact versions, for comparing replicas (`core/tree/version-sum.ts`).
+ * The table also maintains the Merkle hash ("sum") of its intact versions, for comparing replicas (`core/merkle/range-hash.ts`).
  *
  * Distinct keys may have equal tokens, so several slots may share a token, and the caller must compare keys. If a client chooses colliding
  * keys, lookups take linear time but stay correct.
@@ -22,7 +22,7 @@
 import { giveBack } from '../../core/bytes/byte-pool.ts';
 import { assert, outOfRange, StoreError } from '../../core/errors.ts';
 import type { Token } from '../../core/ring/token.ts';
-import { equalSums, RunningSum, subtractSums, type VersionSum } from '../../core/tree/version-sum.ts';
+import { equalHashes, RunningHash, subtractHashes, type RangeHash } from '../../core/merkle/range-hash.ts';
 import { blockSlots, BlockTimes } from './block-times.ts';
 import {
   addSlotRange,
@@ -88,7 +88,7 @@ export class PartitionIndex {
   #count = 0;
   /** All slots below this slot number are empty. This avoids scanning the empty front of a table that is being drained. */
   #emptyBelow = 0;
-  readonly #sum = new RunningSum();
+  readonly #sum = new RunningHash();
   /** The time bounds of each block of slots; undefined while the table has only one block. */
   #blocks: BlockTimes | undefined;
   #damaged = 0;
@@ -118,7 +118,7 @@ export class PartitionIndex {
   }
 
   /** The Merkle hash of all versions that are not corrupt. */
-  get sum(): VersionSum {
+  get sum(): RangeHash {
     return this.#sum.value();
   }
 
@@ -299,7 +299,7 @@ export class PartitionIndex {
     for (let at = 0; at < this.#words.length; at += slotWords) {
       if (this.#word(at + 7) !== 0) this.#addToSum(at);
     }
-    return equalSums(before, this.#sum);
+    return equalHashes(before, this.#sum);
   }
 
   /**
@@ -307,12 +307,12 @@ export class PartitionIndex {
    * table's hash, so only blocks that may contain later versions are visited. `seen` is the number of slots visited. Returns undefined if
    * that number would exceed `slotsMax`.
    */
-  sumUpTo(upToMs: number, slotsMax: number): { readonly sum: VersionSum; readonly seen: number } | undefined {
+  sumUpTo(upToMs: number, slotsMax: number): { readonly sum: RangeHash; readonly seen: number } | undefined {
     const words = this.#words;
     const firstSlots = this.#blocks?.blocksAfter(upToMs) ?? [0];
     const seen = firstSlots.length * Math.min(blockSlots, this.#count);
     if (seen > slotsMax) return undefined;
-    const later = new RunningSum();
+    const later = new RunningHash();
     for (const first of firstSlots) {
       const end = Math.min(words.length, (first + blockSlots) * slotWords);
       for (let at = first * slotWords; at < end; at += slotWords) {
@@ -320,7 +320,7 @@ export class PartitionIndex {
           later.addWords(words, at);
       }
     }
-    return { sum: subtractSums(this.#sum, later), seen };
+    return { sum: subtractHashes(this.#sum, later), seen };
   }
 
   /** The first slot in [`from`, `to`) that may be purgeable at the tombstone GC watermark `floorMs`; `to` if there is none. */
@@ -329,7 +329,7 @@ export class PartitionIndex {
   }
 
   /** Like `addSlotRange`, but with slot numbers instead of word offsets. */
-  addRangeTo(sum: RunningSum, slot: number, range: SlotRange): number {
+  addRangeTo(sum: RunningHash, slot: number, range: SlotRange): number {
     const at = addSlotRange(this.#words, slot * slotWords, sum, range);
     return at < 0 ? -1 : at / slotWords;
   }

@@ -3,8 +3,8 @@
 import { readUint16, readUint48 } from '../../core/bytes/bytes.ts';
 import { StoreError } from '../../core/errors.ts';
 import type { MaybePromise } from '../../core/async/maybe-promise.ts';
-import type { PageName } from '../../core/pages/page-name.ts';
-import { tokenOfTree, type TreeName } from '../../core/btree/tree-name.ts';
+import type { PageId } from '../../core/btree/page-id.ts';
+import { parseTreeToken, type TreeName } from '../../core/btree/tree-name.ts';
 import { compareDots, type Dot } from '../../core/record/dot.ts';
 import type { EntryRun } from '../../core/record/entry-run.ts';
 import { possibleRecords } from '../../core/record/write-intent.ts';
@@ -13,15 +13,15 @@ import type { Token } from '../../core/ring/token.ts';
 import { nextTurn, type Clock } from '../../ports/clock.ts';
 import type { KeySpace, LogIndex } from '../index/log-index.ts';
 import type { LogReader } from '../read/log-reader.ts';
-import type { TreeReader } from '../read/tree-reader.ts';
+import type { MerkleReader } from '../read/merkle-reader.ts';
 import { storageLimits } from '../storage-limits.ts';
 import type { Appender } from '../write/appender.ts';
-import type { HeldTree, PageStore, RootPage } from './page-store.ts';
+import type { StoredTree, PageStore, RootListing } from './page-store.ts';
 
 export interface LogPagesOptions {
   readonly index: LogIndex;
   readonly reader: LogReader;
-  readonly tree: Pick<TreeReader, 'readTokens'>;
+  readonly merkle: Pick<MerkleReader, 'readTokens'>;
   readonly clock: Pick<Clock, 'nextTurn'>;
   /** Returns the log appender. Throws if the store no longer accepts writes. */
   readonly appender: () => Pick<Appender, 'addPages'>;
@@ -34,26 +34,26 @@ export class LogPages implements PageStore {
     this.#options = options;
   }
 
-  has(tree: TreeName, name: PageName): boolean {
+  has(tree: TreeName, id: PageId): boolean {
     const { index } = this.#options;
     const space = index.trees.get(tree);
     if (space === undefined) return false;
-    const token = index.partitioner.tokenOf(name);
+    const token = index.partitioner.tokenOf(id);
     const table = space.table(token);
     // Two different page names very rarely have the same token and timestamp, so the name is not read from disk for comparison. After a
     // false positive the page stays missing, and the next read of it fetches it from another replica.
-    const [wallMs, counter] = [readUint48(name, 0), readUint16(name, 6)];
+    const [wallMs, counter] = [readUint48(id, 0), readUint16(id, 6)];
     for (let slot = table.find(token); slot >= 0; slot = table.findNext(slot)) {
-      const isOfVersion = table.wallMsAt(slot) === wallMs && table.counterAt(slot) === counter;
-      if (isOfVersion && !table.isDamagedAt(slot)) return true;
+      const isSameVersion = table.wallMsAt(slot) === wallMs && table.counterAt(slot) === counter;
+      if (isSameVersion && !table.isDamagedAt(slot)) return true;
     }
     return false;
   }
 
-  get(tree: TreeName, name: PageName): MaybePromise<StoredRecord | undefined> {
+  get(tree: TreeName, id: PageId): MaybePromise<StoredRecord | undefined> {
     const space = this.#options.index.trees.get(tree);
     if (space === undefined) return undefined;
-    const found = this.#options.reader.get(space, name, this.#options.index.partitioner.tokenOf(name));
+    const found = this.#options.reader.get(space, id, this.#options.index.partitioner.tokenOf(id));
     // A failed read has already marked the page as corrupt, so the error can be ignored.
     return found instanceof Promise ? found.catch(() => undefined) : found;
   }
@@ -63,15 +63,15 @@ export class LogPages implements PageStore {
     for (const outcome of outcomes) if (outcome instanceof StoreError) throw outcome;
   }
 
-  async roots(partition: number, from: Token = { high: 0, low: 0 }): Promise<RootPage> {
+  async roots(partition: number, from: Token = { high: 0, low: 0 }): Promise<RootListing> {
     const table = this.#options.index.own.tables[partition];
     const tokens: Token[] = [];
     let next: Token | undefined;
-    let seen = 0;
+    let slotsVisited = 0;
     for (let slot = table?.seek(from) ?? -1; table !== undefined && slot >= 0; slot = table.slotAfter(slot)) {
       const token = table.tokenAt(slot);
       const isFull =
-        seen++ >= storageLimits.pageSlotsPerTurn || tokens.length >= storageLimits.treeRecordsMax;
+        slotsVisited++ >= storageLimits.pageSlotsPerTurn || tokens.length >= storageLimits.treeRecordsMax;
       if (isFull && !table.isTokenAt(slot, from)) {
         next = token;
         break;
@@ -79,21 +79,21 @@ export class LogPages implements PageStore {
       // Only a version that was written through Paxos can be the root of a tree.
       if (table.isAgreedAt(slot) && !table.isTombstoneAt(slot)) tokens.push(token);
     }
-    const { records, rest } = await this.#options.tree.readTokens(tokens, storageLimits.hintReadBytesMax);
+    const { records, rest } = await this.#options.merkle.readTokens(tokens, storageLimits.hintReadBytesMax);
     return {
       records: records.flatMap(possibleRecords).filter(({ isTree }) => isTree),
       next: rest[0] ?? next,
     };
   }
 
-  stored(): readonly HeldTree[] {
+  stored(): readonly StoredTree[] {
     return [...this.#options.index.trees].flatMap(([tree, { keys, tables }]) =>
-      keys === 0 ? [] : [{ tree, pages: keys, damaged: tables[0]?.damaged ?? 0 }],
+      keys === 0 ? [] : [{ tree, pages: keys, corruptPages: tables[0]?.damaged ?? 0 }],
     );
   }
 
-  keyState(tree: TreeName): string {
-    const token = tokenOfTree(tree);
+  rootFingerprint(tree: TreeName): string {
+    const token = parseTreeToken(tree);
     const table = this.#options.index.own.table(token);
     let state = '';
     for (let slot = table.find(token); slot >= 0; slot = table.findNext(slot)) {
@@ -102,48 +102,48 @@ export class LogPages implements PageStore {
     return state;
   }
 
-  async forget(
+  async deleteUnreferenced(
     tree: TreeName,
-    { live, until }: { readonly live: Iterable<PageName>; readonly until: Dot },
+    { live, until }: { readonly live: Iterable<PageId>; readonly until: Dot },
   ): Promise<number> {
     const { index, clock } = this.#options;
     const space = index.trees.get(tree);
     if (space === undefined) return 0;
-    const kept = new Set<number>();
-    for (const name of live) kept.add(numberOf(index.partitioner.tokenOf(name)));
-    let forgotten = 0;
+    const liveTokens = new Set<number>();
+    for (const id of live) liveTokens.add(tokenToNumber(index.partitioner.tokenOf(id)));
+    let deleted = 0;
     // Slots move when pages are added or removed, so the scan resumes from a token instead of a slot number.
     let from: Token | undefined = { high: 0, low: 0 };
     while (from !== undefined) {
-      const found = this.#othersFrom(space, from, kept);
-      for (const token of found.tokens) forgotten += this.#forgetToken(space, token, until);
+      const found = this.#scanUnreferenced(space, from, liveTokens);
+      for (const token of found.tokens) deleted += this.#deletePage(space, token, until);
       from = found.next;
       await nextTurn(clock);
     }
     index.forgetEmptyTree(space);
-    return forgotten;
+    return deleted;
   }
 
-  /** Scans a limited number of slots, starting at `from`. Returns the tokens that are not in `kept`, and the token at which to resume. */
-  #othersFrom(
+  /** Scans a limited number of slots, starting at `from`. Returns the tokens that are not in `liveTokens`, and the token at which to resume. */
+  #scanUnreferenced(
     space: KeySpace,
     from: Token,
-    kept: ReadonlySet<number>,
+    liveTokens: ReadonlySet<number>,
   ): { readonly tokens: readonly Token[]; readonly next: Token | undefined } {
     const table = space.table(from);
     const tokens: Token[] = [];
-    let seen = 0;
+    let slotsVisited = 0;
     for (let slot = table.seek(from); slot >= 0; slot = table.slotAfter(slot)) {
       const token = table.tokenAt(slot);
-      if (seen++ >= storageLimits.pageSlotsPerTurn && !table.isTokenAt(slot, from))
+      if (slotsVisited++ >= storageLimits.pageSlotsPerTurn && !table.isTokenAt(slot, from))
         return { tokens, next: token };
-      if (!kept.has(numberOf(token))) tokens.push(token);
+      if (!liveTokens.has(tokenToNumber(token))) tokens.push(token);
     }
     return { tokens, next: undefined };
   }
 
   /** Deletes a page, unless a version later than `until` wrote it. Returns the number of deleted pages. */
-  #forgetToken(space: KeySpace, token: Token, until: Dot): number {
+  #deletePage(space: KeySpace, token: Token, until: Dot): number {
     const { index } = this.#options;
     const table = space.table(token);
     const slot = table.find(token);
@@ -154,6 +154,6 @@ export class LogPages implements PageStore {
 }
 
 /** Truncates a token to 53 bits, so that it fits in a number. A collision only delays the deletion of a dead page. */
-function numberOf({ high, low }: Token): number {
+function tokenToNumber({ high, low }: Token): number {
   return high * 2 ** 21 + (low >>> 11);
 }

@@ -12,7 +12,7 @@ import type { LogIndex } from '../index/log-index.ts';
 import type { PartitionIndex } from '../index/partition-index.ts';
 import { storageLimits } from '../storage-limits.ts';
 import type { ListedVersion, VersionPage } from '../store.ts';
-import { versionAt } from './tree-reader.ts';
+import { versionAt } from './merkle-reader.ts';
 
 /** See `Store.listFiltered`. */
 export async function listFiltered(

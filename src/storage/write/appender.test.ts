@@ -3,8 +3,8 @@ import { test } from 'node:test';
 
 import { crc32 } from '../../core/bytes/crc32.ts';
 import { StoreError } from '../../core/errors.ts';
-import { versionName } from '../../core/pages/page-name.ts';
-import { treeName } from '../../core/btree/tree-name.ts';
+import { encodeVersionId } from '../../core/btree/page-id.ts';
+import { formatTreeName } from '../../core/btree/tree-name.ts';
 import { runOf } from '../../core/record/entry-run.ts';
 import { Homes } from '../../core/ring/homes.ts';
 import { murmur3 } from '../../core/ring/partitioner.ts';
@@ -49,7 +49,7 @@ test('a full disk leaves no state in memory for new trees that it refused', asyn
   });
   const { token } = recordOf({ key: 'list' });
   for (let wallMs = 1; wallMs < 4; wallMs++) {
-    const tree = treeName(token, versionName({ wallMs, counter: 0, actor: 'n1.a' }));
+    const tree = formatTreeName(token, encodeVersionId({ wallMs, counter: 0, actor: 'n1.a' }));
     const pages = [1, 2].map((page) => ({ tree, record: recordOf({ key: `page ${page}`, wallMs }) }));
     const [outcome] = await appender.addPages(runOf([], crc32, pages));
     assert.ok(outcome instanceof StoreError);

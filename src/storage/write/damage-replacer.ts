@@ -12,7 +12,7 @@
 import { isCollectable } from '../../core/floor/tombstone-floor.ts';
 import { compareTokens } from '../../core/ring/token.ts';
 import type { StoredRecord } from '../../core/record/record.ts';
-import type { SummedVersion } from '../../core/tree/version-sum.ts';
+import type { HashedVersion } from '../../core/merkle/range-hash.ts';
 import type { Appender } from './appender.ts';
 import type { LogIndex } from '../index/log-index.ts';
 import type { LogReader } from '../read/log-reader.ts';
@@ -55,7 +55,7 @@ export async function replaceDamaged(
 }
 
 /** Finds the index slot of a version. Returns -1 if the version is gone or no longer marked as corrupt. */
-function slotOf(table: PartitionIndex, { token, wallMs, counter, checksum }: SummedVersion): number {
+function slotOf(table: PartitionIndex, { token, wallMs, counter, checksum }: HashedVersion): number {
   for (let slot = table.find(token); slot >= 0; slot = table.findNext(slot)) {
     const isSame = table.wallMsAt(slot) === wallMs && table.counterAt(slot) === counter;
     if (isSame && table.checksumAt(slot) === checksum && table.isDamagedAt(slot)) return slot;

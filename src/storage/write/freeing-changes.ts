@@ -5,8 +5,8 @@
  * that remove an entry or a page from a B+tree. New Paxos promises may also use the reserved space, since many deletes need consensus.
  */
 
-import { noPages, PageTree } from '../../core/pages/page-tree.ts';
-import { decodeTreeValue, pagesOf } from '../../core/btree/tree-value.ts';
+import { noPages, BTree } from '../../core/btree/btree.ts';
+import { decodeTreeValue, countPages } from '../../core/btree/tree-value.ts';
 import type { StoredRecord } from '../../core/record/record.ts';
 import type { KeySpace, LogIndex } from '../index/log-index.ts';
 import { rowWords } from '../index/index-row.ts';
@@ -59,6 +59,6 @@ export class FreeingChanges {
 function contentOf({ isTree, version }: StoredRecord): { readonly pages: number; readonly entries: number } {
   if (!isTree) return { pages: 0, entries: 0 };
   const tree = decodeTreeValue(version.value);
-  const entries = tree.roots.reduce((sum, root) => sum + new PageTree(root, noPages).length, 0);
-  return { pages: pagesOf(tree), entries };
+  const entries = tree.roots.reduce((sum, root) => sum + new BTree(root, noPages).length, 0);
+  return { pages: countPages(tree), entries };
 }

@@ -8,7 +8,7 @@
 import { keyBytes } from '../../core/record/key-bytes.ts';
 import { isBelowFloor } from '../../core/floor/tombstone-floor.ts';
 import { partitionOf } from '../../core/ring/token.ts';
-import type { SummedVersion } from '../../core/tree/version-sum.ts';
+import type { HashedVersion } from '../../core/merkle/range-hash.ts';
 import type { Appender } from './appender.ts';
 import type { EntryReader } from '../log/entry-reader.ts';
 import type { LogIndex } from '../index/log-index.ts';
@@ -25,7 +25,7 @@ export interface StrayDropperOptions {
 export async function dropStrays(
   options: StrayDropperOptions,
   partition: number,
-  strays: readonly SummedVersion[],
+  strays: readonly HashedVersion[],
 ): Promise<number> {
   const dropped = strays.map(async (stray) => await dropStray(options, partition, stray));
   const results = await Promise.all(dropped);
@@ -35,7 +35,7 @@ export async function dropStrays(
 async function dropStray(
   { index, entries, appender, floors }: StrayDropperOptions,
   partition: number,
-  stray: SummedVersion,
+  stray: HashedVersion,
 ): Promise<boolean> {
   const { token } = stray;
   const table = index.own.table(token);

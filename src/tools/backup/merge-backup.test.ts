@@ -9,7 +9,7 @@ import { treeRun } from '../../../test/support/pages/tree-run.ts';
 import { recordOf, type RecordSketch } from '../../../test/support/storage/store-contract-records.ts';
 import type { NodeId } from '../../core/config.ts';
 import { crc32 } from '../../core/bytes/crc32.ts';
-import { pageLimits } from '../../core/pages/page-tree.ts';
+import { pageLimits } from '../../core/btree/btree.ts';
 import { nextHistory } from '../../core/record/history.ts';
 import { decodeRecord, encodeRecord } from '../../core/record/record.ts';
 import { seenOne } from '../../core/siblings/seen.ts';

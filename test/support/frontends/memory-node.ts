@@ -50,9 +50,9 @@ import { SiblingKeys, type SiblingPrefix } from '../../../src/core/siblings/sibl
 import { SiblingRequests } from '../../../src/replica/siblings/sibling-requests.ts';
 import { keyBytes, keyOf } from '../../../src/core/record/key-bytes.ts';
 import { toCurrentValue, KeyState } from '../../../src/replica/consensus/key-state.ts';
-import { PagesOfStores } from '../../../src/replica/pages/pages-of-stores.ts';
+import { OfflinePages } from '../../../src/replica/pages/offline-pages.ts';
 import type { TreePages } from '../../../src/replica/pages/tree-pages.ts';
-import type { PageName } from '../../../src/core/pages/page-name.ts';
+import type { PageId } from '../../../src/core/btree/page-id.ts';
 import { nextHistory } from '../../../src/core/record/history.ts';
 import {
   toMultiKeyRequest,
@@ -324,8 +324,8 @@ export class MemoryNode implements NodeApi {
   }
 
   pagesOfRecord(record: StoredRecord | undefined): TreePages | undefined {
-    const store = { get: (_: unknown, name: PageName) => this.#pages.get(textOf(name)) };
-    return new PagesOfStores([store]).pagesOf(record);
+    const store = { get: (_: unknown, name: PageId) => this.#pages.get(textOf(name)) };
+    return new OfflinePages([store]).pagesOf(record);
   }
 
   #storeTrees(
@@ -337,8 +337,8 @@ export class MemoryNode implements NodeApi {
     const state = new KeyState({ newest: this.records.get(textOf(key)), floorMs: 0 }, this.wallMs, pages);
     state.apply(change, dot);
     const { content, pages: added } = state.buildContent(murmurHash(key), dot);
-    for (const { name, bytes } of added) {
-      this.#pages.set(textOf(name), encodeRecord({ key: name, dot, value: bytes }, crc32, murmur3));
+    for (const { id, bytes } of added) {
+      this.#pages.set(textOf(id), encodeRecord({ key: id, dot, value: bytes }, crc32, murmur3));
     }
     return this.#store(
       {

@@ -1,9 +1,9 @@
 /** An in-memory store of B+tree pages. As in the real store, each page is written once, and page names are never reused. */
 
-import { NewPages, type PageName } from '../../../src/core/pages/page-name.ts';
-import type { PageLimits } from '../../../src/core/pages/page-cut.ts';
-import { PageTree, type PageSource } from '../../../src/core/pages/page-tree.ts';
-import { decodePage, isTreePage, namesIn, type Page } from '../../../src/core/btree/page.ts';
+import { NewPages, type PageId } from '../../../src/core/btree/page-id.ts';
+import type { PageLimits } from '../../../src/core/btree/page-split.ts';
+import { BTree, type PageSource } from '../../../src/core/btree/btree.ts';
+import { decodePage, isTreePage, referencedIds, type Page } from '../../../src/core/btree/page.ts';
 
 export class StoredPages implements PageSource {
   readonly #pages = new Map<string, Uint8Array>();
@@ -14,31 +14,31 @@ export class StoredPages implements PageSource {
     this.#limits = limits;
   }
 
-  page(name: PageName): Page | undefined {
+  page(name: PageId): Page | undefined {
     const bytes = this.#pages.get(textOfName(name));
     return bytes && decodePage(bytes);
   }
 
   /** Stores the new pages of a tree. Returns the tree as decoded from the stored bytes, and the sizes of the new pages. */
-  commit(tree: PageTree): { readonly tree: PageTree; readonly written: readonly number[] } {
+  commit(tree: BTree): { readonly tree: BTree; readonly written: readonly number[] } {
     const pages = new NewPages({ wallMs: 1_000 + this.#versions++, counter: 0, actor: 'n1.a' });
     const root = decodePage(tree.write(pages));
     if (!isTreePage(root)) throw new Error('a root is a page of a tree');
-    for (const { name, bytes } of pages.pages) {
-      const lacks = namesIn(decodePage(bytes)).find((below) => !this.#pages.has(textOfName(below)));
+    for (const { id, bytes } of pages.pages) {
+      const lacks = referencedIds(decodePage(bytes)).find((below) => !this.#pages.has(textOfName(below)));
       if (lacks !== undefined) throw new Error('a page comes before one that it refers to');
-      if (this.#pages.has(textOfName(name))) throw new Error('a name is used twice');
-      this.#pages.set(textOfName(name), bytes);
+      if (this.#pages.has(textOfName(id))) throw new Error('a name is used twice');
+      this.#pages.set(textOfName(id), bytes);
     }
     return {
-      tree: new PageTree(root, this, this.#limits),
+      tree: new BTree(root, this, this.#limits),
       written: pages.pages.map(({ bytes }) => bytes.length),
     };
   }
 
   /** The bytes of all pages below a root. */
   below(root: Page): Uint8Array[] {
-    return namesIn(root).flatMap((name) => {
+    return referencedIds(root).flatMap((name) => {
       const bytes = this.#pages.get(textOfName(name));
       if (bytes === undefined) throw new Error('a page is missing');
       return [bytes, ...this.below(decodePage(bytes))];

@@ -1,9 +1,9 @@
 /** Builds the log entries of a version that is stored as B+trees, including its pages, as a replica receives them from the writer. */
 
 import { crc32 } from '../../../src/core/bytes/crc32.ts';
-import { NewPages, versionName } from '../../../src/core/pages/page-name.ts';
-import type { PageTree } from '../../../src/core/pages/page-tree.ts';
-import { treeName } from '../../../src/core/btree/tree-name.ts';
+import { NewPages, encodeVersionId } from '../../../src/core/btree/page-id.ts';
+import type { BTree } from '../../../src/core/btree/btree.ts';
+import { formatTreeName } from '../../../src/core/btree/tree-name.ts';
 import { encodeTreeValue } from '../../../src/core/btree/tree-value.ts';
 import type { Dot } from '../../../src/core/record/dot.ts';
 import { runOf, type EntryRun } from '../../../src/core/record/entry-run.ts';
@@ -14,10 +14,10 @@ import { murmur3 } from '../../../src/core/ring/partitioner.ts';
 export function treeRun(
   key: Uint8Array,
   dot: Dot,
-  { trees, contentType }: { readonly trees: readonly PageTree[]; readonly contentType?: string | undefined },
+  { trees, contentType }: { readonly trees: readonly BTree[]; readonly contentType?: string | undefined },
   has: (page: number) => boolean = () => true,
 ): EntryRun {
-  const began = versionName(dot);
+  const began = encodeVersionId(dot);
   const added = new NewPages(dot);
   const value = encodeTreeValue(
     began,
@@ -25,9 +25,9 @@ export function treeRun(
   );
   const history = { ancestors: [], isComplete: true, isRewrite: false };
   const root = encodeRecord({ key, dot, value, contentType, history, isTree: true }, crc32, murmur3);
-  const pages = added.pages.map(({ name, bytes }) => ({
-    tree: treeName(root.token, began),
-    record: encodeRecord({ key: name, dot, value: bytes }, crc32, murmur3),
+  const pages = added.pages.map(({ id, bytes }) => ({
+    tree: formatTreeName(root.token, began),
+    record: encodeRecord({ key: id, dot, value: bytes }, crc32, murmur3),
   }));
   return runOf(
     [root],

@@ -18,7 +18,7 @@ import { placementFor } from '../core/placement-for.ts';
 import { Replica } from '../../../src/replica/replica.ts';
 import { ArrivalLog } from '../../../src/replica/arrival-log.ts';
 import type { PageSources } from '../../../src/replica/pages/tree-pages.ts';
-import { WholeTrees } from '../../../src/replica/pages/whole-trees.ts';
+import { TreeCompleteness } from '../../../src/replica/pages/tree-completeness.ts';
 import type { ClosedTimestamp } from '../../../src/replica/floor/closed-timestamp.ts';
 
 /** Returns the configuration of n1 in a cluster of `quorum.n` nodes, where every node replicates every key. */
@@ -69,7 +69,7 @@ export function replicaOn(
     /** Fetches B+tree pages from other nodes. The default returns no pages. */
     readonly fetch?: PageSources['fetch'];
     /** Ensures that the replica has all pages of each B+tree that it stores. By default, missing pages are requested through `fetch`. */
-    readonly trees?: WholeTrees;
+    readonly trees?: TreeCompleteness;
     readonly groups?: readonly string[];
   } = {},
 ): Replica {
@@ -82,7 +82,7 @@ export function replicaOn(
     closedTimestamp = { check: () => undefined },
     fetch = () => Promise.resolve([]),
     groups = [],
-    trees = new WholeTrees({
+    trees = new TreeCompleteness({
       exchange: { store: store.pages, fetch },
       checksum: crc32,
     }),

@@ -5,7 +5,7 @@
 import assert from 'node:assert/strict';
 import { defaultTiming, partitionsFor, type NodeId, type Timing } from '../../../src/core/config.ts';
 import { crc32 } from '../../../src/core/bytes/crc32.ts';
-import { equalSums } from '../../../src/core/tree/version-sum.ts';
+import { equalHashes } from '../../../src/core/merkle/range-hash.ts';
 import { inMacrotask } from '../../../src/sim/kernel/drain.ts';
 import { SimCluster, type SharedConfig } from '../../../src/sim/sim-cluster.ts';
 import { healthyLink } from '../../../src/sim/network/link-conditions.ts';
@@ -138,7 +138,7 @@ export function areInSync({ cluster: { placement, nodes } }: Pick<Stage, 'cluste
   return Array.from({ length: placement.partitions }).every((_, partition) => {
     const owners = nodes.filter(({ id }) => placement.replicaIds(partition).includes(id));
     const [first, ...others] = owners.map(({ store }) => store?.partitionSum(partition));
-    return first !== undefined && others.every((sum) => sum !== undefined && equalSums(sum, first));
+    return first !== undefined && others.every((sum) => sum !== undefined && equalHashes(sum, first));
   });
 }
 

@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import type { NodeConfig, Timing } from '../../../src/core/config.ts';
 import { defaultTiming } from '../../../src/core/config.ts';
-import { equalSums } from '../../../src/core/tree/version-sum.ts';
+import { equalHashes } from '../../../src/core/merkle/range-hash.ts';
 import type { NodeApi } from '../../../src/replica/node-api.ts';
 import { inMacrotask } from '../../../src/sim/kernel/drain.ts';
 import { runWorld, type World } from '../../../src/sim/kernel/simulation.ts';
@@ -109,6 +109,6 @@ export function areInSync({ eu, us }: TwoRegions): boolean {
         .map(({ store }) => store?.partitionSum(partition)),
     );
     const [one] = sums;
-    return one !== undefined && sums.every((sum) => sum !== undefined && equalSums(sum, one));
+    return one !== undefined && sums.every((sum) => sum !== undefined && equalHashes(sum, one));
   });
 }

@@ -10,7 +10,7 @@ import { compareDots } from '../../../src/core/record/dot.ts';
 import { compareVersions, supersedes } from '../../../src/core/record/merge.ts';
 import type { StoredRecord, VersionDigest } from '../../../src/core/record/record.ts';
 import { compareTokens, partitionOf, type Token, type TokenRange } from '../../../src/core/ring/token.ts';
-import { RunningSum, type VersionSum } from '../../../src/core/tree/version-sum.ts';
+import { RunningHash, type RangeHash } from '../../../src/core/merkle/range-hash.ts';
 import type { MergeResult, ScanCursor, ScanPage, Store, VersionPage } from '../../../src/storage/store.ts';
 import { keyText } from './store-contract-records.ts';
 
@@ -78,11 +78,11 @@ export class MemoryStore implements ModelledStore {
     return Promise.resolve({ entries, next });
   }
 
-  partitionSum(partition: number): VersionSum {
+  partitionSum(partition: number): RangeHash {
     return this.#sum(({ token }) => partitionOf(token, this.#partitions) === partition);
   }
 
-  sumRanges(ranges: readonly TokenRange[], upToMs: number): Promise<readonly VersionSum[]> {
+  sumRanges(ranges: readonly TokenRange[], upToMs: number): Promise<readonly RangeHash[]> {
     const sums = ranges.map((range) =>
       this.#sum(({ token, wallMs }) => isWithin(token, range) && wallMs <= upToMs),
     );
@@ -95,7 +95,7 @@ export class MemoryStore implements ModelledStore {
     const versions = records.map(({ token, version }) => {
       const { dot, checksum, tombstone, expiresAtMs } = version;
       const { wallMs, counter } = dot;
-      return { token, wallMs, counter, checksum, tombstone, expires: expiresAtMs !== 0, joins: false };
+      return { token, wallMs, counter, checksum, tombstone, expires: expiresAtMs !== 0, hasSiblings: false };
     });
     return Promise.resolve({ versions, next: undefined });
   }
@@ -137,8 +137,8 @@ export class MemoryStore implements ModelledStore {
     return [...this.#own.values()].sort((left, right) => compareTokens(left.token, right.token));
   }
 
-  #sum(isCounted: (record: StoredRecord) => boolean): VersionSum {
-    const sum = new RunningSum();
+  #sum(isCounted: (record: StoredRecord) => boolean): RangeHash {
+    const sum = new RunningHash();
     for (const record of this.#own.values()) {
       if (isCounted(record))
         sum.add({ ...record.version.dot, token: record.token, checksum: record.version.checksum });

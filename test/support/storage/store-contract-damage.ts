@@ -6,7 +6,7 @@
 import assert from 'node:assert/strict';
 
 import type { StoredRecord } from '../../../src/core/record/record.ts';
-import { emptySum } from '../../../src/core/tree/version-sum.ts';
+import { emptyRangeHash } from '../../../src/core/merkle/range-hash.ts';
 import { recordOf, sumOfScan, wholeRing, wholeSum } from './store-contract-records.ts';
 import type { LogStoreHarness } from './log-store-harness-contract.ts';
 import type { WithStore } from './with-store.ts';
@@ -89,7 +89,7 @@ export function contractOfDamage(withStore: WithStore): void {
       assert.equal(await held(now, rotten), undefined);
       assert.equal(await held(now, other), 1_550);
       assert.equal((await wholeSum(now)).count, 1);
-      assert.notDeepEqual(await wholeSum(now), emptySum);
+      assert.notDeepEqual(await wholeSum(now), emptyRangeHash);
       assert.equal(now.status().keys, 1);
     }
   });

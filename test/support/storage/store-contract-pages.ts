@@ -6,8 +6,8 @@
 import assert from 'node:assert/strict';
 
 import { crc32 } from '../../../src/core/bytes/crc32.ts';
-import { versionName, type PageName } from '../../../src/core/pages/page-name.ts';
-import { treeName } from '../../../src/core/btree/tree-name.ts';
+import { encodeVersionId, type PageId } from '../../../src/core/btree/page-id.ts';
+import { formatTreeName } from '../../../src/core/btree/tree-name.ts';
 import type { Dot } from '../../../src/core/record/dot.ts';
 import { runOf, type RunPage } from '../../../src/core/record/entry-run.ts';
 import { encodeRecord, type StoredRecord } from '../../../src/core/record/record.ts';
@@ -18,15 +18,15 @@ import type { WithStore } from './with-store.ts';
 import { textOfName } from '../pages/stored-pages.ts';
 
 const key = recordOf({ key: 'board' });
-const tree = treeName(key.token, versionName({ wallMs: 1, counter: 0, actor: 'n1.a' }));
-const other = treeName(key.token, versionName({ wallMs: 2, counter: 0, actor: 'n1.a' }));
+const tree = formatTreeName(key.token, encodeVersionId({ wallMs: 1, counter: 0, actor: 'n1.a' }));
+const other = formatTreeName(key.token, encodeVersionId({ wallMs: 2, counter: 0, actor: 'n1.a' }));
 
 function dotAt(wallMs: number): Dot {
   return { wallMs, counter: 0, actor: 'n1.a' };
 }
 
-function nameOf(wallMs: number, number: number): PageName {
-  return Uint8Array.from([...versionName(dotAt(wallMs)), 0, number]);
+function nameOf(wallMs: number, number: number): PageId {
+  return Uint8Array.from([...encodeVersionId(dotAt(wallMs)), 0, number]);
 }
 
 function pageOf(wallMs: number, number: number, of = tree): RunPage {
@@ -83,7 +83,7 @@ export function contractOfPages(withStore: WithStore): void {
         await readable(store, [1_000, 1_001, 1_002, 1_003]),
         namesOf(1_000, 1_001, 1_002, 1_003),
       );
-      assert.deepEqual(store.pages.stored(), [{ tree, pages: 8, damaged: 0 }]);
+      assert.deepEqual(store.pages.stored(), [{ tree, pages: 8, corruptPages: 0 }]);
     },
   );
 
@@ -123,12 +123,12 @@ export function contractOfPages(withStore: WithStore): void {
       for (const wallMs of [1_000, 1_001, 1_002]) await write(store, wallMs);
       await store.pages.put(runOf([], crc32, [pageOf(7, 0, other)]));
       const live = [nameOf(1_000, 1)];
-      assert.equal(await store.pages.forget(tree, { live, until: dotAt(1_001) }), 3);
+      assert.equal(await store.pages.deleteUnreferenced(tree, { live, until: dotAt(1_001) }), 3);
       assert.deepEqual(await readable(store, [1_000, 1_001, 1_002]), [
         textOfName(nameOf(1_000, 1)),
         ...namesOf(1_002),
       ]);
-      assert.equal(await store.pages.forget(other, { live: [], until: dotAt(1_001) }), 1);
+      assert.equal(await store.pages.deleteUnreferenced(other, { live: [], until: dotAt(1_001) }), 1);
       assert.deepEqual(
         store.pages.stored().map((held) => held.tree),
         [tree],
@@ -148,7 +148,7 @@ export function contractOfPages(withStore: WithStore): void {
     assert.ok(page !== undefined);
     const store = await harness.rot(page.record);
     await store.scrub({ bytesPerSecond: 1e9 });
-    assert.deepEqual(store.pages.stored(), [{ tree, pages: 2, damaged: 1 }]);
+    assert.deepEqual(store.pages.stored(), [{ tree, pages: 2, corruptPages: 1 }]);
     assert.deepEqual(await readable(store, [1_000]), [textOfName(nameOf(1_000, 1))]);
     await store.pages.put(runOf([], crc32, [page]));
     assert.deepEqual(await readable(await harness.reopen(), [1_000]), namesOf(1_000));

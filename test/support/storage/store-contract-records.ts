@@ -13,7 +13,7 @@ import { nextHistory } from '../../../src/core/record/history.ts';
 import { encodeRecord, type StoredRecord, type VersionDigest } from '../../../src/core/record/record.ts';
 import type { TokenRange } from '../../../src/core/ring/token.ts';
 import { murmur3 } from '../../../src/core/ring/partitioner.ts';
-import { emptySum, RunningSum, type VersionSum } from '../../../src/core/tree/version-sum.ts';
+import { emptyRangeHash, RunningHash, type RangeHash } from '../../../src/core/merkle/range-hash.ts';
 import type { MergeResult, Store, ScanCursor, ScanEntry } from '../../../src/storage/store.ts';
 
 /** The fields of a record that matter to a test; the others have defaults. */
@@ -93,14 +93,14 @@ export async function scanAll(
   return entries;
 }
 
-/** Computes the expected range hash (`VersionSum`) from a scan of the store, excluding the keys of the records in `without`. */
+/** Computes the expected range hash (`RangeHash`) from a scan of the store, excluding the keys of the records in `without`. */
 export async function sumOfScan(
   store: Pick<Store, 'scan'>,
   options: { readonly partition?: number; readonly without?: readonly StoredRecord[] } = {},
-): Promise<VersionSum> {
+): Promise<RangeHash> {
   const { partition, without = [] } = options;
   const left = new Set(without.map((record) => keyText(record.key)));
-  const sum = new RunningSum();
+  const sum = new RunningHash();
   const limit = 1_000;
   for (const { key, token, digest } of await scanAll(
     store,
@@ -113,9 +113,9 @@ export async function sumOfScan(
 }
 
 /** Returns the range hash that the store reports for the whole ring, which excludes hints. */
-export async function wholeSum(store: Store): Promise<VersionSum> {
+export async function wholeSum(store: Store): Promise<RangeHash> {
   const sums = await store.sumRanges([wholeRing], Number.POSITIVE_INFINITY);
-  return sums[0] ?? emptySum;
+  return sums[0] ?? emptyRangeHash;
 }
 
 export const wholeRing: TokenRange = {

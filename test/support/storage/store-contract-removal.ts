@@ -6,7 +6,7 @@
 import assert from 'node:assert/strict';
 
 import type { StoredRecord } from '../../../src/core/record/record.ts';
-import { addSums, emptySum } from '../../../src/core/tree/version-sum.ts';
+import { addHashes, emptyRangeHash } from '../../../src/core/merkle/range-hash.ts';
 import { collidingKeys, recordOf, sumOfScan } from './store-contract-records.ts';
 import type { WithStore } from './with-store.ts';
 import type { Store } from '../../../src/storage/store.ts';
@@ -30,9 +30,9 @@ export function contractOfRemoval(withStore: WithStore): void {
       for (const record of removed) assert.equal(await held(opened, record), undefined);
       for (const record of staying) assert.equal(await held(opened, record), 1_500);
       assert.equal(opened.status().keys, 2);
-      let sum = emptySum;
+      let sum = emptyRangeHash;
       for (let partition = 0; partition < harness.partitions; partition++) {
-        sum = addSums(sum, opened.partitionSum(partition));
+        sum = addHashes(sum, opened.partitionSum(partition));
       }
       assert.deepEqual(sum, await sumOfScan(opened));
     }

@@ -9,11 +9,11 @@
 import assert from 'node:assert/strict';
 
 import { isNodeId } from '../../../src/core/config.ts';
-import { treeChildren, treeRange, treeRoot } from '../../../src/core/tree/hash-tree.ts';
+import { merkleChildren, merkleRange, merkleRoot } from '../../../src/core/merkle/merkle-tree.ts';
 import { treeNodeOf } from '../core/tree-node-of.ts';
 import type { StoredRecord } from '../../../src/core/record/record.ts';
 import { compareTokens, isInRange, type Token, type TokenRange } from '../../../src/core/ring/token.ts';
-import { addSums, emptySum, type VersionSum } from '../../../src/core/tree/version-sum.ts';
+import { addHashes, emptyRangeHash, type RangeHash } from '../../../src/core/merkle/range-hash.ts';
 import {
   collidingKeys,
   keyText,
@@ -56,7 +56,7 @@ function listedOf({ token, version }: StoredRecord): ListedVersion {
     checksum,
     tombstone,
     expires: expiresAtMs !== 0,
-    joins: false,
+    hasSiblings: false,
   };
 }
 
@@ -106,11 +106,11 @@ function keysOf(records: readonly StoredRecord[]): readonly string[] {
 }
 
 async function checkSums(store: Store, partitions: number): Promise<void> {
-  let total: VersionSum = emptySum;
+  let total: RangeHash = emptyRangeHash;
   for (let partition = 0; partition < partitions; partition++) {
     const sum = store.partitionSum(partition);
     assert.deepEqual(sum, await sumOfScan(store, { partition }), `partition ${partition}`);
-    total = addSums(total, sum);
+    total = addHashes(total, sum);
   }
   assert.deepEqual(await wholeSum(store), total);
 }
@@ -118,7 +118,7 @@ async function checkSums(store: Store, partitions: number): Promise<void> {
 export function contractOfTrees(withStore: WithStore): void {
   withStore('an empty store has empty sums and empty pages', async (store, { partitions }) => {
     await checkSums(store, partitions);
-    assert.deepEqual(store.partitionSum(0), emptySum);
+    assert.deepEqual(store.partitionSum(0), emptyRangeHash);
     assert.deepEqual(await store.listVersions(wholeRing, 10), { versions: [], next: undefined });
     assert.deepEqual(await store.readRange(wholeRing, 1_000), { records: [], next: undefined });
   });
@@ -166,7 +166,7 @@ export function contractOfTrees(withStore: WithStore): void {
     const target = 'n2';
     assert.ok(isNodeId(target));
     await store.putHint(target, recordOf({ key: 'hinted' }));
-    assert.deepEqual(await wholeSum(store), emptySum);
+    assert.deepEqual(await wholeSum(store), emptyRangeHash);
     assert.deepEqual((await store.listVersions(wholeRing, 10)).versions, []);
     assert.deepEqual((await store.readRange(wholeRing, 1_000)).records, []);
   });
@@ -178,10 +178,10 @@ export function contractOfTrees(withStore: WithStore): void {
     assert.ok(some !== undefined);
     for (let depth = 0; depth < 5; depth++) {
       const node = treeNodeOf(some.token, { depth, partitions });
-      const ranges = [node, ...treeChildren(node)].map((each) => treeRange(each, partitions));
+      const ranges = [node, ...merkleChildren(node)].map((each) => merkleRange(each, partitions));
       const [own, ...ofChildren] = await store.sumRanges(ranges, always);
       assert.ok((own?.count ?? 0) > 0);
-      assert.deepEqual(ofChildren.reduce(addSums, emptySum), own);
+      assert.deepEqual(ofChildren.reduce(addHashes, emptyRangeHash), own);
       if (depth === 0) assert.deepEqual(own, store.partitionSum(node.partition));
     }
   });
@@ -190,13 +190,13 @@ export function contractOfTrees(withStore: WithStore): void {
     await mergeAll(store, variedRecords());
     const ranges = [
       wholeRing,
-      ...Array.from({ length: partitions }, (_, each) => treeRange(treeRoot(each), partitions)),
+      ...Array.from({ length: partitions }, (_, each) => merkleRange(merkleRoot(each), partitions)),
     ];
     for (const upToMs of [999, 1_000, 1_002, 1_004, 5_000]) {
       const [whole, ...ofPartitions] = await store.sumRanges(ranges, upToMs);
       const expected = variedRecords().filter((record) => record.version.dot.wallMs <= upToMs).length;
       assert.equal(whole?.count, expected);
-      assert.deepEqual(ofPartitions.reduce(addSums, emptySum), whole);
+      assert.deepEqual(ofPartitions.reduce(addHashes, emptyRangeHash), whole);
     }
   });
 

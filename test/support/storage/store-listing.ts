@@ -1,6 +1,6 @@
 /** Helpers for store tests that list keys by prefix and count disk reads. */
 
-import { treeRange, treeRoot } from '../../../src/core/tree/hash-tree.ts';
+import { merkleRange, merkleRoot } from '../../../src/core/merkle/merkle-tree.ts';
 import { compareTokens, type TokenRange } from '../../../src/core/ring/token.ts';
 import type { SimDisk } from '../../../src/sim/disk/sim-disk.ts';
 import type { Store } from '../../../src/storage/store.ts';
@@ -23,7 +23,9 @@ export function countReads(disk: SimDisk): () => number {
 export async function keysUnder(store: Store, prefix: string, limit = 100): Promise<string[]> {
   const filter = { prefixes: [bytesOf(prefix)], hasTags: false, tokens: [] };
   const keys: string[] = [];
-  let ranges: TokenRange[] = Array.from({ length: 16 }, (_, partition) => treeRange(treeRoot(partition), 16));
+  let ranges: TokenRange[] = Array.from({ length: 16 }, (_, partition) =>
+    merkleRange(merkleRoot(partition), 16),
+  );
   for (;;) {
     const { versions, next } = await store.listFiltered(ranges, filter, limit);
     for (const { token } of versions) {

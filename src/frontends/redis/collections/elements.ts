@@ -1,6 +1,6 @@
 /** Converts command arguments to collection elements (fields, members and list items), and elements to size-limited replies. */
 
-import { storedBytes } from '../../../core/btree/tree-value.ts';
+import { estimateTreeBytes } from '../../../core/btree/tree-value.ts';
 import { clientLimits } from '../../client-limits.ts';
 import type { AnyCollection } from '../../values/collections/collection.ts';
 import type { BinaryText } from '../../values/text-codec.ts';
@@ -71,7 +71,8 @@ function contentBytesOf(collection: AnyCollection): number {
   if (tree === undefined) return 0;
   // The tree of a hash also holds its expired fields.
   return (
-    storedBytes(tree.pages) * (collection.kind === 'hash' ? collection.size / Math.max(1, tree.length) : 1)
+    estimateTreeBytes(tree.pages) *
+    (collection.kind === 'hash' ? collection.size / Math.max(1, tree.length) : 1)
   );
 }
 

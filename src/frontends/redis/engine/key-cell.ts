@@ -106,7 +106,7 @@ export interface GroupInOperation {
  * The function that an operation runs on its cells. It may run many times, each time on fresh cells, and only the last run takes effect. It
  * must therefore depend only on its cells, and have no other side effects.
  *
- * A run throws `MissingPages` if it needs B+tree pages that are not loaded yet. A run is also discarded if it needs a key that has not been
+ * A run throws `MissingPagesError` if it needs B+tree pages that are not loaded yet. A run is also discarded if it needs a key that has not been
  * read from the store.
  */
 export type Repeated<Answer = Reply> = (cell: KeyCell) => MaybeParts<Answer>;

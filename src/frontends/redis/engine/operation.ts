@@ -7,7 +7,7 @@
  */
 
 import { errorCodeOf, errorMessageOf } from '../../../core/errors.ts';
-import { MissingPages } from '../../../core/pages/page-tree.ts';
+import { MissingPagesError } from '../../../core/btree/btree.ts';
 import { afterParts, isInParts, type MaybeParts, type Parts } from '../../../core/async/time-slicing.ts';
 import { noDot, type Dot } from '../../../core/record/dot.ts';
 import { keyBytes, keyText } from '../../../core/record/key-bytes.ts';
@@ -226,7 +226,7 @@ export class RedisOperation<Result> implements Operation<RunResult<Result>>, Ope
     try {
       return this.#slices.goOn(current.fingerprint, () => this.#run(current, time));
     } catch (error) {
-      if (error instanceof MissingPages || error instanceof UndeclaredKeyError) throw error;
+      if (error instanceof MissingPagesError || error instanceof UndeclaredKeyError) throw error;
       const answer = error instanceof MissingListingError ? error : this.#toAbortReply(error);
       return { mutations: [], result: { answer, cells: undefined, changes: [] } };
     }
@@ -304,7 +304,7 @@ export function* runInOrder<Item>(
   afterEach: (reply: Reply) => 'continue' | 'pause' | 'stop',
 ): Parts<readonly Reply[]> {
   const replies: Reply[] = [];
-  let missingPages: MissingPages | undefined;
+  let missingPages: MissingPagesError | undefined;
   for (const item of items) {
     let next: ReturnType<typeof afterEach>;
     try {
@@ -320,7 +320,7 @@ export function* runInOrder<Item>(
       next = afterEach(reply);
     } catch (error) {
       // After a missing page, the later parts run on wrong values, so their errors mean nothing.
-      if (!(error instanceof MissingPages)) throw missingPages ?? error;
+      if (!(error instanceof MissingPagesError)) throw missingPages ?? error;
       // Continue, so that later parts report their missing B+tree pages too and all pages can be fetched at once.
       missingPages ??= error;
       next = afterEach(nullReply);

@@ -8,7 +8,7 @@
  */
 
 import { isInParts, type MaybeParts, type Parts } from '../../../core/async/time-slicing.ts';
-import { MissingPages } from '../../../core/pages/page-tree.ts';
+import { MissingPagesError } from '../../../core/btree/btree.ts';
 import { clientLimits } from '../../client-limits.ts';
 import { CommandError, StoppedOperation } from '../protocol/reply.ts';
 
@@ -70,7 +70,7 @@ export class LongOperation<Result> {
       this.end();
       // A resumed run still uses the B+tree pages that were loaded for an earlier call of `goOn`. Restart the run, so that it reports which
       // pages are missing in the current call.
-      if (error instanceof MissingPages) return this.goOn(versionOf, begin);
+      if (error instanceof MissingPagesError) return this.goOn(versionOf, begin);
       throw error;
     }
   }

@@ -1,11 +1,11 @@
 /**
  * The interface of all collections. A small collection is loaded whole. A large collection is stored as trees of small pages
- * (core/pages/page-tree.ts), and only the needed pages are read. Commands use both forms through the same interface.
+ * (core/btree/btree.ts), and only the needed pages are read. Commands use both forms through the same interface.
  *
  * To add a kind of collection, write a class in this folder and register it in collection-codec.ts.
  */
 
-import type { PageTree } from '../../../core/pages/page-tree.ts';
+import type { BTree } from '../../../core/btree/btree.ts';
 import type { BinaryText } from '../text-codec.ts';
 
 export interface AnyCollection {
@@ -14,7 +14,7 @@ export interface AnyCollection {
   readonly size: number;
   readonly isLong: boolean;
   /** The content as B+trees. A small collection rebuilds them on each call. */
-  readonly trees: readonly PageTree[];
+  readonly trees: readonly BTree[];
   /** The whole content serialised as a single value, in the format of collection-codec.ts. */
   readonly inOnePiece: OnePiece;
 }

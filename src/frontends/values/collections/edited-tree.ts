@@ -3,9 +3,9 @@
  * rewritten only once.
  */
 
-import { noPages, PageTree, type KeyEdit } from '../../../core/pages/page-tree.ts';
+import { noPages, BTree, type KeyEdit } from '../../../core/btree/btree.ts';
 import { valueLength, type Entry } from '../../../core/btree/page.ts';
-import { hashBytes, keyOfName } from '../../../core/btree/tree-keys.ts';
+import { hashBytes, encodeNameKey } from '../../../core/btree/tree-keys.ts';
 import { bytesOf, textFrom, textOf, type BinaryText } from '../text-codec.ts';
 
 /** A range of positions, from `start` (inclusive) to `end` (exclusive). */
@@ -23,7 +23,7 @@ interface Keys {
 
 const itself: Keys = { keyOf: (name) => name, nameStart: 0 };
 /** Keys begin with a hash of the name. This spreads elements over the tree, and lets a scan resume at any hash. */
-export const hashedNames: Keys = { keyOf: keyOfName, nameStart: hashBytes };
+export const hashedNames: Keys = { keyOf: encodeNameKey, nameStart: hashBytes };
 
 /** The maximum number of cached lookups. A single call to `prepare` may exceed it. */
 const knownMax = 1_024;
@@ -33,7 +33,7 @@ const walkEntries = 1_024;
 const walkBytes = 512 * 1024;
 
 export class EditedTree {
-  #held: PageTree;
+  #held: BTree;
   readonly #keys: Keys;
   readonly #edits = new Map<BinaryText, KeyEdit>();
   /** Whether all buffered edits are appends. */
@@ -41,13 +41,13 @@ export class EditedTree {
   /** Cached lookup results by name. They do not reflect the buffered edits. */
   #known = new Map<BinaryText, KeyEdit>();
 
-  constructor(tree = PageTree.of([], noPages), keys = itself) {
+  constructor(tree = BTree.of([], noPages), keys = itself) {
     this.#held = tree;
     this.#keys = keys;
   }
 
   /** Applies the buffered edits and returns the resulting tree. */
-  get tree(): PageTree {
+  get tree(): BTree {
     if (this.#edits.size > 0) this.#replace(this.#held.edit([...this.#edits.values()]));
     return this.#held;
   }
@@ -57,7 +57,7 @@ export class EditedTree {
     return this.#onlyAppends ? this.#held.length + this.#edits.size : this.tree.length;
   }
 
-  #replace(tree: PageTree): void {
+  #replace(tree: BTree): void {
     this.#held = tree;
     this.#edits.clear();
     this.#onlyAppends = true;
@@ -91,7 +91,7 @@ export class EditedTree {
   /** Looks up several names in one batch and caches the results, so that their pages are fetched together. */
   prepare(names: readonly BinaryText[]): void {
     const keys = names.map((name) => this.#keys.keyOf(bytesOf(name)));
-    const entries = this.#held.findEach(keys);
+    const entries = this.#held.findMany(keys);
     this.#known = new Map(names.map((name, at) => [name, { key: keys[at] ?? noValue, entry: entries[at] }]));
   }
 
@@ -164,7 +164,7 @@ export class EditedTree {
 const noValue = new Uint8Array(0);
 
 /** The entries in a range of positions, in batches. */
-export function* entriesIn(tree: PageTree, start = 0, end = tree.length): Generator<readonly Entry[]> {
+export function* entriesIn(tree: BTree, start = 0, end = tree.length): Generator<readonly Entry[]> {
   for (let from = start; from < end; from += walkEntries) {
     const to = Math.min(from + walkEntries, end);
     let rest = tree.slice(from, to, to < end ? 'ahead' : undefined);

@@ -18,7 +18,7 @@
 
 import { assert } from '../../../core/errors.ts';
 import { wallMsMax } from '../../../core/clock/hybrid-logical-clock.ts';
-import type { PageTree } from '../../../core/pages/page-tree.ts';
+import type { BTree } from '../../../core/btree/btree.ts';
 import { bytesOf, numberText, textOf, TextReader, withLength, type BinaryText } from '../text-codec.ts';
 import type { Element, OnePiece, Positioned, ScanPart } from './collection.ts';
 import { NamedCollection, scanNames, treeOf } from './named-collection.ts';
@@ -55,7 +55,7 @@ export class Hash extends NamedCollection<BinaryText> {
   #hidden = 0;
   #expiriesSet = 0;
 
-  constructor(content: Map<BinaryText, BinaryText> | readonly PageTree[] = new Map()) {
+  constructor(content: Map<BinaryText, BinaryText> | readonly BTree[] = new Map()) {
     super(content, { encode: bytesOf, decode: textOf });
     if (content instanceof Map || content.length < 2) return;
     this.#expiries = new SortedSet(content.slice(1, 3));
@@ -94,7 +94,7 @@ export class Hash extends NamedCollection<BinaryText> {
     return { text, format: expiringFormat };
   }
 
-  override get trees(): readonly PageTree[] {
+  override get trees(): readonly BTree[] {
     if (this.#expiries === undefined || this.#expiries.size === 0) return super.trees;
     const end =
       this.end && treeOf([{ key: Uint8Array.of(0), value: bytesOf(endText(this.end)), expiresAtMs: 0 }]);

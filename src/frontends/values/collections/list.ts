@@ -1,6 +1,6 @@
 /** A Redis list: a sequence of items, accessed by index. */
 
-import { noPages, PageTree } from '../../../core/pages/page-tree.ts';
+import { noPages, BTree } from '../../../core/btree/btree.ts';
 import type { Entry } from '../../../core/btree/page.ts';
 import { bytesOf, textOf, withLength, type BinaryText, type TextReader } from '../text-codec.ts';
 import type { AnyCollection, Element, OnePiece, Positioned } from './collection.ts';
@@ -10,9 +10,9 @@ const noKey = new Uint8Array(0);
 
 export class List implements AnyCollection, Iterable<BinaryText> {
   readonly kind = 'list';
-  #content: readonly BinaryText[] | PageTree;
+  #content: readonly BinaryText[] | BTree;
 
-  constructor(content: readonly BinaryText[] | PageTree = []) {
+  constructor(content: readonly BinaryText[] | BTree = []) {
     this.#content = content;
   }
 
@@ -23,17 +23,15 @@ export class List implements AnyCollection, Iterable<BinaryText> {
   }
 
   get isLong(): boolean {
-    return this.#content instanceof PageTree;
+    return this.#content instanceof BTree;
   }
 
   get size(): number {
     return this.#content.length;
   }
 
-  get trees(): readonly PageTree[] {
-    return [
-      this.#content instanceof PageTree ? this.#content : PageTree.of(this.#content.map(entryOf), noPages),
-    ];
+  get trees(): readonly BTree[] {
+    return [this.#content instanceof BTree ? this.#content : BTree.of(this.#content.map(entryOf), noPages)];
   }
 
   get inOnePiece(): OnePiece {
@@ -43,7 +41,7 @@ export class List implements AnyCollection, Iterable<BinaryText> {
   }
 
   slice(start: number, end: number): readonly BinaryText[] {
-    if (!(this.#content instanceof PageTree)) return this.#content.slice(start, end);
+    if (!(this.#content instanceof BTree)) return this.#content.slice(start, end);
     return this.#content.valuesOf(this.#content.slice(start, end)).map(textOf);
   }
 
@@ -67,7 +65,7 @@ export class List implements AnyCollection, Iterable<BinaryText> {
 
   /** Iterates over a range of positions. Items are loaded in batches, so no further pages are read if the caller stops early. */
   walk({ start, end }: TreeRange): Iterable<BinaryText> {
-    return this.#content instanceof PageTree
+    return this.#content instanceof BTree
       ? itemsIn(this.#content, start, end)
       : this.#content.slice(start, end);
   }
@@ -82,14 +80,14 @@ export class List implements AnyCollection, Iterable<BinaryText> {
 
   /** Replaces the items in a range of positions. */
   replace({ start, end }: TreeRange, added: readonly BinaryText[] = []): void {
-    if (this.#content instanceof PageTree) {
+    if (this.#content instanceof BTree) {
       const rest = this.#content.removeRange(start, end);
       this.#content = added.length === 0 ? rest : rest.insertAt(start, added.map(entryOf));
     } else this.#content = this.#content.slice(0, start).concat(added, this.#content.slice(end));
   }
 }
 
-function* itemsIn(tree: PageTree, start: number, end: number): Generator<BinaryText> {
+function* itemsIn(tree: BTree, start: number, end: number): Generator<BinaryText> {
   for (const entries of entriesIn(tree, start, end)) yield* tree.valuesOf(entries).map(textOf);
 }
 

@@ -1,6 +1,6 @@
 /** A Redis set, implemented as a map from each member to an empty value. */
 
-import type { PageTree } from '../../../core/pages/page-tree.ts';
+import type { BTree } from '../../../core/btree/btree.ts';
 import { withLength, type BinaryText, type TextReader } from '../text-codec.ts';
 import type { OnePiece } from './collection.ts';
 import { NamedCollection } from './named-collection.ts';
@@ -10,7 +10,7 @@ const noValue = new Uint8Array(0);
 export class MemberSet extends NamedCollection<undefined> {
   readonly kind = 'set';
 
-  constructor(content: Map<BinaryText, undefined> | readonly PageTree[] = new Map()) {
+  constructor(content: Map<BinaryText, undefined> | readonly BTree[] = new Map()) {
     super(content, { encode: () => noValue, decode: () => undefined });
   }
 

@@ -3,9 +3,9 @@
  * large collection is a B+tree, ordered by a hash code of each name.
  */
 
-import { PageTree, noPages } from '../../../core/pages/page-tree.ts';
+import { BTree, noPages } from '../../../core/btree/btree.ts';
 import type { Entry } from '../../../core/btree/page.ts';
-import { hashOfKey, keyOfHash, keyOfName } from '../../../core/btree/tree-keys.ts';
+import { decodeKeyHash, encodeHashKey, encodeNameKey } from '../../../core/btree/tree-keys.ts';
 import { compareBytes } from '../../../core/bytes/bytes.ts';
 import { bytesOf, type BinaryText } from '../text-codec.ts';
 import type { AnyCollection, Element, OnePiece, Positioned, ScanPart } from './collection.ts';
@@ -28,7 +28,7 @@ export abstract class NamedCollection<Value> implements AnyCollection, Iterable<
   #treeSize: number;
 
   /** Takes ownership of `content`. */
-  constructor(content: Map<BinaryText, Value> | readonly PageTree[], valueBytes: ValueBytes<Value>) {
+  constructor(content: Map<BinaryText, Value> | readonly BTree[], valueBytes: ValueBytes<Value>) {
     const isShort = content instanceof Map;
     this.#valueBytes = valueBytes;
     this.#short = isShort ? content : undefined;
@@ -51,10 +51,10 @@ export abstract class NamedCollection<Value> implements AnyCollection, Iterable<
 
   abstract get inOnePiece(): OnePiece;
 
-  get trees(): readonly PageTree[] {
+  get trees(): readonly BTree[] {
     if (this.#short === undefined) return [this.#tree.tree];
     const entries = Array.from(this.#short, ([name, value]) => ({
-      key: keyOfName(bytesOf(name)),
+      key: encodeNameKey(bytesOf(name)),
       value: this.#valueBytes.encode(value),
       expiresAtMs: 0,
     }));
@@ -148,12 +148,12 @@ export abstract class NamedCollection<Value> implements AnyCollection, Iterable<
   scan(hash: number, count: number): ScanPart<Named<Value>> {
     if (this.#short !== undefined) return scanMap(this.#short, hash, count);
     const { tree } = this.#tree;
-    const start = tree.rankOf(keyOfHash(hash));
+    const start = tree.rankOf(encodeHashKey(hash));
     for (let wanted = count; ; wanted *= 2) {
       const found = tree.slice(start, start + wanted + 1);
       if (found.length <= wanted) return { elements: this.#named(found), next: 0 };
-      const after = hashOfKey(found.at(-1)?.key ?? keyOfHash(0));
-      const elements = found.filter(({ key }) => hashOfKey(key) < after);
+      const after = decodeKeyHash(found.at(-1)?.key ?? encodeHashKey(0));
+      const elements = found.filter(({ key }) => decodeKeyHash(key) < after);
       if (elements.length > 0) return { elements: this.#named(elements), next: after };
     }
   }
@@ -161,7 +161,7 @@ export abstract class NamedCollection<Value> implements AnyCollection, Iterable<
 
 /** Like `NamedCollection.scan`, for names that are in no particular order. */
 export function scanNames(names: Iterable<BinaryText>, from: number, count: number): ScanPart<BinaryText> {
-  const ordered = Array.from(names, (name) => ({ name, hash: hashOfKey(keyOfName(bytesOf(name))) }))
+  const ordered = Array.from(names, (name) => ({ name, hash: decodeKeyHash(encodeNameKey(bytesOf(name))) }))
     .filter(({ hash }) => hash >= from)
     .sort((one, other) => one.hash - other.hash);
   let end = count;
@@ -175,8 +175,8 @@ function scanMap<Value>(map: Map<BinaryText, Value>, from: number, count: number
 }
 
 /** Builds a tree from unsorted entries. */
-export function treeOf(entries: Entry[]): PageTree {
-  return PageTree.of(
+export function treeOf(entries: Entry[]): BTree {
+  return BTree.of(
     entries.sort((left, right) => compareBytes(left.key, right.key)),
     noPages,
   );

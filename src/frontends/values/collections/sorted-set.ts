@@ -3,9 +3,9 @@
  * member, and an index in score order.
  */
 
-import type { PageTree } from '../../../core/pages/page-tree.ts';
+import type { BTree } from '../../../core/btree/btree.ts';
 import type { Entry } from '../../../core/btree/page.ts';
-import { keyOfScore, scoreBytes, scoreOfKey } from '../../../core/btree/tree-keys.ts';
+import { encodeScoreKey, scoreBytes, decodeKeyScore } from '../../../core/btree/tree-keys.ts';
 import { bytesOf, textFrom, textOf, withLength, type BinaryText, type TextReader } from '../text-codec.ts';
 import type { OnePiece, Positioned } from './collection.ts';
 import { EditedTree, entriesIn, type TreeRange } from './edited-tree.ts';
@@ -29,8 +29,8 @@ export class SortedSet extends NamedCollection<number> {
   /** The cached sort order of a small set. Any change invalidates it. */
   #inOrder: readonly ScoredMember[] | undefined;
 
-  constructor(content: Map<BinaryText, number> | readonly PageTree[] = new Map()) {
-    super(content, { encode: (score) => keyOfScore(score), decode: scoreOfKey });
+  constructor(content: Map<BinaryText, number> | readonly BTree[] = new Map()) {
+    super(content, { encode: (score) => encodeScoreKey(score), decode: decodeKeyScore });
     this.#byScore = new EditedTree(content instanceof Map ? undefined : content[1]);
   }
 
@@ -40,10 +40,10 @@ export class SortedSet extends NamedCollection<number> {
     return new SortedSet(new Map(members.map((member) => [member, reader.score()])));
   }
 
-  override get trees(): readonly PageTree[] {
+  override get trees(): readonly BTree[] {
     if (this.isLong) return [...super.trees, this.#byScore.tree];
     const entries = Array.from(this, ([member, score]) => ({
-      key: keyOfScore(score, bytesOf(member)),
+      key: encodeScoreKey(score, bytesOf(member)),
       value: noValue,
       expiresAtMs: 0,
     }));
@@ -111,7 +111,7 @@ export class SortedSet extends NamedCollection<number> {
 
   /** The rank of `member`, given its score. */
   rankOf(member: BinaryText, score: number): number {
-    if (this.isLong) return this.#byScore.tree.rankOf(keyOfScore(score, bytesOf(member)));
+    if (this.isLong) return this.#byScore.tree.rankOf(encodeScoreKey(score, bytesOf(member)));
     return this.#firstWhere((scored) => compareScored(scored, [member, score]) >= 0);
   }
 
@@ -125,7 +125,7 @@ export class SortedSet extends NamedCollection<number> {
    * greater.
    */
   #behind(score: number, isBehind: boolean): number {
-    if (this.isLong) return this.#byScore.tree.rankOf(isBehind ? behindScore(score) : keyOfScore(score));
+    if (this.isLong) return this.#byScore.tree.rankOf(isBehind ? behindScore(score) : encodeScoreKey(score));
     return this.#firstWhere(([, other]) => (isBehind ? other > score : other >= score));
   }
 
@@ -160,16 +160,16 @@ function compareScored([member, score]: ScoredMember, [otherMember, otherScore]:
 }
 
 function placeOf(member: BinaryText, score: number): BinaryText {
-  return textOf(keyOfScore(score, bytesOf(member)));
+  return textOf(encodeScoreKey(score, bytesOf(member)));
 }
 
 function scoredIn({ key }: Entry): ScoredMember {
-  return [textFrom(key, scoreBytes), scoreOfKey(key)];
+  return [textFrom(key, scoreBytes), decodeKeyScore(key)];
 }
 
 /** A key that sorts after all members with this score. */
 function behindScore(score: number): Uint8Array {
-  const key = keyOfScore(score);
+  const key = encodeScoreKey(score);
   for (let at = key.length - 1; at >= 0; at--) {
     key[at] = ((key[at] ?? 0) + 1) & 0xff;
     if (key[at] !== 0) break;

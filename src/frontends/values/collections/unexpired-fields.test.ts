@@ -3,8 +3,8 @@ import { test } from 'node:test';
 import fc from 'fast-check';
 
 import { StoredPages } from '../../../../test/support/pages/stored-pages.ts';
-import type { PageName } from '../../../core/pages/page-name.ts';
-import { pageLimits } from '../../../core/pages/page-tree.ts';
+import type { PageId } from '../../../core/btree/page-id.ts';
+import { pageLimits } from '../../../core/btree/btree.ts';
 import type { Page } from '../../../core/btree/page.ts';
 import { Hash } from './hash.ts';
 import type { Field } from './unexpired-fields.ts';
@@ -12,7 +12,7 @@ import type { Field } from './unexpired-fields.ts';
 class CountedPages extends StoredPages {
   reads = 0;
 
-  override page(name: PageName): Page | undefined {
+  override page(name: PageId): Page | undefined {
     this.reads++;
     return super.page(name);
   }

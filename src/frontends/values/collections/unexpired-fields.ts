@@ -8,9 +8,9 @@
 
 import { equalBytes } from '../../../core/bytes/bytes.ts';
 import { assert, StoreError } from '../../../core/errors.ts';
-import type { PageTree } from '../../../core/pages/page-tree.ts';
+import type { BTree } from '../../../core/btree/btree.ts';
 import type { Entry } from '../../../core/btree/page.ts';
-import { hashBytes, keyOfName } from '../../../core/btree/tree-keys.ts';
+import { hashBytes, encodeNameKey } from '../../../core/btree/tree-keys.ts';
 import { bytesOf, textFrom, textOf, type BinaryText } from '../text-codec.ts';
 import type { Positioned } from './collection.ts';
 import type { ScoredMember } from './sorted-set.ts';
@@ -19,9 +19,9 @@ export type Field = readonly [name: BinaryText, value: BinaryText];
 
 export interface HashTrees {
   /** All stored fields. */
-  readonly fields: PageTree;
+  readonly fields: BTree;
   /** The fields that have an expiry, under the same keys as in `fields`. */
-  readonly expiring: PageTree;
+  readonly expiring: BTree;
   /** The same fields in the order of their expiry times. The first `expired` of them have expired. */
   readonly byExpiry: Positioned<ScoredMember>;
   readonly expired: number;
@@ -80,7 +80,7 @@ export class UnexpiredFields implements Positioned<Field> {
     if (end <= persistent) return entries;
     const first = expired - persistent;
     const expiring = byExpiry.slice(first + Math.max(start, persistent), first + end);
-    for (const entry of fields.findEach(expiring.map(([name]) => keyOfName(bytesOf(name))))) {
+    for (const entry of fields.findMany(expiring.map(([name]) => encodeNameKey(bytesOf(name))))) {
       if (entry === undefined)
         throw new StoreError('RECORD_INVALID', 'invalid hash: it has an expiry for a missing field');
       entries.push(entry);

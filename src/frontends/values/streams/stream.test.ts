@@ -2,8 +2,8 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 
 import { StoredPages } from '../../../../test/support/pages/stored-pages.ts';
-import type { PageName } from '../../../core/pages/page-name.ts';
-import { pageLimits, PageTree, type PageSource } from '../../../core/pages/page-tree.ts';
+import type { PageId } from '../../../core/btree/page-id.ts';
+import { pageLimits, BTree, type PageSource } from '../../../core/btree/btree.ts';
 import type { Page } from '../../../core/btree/page.ts';
 import { idOf, idIn, leastId, newId, textOfId } from './stream-id.ts';
 import { Stream } from './stream.ts';
@@ -17,7 +17,7 @@ class CountedPages implements PageSource {
     this.#pages = pages;
   }
 
-  page(name: PageName): Page | undefined {
+  page(name: PageId): Page | undefined {
     this.read++;
     return this.#pages.page(name);
   }
@@ -49,7 +49,7 @@ test('a command on a stream of twenty thousand entries, all pending, reads and w
   for (const [name, step] of steps) {
     const pages = new CountedPages(stored);
     const long = new Stream(
-      roots.map((root) => new PageTree(root, pages)),
+      roots.map((root) => new BTree(root, pages)),
       'long',
     );
     step(long);

@@ -12,7 +12,7 @@
  * A command on a large stream reads and writes only a few pages of each tree. Group and consumer numbers in keys take 4 bytes.
  */
 
-import { noPages, PageTree } from '../../../core/pages/page-tree.ts';
+import { noPages, BTree } from '../../../core/btree/btree.ts';
 import type { Entry } from '../../../core/btree/page.ts';
 import type { AnyCollection, OnePiece } from '../collections/collection.ts';
 import { EditedTree, type TreeRange } from '../collections/edited-tree.ts';
@@ -53,7 +53,7 @@ export class Stream implements AnyCollection {
   readonly #pending: EditedTree;
 
   constructor(
-    [entries, members, pending]: readonly (PageTree | undefined)[] = [],
+    [entries, members, pending]: readonly (BTree | undefined)[] = [],
     form: 'short' | 'long' = 'short',
   ) {
     this.isLong = form === 'long';
@@ -64,7 +64,7 @@ export class Stream implements AnyCollection {
 
   /** Decodes a stream of `size` entries, as serialized by `inOnePiece`; undefined for invalid bytes. */
   static read(reader: TextReader, size: number): Stream | undefined {
-    const trees: PageTree[] = [];
+    const trees: BTree[] = [];
     for (const [index, bytes] of keyBytes.entries()) {
       const entries: Entry[] = [];
       let last: BinaryText | undefined;
@@ -75,7 +75,7 @@ export class Stream implements AnyCollection {
         entries.push({ key: bytesOf(key), value: bytesOf(value), expiresAtMs: 0 });
         last = key;
       }
-      trees.push(PageTree.of(entries, noPages));
+      trees.push(BTree.of(entries, noPages));
     }
     const stream = new Stream(trees);
     return reader.isAtEnd && stream.topId <= stream.marks.lastId ? stream : undefined;
@@ -94,7 +94,7 @@ export class Stream implements AnyCollection {
     return { text: texts.join('') };
   }
 
-  get trees(): readonly PageTree[] {
+  get trees(): readonly BTree[] {
     return [this.#entries.tree, this.#members.tree, this.#pending.tree];
   }
 

@@ -7,7 +7,7 @@
 
 import type { ErrorCode } from '../../../core/errors.ts';
 import type { HlcTime } from '../../../core/clock/hybrid-logical-clock.ts';
-import type { PageTree } from '../../../core/pages/page-tree.ts';
+import type { BTree } from '../../../core/btree/btree.ts';
 import { compareDots, type Dot } from '../../../core/record/dot.ts';
 import type { WriteTimes } from '../../../core/record/history.ts';
 import type { TimeBounds } from '../../../core/clock/time-bounds.ts';
@@ -19,10 +19,10 @@ import type { WriteRequest } from './client-request.ts';
 export interface CurrentValue {
   readonly value: Uint8Array;
   /**
-   * The B+trees of a large collection; `value` then holds only their roots. Accessing a page that is not loaded throws `MissingPages`, and
+   * The B+trees of a large collection; `value` then holds only their roots. Accessing a page that is not loaded throws `MissingPagesError`, and
    * the change function runs again once the pages are loaded.
    */
-  readonly trees?: readonly PageTree[] | undefined;
+  readonly trees?: readonly BTree[] | undefined;
   readonly contentType: string;
   /** The expiry time, in wall-clock milliseconds; 0 if the value never expires. */
   readonly expiresAtMs: number;
@@ -78,7 +78,7 @@ export type Mutation =
   /** Stores a large collection as B+trees. See `NodeApi.treeThresholdBytes`. */
   | {
       readonly kind: 'put-trees';
-      readonly trees: readonly PageTree[];
+      readonly trees: readonly BTree[];
       /**
        * Set if `trees` are stored under this key already, but not as its current value: the version that created them (`TreeValue`).
        * The replicas then fetch the pages that they lack, so the size of the collection is not limited.

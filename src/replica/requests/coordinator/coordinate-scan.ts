@@ -18,7 +18,7 @@ import type { NodeId } from '../../../core/config.ts';
 import { equalBytes } from '../../../core/bytes/bytes.ts';
 import type { KeyFilter } from '../../../core/keys/key-branch.ts';
 import { levelFor } from '../../../core/ring/cluster-level.ts';
-import { treeRange, treeRoot } from '../../../core/tree/hash-tree.ts';
+import { merkleRange, merkleRoot } from '../../../core/merkle/merkle-tree.ts';
 import { replicaLimits } from '../../replica-limits.ts';
 import { limits } from '../../../core/limits.ts';
 import { copyOf } from '../../../core/record/key-bytes.ts';
@@ -32,13 +32,13 @@ import {
   type Token,
   type TokenRange,
 } from '../../../core/ring/token.ts';
-import { emptySum, equalSums, type SummedVersion } from '../../../core/tree/version-sum.ts';
+import { emptyRangeHash, equalHashes, type HashedVersion } from '../../../core/merkle/range-hash.ts';
 import type { PartitionState } from '../../../protocol/anti-entropy-messages.ts';
 import type { NodeContext } from '../../node-context.ts';
 import { readIntent } from '../../transactions/ledger-reads.ts';
 import type { KeyEntry, ScanOutcome } from '../api/request-outcomes.ts';
 import type { CallResult } from '../../peers/rpc/remote-calls.ts';
-import type { TreeRequest, TreeResponder } from '../../repair/tree-responder.ts';
+import type { MerkleRequest, MerkleResponder } from '../../repair/merkle-responder.ts';
 
 export interface ScanPageRequest {
   readonly from: Token;
@@ -59,7 +59,7 @@ interface QuoratePartition {
 /** The versions that one replica lists. */
 interface Listing {
   readonly replicaId: NodeId;
-  readonly versions: readonly SummedVersion[];
+  readonly versions: readonly HashedVersion[];
   readonly next: Token | undefined;
 }
 
@@ -84,7 +84,7 @@ interface FetchedRecords {
 
 type ReplicaStates = ReadonlyMap<NodeId, ReadonlyMap<number, PartitionState>>;
 /** Serves the scan requests that are addressed to this node, without an RPC. */
-export type LocalResponder = Pick<TreeResponder, 'answer' | 'listLiving'>;
+export type LocalResponder = Pick<MerkleResponder, 'handle' | 'listLiveTokens'>;
 
 /** Reads one page of a scan. Never rejects. */
 export async function coordinateScan(
@@ -194,7 +194,7 @@ class PageScan {
   }
 
   #rangeOf(partition: number): TokenRange {
-    return treeRange(treeRoot(partition), this.#nodeContext.placement.partitions);
+    return merkleRange(merkleRoot(partition), this.#nodeContext.placement.partitions);
   }
 
   /** The token range of a partition, excluding the tokens below `from`. */
@@ -270,7 +270,7 @@ class PageScan {
     const localHash = states.get(this.#nodeContext.config.id)?.get(partition)?.hash;
     if (localHash === undefined) return undefined;
     const inSyncReplicas = authoritative.filter((replicaId) =>
-      equalSums(states.get(replicaId)?.get(partition)?.hash ?? emptySum, localHash),
+      equalHashes(states.get(replicaId)?.get(partition)?.hash ?? emptyRangeHash, localHash),
     );
     return inSyncReplicas.length >= this.#r ? inSyncReplicas : undefined;
   }
@@ -284,7 +284,7 @@ class PageScan {
     const ranges = answered
       .filter(({ inSyncReplicas: replicaIds }) => replicaIds !== undefined)
       .map(({ partition }) => this.#remainingRange(partition, from));
-    const { tokens, next } = await this.#local.listLiving(ranges, limit, this.#filter).catch(() => {
+    const { tokens, next } = await this.#local.listLiveTokens(ranges, limit, this.#filter).catch(() => {
       this.#failed.add(this.#nodeContext.config.id);
       return { tokens: [], next: undefined };
     });
@@ -385,11 +385,11 @@ class PageScan {
     return { records, next };
   }
 
-  #call(replicaId: NodeId, request: TreeRequest): Promise<CallResult> {
+  #call(replicaId: NodeId, request: MerkleRequest): Promise<CallResult> {
     const { calls, config } = this.#nodeContext;
     if (replicaId === config.id) {
       // A scan treats a failing store like a replica that does not reply.
-      return this.#local.answer(request).catch(() => ({ kind: 'unreachable' }) as const);
+      return this.#local.handle(request).catch(() => ({ kind: 'unreachable' }) as const);
     }
     return calls.askOne(replicaId, request, request.timeoutMs);
   }

@@ -7,7 +7,7 @@
 
 import type { NodeId } from '../../core/config.ts';
 import { badRequest, StoreError } from '../../core/errors.ts';
-import { treeRange, treeRoot } from '../../core/tree/hash-tree.ts';
+import { merkleRange, merkleRoot } from '../../core/merkle/merkle-tree.ts';
 import { compareTimes, type HlcTime } from '../../core/clock/hybrid-logical-clock.ts';
 import type { KeyFilter } from '../../core/keys/key-branch.ts';
 import { replicaLimits } from '../replica-limits.ts';
@@ -15,7 +15,7 @@ import { limits } from '../../core/limits.ts';
 import type { PlacementTable } from '../../core/ring/placement.ts';
 import type { StoredRecord } from '../../core/record/record.ts';
 import { compareTokens, partitionOf, type Token, type TokenRange } from '../../core/ring/token.ts';
-import { RunningSum, type SummedVersion, type VersionSum } from '../../core/tree/version-sum.ts';
+import { RunningHash, type HashedVersion, type RangeHash } from '../../core/merkle/range-hash.ts';
 import type {
   AntiEntropyReply,
   AntiEntropyRequest,
@@ -30,16 +30,16 @@ import type { PartitionAuthority } from '../partition-authority.ts';
 import { adoptFloors } from '../floor/floor-adoption.ts';
 
 /** The requests served here. `compare-now` goes to this node's anti-entropy task, and `trace-key` to the key tracer. */
-export type TreeRequest = Exclude<AntiEntropyRequest, { readonly kind: 'compare-now' | 'trace-key' }>;
+export type MerkleRequest = Exclude<AntiEntropyRequest, { readonly kind: 'compare-now' | 'trace-key' }>;
 
 /** A cutoff that includes all versions: later than any 48-bit timestamp. */
 const noCutoffMs = Number.MAX_SAFE_INTEGER;
 
-export class TreeResponder {
+export class MerkleResponder {
   readonly #self: NodeId;
   readonly #store: Store;
   readonly #placement: PlacementTable;
-  readonly #vouching: Pick<PartitionAuthority, 'stateOf'>;
+  readonly #authority: Pick<PartitionAuthority, 'stateOf'>;
   readonly #observer: Observer;
   readonly #frameBytesMax: number;
   /**
@@ -52,7 +52,7 @@ export class TreeResponder {
     readonly self: NodeId;
     readonly store: Store;
     readonly placement: PlacementTable;
-    readonly vouching: Pick<PartitionAuthority, 'stateOf'>;
+    readonly authority: Pick<PartitionAuthority, 'stateOf'>;
     readonly observer: Observer;
     readonly valueBytesMax: number;
     /** The largest frame that peers accept. Stored values may exceed `valueBytesMax`, if that limit was lowered. */
@@ -61,7 +61,7 @@ export class TreeResponder {
     this.#self = options.self;
     this.#store = options.store;
     this.#placement = options.placement;
-    this.#vouching = options.vouching;
+    this.#authority = options.authority;
     this.#observer = options.observer;
     this.#frameBytesMax = options.frameBytesMax;
     this.#recordsBytesMax = Math.min(
@@ -73,14 +73,14 @@ export class TreeResponder {
   /**
    * Serves a request. Throws `NOT_OWNER` for a partition that this node does not own; may also throw `LIMIT_EXCEEDED` or a storage error.
    */
-  async answer(request: TreeRequest): Promise<AntiEntropyReply> {
+  async handle(request: MerkleRequest): Promise<AntiEntropyReply> {
     switch (request.kind) {
       case 'partition-sums':
-        return await this.#partitionSums(request);
+        return await this.#partitionHashes(request);
       case 'range-sums': {
         this.#checkRanges(request.ranges);
-        const sums = await this.#store.sumRanges(request.ranges, request.upToMs ?? noCutoffMs);
-        return { kind: 'range-sums', hashes: sums };
+        const hashes = await this.#store.sumRanges(request.ranges, request.upToMs ?? noCutoffMs);
+        return { kind: 'range-sums', hashes };
       }
       case 'list-versions':
         this.#checkRanges(request.ranges);
@@ -97,18 +97,20 @@ export class TreeResponder {
         return { kind: 'branches', ...this.#store.branches(request.atMs) };
       case 'fetch-range':
         this.#checkRanges([request.range]);
-        return this.#checked(await this.#store.readRange(request.range, this.#recordsBytesMax));
+        return this.#toRecordsReply(await this.#store.readRange(request.range, this.#recordsBytesMax));
       case 'fetch-tokens': {
-        for (const token of request.tokens) this.#checkOwner(partitionOf(token, this.#placement.partitions));
+        for (const token of request.tokens)
+          this.#checkOwnership(partitionOf(token, this.#placement.partitions));
         const { tokens } = request;
         const { records, rest } = await this.#store.readTokens(tokens, this.#recordsBytesMax);
-        return this.#checked({ records, next: rest[0] });
+        return this.#toRecordsReply({ records, next: rest[0] });
       }
       case 'testify': {
-        for (const token of request.tokens) this.#checkOwner(partitionOf(token, this.#placement.partitions));
-        const testimonies: TokenSummary[] = [];
-        for (const token of request.tokens) testimonies.push(await this.#testify(token));
-        return { kind: 'testimonies', testimonies };
+        for (const token of request.tokens)
+          this.#checkOwnership(partitionOf(token, this.#placement.partitions));
+        const summaries: TokenSummary[] = [];
+        for (const token of request.tokens) summaries.push(await this.#summarizeToken(token));
+        return { kind: 'testimonies', testimonies: summaries };
       }
     }
   }
@@ -117,14 +119,14 @@ export class TreeResponder {
    * Lists up to `limit` tokens in `ranges` for which this node holds a version other than a tombstone. Expired values are included. Stops
    * early if there are many tombstones: `next` is then the first token that was not examined. `filter` restricts the list to matching keys.
    */
-  async listLiving(
+  async listLiveTokens(
     ranges: readonly TokenRange[],
     limit: number,
     filter?: KeyFilter,
   ): Promise<{ readonly tokens: readonly Token[]; readonly next: Token | undefined }> {
     const tokens: Token[] = [];
     /** Adds the tokens of a page to `tokens`. Returns the first token that does not fit within `limit`, if any. */
-    const take = ({ versions }: VersionPage): Token | undefined => {
+    const collect = ({ versions }: VersionPage): Token | undefined => {
       for (const { token, tombstone } of versions) {
         const last = tokens.at(-1);
         if (tombstone || (last !== undefined && compareTokens(last, token) === 0)) continue;
@@ -139,18 +141,18 @@ export class TreeResponder {
         filter,
         Math.max(limit, replicaLimits.merkleVersionsPerReply),
       );
-      return { tokens, next: take(page) ?? page.next };
+      return { tokens, next: collect(page) ?? page.next };
     }
-    let looked = 0;
+    let examined = 0;
     for (const range of ranges) {
       for (let first: Token | undefined = range.first; first !== undefined;) {
-        if (tokens.length >= limit || looked >= limits.treeSlotsPerTurn) return { tokens, next: first };
+        if (tokens.length >= limit || examined >= limits.treeSlotsPerTurn) return { tokens, next: first };
         const page: VersionPage = await this.#store.listVersions(
           { first, last: range.last },
           Math.max(limit - tokens.length, replicaLimits.merkleVersionsPerReply),
         );
-        looked += page.versions.length;
-        const next = take(page);
+        examined += page.versions.length;
+        const next = collect(page);
         if (next !== undefined) return { tokens, next };
         first = page.next;
       }
@@ -162,35 +164,35 @@ export class TreeResponder {
    * Summarises the versions that this node holds for a token, for corruption-recovery.ts. Checks for corruption before and after listing the
    * versions, since a version may become corrupt or be repaired in between.
    */
-  async #testify(token: Token): Promise<TokenSummary> {
+  async #summarizeToken(token: Token): Promise<TokenSummary> {
     const range = { first: token, last: token };
-    const vouched = this.#vouching.stateOf(partitionOf(token, this.#placement.partitions));
-    const damaged = [...(await this.#store.listDamaged(range, 1))];
+    const authorityState = this.#authority.stateOf(partitionOf(token, this.#placement.partitions));
+    const corrupt = [...(await this.#store.listDamaged(range, 1))];
     const { versions } = await this.#store.listVersions(range, replicaLimits.merkleVersionsPerReply);
-    damaged.push(...(await this.#store.listDamaged(range, 1)));
-    const sum = new RunningSum();
+    corrupt.push(...(await this.#store.listDamaged(range, 1)));
+    const sum = new RunningHash();
     for (const version of versions) sum.add(version);
-    const newest = [...versions, ...damaged].reduce<HlcTime>(later, { wallMs: 0, counter: 0 });
-    return { isAuthoritative: vouched === 'yes' && damaged.length === 0, newest, hash: sum.value() };
+    const newest = [...versions, ...corrupt].reduce<HlcTime>(maxTime, { wallMs: 0, counter: 0 });
+    return { isAuthoritative: authorityState === 'yes' && corrupt.length === 0, newest, hash: sum.value() };
   }
 
-  async #partitionSums(request: PartitionHashesRequest): Promise<AntiEntropyReply> {
+  async #partitionHashes(request: PartitionHashesRequest): Promise<AntiEntropyReply> {
     const partitions = request.partitions.map(({ partition }) => partition);
-    for (const partition of partitions) this.#checkOwner(partition);
+    for (const partition of partitions) this.#checkOwnership(partition);
     // Adopt the requester's tombstone GC watermarks ("floors"), which are valid for all replicas. If `upToMs` is set, the requester will
     // use this reply to raise the watermarks. The versions that the reply covers must therefore be durable first.
     await adoptFloors({ store: this.#store, observer: this.#observer }, request.partitions);
     if (request.upToMs !== undefined) await this.#store.sync();
-    const unreadableBefore = await this.#unreadableIn(partitions, request.upToMs);
-    const sums = await this.#sumsOf(partitions, request.upToMs);
+    const unreadableBefore = await this.#findUnreadable(partitions, request.upToMs);
+    const hashes = await this.#computeHashes(partitions, request.upToMs);
     const unreadable = new Set([
       ...unreadableBefore,
-      ...(await this.#unreadableIn(partitions, request.upToMs)),
+      ...(await this.#findUnreadable(partitions, request.upToMs)),
     ]);
     const states = partitions.map((partition, index) => ({
-      authority: unreadable.has(partition) ? 'no' : this.#vouching.stateOf(partition),
+      authority: unreadable.has(partition) ? 'no' : this.#authority.stateOf(partition),
       floorMs: this.#store.floorOf(partition),
-      hash: sums[index] ?? { high: 0, low: 0, count: 0 },
+      hash: hashes[index] ?? { high: 0, low: 0, count: 0 },
     }));
     return { kind: 'partition-sums', states };
   }
@@ -200,34 +202,42 @@ export class TreeResponder {
    * from the Merkle hashes, and may be the only copy of a write. If it became readable again after the watermark had passed its timestamp,
    * the other replicas would never accept it.
    */
-  async #unreadableIn(partitions: readonly number[], upToMs: number | undefined): Promise<readonly number[]> {
+  async #findUnreadable(
+    partitions: readonly number[],
+    upToMs: number | undefined,
+  ): Promise<readonly number[]> {
     if (upToMs === undefined) return [];
     const shared = partitions.filter((partition) => this.#placement.replicaIds(partition).length > 1);
     const found = await Promise.all(
       shared.map((partition) =>
-        this.#store.listDamaged(treeRange(treeRoot(partition), this.#placement.partitions), 1),
+        this.#store.listDamaged(merkleRange(merkleRoot(partition), this.#placement.partitions), 1),
       ),
     );
-    return shared.filter((_, at) => found[at]?.length !== 0);
+    return shared.filter((_, index) => found[index]?.length !== 0);
   }
 
-  async #sumsOf(partitions: readonly number[], upToMs: number | undefined): Promise<readonly VersionSum[]> {
+  async #computeHashes(
+    partitions: readonly number[],
+    upToMs: number | undefined,
+  ): Promise<readonly RangeHash[]> {
     if (upToMs === undefined) return partitions.map((partition) => this.#store.partitionSum(partition));
-    const ranges = partitions.map((partition) => treeRange(treeRoot(partition), this.#placement.partitions));
+    const ranges = partitions.map((partition) =>
+      merkleRange(merkleRoot(partition), this.#placement.partitions),
+    );
     return await this.#store.sumRanges(ranges, upToMs);
   }
 
   #checkRanges(ranges: readonly TokenRange[]): void {
     for (const { first, last } of ranges) {
       const partition = partitionOf(first, this.#placement.partitions);
-      this.#checkOwner(partition);
+      this.#checkOwnership(partition);
       if (partitionOf(last, this.#placement.partitions) !== partition) {
         throw badRequest('a token range must lie within one partition');
       }
     }
   }
 
-  #checkOwner(partition: number): void {
+  #checkOwnership(partition: number): void {
     if (this.#placement.replicaIds(partition).includes(this.#self)) return;
     throw new StoreError('NOT_OWNER', `${this.#self} does not own partition ${partition}`);
   }
@@ -236,7 +246,7 @@ export class TreeResponder {
    * Builds the reply for a page of records. The records of one token can't be split across replies, so this throws `LIMIT_EXCEEDED` if they
    * do not fit in one frame.
    */
-  #checked(page: {
+  #toRecordsReply(page: {
     readonly records: readonly StoredRecord[];
     readonly next: Token | undefined;
   }): RecordsReply {
@@ -251,7 +261,7 @@ export class TreeResponder {
   }
 }
 
-function later(left: HlcTime, { wallMs, counter }: HlcTime): HlcTime {
+function maxTime(left: HlcTime, { wallMs, counter }: HlcTime): HlcTime {
   return compareTimes(left, { wallMs, counter }) >= 0 ? left : { wallMs, counter };
 }
 
@@ -261,7 +271,7 @@ export async function listVersions(
   ranges: readonly TokenRange[],
   limit: number,
 ): Promise<VersionsReply> {
-  const versions: SummedVersion[] = [];
+  const versions: HashedVersion[] = [];
   for (const [index, range] of ranges.entries()) {
     const page = await store.listVersions(range, limit - versions.length);
     versions.push(...page.versions);

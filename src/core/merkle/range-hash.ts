@@ -18,34 +18,34 @@ import { outOfRange } from '../errors.ts';
 import type { Token } from '../ring/token.ts';
 
 /** A version sum: the hash as two unsigned 32-bit halves, and the number of versions. */
-export interface VersionSum {
+export interface RangeHash {
   readonly high: number;
   readonly low: number;
   readonly count: number;
 }
 
-export const emptySum: VersionSum = { high: 0, low: 0, count: 0 };
+export const emptyRangeHash: RangeHash = { high: 0, low: 0, count: 0 };
 
 /** The fields of a version that go into a sum. */
-export interface SummedVersion {
+export interface HashedVersion {
   readonly token: Token;
   readonly wallMs: number;
   readonly counter: number;
   readonly checksum: number;
   /** Whether the record holds siblings. If so, an older version of the record may contain siblings that this version lacks. */
-  readonly joins?: boolean;
+  readonly hasSiblings?: boolean;
 }
 
 /**
  * `hashWords` returns the two halves of its hash in these variables, to avoid allocating an object for each write. The halves are signed,
- * here and in `RunningSum`, since V8 stores integers of 2^31 or more on the heap.
+ * here and in `RunningHash`, since V8 stores integers of 2^31 or more on the heap.
  */
 let hashHigh = 0;
 let hashLow = 0;
 
 const scratch = new Uint32Array(5);
 
-export function addSums(left: VersionSum, right: VersionSum): VersionSum {
+export function addHashes(left: RangeHash, right: RangeHash): RangeHash {
   const low = left.low + right.low;
   const carry = low > 0xffff_ffff ? 1 : 0;
   return {
@@ -56,7 +56,7 @@ export function addSums(left: VersionSum, right: VersionSum): VersionSum {
 }
 
 /** `left` minus `right`; the count may be negative. */
-export function subtractSums(left: VersionSum, right: VersionSum): VersionSum {
+export function subtractHashes(left: RangeHash, right: RangeHash): RangeHash {
   const borrow = left.low < right.low ? 1 : 0;
   return {
     high: (left.high - right.high - borrow) >>> 0,
@@ -65,12 +65,12 @@ export function subtractSums(left: VersionSum, right: VersionSum): VersionSum {
   };
 }
 
-export function equalSums(left: VersionSum, right: VersionSum): boolean {
+export function equalHashes(left: RangeHash, right: RangeHash): boolean {
   return left.low === right.low && left.high === right.high && left.count === right.count;
 }
 
 /** A mutable sum. */
-export class RunningSum implements VersionSum {
+export class RunningHash implements RangeHash {
   /** The halves are stored as signed integers, so that updating them allocates nothing. */
   #high = 0;
   #low = 0;
@@ -107,12 +107,12 @@ export class RunningSum implements VersionSum {
     this.#count--;
   }
 
-  add(version: SummedVersion): void {
+  add(version: HashedVersion): void {
     writeVersionWords(version, scratch, 0);
     this.addWords(scratch, 0);
   }
 
-  subtract(version: SummedVersion): void {
+  subtract(version: HashedVersion): void {
     writeVersionWords(version, scratch, 0);
     this.subtractWords(scratch, 0);
   }
@@ -124,13 +124,13 @@ export class RunningSum implements VersionSum {
   }
 
   /** Returns a snapshot of the current sum. */
-  value(): VersionSum {
+  value(): RangeHash {
     return { high: this.high, low: this.low, count: this.#count };
   }
 }
 
 /** Writes the five words of a version into `words`, starting at index `at`. */
-export function writeVersionWords(version: SummedVersion, words: Uint32Array, at: number): void {
+export function writeVersionWords(version: HashedVersion, words: Uint32Array, at: number): void {
   const { token, wallMs, counter, checksum } = version;
   words[at] = token.high;
   words[at + 1] = token.low;

@@ -11,53 +11,53 @@
 import { compareBytes } from '../bytes/bytes.ts';
 import { StoreError } from '../errors.ts';
 import {
-  branchesOf,
-  cutPage,
-  greatestExpiry,
-  inlineMaxOfRoot,
-  joinShort,
-  leastExpiry,
-  pagesBelow,
-  type GrowsAt,
+  createBranches,
+  splitPage,
+  latestExpiry,
+  rootInlineBytesMax,
+  mergeIfUnderfull,
+  earliestExpiry,
+  countDescendants,
+  type GrowthPoint,
   type PageLimits,
-} from './page-cut.ts';
+} from './page-split.ts';
 import {
   compareKey,
   encodePage,
-  isLong,
-  isNamed,
+  isOverflow,
+  isPageId,
   isTreePage,
-  needsPage,
-  newPageBelow,
+  needsOverflowPage,
+  unsavedChild,
   StoredLeaf,
   type Branch,
   type Entry,
   type Leaf,
   type Page,
   type TreePage,
-  type TreesPage,
-} from '../btree/page.ts';
-import { PageMap } from '../btree/page-map.ts';
-import type { NewPages, PageName } from './page-name.ts';
+  type NestedTreesPage,
+} from './page.ts';
+import { PageMap } from './page-map.ts';
+import type { NewPages, PageId } from './page-id.ts';
 
 /** Looks up pages that are in memory. */
 export interface PageSource {
   /** The name of the stored tree to which the pages belong. */
   readonly name?: string;
   /** Returns a page, or undefined if it is not in memory and must be fetched first. `bytes` is the page's size, if it is known. */
-  page(name: PageName, bytes?: number): Page | undefined;
+  page(treeName: PageId, bytes?: number): Page | undefined;
 }
 
 /** The page source for a tree that has never been stored. */
 export const noPages: PageSource = { page: () => undefined };
 
 /** Thrown by a read or an edit that needs pages that are not in memory. The caller loads them and retries. */
-export class MissingPages extends Error {
-  readonly names: readonly PageName[];
+export class MissingPagesError extends Error {
+  readonly ids: readonly PageId[];
 
-  constructor(names: readonly PageName[]) {
-    super(`${names.length} B+tree pages are not loaded`);
-    this.names = names;
+  constructor(ids: readonly PageId[]) {
+    super(`${ids.length} B+tree pages are not loaded`);
+    this.ids = ids;
   }
 }
 
@@ -80,15 +80,15 @@ export interface KeyEdit {
 }
 
 /** The trees nested in an entry, and the opaque header stored with them. */
-export interface EntryTrees {
+export interface NestedTrees {
   readonly head: Uint8Array;
-  readonly trees: readonly PageTree[];
+  readonly trees: readonly BTree[];
 }
 
 /** The pages that replace an edited page. */
 interface EditedPages {
   readonly pages: readonly TreePage[];
-  readonly growsAt: GrowsAt;
+  readonly growthPoint: GrowthPoint;
 }
 
 /** Whether a page is the leftmost or the rightmost at its depth in the tree. */
@@ -97,7 +97,7 @@ interface Edges {
   readonly isLast: boolean;
 }
 
-export class PageTree {
+export class BTree {
   readonly root: TreePage;
   readonly #source: PageSource;
   readonly #limits: PageLimits;
@@ -109,63 +109,64 @@ export class PageTree {
   }
 
   /** Builds a tree from entries that are sorted by key. */
-  static of(entries: readonly Entry[], source: PageSource, limits: PageLimits = pageLimits): PageTree {
-    const pages = cutPage({ kind: 'leaf', entries }, limits, 'end');
-    return new PageTree(emptyLeaf, source, limits).#withRoots(pages, 'end');
+  static of(entries: readonly Entry[], source: PageSource, limits: PageLimits = pageLimits): BTree {
+    const pages = splitPage({ kind: 'leaf', entries }, limits, 'end');
+    return new BTree(emptyLeaf, source, limits).#withRoots(pages, 'end');
   }
 
   /** Number of entries. */
   get length(): number {
-    return countOf(this.root);
+    return countEntries(this.root);
   }
 
   /** Number of pages below the root. */
   get pages(): number {
-    return pagesBelow(this.root, this.#limits);
+    return countDescendants(this.root, this.#limits);
   }
 
   /** The earliest expiry time of any entry; 0 if no entry expires. */
   get expiresAtMs(): number {
-    return leastExpiry(this.root);
+    return earliestExpiry(this.root);
   }
 
   /** The latest expiry time of any entry; 0 if some entry never expires, or if the tree is empty. */
-  get endsAtMs(): number {
-    return greatestExpiry(this.root);
+  get lastExpiresAtMs(): number {
+    return latestExpiry(this.root);
   }
 
   find(key: Uint8Array): Entry | undefined {
     let page = this.root;
-    while (page.kind === 'inner') page = this.#below(branchAt(page.branches, indexOfKey(page.branches, key)));
-    return entryIn(page, key);
+    while (page.kind === 'inner')
+      page = this.#loadChild(branchAt(page.branches, indexOfKey(page.branches, key)));
+    return findEntry(page, key);
   }
 
   /**
-   * Looks up several keys, reading each page only once. If pages are missing, the `MissingPages` error lists the next page that each lookup
+   * Looks up several keys, reading each page only once. If pages are missing, the `MissingPagesError` error lists the next page that each lookup
    * needs.
    */
-  findEach(keys: readonly Uint8Array[]): (Entry | undefined)[] {
+  findMany(keys: readonly Uint8Array[]): (Entry | undefined)[] {
     const sorted = keys.map((key, index) => ({ key, index }));
-    sorted.sort((one, other) => compareBytes(one.key, other.key));
+    sorted.sort((first, second) => compareBytes(first.key, second.key));
     const found = new Array<Entry | undefined>(keys.length).fill(undefined);
-    const missing = new MissingNames();
-    const look = (page: TreePage, start: number, end: number): void => {
+    const missing = new MissingPageIds();
+    const visit = (page: TreePage, start: number, end: number): void => {
       for (let from = start; from < end;) {
         const { key, index } = sorted[from] ?? { key: noBytes, index: 0 };
         if (page.kind === 'leaf') {
-          found[index] = entryIn(page, key);
+          found[index] = findEntry(page, key);
           from++;
           continue;
         }
         const at = indexOfKey(page.branches, key);
-        const next = Math.min(end, endBefore(sorted, from, page.branches[at + 1]?.key));
-        const below = missing.try(() => this.#below(branchAt(page.branches, at)));
-        if (below !== undefined) look(below, from, next);
+        const next = Math.min(end, findRunEnd(sorted, from, page.branches[at + 1]?.key));
+        const child = missing.try(() => this.#loadChild(branchAt(page.branches, at)));
+        if (child !== undefined) visit(child, from, next);
         from = next;
       }
     };
-    look(this.root, 0, sorted.length);
-    missing.check();
+    visit(this.root, 0, sorted.length);
+    missing.throwIfAny();
     return found;
   }
 
@@ -173,28 +174,28 @@ export class PageTree {
   valueOf(entry: Entry): Uint8Array {
     const content = this.contentOf(entry);
     if (content instanceof Uint8Array) return content;
-    throw misplaced();
+    throw unexpectedTypeError();
   }
 
   /** Returns an entry's value or its nested trees. */
-  contentOf({ value }: Entry): Uint8Array | EntryTrees {
+  contentOf({ value }: Entry): Uint8Array | NestedTrees {
     if (value instanceof Uint8Array) return value;
-    if (!isLong(value)) return this.#treesIn(value);
+    if (!isOverflow(value)) return this.#openNestedTrees(value);
     const page = this.#source.page(value.name, value.length);
-    if (page === undefined) throw new MissingPages([value.name]);
+    if (page === undefined) throw new MissingPagesError([value.name]);
     if (page.kind === 'value') return page.value;
-    if (page.kind === 'trees') return this.#treesIn(page);
-    throw misplaced();
+    if (page.kind === 'trees') return this.#openNestedTrees(page);
+    throw unexpectedTypeError();
   }
 
-  #treesIn({ head, roots }: TreesPage): EntryTrees {
-    return { head, trees: roots.map((root) => new PageTree(root, this.#source, this.#limits)) };
+  #openNestedTrees({ head: header, roots }: NestedTreesPage): NestedTrees {
+    return { head: header, trees: roots.map((root) => new BTree(root, this.#source, this.#limits)) };
   }
 
   valuesOf(entries: readonly Entry[]): Uint8Array[] {
-    const missing = new MissingNames();
+    const missing = new MissingPageIds();
     const values = entries.map((entry) => missing.try(() => this.valueOf(entry)) ?? noBytes);
-    missing.check();
+    missing.throwIfAny();
     return values;
   }
 
@@ -205,7 +206,7 @@ export class PageTree {
     while (page.kind === 'inner') {
       const index = indexOfKey(page.branches, key);
       for (const { entries } of page.branches.slice(0, index)) rank += entries;
-      page = this.#below(branchAt(page.branches, index));
+      page = this.#loadChild(branchAt(page.branches, index));
     }
     return rank + lowerBound(page.entries, key);
   }
@@ -215,109 +216,109 @@ export class PageTree {
   }
 
   /**
-   * The entries from `start` to `end` (exclusive). `ahead` requests read-ahead: if pages are missing, the error also lists the pages that
+   * The entries from `start` to `end` (exclusive). `readAhead` requests read-ahead: if pages are missing, the error also lists the pages that
    * follow the range.
    */
-  slice(start: number, end: number, ahead?: 'ahead'): Entry[] {
+  slice(start: number, end: number, readAhead?: 'ahead'): Entry[] {
     const entries: Entry[] = [];
-    const missing = new MissingNames();
+    const missing = new MissingPageIds();
     this.#collect(this.root, { start, end }, entries, missing);
-    if (ahead !== undefined && missing.isAny)
+    if (readAhead !== undefined && missing.hasMissing)
       this.#collect(this.root, { start: end, end: Infinity }, [], missing);
-    missing.check();
+    missing.throwIfAny();
     return entries;
   }
 
-  #collect(page: TreePage, { start, end }: PositionRange, entries: Entry[], missing: MissingNames): void {
+  #collect(page: TreePage, { start, end }: PositionRange, entries: Entry[], missing: MissingPageIds): void {
     if (page.kind === 'leaf') {
       const all = page instanceof StoredLeaf && end - start > scanEntriesMin ? page.decode() : page.entries;
       for (const entry of all.slice(Math.max(0, start), Math.max(0, end))) entries.push(entry);
       return;
     }
-    let before = 0;
+    let entriesBefore = 0;
     for (const branch of page.branches) {
-      if (before >= end || missing.isFull) return;
-      const part = { start: start - before, end: end - before };
-      before += branch.entries;
-      if (before <= start) continue;
-      const below = missing.try(() => this.#below(branch));
-      if (below === undefined) continue;
+      if (entriesBefore >= end || missing.isFull) return;
+      const childRange = { start: start - entriesBefore, end: end - entriesBefore };
+      entriesBefore += branch.entries;
+      if (entriesBefore <= start) continue;
+      const child = missing.try(() => this.#loadChild(branch));
+      if (child === undefined) continue;
       // A wrong count could make an iteration by position loop forever.
-      if (countOf(below) !== branch.entries) throw miscounted();
-      this.#collect(below, part, entries, missing);
+      if (countEntries(child) !== branch.entries) throw wrongCountError();
+      this.#collect(child, childRange, entries, missing);
     }
   }
 
   /** Up to `limit` entries that have expired by `nowMs`, in order. */
-  expired(nowMs: number, limit: number): Entry[] {
+  findExpired(nowMs: number, limit: number): Entry[] {
     const found: Entry[] = [];
-    const look = (page: TreePage): void => {
+    const visit = (page: TreePage): void => {
       for (const item of page.kind === 'leaf' ? page.entries : page.branches) {
         if (found.length >= limit) return;
         if (item.expiresAtMs === 0 || item.expiresAtMs > nowMs) continue;
-        if ('below' in item) look(this.#below(item));
+        if ('below' in item) visit(this.#loadChild(item));
         else found.push(item);
       }
     };
-    look(this.root);
+    visit(this.root);
     return found;
   }
 
   /** Inserts an entry, or replaces the entry with the same key. */
-  put(entry: Entry): PageTree {
+  put(entry: Entry): BTree {
     return this.edit([{ key: entry.key, entry }]);
   }
 
   /** Removes the entry with this key, if it exists. */
-  remove(key: Uint8Array): PageTree {
+  remove(key: Uint8Array): BTree {
     return this.edit([{ key }]);
   }
 
   /** Applies a batch of edits with distinct keys, rewriting each affected page only once. */
-  edit(edits: readonly KeyEdit[]): PageTree {
+  edit(edits: readonly KeyEdit[]): BTree {
     const removed = edits.filter(({ entry }) => entry === undefined);
-    const held = this.findEach(removed.map(({ key }) => key));
-    const absent = new Set(removed.filter((_, index) => held[index] === undefined));
-    const left = edits.filter((edit) => !absent.has(edit));
-    if (left.length === 0) return this;
-    left.sort((one, other) => compareBytes(one.key, other.key));
-    const { pages, growsAt } = this.#edited(this.root, left, { isFirst: true, isLast: true });
-    return this.#withRoots(pages, growsAt);
+    const existing = this.findMany(removed.map(({ key }) => key));
+    const absent = new Set(removed.filter((_, index) => existing[index] === undefined));
+    const effective = edits.filter((edit) => !absent.has(edit));
+    if (effective.length === 0) return this;
+    effective.sort((first, second) => compareBytes(first.key, second.key));
+    const { pages, growthPoint } = this.#applyEdits(this.root, effective, { isFirst: true, isLast: true });
+    return this.#withRoots(pages, growthPoint);
   }
 
   /** Inserts entries at a position, in a tree that is ordered by position. */
-  insertAt(position: number, added: readonly Entry[]): PageTree {
-    const { pages, growsAt } = this.#inserted(this.root, position, added, { isFirst: true, isLast: true });
-    return this.#withRoots(pages, growsAt);
+  insertAt(position: number, added: readonly Entry[]): BTree {
+    const { pages, growthPoint } = this.#insert(this.root, position, added, { isFirst: true, isLast: true });
+    return this.#withRoots(pages, growthPoint);
   }
 
   /** Removes the entries from `start` to `end` (exclusive). Pages entirely inside the range need not be in memory. */
-  removeRange(start: number, end: number): PageTree {
+  removeRange(start: number, end: number): BTree {
     if (end <= start) return this;
-    return this.#withRoots(this.#without(this.root, { start, end }), 'within');
+    return this.#withRoots(this.#removeRange(this.root, { start, end }), 'within');
   }
 
   /**
-   * Prepares this tree to be stored as the value of a database key. `home` is that key's current tree, or undefined for a new key. If this
+   * Prepares this tree to be stored as the value of a database key. `target` is that key's current tree, or undefined for a new key. If this
    * tree's pages are stored under a different database key, all of them are copied.
    */
-  within(home: PageTree | undefined): PageTree {
-    const source = home === undefined ? noPages : home.#source;
+  within(target: BTree | undefined): BTree {
+    const source = target === undefined ? noPages : target.#source;
     const isSameTree = source.name !== undefined && this.#source.name === source.name;
     if (this.#source === noPages || this.#source === source || isSameTree) return this;
-    const missing = new MissingNames();
-    const root = this.#copied(this.root, missing);
-    missing.check();
-    return new PageTree(root, source, this.#limits);
+    const missing = new MissingPageIds();
+    const root = this.#copyPage(this.root, missing);
+    missing.throwIfAny();
+    return new BTree(root, source, this.#limits);
   }
 
-  #copied(page: TreePage, missing: MissingNames): TreePage {
+  #copyPage(page: TreePage, missing: MissingPageIds): TreePage {
     if (page.kind === 'inner') {
       const branches = page.branches.map((branch) => {
-        const { key, entries, pages, expiresAtMs, endsAtMs } = branch;
-        const below = missing.try(() => this.#below(branch));
-        const copy = below === undefined ? emptyLeaf : this.#copied(below, missing);
-        return { key, below: copy, entries, pages, expiresAtMs, endsAtMs };
+        const { key, entries, pages, expiresAtMs, lastExpiresAtMs } = branch;
+        const child = missing.try(() => this.#loadChild(branch));
+        const copy = child === undefined ? emptyLeaf : this.#copyPage(child, missing);
+        return { key, below: copy, entries, pages, expiresAtMs, lastExpiresAtMs };
       });
       return { kind: 'inner', branches };
     }
@@ -325,7 +326,7 @@ export class PageTree {
       const { key, expiresAtMs } = entry;
       const content = missing.try(() => this.contentOf(entry)) ?? noBytes;
       if (content instanceof Uint8Array) return { key, value: content, expiresAtMs };
-      const roots = content.trees.map(({ root }) => this.#copied(root, missing));
+      const roots = content.trees.map(({ root }) => this.#copyPage(root, missing));
       return { key, value: { kind: 'trees', head: content.head, roots }, expiresAtMs };
     });
     return { kind: 'leaf', entries };
@@ -333,77 +334,78 @@ export class PageTree {
 
   /** Assigns names to all new pages, bottom up, adds them to `pages`, and returns the encoded root. */
   write(pages: NewPages): Uint8Array {
-    return encodePage(this.#namedRoot(this.root, pages));
+    return encodePage(this.#writeRoot(this.root, pages));
   }
 
-  #namedRoot(root: TreePage, pages: NewPages): TreePage {
-    return this.#named(root, pages, inlineMaxOfRoot(root, this.#limits));
+  #writeRoot(root: TreePage, pages: NewPages): TreePage {
+    return this.#writePage(root, pages, rootInlineBytesMax(root, this.#limits));
   }
 
-  #namedValue(value: Entry['value'], pages: NewPages): Entry['value'] {
+  #writeValue(value: Entry['value'], pages: NewPages): Entry['value'] {
     if (value instanceof Uint8Array)
       return { name: pages.add(encodePage({ kind: 'value', value })), length: value.length, pages: 1 };
-    if (isLong(value)) return value;
-    const below = value.roots.reduce((sum, root) => sum + pagesBelow(root, this.#limits), 0);
-    const roots = value.roots.map((root) => this.#namedRoot(root, pages));
-    return { name: pages.add(encodePage({ ...value, roots })), length: 0, pages: 1 + below };
+    if (isOverflow(value)) return value;
+    const descendants = value.roots.reduce((sum, root) => sum + countDescendants(root, this.#limits), 0);
+    const roots = value.roots.map((root) => this.#writeRoot(root, pages));
+    return { name: pages.add(encodePage({ ...value, roots })), length: 0, pages: 1 + descendants };
   }
 
-  #named(page: TreePage, pages: NewPages, inlineMax = this.#limits.inlineBytesMax): TreePage {
+  #writePage(page: TreePage, pages: NewPages, inlineMax = this.#limits.inlineBytesMax): TreePage {
     if (page.kind === 'leaf') {
       const entries = page.entries.map((entry) => {
-        if (!needsPage(entry, inlineMax)) return entry;
+        if (!needsOverflowPage(entry, inlineMax)) return entry;
         const { key, value, expiresAtMs } = entry;
-        return { key, value: this.#namedValue(value, pages), expiresAtMs };
+        return { key, value: this.#writeValue(value, pages), expiresAtMs };
       });
       return { kind: 'leaf', entries };
     }
     const branches = page.branches.map((branch) => {
-      const below = newPageBelow(branch);
-      return below === undefined
+      const child = unsavedChild(branch);
+      return child === undefined
         ? branch
-        : { ...branch, below: pages.add(encodePage(this.#named(below, pages))) };
+        : { ...branch, below: pages.add(encodePage(this.#writePage(child, pages))) };
     });
     return { kind: 'inner', branches };
   }
 
   /** Applies edits, sorted by key, to the subtree of a page. */
-  #edited(page: TreePage, edits: readonly KeyEdit[], { isFirst, isLast }: Edges): EditedPages {
+  #applyEdits(page: TreePage, edits: readonly KeyEdit[], { isFirst, isLast }: Edges): EditedPages {
     if (page.kind === 'leaf') {
       const { entries } = page;
       const [start, end] = [edits[0], edits.at(-1)].map((edit) => lowerBound(entries, edit?.key ?? noBytes));
-      const growsAt = isLast && start === entries.length ? 'end' : isFirst && end === 0 ? 'start' : 'within';
-      const left = { kind: 'leaf', entries: mergedWith(entries, edits) } as const;
-      return { pages: cutPage(left, this.#limits, growsAt), growsAt };
+      const growthPoint =
+        isLast && start === entries.length ? 'end' : isFirst && end === 0 ? 'start' : 'within';
+      const leaf = { kind: 'leaf', entries: mergeEdits(entries, edits) } as const;
+      return { pages: splitPage(leaf, this.#limits, growthPoint), growthPoint };
     }
     const { branches } = page;
-    const missing = new MissingNames();
+    const missing = new MissingPageIds();
     const edited: Branch[] = [];
     const shrunk: number[] = [];
-    let growsAt: GrowsAt = 'within';
+    let growthPoint: GrowthPoint = 'within';
     let copied = 0;
     for (let from = 0; from < edits.length;) {
       const index = indexOfKey(branches, edits[from]?.key ?? noBytes);
       const branch = branchAt(branches, index);
-      const end = endBefore(edits, from, branches[index + 1]?.key);
-      const part = end - from === edits.length ? edits : edits.slice(from, end);
+      const end = findRunEnd(edits, from, branches[index + 1]?.key);
+      const childEdits = end - from === edits.length ? edits : edits.slice(from, end);
       const edges = { isFirst: isFirst && index === 0, isLast: isLast && index === branches.length - 1 };
-      const below = missing.try(() => this.#edited(this.#below(branch), part, edges));
+      const child = missing.try(() => this.#applyEdits(this.#loadChild(branch), childEdits, edges));
       from = end;
       for (; copied < index; copied++) edited.push(branchAt(branches, copied));
       copied++;
-      if (below === undefined) continue;
-      if (part === edits) growsAt = below.growsAt;
-      if (below.pages.length === 1) shrunk.push(edited.length);
-      edited.push(...branchesOf(below.pages, branch.key, this.#limits));
+      if (child === undefined) continue;
+      if (childEdits === edits) growthPoint = child.growthPoint;
+      if (child.pages.length === 1) shrunk.push(edited.length);
+      edited.push(...createBranches(child.pages, branch.key, this.#limits));
     }
     for (; copied < branches.length; copied++) edited.push(branchAt(branches, copied));
-    for (const index of shrunk.reverse()) missing.try(() => this.#join(edited, index));
-    missing.check();
-    return { pages: cutPage({ kind: 'inner', branches: edited }, this.#limits, growsAt), growsAt };
+    for (const index of shrunk.reverse()) missing.try(() => this.#mergeIfUnderfull(edited, index));
+    missing.throwIfAny();
+    return { pages: splitPage({ kind: 'inner', branches: edited }, this.#limits, growthPoint), growthPoint };
   }
 
-  #inserted(
+  #insert(
     page: TreePage,
     position: number,
     added: readonly Entry[],
@@ -411,74 +413,79 @@ export class PageTree {
   ): EditedPages {
     if (page.kind === 'leaf') {
       const { entries } = page;
-      const growsAt =
+      const growthPoint =
         isLast && position >= entries.length ? 'end' : isFirst && position === 0 ? 'start' : 'within';
-      const left = [...entries.slice(0, position), ...added, ...entries.slice(position)];
-      return { pages: cutPage({ kind: 'leaf', entries: left }, this.#limits, growsAt), growsAt };
+      const combined = [...entries.slice(0, position), ...added, ...entries.slice(position)];
+      return {
+        pages: splitPage({ kind: 'leaf', entries: combined }, this.#limits, growthPoint),
+        growthPoint,
+      };
     }
     const { branches } = page;
-    const { index, rest } = stepTo(branches, position);
+    const { index, offset } = findChildAt(branches, position);
     const branch = branchAt(branches, index);
     const edges = { isFirst: isFirst && index === 0, isLast: isLast && index === branches.length - 1 };
-    const { pages, growsAt } = this.#inserted(this.#below(branch), rest, added, edges);
-    const edited = branches.toSpliced(index, 1, ...branchesOf(pages, branch.key, this.#limits));
-    if (pages.length === 1) this.#join(edited, index);
-    return { pages: cutPage({ kind: 'inner', branches: edited }, this.#limits, growsAt), growsAt };
+    const { pages, growthPoint } = this.#insert(this.#loadChild(branch), offset, added, edges);
+    const edited = branches.toSpliced(index, 1, ...createBranches(pages, branch.key, this.#limits));
+    if (pages.length === 1) this.#mergeIfUnderfull(edited, index);
+    return { pages: splitPage({ kind: 'inner', branches: edited }, this.#limits, growthPoint), growthPoint };
   }
 
-  #without(page: TreePage, { start, end }: PositionRange): readonly TreePage[] {
+  #removeRange(page: TreePage, { start, end }: PositionRange): readonly TreePage[] {
     if (page.kind === 'leaf') {
       const from = Math.max(0, start);
-      return cutPage(
+      return splitPage(
         { kind: 'leaf', entries: page.entries.toSpliced(from, end - from) },
         this.#limits,
         'within',
       );
     }
-    const left: Branch[] = [];
-    const cutAt: number[] = [];
-    let before = 0;
+    const remaining: Branch[] = [];
+    const trimmed: number[] = [];
+    let entriesBefore = 0;
     for (const branch of page.branches) {
-      const part = { start: start - before, end: end - before };
-      before += branch.entries;
-      if (part.end <= 0 || part.start >= branch.entries) left.push(branch);
-      else if (part.start > 0 || part.end < branch.entries) {
-        cutAt.push(left.length);
-        left.push(...branchesOf(this.#without(this.#below(branch), part), branch.key, this.#limits));
+      const childRange = { start: start - entriesBefore, end: end - entriesBefore };
+      entriesBefore += branch.entries;
+      if (childRange.end <= 0 || childRange.start >= branch.entries) remaining.push(branch);
+      else if (childRange.start > 0 || childRange.end < branch.entries) {
+        trimmed.push(remaining.length);
+        remaining.push(
+          ...createBranches(this.#removeRange(this.#loadChild(branch), childRange), branch.key, this.#limits),
+        );
       }
     }
-    for (const index of cutAt.reverse()) this.#join(left, index);
-    return cutPage({ kind: 'inner', branches: left }, this.#limits, 'within');
+    for (const index of trimmed.reverse()) this.#mergeIfUnderfull(remaining, index);
+    return splitPage({ kind: 'inner', branches: remaining }, this.#limits, 'within');
   }
 
-  #join(branches: Branch[], index: number): void {
-    joinShort(branches, index, { limits: this.#limits, load: (branch) => this.#below(branch) });
+  #mergeIfUnderfull(branches: Branch[], index: number): void {
+    mergeIfUnderfull(branches, index, { limits: this.#limits, load: (branch) => this.#loadChild(branch) });
   }
 
   /** Builds a new tree from the sibling pages that replace the root, adding or removing levels as needed. */
-  #withRoots(level: readonly TreePage[], growsAt: GrowsAt): PageTree {
+  #withRoots(level: readonly TreePage[], growthPoint: GrowthPoint): BTree {
     if (this.root.kind === 'leaf') {
       const entries = level.flatMap((page) => (page.kind === 'leaf' ? page.entries : []));
-      const whole: TreePage = { kind: 'leaf', entries };
-      if (inlineMaxOfRoot(whole, this.#limits) === Infinity)
-        return new PageTree(whole, this.#source, this.#limits);
+      const leaf: TreePage = { kind: 'leaf', entries };
+      if (rootInlineBytesMax(leaf, this.#limits) === Infinity)
+        return new BTree(leaf, this.#source, this.#limits);
     }
     let pages = level;
     while (pages.length > 1) {
-      const branches = branchesOf(pages, noBytes, this.#limits);
-      pages = cutPage({ kind: 'inner', branches }, this.#limits, growsAt);
+      const branches = createBranches(pages, noBytes, this.#limits);
+      pages = splitPage({ kind: 'inner', branches }, this.#limits, growthPoint);
     }
     let root = pages[0] ?? emptyLeaf;
     while (root.kind === 'inner' && root.branches.length === 1)
-      root = this.#below(branchAt(root.branches, 0));
-    return new PageTree(root, this.#source, this.#limits);
+      root = this.#loadChild(branchAt(root.branches, 0));
+    return new BTree(root, this.#source, this.#limits);
   }
 
-  #below({ below }: Branch): TreePage {
-    if (!isNamed(below)) return below;
-    const page = this.#source.page(below);
-    if (page === undefined) throw new MissingPages([below]);
-    if (!isTreePage(page)) throw misplaced();
+  #loadChild({ below: child }: Branch): TreePage {
+    if (!isPageId(child)) return child;
+    const page = this.#source.page(child);
+    if (page === undefined) throw new MissingPagesError([child]);
+    if (!isTreePage(page)) throw unexpectedTypeError();
     return page;
   }
 }
@@ -490,16 +497,16 @@ interface PositionRange {
 }
 
 /** Collects the names of missing pages, so that they can be fetched in one batch. */
-class MissingNames {
+class MissingPageIds {
   /** Undefined until a page is missing, which is rare. */
-  #names: PageMap<PageName> | undefined;
+  #ids: PageMap<PageId> | undefined;
 
-  get isAny(): boolean {
-    return this.#names !== undefined;
+  get hasMissing(): boolean {
+    return this.#ids !== undefined;
   }
 
   get isFull(): boolean {
-    return (this.#names?.size ?? 0) >= missingMax;
+    return (this.#ids?.size ?? 0) >= missingMax;
   }
 
   try<Result>(read: () => Result): Result | undefined {
@@ -507,26 +514,26 @@ class MissingNames {
     try {
       return read();
     } catch (error) {
-      if (!(error instanceof MissingPages)) throw error;
-      for (const name of error.names) (this.#names ??= new PageMap()).set(name, name);
+      if (!(error instanceof MissingPagesError)) throw error;
+      for (const id of error.ids) (this.#ids ??= new PageMap()).set(id, id);
       return undefined;
     }
   }
 
-  check(): void {
-    if (this.#names !== undefined) throw new MissingPages(this.#names.values());
+  throwIfAny(): void {
+    if (this.#ids !== undefined) throw new MissingPagesError(this.#ids.values());
   }
 }
 
-function misplaced(): StoreError {
+function unexpectedTypeError(): StoreError {
   return new StoreError('RECORD_INVALID', 'invalid B+tree: a page has an unexpected type');
 }
 
-function miscounted(): StoreError {
+function wrongCountError(): StoreError {
   return new StoreError('RECORD_INVALID', 'invalid B+tree: a page has an unexpected number of entries');
 }
 
-function countOf(page: TreePage): number {
+function countEntries(page: TreePage): number {
   if (page.kind === 'leaf') return page instanceof StoredLeaf ? page.count : page.entries.length;
   let entries = 0;
   for (const branch of page.branches) entries += branch.entries;
@@ -534,14 +541,14 @@ function countOf(page: TreePage): number {
 }
 
 /** Merges edits, sorted by key, into the entries of a leaf. */
-function mergedWith(entries: readonly Entry[], edits: readonly KeyEdit[]): readonly Entry[] {
+function mergeEdits(entries: readonly Entry[], edits: readonly KeyEdit[]): readonly Entry[] {
   const merged: Entry[] = [];
   let copied = 0;
   for (const { key, entry } of edits) {
     const at = lowerBound(entries, key);
     merged.push(...entries.slice(copied, at));
-    const held = entries[at];
-    copied = held !== undefined && compareKey(held, key) === 0 ? at + 1 : at;
+    const existing = entries[at];
+    copied = existing !== undefined && compareKey(existing, key) === 0 ? at + 1 : at;
     if (entry !== undefined) merged.push(entry);
   }
   merged.push(...entries.slice(copied));
@@ -549,7 +556,7 @@ function mergedWith(entries: readonly Entry[], edits: readonly KeyEdit[]): reado
 }
 
 /** The index of the first item after `from` whose key is at least `key`. */
-function endBefore(
+function findRunEnd(
   items: readonly Pick<KeyEdit, 'key'>[],
   from: number,
   key: Uint8Array | undefined,
@@ -560,7 +567,7 @@ function endBefore(
   return end;
 }
 
-function entryIn(leaf: Leaf, key: Uint8Array): Entry | undefined {
+function findEntry(leaf: Leaf, key: Uint8Array): Entry | undefined {
   if (leaf instanceof StoredLeaf) return leaf.find(key);
   const { entries } = leaf;
   const entry = entries[lowerBound(entries, key)];
@@ -568,23 +575,23 @@ function entryIn(leaf: Leaf, key: Uint8Array): Entry | undefined {
 }
 
 /** The branch that contains a position, and the position relative to that branch. */
-function stepTo(
+function findChildAt(
   branches: readonly Branch[],
   position: number,
-): { readonly index: number; readonly rest: number } {
-  let rest = position;
+): { readonly index: number; readonly offset: number } {
+  let offset = position;
   let index = 0;
   for (; index < branches.length - 1; index++) {
     const { entries } = branchAt(branches, index);
-    if (rest <= entries) break;
-    rest -= entries;
+    if (offset <= entries) break;
+    offset -= entries;
   }
-  return { index, rest };
+  return { index, offset };
 }
 
 function branchAt(branches: readonly Branch[], index: number): Branch {
   const branch = branches[index];
-  if (branch === undefined) throw misplaced();
+  if (branch === undefined) throw unexpectedTypeError();
   return branch;
 }
 

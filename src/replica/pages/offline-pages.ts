@@ -1,14 +1,14 @@
 /** Reads B+tree pages from stores outside of a running node, such as those of a backup. Each store may have pages that the others lack. */
 
-import { pageLimits } from '../../core/pages/page-tree.ts';
-import type { PageName } from '../../core/pages/page-name.ts';
+import { pageLimits } from '../../core/btree/btree.ts';
+import type { PageId } from '../../core/btree/page-id.ts';
 import type { TreeName } from '../../core/btree/tree-name.ts';
 import type { StoredRecord } from '../../core/record/record.ts';
 import type { PageStore } from '../../storage/pages/page-store.ts';
 import { PageCache } from './page-cache.ts';
-import { pagesOfTree, type PageSources, type TreePages } from './tree-pages.ts';
+import { openTreePages, type PageSources, type TreePages } from './tree-pages.ts';
 
-export class PagesOfStores implements PageSources {
+export class OfflinePages implements PageSources {
   readonly store: Pick<PageStore, 'get'>;
   readonly cache = new PageCache();
   readonly limits = pageLimits;
@@ -21,10 +21,10 @@ export class PagesOfStores implements PageSources {
 
   /** The pages of a record whose value is a B+tree; undefined for any other record. */
   pagesOf(record: StoredRecord | undefined): TreePages | undefined {
-    return pagesOfTree(record, this);
+    return openTreePages(record, this);
   }
 
-  async fetch(tree: TreeName, names: readonly PageName[]): Promise<readonly StoredRecord[]> {
+  async fetch(tree: TreeName, names: readonly PageId[]): Promise<readonly StoredRecord[]> {
     const found: StoredRecord[] = [];
     for (const name of names) {
       for (const store of this.#others) {

@@ -2,22 +2,22 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
 
-import { isTreeNode, treeChildren, treeDepthMax, treeRange, treeRoot } from './hash-tree.ts';
+import { isValidMerkleNode, merkleChildren, merkleDepthMax, merkleRange, merkleRoot } from './merkle-tree.ts';
 import { treeNodeOf } from '../../../test/support/core/tree-node-of.ts';
 import { compareTokens, isInRange, partitionOf, tokenAfter } from '../ring/token.ts';
 
 const word = fc.oneof(fc.integer({ min: 0, max: 0xffff_ffff }), fc.constantFrom(0, 1, 0xffff, 0xffff_ffff));
 const token = fc.record({ high: word, low: word });
 const partitions = fc.integer({ min: 0, max: 16 }).map((bits) => 2 ** bits);
-const depth = fc.integer({ min: 0, max: treeDepthMax });
+const depth = fc.integer({ min: 0, max: merkleDepthMax });
 
 test('the root covers exactly the tokens of its partition', () => {
   fc.assert(
     fc.property(token, partitions, (token, partitions) => {
       const own = partitionOf(token, partitions);
-      assert.ok(isInRange(token, treeRange(treeRoot(own), partitions)));
+      assert.ok(isInRange(token, merkleRange(merkleRoot(own), partitions)));
       if (partitions > 1) {
-        assert.ok(!isInRange(token, treeRange(treeRoot((own + 1) % partitions), partitions)));
+        assert.ok(!isInRange(token, merkleRange(merkleRoot((own + 1) % partitions), partitions)));
       }
     }),
   );
@@ -27,9 +27,9 @@ test('at every depth, a token lies in the range of its tree node, and that node 
   fc.assert(
     fc.property(token, partitions, depth, (token, partitions, depth) => {
       const node = treeNodeOf(token, { depth, partitions });
-      assert.ok(isTreeNode(node, partitions));
+      assert.ok(isValidMerkleNode(node, partitions));
       assert.equal(node.partition, partitionOf(token, partitions));
-      assert.ok(isInRange(token, treeRange(node, partitions)));
+      assert.ok(isInRange(token, merkleRange(node, partitions)));
     }),
   );
 });
@@ -39,13 +39,13 @@ test('the children of a node cover its tokens without gap or overlap, in token o
     fc.property(
       token,
       partitions,
-      fc.integer({ min: 0, max: treeDepthMax - 1 }),
+      fc.integer({ min: 0, max: merkleDepthMax - 1 }),
       (token, partitions, depth) => {
         const node = treeNodeOf(token, { depth, partitions });
-        const ranges = treeChildren(node).map((child) => treeRange(child, partitions));
+        const ranges = merkleChildren(node).map((child) => merkleRange(child, partitions));
         assert.equal(ranges.length, 16);
-        assert.deepEqual(ranges[0]?.first, treeRange(node, partitions).first);
-        assert.deepEqual(ranges.at(-1)?.last, treeRange(node, partitions).last);
+        assert.deepEqual(ranges[0]?.first, merkleRange(node, partitions).first);
+        assert.deepEqual(ranges.at(-1)?.last, merkleRange(node, partitions).last);
         for (const [index, range] of ranges.entries()) {
           assert.ok(compareTokens(range.first, range.last) <= 0);
           const next = ranges[index + 1];
@@ -57,21 +57,21 @@ test('the children of a node cover its tokens without gap or overlap, in token o
 });
 
 test('a node at the maximum depth has no children', () => {
-  const node = treeNodeOf({ high: 7, low: 9 }, { depth: treeDepthMax, partitions: 256 });
-  assert.deepEqual(treeChildren(node), []);
+  const node = treeNodeOf({ high: 7, low: 9 }, { depth: merkleDepthMax, partitions: 256 });
+  assert.deepEqual(merkleChildren(node), []);
 });
 
 test('an invalid tree node from a peer is detected', () => {
   const { partition, depth, prefix } = treeNodeOf({ high: 2 ** 31, low: 0 }, { depth: 2, partitions: 16 });
-  assert.ok(isTreeNode({ partition, depth, prefix }, 16));
+  assert.ok(isValidMerkleNode({ partition, depth, prefix }, 16));
   for (const wrong of [
     { partition: 16, depth, prefix },
     { partition: -1, depth, prefix },
     { partition: 0.5, depth, prefix },
-    { partition, depth: treeDepthMax + 1, prefix },
+    { partition, depth: merkleDepthMax + 1, prefix },
     { partition, depth, prefix: 256 },
     { partition, depth, prefix: Number.NaN },
   ]) {
-    assert.ok(!isTreeNode(wrong, 16), JSON.stringify(wrong));
+    assert.ok(!isValidMerkleNode(wrong, 16), JSON.stringify(wrong));
   }
 });

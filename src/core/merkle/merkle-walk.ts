@@ -11,11 +11,11 @@
  */
 
 import { assert } from '../errors.ts';
-import { treeChildren, treeRange, treeRoot, type TreeNode } from './hash-tree.ts';
+import { merkleChildren, merkleRange, merkleRoot, type MerkleNode } from './merkle-tree.ts';
 import { limits } from '../limits.ts';
 import { compareTokens, type Token, type TokenRange } from '../ring/token.ts';
 import { tokensToFetch } from '../record/version-difference.ts';
-import { equalSums, type SummedVersion, type VersionSum } from './version-sum.ts';
+import { equalHashes, type HashedVersion, type RangeHash } from './range-hash.ts';
 
 /**
  * If either side has at most this many versions in a range, version lists are compared instead of the children's hashes. A list of 64
@@ -31,9 +31,9 @@ const fetchAllRatio = 8;
  * If the local version count in a range is at least this multiple of the peer's count, looking up the peer's tokens is cheaper than listing
  * all local versions.
  */
-const lookUpRatio = 4;
+const lookupRatio = 4;
 
-export type WalkQuestion =
+export type WalkRequest =
   /** Get the hash of each range from both replicas. In every kind of request, the ranges are disjoint and in ascending order. */
   | { readonly kind: 'sums'; readonly ranges: readonly TokenRange[] }
   /** List the versions on both replicas. If `sparse` is set, this node lists only versions whose tokens are in the peer's list. */
@@ -43,18 +43,18 @@ export type WalkQuestion =
   /** Fetch the peer's records with these tokens. */
   | { readonly kind: 'tokens'; readonly tokens: readonly Token[] };
 
-export class TreeWalk {
+export class MerkleWalk {
   readonly #partitions: number;
   readonly #upToMs: number;
   /** Tree nodes whose hashes have not been compared yet. */
-  readonly #nodes: TreeNode[];
-  readonly #ranges: TokenRange[] = [];
-  readonly #lists: TokenRange[] = [];
+  readonly #nodes: MerkleNode[];
+  readonly #rangesToFetch: TokenRange[] = [];
+  readonly #rangesToList: TokenRange[] = [];
   /** Ranges in which the peer holds almost nothing. */
-  readonly #sparseLists: TokenRange[] = [];
+  readonly #sparseRangesToList: TokenRange[] = [];
   readonly #tokens: Token[] = [];
-  #asked: readonly TreeNode[] = [];
-  readonly #differentRoots: number[] = [];
+  #requested: readonly MerkleNode[] = [];
+  readonly #divergentPartitions: number[] = [];
 
   /** `partitions` is the number of partitions in the cluster. Versions later than `upToMs` are ignored. */
   constructor(options: {
@@ -64,93 +64,93 @@ export class TreeWalk {
   }) {
     this.#partitions = options.partitions;
     this.#upToMs = options.upToMs;
-    this.#nodes = options.roots.map(treeRoot);
+    this.#nodes = options.roots.map(merkleRoot);
   }
 
   /** The partitions in which the two replicas differ, regardless of which replica is behind. Only versions up to `upToMs` are compared. */
-  get differentRoots(): readonly number[] {
-    return this.#differentRoots;
+  get divergentPartitions(): readonly number[] {
+    return this.#divergentPartitions;
   }
 
   /** Returns the next request; undefined once the walk is complete. */
-  next(): WalkQuestion | undefined {
-    if (this.#tokens.length >= limits.treeTokensPerRequest) return this.#askTokens();
-    const range = this.#ranges.shift();
+  next(): WalkRequest | undefined {
+    if (this.#tokens.length >= limits.treeTokensPerRequest) return this.#requestTokens();
+    const range = this.#rangesToFetch.shift();
     if (range !== undefined) return { kind: 'range', range };
-    for (const lists of [this.#lists, this.#sparseLists]) {
-      if (lists.length >= limits.treeRangesPerRequest) return this.#askVersions(lists);
+    for (const lists of [this.#rangesToList, this.#sparseRangesToList]) {
+      if (lists.length >= limits.treeRangesPerRequest) return this.#requestVersions(lists);
     }
-    if (this.#nodes.length > 0) return this.#askSums();
-    for (const lists of [this.#lists, this.#sparseLists]) {
-      if (lists.length > 0) return this.#askVersions(lists);
+    if (this.#nodes.length > 0) return this.#requestHashes();
+    for (const lists of [this.#rangesToList, this.#sparseRangesToList]) {
+      if (lists.length > 0) return this.#requestVersions(lists);
     }
-    return this.#tokens.length > 0 ? this.#askTokens() : undefined;
+    return this.#tokens.length > 0 ? this.#requestTokens() : undefined;
   }
 
-  onSums(own: readonly VersionSum[], theirs: readonly VersionSum[]): void {
-    const asked = this.#asked;
+  onHashes(local: readonly RangeHash[], remote: readonly RangeHash[]): void {
+    const requested = this.#requested;
     assert(
-      own.length === asked.length && theirs.length === asked.length,
+      local.length === requested.length && remote.length === requested.length,
       'expected one hash for each requested range',
     );
-    asked.forEach((node, index) => {
-      const [ownSum, theirSum] = [own[index], theirs[index]];
-      if (ownSum !== undefined && theirSum !== undefined) this.#compare(node, ownSum, theirSum);
+    requested.forEach((node, index) => {
+      const [localHash, remoteHash] = [local[index], remote[index]];
+      if (localHash !== undefined && remoteHash !== undefined) this.#compare(node, localHash, remoteHash);
     });
   }
 
   /** Handles the version lists of both replicas. `rest` holds the ranges that the reply did not cover; they are requested again. */
   onVersions(lists: {
-    readonly own: readonly SummedVersion[];
-    readonly theirs: readonly SummedVersion[];
+    readonly own: readonly HashedVersion[];
+    readonly theirs: readonly HashedVersion[];
     readonly rest: readonly TokenRange[];
     readonly sparse: boolean;
   }): void {
-    (lists.sparse ? this.#sparseLists : this.#lists).push(...lists.rest);
+    (lists.sparse ? this.#sparseRangesToList : this.#rangesToList).push(...lists.rest);
     const tokens = tokensToFetch({ ...lists, upToMs: this.#upToMs });
     this.#tokens.push(...tokens);
   }
 
   /** Requeues the range or tokens that a partial fetch did not cover. */
   onFetched(rest: { readonly range?: TokenRange | undefined; readonly tokens?: readonly Token[] }): void {
-    if (rest.range !== undefined) this.#ranges.unshift(rest.range);
+    if (rest.range !== undefined) this.#rangesToFetch.unshift(rest.range);
     if (rest.tokens !== undefined) this.#tokens.push(...rest.tokens);
   }
 
-  #compare(node: TreeNode, own: VersionSum, theirs: VersionSum): void {
-    if (equalSums(own, theirs)) return;
-    if (node.depth === 0) this.#differentRoots.push(node.partition);
-    if (theirs.count === 0) return;
-    const range = treeRange(node, this.#partitions);
-    if (own.count * fetchAllRatio <= theirs.count) {
-      this.#ranges.push(range);
+  #compare(node: MerkleNode, local: RangeHash, remote: RangeHash): void {
+    if (equalHashes(local, remote)) return;
+    if (node.depth === 0) this.#divergentPartitions.push(node.partition);
+    if (remote.count === 0) return;
+    const range = merkleRange(node, this.#partitions);
+    if (local.count * fetchAllRatio <= remote.count) {
+      this.#rangesToFetch.push(range);
       return;
     }
-    const children = treeChildren(node);
-    if (Math.min(own.count, theirs.count) <= listedVersionsMax || children.length === 0) {
-      (theirs.count * lookUpRatio <= own.count ? this.#sparseLists : this.#lists).push(range);
+    const children = merkleChildren(node);
+    if (Math.min(local.count, remote.count) <= listedVersionsMax || children.length === 0) {
+      (remote.count * lookupRatio <= local.count ? this.#sparseRangesToList : this.#rangesToList).push(range);
     } else {
       this.#nodes.push(...children);
     }
   }
 
   /** Requests the hashes of the most recently found tree nodes. This depth-first order keeps the queue short. */
-  #askSums(): WalkQuestion {
-    const asked = this.#nodes
+  #requestHashes(): WalkRequest {
+    const requested = this.#nodes
       .splice(-limits.treeRangesPerRequest)
-      .map((node) => ({ node, range: treeRange(node, this.#partitions) }))
+      .map((node) => ({ node, range: merkleRange(node, this.#partitions) }))
       .sort((left, right) => compareTokens(left.range.first, right.range.first));
-    this.#asked = asked.map(({ node }) => node);
-    return { kind: 'sums', ranges: asked.map(({ range }) => range) };
+    this.#requested = requested.map(({ node }) => node);
+    return { kind: 'sums', ranges: requested.map(({ range }) => range) };
   }
 
-  #askVersions(lists: TokenRange[]): WalkQuestion {
+  #requestVersions(lists: TokenRange[]): WalkRequest {
     lists.sort((left, right) => compareTokens(left.first, right.first));
     const ranges = lists.splice(0, limits.treeRangesPerRequest);
-    return { kind: 'versions', ranges, sparse: lists === this.#sparseLists };
+    return { kind: 'versions', ranges, sparse: lists === this.#sparseRangesToList };
   }
 
-  #askTokens(): WalkQuestion {
+  #requestTokens(): WalkRequest {
     this.#tokens.sort(compareTokens);
     return { kind: 'tokens', tokens: this.#tokens.splice(0, limits.treeTokensPerRequest) };
   }

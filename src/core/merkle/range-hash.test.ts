@@ -3,34 +3,34 @@ import { test } from 'node:test';
 import fc from 'fast-check';
 
 import {
-  addSums,
-  emptySum,
-  equalSums,
-  RunningSum,
-  subtractSums,
-  type SummedVersion,
-  type VersionSum,
-} from './version-sum.ts';
+  addHashes,
+  emptyRangeHash,
+  equalHashes,
+  RunningHash,
+  subtractHashes,
+  type HashedVersion,
+  type RangeHash,
+} from './range-hash.ts';
 
 const word = fc.integer({ min: 0, max: 0xffff_ffff });
-const version: fc.Arbitrary<SummedVersion> = fc.record({
+const version: fc.Arbitrary<HashedVersion> = fc.record({
   token: fc.record({ high: word, low: word }),
   wallMs: fc.integer({ min: 0, max: 2 ** 48 - 1 }),
   counter: fc.integer({ min: 0, max: 0xffff }),
   checksum: word,
 });
 
-function sumOf(versions: readonly SummedVersion[]): RunningSum {
-  const sum = new RunningSum();
+function sumOf(versions: readonly HashedVersion[]): RunningHash {
+  const sum = new RunningHash();
   for (const each of versions) sum.add(each);
   return sum;
 }
 
 /** The 64-bit hash of a version is its sum alone. */
-const hashVersion = (version: SummedVersion): VersionSum => sumOf([version]).value();
+const hashVersion = (version: HashedVersion): RangeHash => sumOf([version]).value();
 
 /** The sum computed directly from its definition, in 64-bit arithmetic. */
-function sumByDefinition(versions: readonly SummedVersion[]): unknown {
+function sumByDefinition(versions: readonly HashedVersion[]): unknown {
   let sum = 0n;
   for (const each of versions) {
     const { high, low } = hashVersion(each);
@@ -50,7 +50,7 @@ test('a sum is the sum of the hashes modulo 2^64', () => {
 test('a sum does not depend on the order in which versions are added and removed', () => {
   fc.assert(
     fc.property(fc.array(version), fc.array(version), (kept, gone) => {
-      const sum = new RunningSum();
+      const sum = new RunningHash();
       for (const each of gone) sum.add(each);
       for (const each of kept.toReversed()) sum.add(each);
       for (const each of gone.toReversed()) sum.subtract(each);
@@ -62,13 +62,13 @@ test('a sum does not depend on the order in which versions are added and removed
 test('sums of parts add up to the sum of the whole', () => {
   fc.assert(
     fc.property(fc.array(version), fc.array(version), (left, right) => {
-      const sum = addSums(sumOf(left).value(), sumOf(right).value());
+      const sum = addHashes(sumOf(left).value(), sumOf(right).value());
       assert.deepEqual(sum, sumOf([...left, ...right]).value());
-      assert.ok(equalSums(sum, addSums(sumOf(right), sumOf(left))));
-      assert.deepEqual(subtractSums(sum, sumOf(right).value()), sumOf(left).value());
+      assert.ok(equalHashes(sum, addHashes(sumOf(right), sumOf(left))));
+      assert.deepEqual(subtractHashes(sum, sumOf(right).value()), sumOf(left).value());
     }),
   );
-  assert.deepEqual(new RunningSum().value(), emptySum);
+  assert.deepEqual(new RunningHash().value(), emptyRangeHash);
 });
 
 test('adding a version by its words equals adding it by its fields', () => {
@@ -81,11 +81,11 @@ test('adding a version by its words equals adding it by its fields', () => {
       words[before + 2] = Math.floor(wallMs / 0x1_0000);
       words[before + 3] = (wallMs % 0x1_0000) * 0x1_0000 + counter;
       words[before + 4] = checksum;
-      const sum = new RunningSum();
+      const sum = new RunningHash();
       sum.addWords(words, before);
       assert.deepEqual(sum.value(), { ...hashVersion(version) });
       sum.subtractWords(words, before);
-      assert.ok(equalSums(sum, emptySum));
+      assert.ok(equalHashes(sum, emptyRangeHash));
     }),
   );
 });
@@ -97,7 +97,7 @@ test('flipping any bit of a version changes about half of the bits of both halve
     counter: 3,
     checksum: 77,
   };
-  const changed: readonly SummedVersion[] = Array.from({ length: 32 }, (_, bit) => [
+  const changed: readonly HashedVersion[] = Array.from({ length: 32 }, (_, bit) => [
     { ...base, token: { ...base.token, high: (base.token.high ^ (1 << bit)) >>> 0 } },
     { ...base, token: { ...base.token, low: (base.token.low ^ (1 << bit)) >>> 0 } },
     { ...base, checksum: (base.checksum ^ (1 << bit)) >>> 0 },

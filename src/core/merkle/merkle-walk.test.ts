@@ -3,14 +3,14 @@ import { test } from 'node:test';
 import fc from 'fast-check';
 import { limits } from '../limits.ts';
 import { compareTokens, isInRange, tokenAfter, type Token, type TokenRange } from '../ring/token.ts';
-import { splitRanges, TreeWalk } from './tree-walk.ts';
+import { splitRanges, MerkleWalk } from './merkle-walk.ts';
 import { tokensToFetch } from '../record/version-difference.ts';
-import { RunningSum, type SummedVersion, type VersionSum } from './version-sum.ts';
+import { RunningHash, type HashedVersion, type RangeHash } from './range-hash.ts';
 
 const partitions = 4;
 const everything = Number.POSITIVE_INFINITY;
 
-interface Held extends SummedVersion {
+interface Held extends HashedVersion {
   readonly key: number;
 }
 
@@ -33,8 +33,8 @@ class Owner {
     );
   }
 
-  sum(range: TokenRange, upToMs: number): VersionSum {
-    const sum = new RunningSum();
+  sum(range: TokenRange, upToMs: number): RangeHash {
+    const sum = new RunningHash();
     for (const version of this.all()) {
       if (isInRange(version.token, range) && version.wallMs <= upToMs) sum.add(version);
     }
@@ -66,12 +66,12 @@ interface Travelled {
 function pull(own: Owner, theirs: Owner, options: { page?: number; upToMs?: number } = {}): Travelled {
   const { page = 1_000, upToMs = everything } = options;
   const travelled: Travelled = { byToken: [], byRange: [], questions: 0, ownListed: 0 };
-  const walk = new TreeWalk({ roots: [0, 1, 2, 3], partitions, upToMs });
+  const walk = new MerkleWalk({ roots: [0, 1, 2, 3], partitions, upToMs });
   for (let question = walk.next(); question !== undefined; question = walk.next()) {
     assert.ok(++travelled.questions < 10_000, 'a walk ends');
     switch (question.kind) {
       case 'sums':
-        walk.onSums(
+        walk.onHashes(
           question.ranges.map((range) => own.sum(range, upToMs)),
           question.ranges.map((range) => theirs.sum(range, upToMs)),
         );
@@ -251,7 +251,7 @@ test('a version with a timestamp after the cutoff is still in flight, and is not
   assert.deepEqual([...byToken, ...byRange], []);
 });
 
-const at = (wallMs: number, checksum = 0, low = 1): SummedVersion => ({
+const at = (wallMs: number, checksum = 0, low = 1): HashedVersion => ({
   token: { high: 1, low },
   wallMs,
   counter: 0,
@@ -259,13 +259,13 @@ const at = (wallMs: number, checksum = 0, low = 1): SummedVersion => ({
 });
 
 test('only provably older versions of the peer are not fetched', () => {
-  const fetched = (own: SummedVersion[], theirs: SummedVersion[]): number =>
+  const fetched = (own: HashedVersion[], theirs: HashedVersion[]): number =>
     tokensToFetch({ own, theirs, upToMs: everything }).length;
   assert.equal(fetched([at(2)], [at(1)]), 0);
   assert.equal(fetched([at(2)], [at(2)]), 0);
   // An older record may have siblings that are missing here.
-  assert.equal(fetched([{ ...at(2), joins: true }], [at(1)]), 1);
-  assert.equal(fetched([{ ...at(2), joins: true }], [at(2)]), 0);
+  assert.equal(fetched([{ ...at(2), hasSiblings: true }], [at(1)]), 1);
+  assert.equal(fetched([{ ...at(2), hasSiblings: true }], [at(2)]), 0);
   assert.equal(fetched([at(2)], [at(3)]), 1);
   assert.equal(fetched([at(2, 1)], [at(2, 2)]), 1);
   assert.equal(fetched([at(2, 2)], [at(2, 1)]), 1);

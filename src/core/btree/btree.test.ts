@@ -4,11 +4,11 @@ import fc from 'fast-check';
 
 import { textOfName, StoredPages } from '../../../test/support/pages/stored-pages.ts';
 import { compareBytes } from '../bytes/bytes.ts';
-import type { PageLimits } from './page-cut.ts';
-import type { PageName } from './page-name.ts';
-import { MissingPages, pageLimits, PageTree, type PageSource } from './page-tree.ts';
-import type { Entry, Page } from '../btree/page.ts';
-import { keyOfName } from '../btree/tree-keys.ts';
+import type { PageLimits } from './page-split.ts';
+import type { PageId } from './page-id.ts';
+import { MissingPagesError, pageLimits, BTree, type PageSource } from './btree.ts';
+import type { Entry, Page } from './page.ts';
+import { encodeNameKey } from './tree-keys.ts';
 
 const encoder = new TextEncoder();
 const decoder = new TextDecoder();
@@ -45,7 +45,7 @@ test('a tree ordered by key finds, ranks and lists like a sorted map', () => {
   fc.assert(
     fc.property(fc.array(keyedStep, { minLength: 1, maxLength: 300 }), (steps) => {
       const stored = new StoredPages(smallPages);
-      let tree = PageTree.of([], stored, smallPages);
+      let tree = BTree.of([], stored, smallPages);
       const map = new Map<string, { readonly value: string; readonly expires: number }>();
       const sorted = (): string[] =>
         [...map.keys()].sort((left, right) => compareBytes(encoder.encode(left), encoder.encode(right)));
@@ -92,8 +92,8 @@ test('a tree ordered by key finds, ranks and lists like a sorted map', () => {
       const expiries = [...map.values()].flatMap(({ expires }) => (expires === 0 ? [] : [expires]));
       assert.equal(tree.expiresAtMs, expiries.length === 0 ? 0 : Math.min(...expiries));
       const isEnding = expiries.length > 0 && expiries.length === keys.length;
-      assert.equal(tree.endsAtMs, isEnding ? Math.max(...expiries) : 0);
-      const expired = tree.expired(5, 1_000).map(({ key }) => decoder.decode(key));
+      assert.equal(tree.lastExpiresAtMs, isEnding ? Math.max(...expiries) : 0);
+      const expired = tree.findExpired(5, 1_000).map(({ key }) => decoder.decode(key));
       const isExpired = (key: string): boolean => {
         const expires = map.get(key)?.expires ?? 0;
         return expires > 0 && expires <= 5;
@@ -126,7 +126,7 @@ test('a tree ordered by position inserts and removes anywhere, like an array', (
   fc.assert(
     fc.property(fc.array(positionStep, { minLength: 1, maxLength: 120 }), (steps) => {
       const stored = new StoredPages(smallPages);
-      let tree = PageTree.of([], stored, smallPages);
+      let tree = BTree.of([], stored, smallPages);
       const items: string[] = [];
       for (const step of steps) {
         if (step.do === 'commit') {
@@ -162,7 +162,7 @@ test('a tree ordered by position inserts and removes anywhere, like an array', (
 test('an edit leaves earlier trees unchanged', () => {
   const stored = new StoredPages(smallPages);
   const numbers = Array.from({ length: 200 }, (_, number) => entryOf(String(number + 1_000), 'old'));
-  const { tree: before } = stored.commit(PageTree.of(numbers, stored, smallPages));
+  const { tree: before } = stored.commit(BTree.of(numbers, stored, smallPages));
   let after = before.removeRange(50, 150);
   for (const { key } of numbers.slice(0, 50))
     after = after.put({ key, value: encoder.encode('new'), expiresAtMs: 0 });
@@ -182,7 +182,7 @@ class DistantPages implements PageSource {
     this.#stored = stored;
   }
 
-  page(name: PageName): Page | undefined {
+  page(name: PageId): Page | undefined {
     return this.#fetched.has(textOfName(name)) ? this.#stored.page(name) : undefined;
   }
 
@@ -192,9 +192,9 @@ class DistantPages implements PageSource {
       try {
         return step();
       } catch (error) {
-        if (!(error instanceof MissingPages)) throw error;
-        assert.ok(error.names.length > 0);
-        for (const name of error.names) {
+        if (!(error instanceof MissingPagesError)) throw error;
+        assert.ok(error.ids.length > 0);
+        for (const name of error.ids) {
           assert.ok(!this.#fetched.has(textOfName(name)), 'a page that is at hand is not missing');
           this.#fetched.add(textOfName(name));
         }
@@ -209,15 +209,15 @@ test('a read reports the missing pages of a level all at once', () => {
   const entries = Array.from({ length: 500 }, (_, number) =>
     entryOf(String(number + 1_000), `a long value ${number}`),
   );
-  const { root } = stored.commit(PageTree.of(entries, stored, smallPages)).tree;
+  const { root } = stored.commit(BTree.of(entries, stored, smallPages)).tree;
   const distant = new DistantPages(stored);
-  const tree = new PageTree(root, distant, smallPages);
+  const tree = new BTree(root, distant, smallPages);
   const values = distant.run(() => tree.valuesOf(tree.slice(0, 500)));
   assert.equal(decoder.decode(values[499]), 'a long value 499');
   assert.ok(distant.fetches <= 8, `${distant.fetches} times`);
   const others = new DistantPages(stored);
   const keys = entries.filter((_, number) => number % 50 === 0).map(({ key }) => key);
-  const found = others.run(() => new PageTree(root, others, smallPages).findEach(keys));
+  const found = others.run(() => new BTree(root, others, smallPages).findMany(keys));
   assert.deepEqual(
     found.map((entry) => entry && decoder.decode(entry.key)),
     keys.map((key) => decoder.decode(key)),
@@ -228,9 +228,9 @@ test('a read reports the missing pages of a level all at once', () => {
 test('a range is removed without loading the pages inside it', () => {
   const stored = new StoredPages(smallPages);
   const entries = Array.from({ length: 2_000 }, (_, number) => entryOf(String(number + 1_000), ''));
-  const { root } = stored.commit(PageTree.of(entries, stored, smallPages)).tree;
+  const { root } = stored.commit(BTree.of(entries, stored, smallPages)).tree;
   const distant = new DistantPages(stored);
-  const left = distant.run(() => new PageTree(root, distant, smallPages).removeRange(10, 1_990));
+  const left = distant.run(() => new BTree(root, distant, smallPages).removeRange(10, 1_990));
   assert.equal(left.length, 20);
   assert.ok(distant.fetches <= 14, `${distant.fetches} times`);
 });
@@ -238,14 +238,14 @@ test('a range is removed without loading the pages inside it', () => {
 test('a change of one entry among 100,000 writes one page of each level', () => {
   const stored = new StoredPages(pageLimits);
   const entryOfNumber = (number: number, value: string): Entry => ({
-    key: keyOfName(encoder.encode(`field:${number}`)),
+    key: encodeNameKey(encoder.encode(`field:${number}`)),
     value: encoder.encode(value),
     expiresAtMs: 0,
   });
   for (const count of [1, 30, 1_000, 100_000]) {
     const entries = Array.from({ length: count }, (_, number) => entryOfNumber(number, 'abcdefgh'));
     entries.sort((left, right) => compareBytes(left.key, right.key));
-    let { tree } = stored.commit(PageTree.of(entries, stored));
+    let { tree } = stored.commit(BTree.of(entries, stored));
     assert.equal(tree.length, count);
     for (let step = 0; step < 200; step++) {
       const next = stored.commit(tree.put(entryOfNumber(step * 977, 'changed')));
@@ -260,7 +260,7 @@ test('a change of one entry among 100,000 writes one page of each level', () => 
 
 test('a queue keeps its pages full, and has no pages when it is empty', () => {
   const stored = new StoredPages(pageLimits);
-  let tree = PageTree.of([], stored);
+  let tree = BTree.of([], stored);
   for (let number = 0; number < 5_000; number++) tree = tree.insertAt(0, [entryOf('', `job ${number}`)]);
   tree = stored.commit(tree).tree;
   const lengths = stored.below(tree.root).map((bytes) => bytes.length);
@@ -279,7 +279,7 @@ test('keys that are inserted again after most were removed are found, wherever p
     fc.property(removed, (ranges) => {
       const stored = new StoredPages(smallPages);
       const entries = Array.from({ length: 1_000 }, (_, number) => entryOf(String(number + 1_000), ''));
-      let { tree } = stored.commit(PageTree.of(entries, stored, smallPages));
+      let { tree } = stored.commit(BTree.of(entries, stored, smallPages));
       for (const { from, count } of ranges) {
         for (const { key } of entries.slice(from, from + count)) tree = tree.remove(key);
         // Puts some of them back, in another order.
@@ -288,7 +288,7 @@ test('keys that are inserted again after most were removed are found, wherever p
         }
       }
       const held = tree.slice(0, tree.length);
-      assert.deepEqual(tree.findEach(held.map(({ key }) => key)), held);
+      assert.deepEqual(tree.findMany(held.map(({ key }) => key)), held);
       for (const entry of entries) tree = tree.put(entry);
       assert.deepEqual(
         tree.slice(0, 2_000).map(({ key }) => decoder.decode(key)),
@@ -301,22 +301,22 @@ test('keys that are inserted again after most were removed are found, wherever p
 
 test('an entry may have trees of its own, which keep their pages when it moves', () => {
   const stored = new StoredPages(smallPages);
-  const items = (count: number): PageTree =>
-    PageTree.of(
+  const items = (count: number): BTree =>
+    BTree.of(
       Array.from({ length: count }, (_, number) => entryOf(String(number + 1_000), `a long item ${number}`)),
       stored,
       smallPages,
     );
-  const listOf = ({ root }: PageTree, head: string): Entry['value'] => ({
+  const listOf = ({ root }: BTree, head: string): Entry['value'] => ({
     kind: 'trees',
     head: encoder.encode(head),
     roots: [root],
   });
-  let tree = PageTree.of([entryOf('a', 'short'), entryOf('b', 'also short')], stored, smallPages);
+  let tree = BTree.of([entryOf('a', 'short'), entryOf('b', 'also short')], stored, smallPages);
   tree = tree.put({ key: encoder.encode('list'), value: listOf(items(200), 'first'), expiresAtMs: 0 });
   tree = stored.commit(tree).tree;
   assert.equal(tree.pages, stored.below(tree.root).length);
-  const inTree = (of: PageTree, key: string): ReturnType<PageTree['contentOf']> => {
+  const inTree = (of: BTree, key: string): ReturnType<BTree['contentOf']> => {
     const entry = of.find(encoder.encode(key));
     assert.ok(entry !== undefined);
     return of.contentOf(entry);
@@ -346,7 +346,7 @@ test('an entry may have trees of its own, which keep their pages when it moves',
 test('a small tree is a single page, even with large values, until it grows', () => {
   const limits = { ...smallPages, rootBytesMax: 400 };
   const stored = new StoredPages(limits);
-  let tree = PageTree.of([], stored, limits);
+  let tree = BTree.of([], stored, limits);
   for (let number = 0; number < 4; number++) {
     tree = stored.commit(tree.put(entryOf(`key ${number}`, 'value'.repeat(15)))).tree;
     assert.deepEqual([tree.pages, stored.below(tree.root).length], [0, 0]);
@@ -365,20 +365,20 @@ test('a tree that moves to another record is copied whole, with its nested trees
   const items = Array.from({ length: 90 }, (_, number) =>
     entryOf(String(number + 100), `a long item ${number}`),
   );
-  const inner = PageTree.of(items, here, smallPages);
+  const inner = BTree.of(items, here, smallPages);
   const value = { kind: 'trees', head: encoder.encode('head'), roots: [inner.root] } as const;
   const list = { key: encoder.encode('list'), value, expiresAtMs: 0 };
-  const { tree } = here.commit(PageTree.of([...items, list], here, smallPages));
+  const { tree } = here.commit(BTree.of([...items, list], here, smallPages));
   assert.equal(tree.within(tree), tree);
-  const lookAt = (name: string): PageTree =>
-    new PageTree(tree.root, { name, page: (page) => here.page(page) }, smallPages);
+  const lookAt = (name: string): BTree =>
+    new BTree(tree.root, { name, page: (page) => here.page(page) }, smallPages);
   const earlier = lookAt('one');
   assert.equal(earlier.within(lookAt('one')), earlier, 'two looks at one stored tree have the same pages');
   assert.notEqual(earlier.within(lookAt('another')), earlier);
-  const home = PageTree.of([], there, smallPages);
+  const home = BTree.of([], there, smallPages);
   for (const target of [home, undefined]) {
     const { root } = there.commit(tree.within(target)).tree;
-    const moved = new PageTree(root, there, smallPages);
+    const moved = new BTree(root, there, smallPages);
     assert.deepEqual(
       moved.valuesOf(moved.slice(0, 90)),
       items.map((item) => item.value),

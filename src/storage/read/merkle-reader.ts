@@ -10,9 +10,9 @@ import { badRequest } from '../../core/errors.ts';
 import { limits } from '../../core/limits.ts';
 import { storageLimits } from '../storage-limits.ts';
 import type { StoredRecord } from '../../core/record/record.ts';
-import { treeRange, treeRoot } from '../../core/tree/hash-tree.ts';
+import { merkleRange, merkleRoot } from '../../core/merkle/merkle-tree.ts';
 import { compareTokens, partitionOf, type Token, type TokenRange } from '../../core/ring/token.ts';
-import { RunningSum, type VersionSum } from '../../core/tree/version-sum.ts';
+import { RunningHash, type RangeHash } from '../../core/merkle/range-hash.ts';
 import { nextTurn, type Clock } from '../../ports/clock.ts';
 import type { EntryReader } from '../log/entry-reader.ts';
 import { entryHeaderBytes } from '../log/segment-format.ts';
@@ -22,73 +22,73 @@ import type { PlacedToken, PlaceReader } from './place-reader.ts';
 import type { DamagedVersion, ListedVersion, RecordPage, VersionPage } from '../store.ts';
 
 /** Visits all slots of one token synchronously; returns false to stop the walk before the next token. */
-type VisitToken = (table: PartitionIndex, first: number, token: Token) => boolean;
+type TokenVisitor = (table: PartitionIndex, first: number, token: Token) => boolean;
 
-export class TreeReader {
+export class MerkleReader {
   readonly #index: LogIndex;
   readonly #entries: Pick<EntryReader, 'keySync'>;
-  readonly #places: PlaceReader;
+  readonly #batchReader: PlaceReader;
   readonly #clock: Clock;
 
   constructor(options: {
     readonly index: LogIndex;
     readonly entries: Pick<EntryReader, 'keySync'>;
-    readonly places: PlaceReader;
+    readonly batchReader: PlaceReader;
     readonly clock: Clock;
   }) {
     this.#index = options.index;
     this.#entries = options.entries;
-    this.#places = options.places;
+    this.#batchReader = options.batchReader;
     this.#clock = options.clock;
   }
 
-  partitionSum(partition: number): VersionSum {
+  partitionHash(partition: number): RangeHash {
     const table = this.#index.own.tables[partition];
     if (table === undefined) throw badRequest(`partition ${partition} does not exist`);
     return table.sum;
   }
 
-  async sumRanges(ranges: readonly TokenRange[], upToMs: number): Promise<readonly VersionSum[]> {
-    const sums: VersionSum[] = [];
+  async hashRanges(ranges: readonly TokenRange[], upToMs: number): Promise<readonly RangeHash[]> {
+    const hashes: RangeHash[] = [];
     const budget = { slots: limits.treeSlotsPerTurn };
-    const yieldTurn = async (): Promise<void> => {
+    const yieldAndRefill = async (): Promise<void> => {
       await nextTurn(this.#clock);
       budget.slots = limits.treeSlotsPerTurn;
     };
     for (const range of ranges) {
-      const known = this.#wholeTable(range)?.sumUpTo(upToMs, storageLimits.recentSlotsMax);
-      if (known !== undefined) {
-        sums.push(known.sum);
-        budget.slots -= known.seen;
-        if (budget.slots < 0) await yieldTurn();
+      const tableHash = this.#exactTable(range)?.sumUpTo(upToMs, storageLimits.recentSlotsMax);
+      if (tableHash !== undefined) {
+        hashes.push(tableHash.sum);
+        budget.slots -= tableHash.seen;
+        if (budget.slots < 0) await yieldAndRefill();
         continue;
       }
-      const sum = new RunningSum();
+      const hash = new RunningHash();
       for (const { table, first } of this.#tablesOf(range)) {
         let slot = first;
         while (slot >= 0) {
-          slot = table.addRangeTo(sum, slot, { last: range.last, upToMs, budget });
+          slot = table.addRangeTo(hash, slot, { last: range.last, upToMs, budget });
           if (slot < 0) break;
           const token = table.tokenAt(slot);
-          await yieldTurn();
+          await yieldAndRefill();
           slot = table.seek(token);
         }
       }
-      sums.push(sum.value());
+      hashes.push(hash.value());
     }
-    return sums;
+    return hashes;
   }
 
   listVersions(range: TokenRange, limit: number): VersionPage {
-    const most = Math.max(1, Math.min(limit, limits.treeVersionsMax));
+    const countMax = Math.max(1, Math.min(limit, limits.treeVersionsMax));
     const versions: ListedVersion[] = [];
     const next = this.#walk(range, (table, first, token) => {
-      const ofToken: ListedVersion[] = [];
+      const tokenEntries: ListedVersion[] = [];
       for (let slot = first; slot >= 0; slot = table.findNext(slot)) {
-        if (!table.isDamagedAt(slot)) ofToken.push(versionAt(this.#index, table, slot, token));
+        if (!table.isDamagedAt(slot)) tokenEntries.push(versionAt(this.#index, table, slot, token));
       }
-      if (versions.length > 0 && versions.length + ofToken.length > most) return false;
-      versions.push(...ofToken);
+      if (versions.length > 0 && versions.length + tokenEntries.length > countMax) return false;
+      versions.push(...tokenEntries);
       return true;
     });
     return { versions, next };
@@ -114,11 +114,11 @@ export class TreeReader {
     const found: PlacedToken[] = [];
     let bytes = 0;
     const next = this.#walk(range, (table, first, token) => {
-      const taken = this.#take(found, table, first, { token, room: bytesMax - bytes });
-      bytes += taken ?? 0;
-      return taken !== undefined;
+      const addedBytes = this.#collectToken(found, table, first, { token, bytesLeft: bytesMax - bytes });
+      bytes += addedBytes ?? 0;
+      return addedBytes !== undefined;
     });
-    return { records: await this.#places.read(this.#index.own, found), next };
+    return { records: await this.#batchReader.read(this.#index.own, found), next };
   }
 
   async readTokens(
@@ -127,53 +127,56 @@ export class TreeReader {
   ): Promise<{ readonly records: readonly StoredRecord[]; readonly rest: readonly Token[] }> {
     const found: PlacedToken[] = [];
     let bytes = 0;
-    let reached = 0;
+    let consumed = 0;
     for (const token of tokens) {
       const table = this.#index.own.table(token);
-      const taken = this.#take(found, table, table.find(token), { token, room: bytesMax - bytes });
-      if (taken === undefined) break;
-      bytes += taken;
-      reached++;
+      const addedBytes = this.#collectToken(found, table, table.find(token), {
+        token,
+        bytesLeft: bytesMax - bytes,
+      });
+      if (addedBytes === undefined) break;
+      bytes += addedBytes;
+      consumed++;
     }
-    return { records: await this.#places.read(this.#index.own, found), rest: tokens.slice(reached) };
+    return { records: await this.#batchReader.read(this.#index.own, found), rest: tokens.slice(consumed) };
   }
 
   /** The index table of a partition, if `range` covers exactly that partition; otherwise undefined. */
-  #wholeTable(range: TokenRange): PartitionIndex | undefined {
+  #exactTable(range: TokenRange): PartitionIndex | undefined {
     const { tables } = this.#index.own;
     const partition = partitionOf(range.first, tables.length);
-    const { first, last } = treeRange(treeRoot(partition), tables.length);
-    const isWhole = compareTokens(first, range.first) === 0 && compareTokens(last, range.last) === 0;
-    return isWhole ? tables[partition] : undefined;
+    const { first, last } = merkleRange(merkleRoot(partition), tables.length);
+    const isExact = compareTokens(first, range.first) === 0 && compareTokens(last, range.last) === 0;
+    return isExact ? tables[partition] : undefined;
   }
 
   /**
    * Appends the log locations of one token's records to `found`, and returns the records' total size. If `found` is not empty and the
-   * records would exceed `room` bytes or the page's record limit, appends nothing and returns undefined.
+   * records would exceed `bytesLeft` bytes or the page's record limit, appends nothing and returns undefined.
    */
-  #take(
+  #collectToken(
     found: PlacedToken[],
     table: PartitionIndex,
     first: number,
-    options: { readonly token: Token; readonly room: number },
+    options: { readonly token: Token; readonly bytesLeft: number },
   ): number | undefined {
-    const { token, room } = options;
-    const ofToken: PlacedToken[] = [];
+    const { token, bytesLeft } = options;
+    const tokenEntries: PlacedToken[] = [];
     let bytes = 0;
     for (let slot = first; slot >= 0; slot = table.findNext(slot)) {
       // Include entries that are marked as corrupt, since the read error may have been transient.
       const place = this.#index.placeOf(table, slot);
-      ofToken.push({ token, place });
+      tokenEntries.push({ token, place });
       bytes += place.length - entryHeaderBytes;
     }
-    const isFull = bytes > room || found.length + ofToken.length > storageLimits.treeRecordsMax;
+    const isFull = bytes > bytesLeft || found.length + tokenEntries.length > storageLimits.treeRecordsMax;
     if (found.length > 0 && isFull) return undefined;
-    found.push(...ofToken);
+    found.push(...tokenEntries);
     return bytes;
   }
 
   /** Visits the tokens of a range. Returns the token at which `visit` stopped the walk, or undefined if the range was completed. */
-  #walk(range: TokenRange, visit: VisitToken): Token | undefined {
+  #walk(range: TokenRange, visit: TokenVisitor): Token | undefined {
     const { last } = range;
     for (const { table, first } of this.#tablesOf(range)) {
       let slot = first;
@@ -181,7 +184,7 @@ export class TreeReader {
         const token = table.tokenAt(slot);
         if (compareTokens(token, last) > 0) return undefined;
         if (!visit(table, slot, token)) return token;
-        slot = behindToken(table, slot);
+        slot = slotAfterToken(table, slot);
       }
     }
     return undefined;
@@ -202,7 +205,7 @@ export class TreeReader {
 }
 
 /** The first slot of the next token, or -1. */
-function behindToken(table: PartitionIndex, first: number): number {
+function slotAfterToken(table: PartitionIndex, first: number): number {
   let last = first;
   for (let slot = first; slot >= 0; slot = table.findNext(slot)) last = slot;
   return table.slotAfter(last);
@@ -221,6 +224,6 @@ export function versionAt(
     checksum: table.checksumAt(slot),
     tombstone: table.isTombstoneAt(slot),
     expires: table.expiresAt(slot),
-    joins: actors.at(table.actorAt(slot)) === joinedActor,
+    hasSiblings: actors.at(table.actorAt(slot)) === joinedActor,
   };
 }

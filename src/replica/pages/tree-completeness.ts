@@ -12,9 +12,9 @@
  */
 
 import { PageMap } from '../../core/btree/page-map.ts';
-import type { PageName } from '../../core/pages/page-name.ts';
-import { decodePage, namesInBytes, partsIn, type Page, type PagePart } from '../../core/btree/page.ts';
-import { treeName, type TreeName } from '../../core/btree/tree-name.ts';
+import type { PageId } from '../../core/btree/page-id.ts';
+import { decodePage, scanReferencedIds, pageRefs, type Page, type PageRef } from '../../core/btree/page.ts';
+import { formatTreeName, type TreeName } from '../../core/btree/tree-name.ts';
 import { decodeTreeValue, splitTreeValue } from '../../core/btree/tree-value.ts';
 import type { Checksum } from '../../core/bytes/crc32.ts';
 import type { Dot } from '../../core/record/dot.ts';
@@ -31,13 +31,13 @@ import type { PageSources } from './tree-pages.ts';
 const storedMax = 1_024;
 
 /** Access to pages in the local store and on other nodes. */
-type PageSupply = Pick<PageSources, 'fetch'> & { readonly store: PageStore };
+type PageAccess = Pick<PageSources, 'fetch'> & { readonly store: PageStore };
 
 /** The pages that were received together with a version, keyed by page name. */
-type GivenPages = Pick<PageMap<StoredRecord>, 'get' | 'has'>;
+type ReceivedPages = Pick<PageMap<StoredRecord>, 'get' | 'has'>;
 
-export class WholeTrees {
-  readonly #exchange: PageSupply;
+export class TreeCompleteness {
+  readonly #exchange: PageAccess;
   readonly #checksum: Checksum;
   /** Partitions in the second, strict pass: this node is still fetching their pages, but already accepts only whole trees. */
   readonly #strict = new Set<number>();
@@ -46,7 +46,7 @@ export class WholeTrees {
   /** The latest `fill` in flight for each tree. */
   readonly #filling = new Map<TreeName, Promise<boolean>>();
 
-  constructor(options: { readonly exchange: PageSupply; readonly checksum: Checksum }) {
+  constructor(options: { readonly exchange: PageAccess; readonly checksum: Checksum }) {
     this.#exchange = options.exchange;
     this.#checksum = options.checksum;
   }
@@ -56,29 +56,30 @@ export class WholeTrees {
   }
 
   /** Whether every page of a version is either stored locally or included in `pages`. True for a version that is not a tree. */
-  isWhole(record: StoredRecord, pages: readonly RunPage[] = []): boolean {
-    if (record.isIntent) return possibleRecords(record).every((each) => this.isWhole(each, pages));
+  isComplete(record: StoredRecord, pages: readonly RunPage[] = []): boolean {
+    if (record.isIntent)
+      return possibleRecords(record).every((candidate) => this.isComplete(candidate, pages));
     if (!record.isTree) return true;
-    const { began, roots } = splitTreeValue(record.version.value);
-    const name = treeName(record.token, began);
-    const given = givenOf(name, pages);
+    const { createdBy, roots } = splitTreeValue(record.version.value);
+    const name = formatTreeName(record.token, createdBy);
+    const received = indexPages(name, pages);
     // If this version is derived from the stored version, the pages that it inherits are already present and need no check.
     const stored = this.#stored.get(name);
-    const from =
+    const baseDot =
       stored !== undefined && determineOutcome(stored, record, 0) === 'took-effect' ? stored : undefined;
-    const isHere = (page: PageName): boolean => {
-      const record = given.get(page);
+    const isPresent = (page: PageId): boolean => {
+      const record = received.get(page);
       if (record === undefined) return this.#exchange.store.has(name, page);
-      return namesInBytes(record.version.value, from).every(isHere);
+      return scanReferencedIds(record.version.value, baseDot).every(isPresent);
     };
-    return roots.every((root) => namesInBytes(root, from).every(isHere));
+    return roots.every((root) => scanReferencedIds(root, baseDot).every(isPresent));
   }
 
   /** Notes that this node has stored `record` and all its pages. */
-  noteStored(record: StoredRecord): void {
-    if (record.isIntent) for (const each of possibleRecords(record)) this.noteStored(each);
+  recordStored(record: StoredRecord): void {
+    if (record.isIntent) for (const candidate of possibleRecords(record)) this.recordStored(candidate);
     if (!record.isTree) return;
-    const name = treeName(record.token, splitTreeValue(record.version.value).began);
+    const name = formatTreeName(record.token, splitTreeValue(record.version.value).createdBy);
     this.#stored.delete(name);
     const [oldest] = this.#stored.size < storedMax ? [] : this.#stored.keys();
     if (oldest !== undefined) this.#stored.delete(oldest);
@@ -94,14 +95,15 @@ export class WholeTrees {
    */
   async fill(record: StoredRecord, pages: readonly RunPage[] = []): Promise<boolean> {
     if (record.isIntent) {
-      for (const each of possibleRecords(record)) if (!(await this.fill(each, pages))) return false;
+      for (const candidate of possibleRecords(record)) if (!(await this.fill(candidate, pages))) return false;
       return true;
     }
     if (!record.isTree) return true;
-    const { name, parts } = topOf(record);
-    const bring = (): Promise<boolean> => this.#bring(name, namesOf(parts), givenOf(name, pages));
+    const { name, children } = decodeTopLevel(record);
+    const fetchMissing = (): Promise<boolean> =>
+      this.#fetchMissing(name, toPageNames(children), indexPages(name, pages));
     const before = this.#filling.get(name);
-    const filling = before === undefined ? bring() : before.then(bring, bring);
+    const filling = before === undefined ? fetchMissing() : before.then(fetchMissing, fetchMissing);
     this.#filling.set(name, filling);
     try {
       return await filling;
@@ -111,17 +113,17 @@ export class WholeTrees {
   }
 
   /** Stores each page in `names` that is missing, after storing its descendants. Returns false if a page is unavailable. */
-  async #bring(tree: TreeName, names: readonly PageName[], given: GivenPages): Promise<boolean> {
+  async #fetchMissing(tree: TreeName, names: readonly PageId[], received: ReceivedPages): Promise<boolean> {
     const { store } = this.#exchange;
     const missing = names.filter((name) => !store.has(tree, name));
-    for (let from = 0; from < missing.length; from += pagesPerRequest) {
-      const wanted = missing.slice(from, from + pagesPerRequest);
-      const records = wanted.flatMap((name) => given.get(name) ?? []);
-      const others = wanted.filter((name) => !given.has(name));
-      if (others.length > 0) records.push(...(await this.#exchange.fetch(tree, others)));
-      if (records.length < wanted.length) return false;
-      const below = records.flatMap((record) => namesInBytes(record.version.value));
-      if (!(await this.#bring(tree, below, given))) return false;
+    for (let start = 0; start < missing.length; start += pagesPerRequest) {
+      const batch = missing.slice(start, start + pagesPerRequest);
+      const records = batch.flatMap((name) => received.get(name) ?? []);
+      const notReceived = batch.filter((name) => !received.has(name));
+      if (notReceived.length > 0) records.push(...(await this.#exchange.fetch(tree, notReceived)));
+      if (records.length < batch.length) return false;
+      const childNames = records.flatMap((record) => scanReferencedIds(record.version.value));
+      if (!(await this.#fetchMissing(tree, childNames, received))) return false;
       const pages = records.map((record): RunPage => ({ tree, record }));
       await store.put(runOf([], this.#checksum, pages));
     }
@@ -129,54 +131,54 @@ export class WholeTrees {
   }
 
   /**
-   * Makes all trees of a partition whole, even after a disk loss. Returns false if a page is unavailable or `signal` is aborted. `arrived`
+   * Makes all trees of a partition whole, even after a disk loss. Returns false if a page is unavailable or `signal` is aborted. `flushAccepted`
    * must resolve once all previously accepted versions are in the store.
    */
   async fillPartition(
     partition: number,
     signal: AbortSignal,
-    arrived: () => Promise<void>,
+    flushAccepted: () => Promise<void>,
   ): Promise<boolean> {
     // During the first pass, new versions are still accepted without their pages. That pass fetches most pages, which keeps the second,
     // strict pass short.
     if (!this.#strict.has(partition) && !(await this.#fillAll(partition, signal))) return false;
     this.#strict.add(partition);
-    await arrived();
+    await flushAccepted();
     return await this.#fillAll(partition, signal);
   }
 
   async #fillAll(partition: number, signal: AbortSignal): Promise<boolean> {
-    let from: Token | undefined;
+    let cursor: Token | undefined;
     do {
-      const { records, next } = await this.#exchange.store.roots(partition, from);
-      for (const record of records) if (signal.aborted || !(await this.mend(record))) return false;
-      from = next;
-    } while (from !== undefined);
+      const { records, next } = await this.#exchange.store.roots(partition, cursor);
+      for (const record of records) if (signal.aborted || !(await this.repair(record))) return false;
+      cursor = next;
+    } while (cursor !== undefined);
     return true;
   }
 
   /** Walks the tree of a version, and fetches any missing or unreadable pages. Returns false if a page is unavailable. */
-  async mend(record: StoredRecord): Promise<boolean> {
-    const { name, parts } = topOf(record);
-    return await this.#mendParts(name, parts);
+  async repair(record: StoredRecord): Promise<boolean> {
+    const { name, children } = decodeTopLevel(record);
+    return await this.#repairSubtrees(name, children);
   }
 
-  async #mendParts(tree: TreeName, parts: readonly PagePart[]): Promise<boolean> {
-    if (!(await this.#bring(tree, namesOf(parts), new PageMap()))) return false;
-    for (const { name, pages } of parts) {
+  async #repairSubtrees(tree: TreeName, children: readonly PageRef[]): Promise<boolean> {
+    if (!(await this.#fetchMissing(tree, toPageNames(children), new PageMap()))) return false;
+    for (const { name, pages } of children) {
       // A subtree of one page is a leaf.
       if (pages === 1) continue;
       const page = await this.#read(tree, name);
-      if (page === undefined || !(await this.#mendParts(tree, partsIn(page)))) return false;
+      if (page === undefined || !(await this.#repairSubtrees(tree, pageRefs(page)))) return false;
     }
     return true;
   }
 
   /** Reads a page, and fetches it again if it is corrupt. */
-  async #read(tree: TreeName, name: PageName): Promise<Page | undefined> {
+  async #read(tree: TreeName, name: PageId): Promise<Page | undefined> {
     const { store } = this.#exchange;
     let record = await store.get(tree, name);
-    if (record === undefined && (await this.#bring(tree, [name], new PageMap())))
+    if (record === undefined && (await this.#fetchMissing(tree, [name], new PageMap())))
       record = await store.get(tree, name);
     return record && decodePage(record.version.value);
   }
@@ -184,48 +186,51 @@ export class WholeTrees {
   /**
    * The names of all pages reachable from a version's root. Undefined if an inner page is missing, since its descendants are then unknown.
    */
-  async namesBelow(record: StoredRecord): Promise<readonly PageName[] | undefined> {
-    const { name: tree, parts: uppermost } = topOf(record);
-    const names: PageName[] = [];
-    const look = async (parts: readonly PagePart[]): Promise<boolean> => {
-      for (const { name, pages } of parts) {
+  async listReachablePages(record: StoredRecord): Promise<readonly PageId[] | undefined> {
+    const { name: tree, children: topLevel } = decodeTopLevel(record);
+    const names: PageId[] = [];
+    const visit = async (children: readonly PageRef[]): Promise<boolean> => {
+      for (const { name, pages } of children) {
         names.push(name);
         // A subtree of one page is a leaf.
         if (pages === 1) continue;
-        const held = await this.#exchange.store.get(tree, name);
-        if (held === undefined || !(await look(partsIn(decodePage(held.version.value))))) return false;
+        const page = await this.#exchange.store.get(tree, name);
+        if (page === undefined || !(await visit(pageRefs(decodePage(page.version.value))))) return false;
       }
       return true;
     };
-    return (await look(uppermost)) ? names : undefined;
+    return (await visit(topLevel)) ? names : undefined;
   }
 
   /** Stores pages that arrive ahead of their version. Skips any page whose descendants are not all present. Never rejects. */
-  async keep(pages: readonly RunPage[]): Promise<void> {
-    const given = new PageMap<true>();
-    const kept = pages.filter(({ tree, record }) => {
-      const isHere = (name: PageName): boolean =>
-        given.has(name, tree) || this.#exchange.store.has(tree, name);
-      if (!namesInBytes(record.version.value).every(isHere)) return false;
-      given.set(record.key, true, tree);
+  async storeEarlyPages(pages: readonly RunPage[]): Promise<void> {
+    const received = new PageMap<true>();
+    const storable = pages.filter(({ tree, record }) => {
+      const isPresent = (name: PageId): boolean =>
+        received.has(name, tree) || this.#exchange.store.has(tree, name);
+      if (!scanReferencedIds(record.version.value).every(isPresent)) return false;
+      received.set(record.key, true, tree);
       return true;
     });
     // A failure is harmless: missing pages are fetched when their version is stored.
-    await this.#exchange.store.put(runOf([], this.#checksum, kept)).catch(() => undefined);
+    await this.#exchange.store.put(runOf([], this.#checksum, storable)).catch(() => undefined);
   }
 }
 
-function topOf(record: StoredRecord): { readonly name: TreeName; readonly parts: readonly PagePart[] } {
-  const { began, roots } = decodeTreeValue(record.version.value);
-  return { name: treeName(record.token, began), parts: roots.flatMap(partsIn) };
+function decodeTopLevel(record: StoredRecord): {
+  readonly name: TreeName;
+  readonly children: readonly PageRef[];
+} {
+  const { createdBy, roots } = decodeTreeValue(record.version.value);
+  return { name: formatTreeName(record.token, createdBy), children: roots.flatMap(pageRefs) };
 }
 
-function namesOf(parts: readonly PagePart[]): readonly PageName[] {
-  return parts.map(({ name }) => name);
+function toPageNames(children: readonly PageRef[]): readonly PageId[] {
+  return children.map(({ name }) => name);
 }
 
-function givenOf(tree: TreeName, pages: readonly RunPage[]): GivenPages {
-  const given = new PageMap<StoredRecord>();
-  for (const page of pages) if (page.tree === tree) given.set(page.record.key, page.record);
-  return given;
+function indexPages(tree: TreeName, pages: readonly RunPage[]): ReceivedPages {
+  const received = new PageMap<StoredRecord>();
+  for (const page of pages) if (page.tree === tree) received.set(page.record.key, page.record);
+  return received;
 }

@@ -16,33 +16,33 @@ import { StoreError } from '../errors.ts';
 import type { HlcTime } from '../clock/hybrid-logical-clock.ts';
 import type { Dot } from '../record/dot.ts';
 
-/** A page name, `nameBytes` bytes long. */
-export type PageName = Uint8Array;
+/** A page name, `pageIdBytes` bytes long. */
+export type PageId = Uint8Array;
 
-export const nameBytes = 14;
+export const pageIdBytes = 14;
 /** Length of the name prefix that identifies the version. */
-export const versionNameBytes = 12;
+export const versionIdBytes = 12;
 const pagesMax = 0x1_0000;
 
 const encoder = new TextEncoder();
 
 /** The name prefix shared by all pages of one write, derived from its version id. */
-export function versionName({ wallMs, counter, actor }: Dot): Uint8Array {
-  const name = new Uint8Array(versionNameBytes);
-  writeUint48(name, 0, wallMs);
-  writeUint16(name, 6, counter);
-  writeUint32(name, 8, crc32(encoder.encode(actor)));
-  return name;
+export function encodeVersionId({ wallMs, counter, actor }: Dot): Uint8Array {
+  const id = new Uint8Array(versionIdBytes);
+  writeUint48(id, 0, wallMs);
+  writeUint16(id, 6, counter);
+  writeUint32(id, 8, crc32(encoder.encode(actor)));
+  return id;
 }
 
 /** Whether the page name at offset `at` has a timestamp at or after the given time. */
-export function isNamedFrom(bytes: Uint8Array, at: number, { wallMs, counter }: HlcTime): boolean {
-  const namedMs = readUint48(bytes, at);
-  return namedMs === wallMs ? readUint16(bytes, at + 6) >= counter : namedMs > wallMs;
+export function isPageWrittenSince(bytes: Uint8Array, at: number, { wallMs, counter }: HlcTime): boolean {
+  const writtenMs = readUint48(bytes, at);
+  return writtenMs === wallMs ? readUint16(bytes, at + 6) >= counter : writtenMs > wallMs;
 }
 
 export interface NewPage {
-  readonly name: PageName;
+  readonly id: PageId;
   readonly bytes: Uint8Array;
 }
 
@@ -53,7 +53,7 @@ export class NewPages {
   #bytes = 0;
 
   constructor(dot: Dot) {
-    this.#version = versionName(dot);
+    this.#version = encodeVersionId(dot);
   }
 
   /** Total size of the pages in bytes. */
@@ -62,19 +62,19 @@ export class NewPages {
   }
 
   /** Adds a page and returns its name. Throws `VALUE_TOO_LARGE` if the sequence numbers are exhausted. */
-  add(bytes: Uint8Array): PageName {
-    const number = this.pages.length;
-    if (number === pagesMax) {
+  add(bytes: Uint8Array): PageId {
+    const sequence = this.pages.length;
+    if (sequence === pagesMax) {
       throw new StoreError(
         'VALUE_TOO_LARGE',
         `one update may write at most ${pagesMax} pages; split it into smaller updates`,
       );
     }
-    const name = new Uint8Array(nameBytes);
-    name.set(this.#version);
-    writeUint16(name, versionNameBytes, number);
-    this.pages.push({ name, bytes });
+    const id = new Uint8Array(pageIdBytes);
+    id.set(this.#version);
+    writeUint16(id, versionIdBytes, sequence);
+    this.pages.push({ id, bytes });
     this.#bytes += bytes.length;
-    return name;
+    return id;
   }
 }

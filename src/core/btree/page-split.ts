@@ -3,13 +3,13 @@
 import {
   branchBytes,
   entryBytes,
-  needsPage,
-  newPageBelow,
-  partPages,
+  needsOverflowPage,
+  unsavedChild,
+  overflowPages,
   type Branch,
   type Entry,
   type TreePage,
-} from '../btree/page.ts';
+} from './page.ts';
 
 export interface PageLimits {
   /** A page larger than this is split, unless it has only one entry. */
@@ -24,16 +24,16 @@ export interface PageLimits {
 }
 
 /**
- * A page smaller than `shortShare` of the size limit is merged with its neighbour, unless the merged page would exceed `joinedShareMax` of
+ * A page smaller than `underfullShare` of the size limit is merged with its neighbour, unless the merged page would exceed `mergedShareMax` of
  * the limit.
  */
-const shortShare = 1 / 4;
-const joinedShareMax = 3 / 4;
+const underfullShare = 1 / 4;
+const mergedShareMax = 3 / 4;
 /** Minimum number of children of an inner page. With only one, each tree level would have as many pages as the level below. */
 const branchesMin = 2;
 
 /** Where entries are being inserted. If a tree grows at one end, a split leaves free space only in the page at that end. */
-export type GrowsAt = 'start' | 'end' | 'within';
+export type GrowthPoint = 'start' | 'end' | 'within';
 
 function pageLength(page: TreePage, { inlineBytesMax }: Pick<PageLimits, 'inlineBytesMax'>): number {
   let length = 1;
@@ -43,33 +43,35 @@ function pageLength(page: TreePage, { inlineBytesMax }: Pick<PageLimits, 'inline
 }
 
 /** Splits a page into pages within the size limit; returns no pages for an empty page. */
-export function cutPage(page: TreePage, limits: PageLimits, growsAt: GrowsAt): TreePage[] {
+export function splitPage(page: TreePage, limits: PageLimits, growthPoint: GrowthPoint): TreePage[] {
   if (page.kind === 'leaf') {
     const { entries } = page;
     const lengthOf = (entry: Entry): number => entryBytes(entry, limits.inlineBytesMax);
-    return cut(entries, { lengthOf, limits, growsAt, itemsMin: 1 }).map((part) => ({
+    return splitItems(entries, { lengthOf, limits, growthPoint, itemsMin: 1 }).map((chunk) => ({
       kind: 'leaf',
-      entries: part,
+      entries: chunk,
     }));
   }
   const { branches } = page;
-  return cut(branches, { lengthOf: branchBytes, limits, growsAt, itemsMin: branchesMin }).map((part) => ({
-    kind: 'inner',
-    branches: part,
-  }));
+  return splitItems(branches, { lengthOf: branchBytes, limits, growthPoint, itemsMin: branchesMin }).map(
+    (chunk) => ({
+      kind: 'inner',
+      branches: chunk,
+    }),
+  );
 }
 
-function cut<Item>(
+function splitItems<Item>(
   items: readonly Item[],
   {
     lengthOf,
     limits: { pageBytesMax },
-    growsAt,
+    growthPoint,
     itemsMin,
   }: {
     readonly lengthOf: (item: Item) => number;
     readonly limits: PageLimits;
-    readonly growsAt: GrowsAt;
+    readonly growthPoint: GrowthPoint;
     readonly itemsMin: number;
   },
 ): (readonly Item[])[] {
@@ -77,61 +79,62 @@ function cut<Item>(
   let total = 1;
   for (const item of items) total += lengthOf(item);
   if (total <= pageBytesMax) return [items];
-  if (growsAt === 'start') {
-    const reversed = cut(items.toReversed(), {
+  if (growthPoint === 'start') {
+    const reversed = splitItems(items.toReversed(), {
       lengthOf,
       limits: { pageBytesMax, inlineBytesMax: 0 },
-      growsAt: 'end',
+      growthPoint: 'end',
       itemsMin,
     });
-    return reversed.map((part) => part.toReversed()).reverse();
+    return reversed.map((chunk) => chunk.toReversed()).reverse();
   }
-  const wanted = growsAt === 'end' ? pageBytesMax : total / Math.ceil(total / pageBytesMax);
-  const parts: Item[][] = [];
-  let part: Item[] = [];
+  const targetBytes = growthPoint === 'end' ? pageBytesMax : total / Math.ceil(total / pageBytesMax);
+  const chunks: Item[][] = [];
+  let chunk: Item[] = [];
   let length = 1;
   for (const item of items) {
-    const added = lengthOf(item);
-    const isFull = length + added > pageBytesMax || (growsAt === 'within' && length + added / 2 > wanted);
-    if (isFull && part.length >= itemsMin) {
-      parts.push(part);
-      part = [];
+    const itemBytes = lengthOf(item);
+    const isFull =
+      length + itemBytes > pageBytesMax || (growthPoint === 'within' && length + itemBytes / 2 > targetBytes);
+    if (isFull && chunk.length >= itemsMin) {
+      chunks.push(chunk);
+      chunk = [];
       length = 1;
     }
-    part.push(item);
-    length += added;
+    chunk.push(item);
+    length += itemBytes;
   }
-  parts.push(part);
-  return parts;
+  chunks.push(chunk);
+  return chunks;
 }
 
 /** Creates the branches (child pointers) for these pages. `key` is the separator key of the first page. */
-export function branchesOf(pages: readonly TreePage[], key: Uint8Array, limits: PageLimits): Branch[] {
+export function createBranches(pages: readonly TreePage[], key: Uint8Array, limits: PageLimits): Branch[] {
   return pages.map((page, index) => {
-    const before = pages[index - 1];
-    return branchOf(page, before === undefined ? key : keyBetween(before, page), limits);
+    const previous = pages[index - 1];
+    return createBranch(page, previous === undefined ? key : separatorKey(previous, page), limits);
   });
 }
 
 /** The maximum size of an inline value in the root page. There is no limit if the whole root fits in `rootBytesMax`. */
-export function inlineMaxOfRoot(root: TreePage, { inlineBytesMax, rootBytesMax }: PageLimits): number {
+export function rootInlineBytesMax(root: TreePage, { inlineBytesMax, rootBytesMax }: PageLimits): number {
   if (root.kind !== 'leaf' || rootBytesMax === undefined) return inlineBytesMax;
   return pageLength(root, { inlineBytesMax: Infinity }) <= rootBytesMax ? Infinity : inlineBytesMax;
 }
 
 /** Number of pages below the root. */
-export function pagesBelow(root: TreePage, limits: PageLimits): number {
-  return branchOf(root, new Uint8Array(0), limits, inlineMaxOfRoot(root, limits)).pages - 1;
+export function countDescendants(root: TreePage, limits: PageLimits): number {
+  return createBranch(root, new Uint8Array(0), limits, rootInlineBytesMax(root, limits)).pages - 1;
 }
 
 /** Number of pages that an entry's value occupies; 0 if the value is inline. */
-function pagesOfEntry(entry: Entry, limits: PageLimits, inlineMax: number): number {
-  if (!needsPage(entry, inlineMax)) return partPages(entry);
+function countEntryPages(entry: Entry, limits: PageLimits, inlineMax: number): number {
+  if (!needsOverflowPage(entry, inlineMax)) return overflowPages(entry);
   const { value } = entry;
-  return 'roots' in value ? value.roots.reduce((sum, root) => sum + pagesBelow(root, limits), 1) : 1;
+  return 'roots' in value ? value.roots.reduce((sum, root) => sum + countDescendants(root, limits), 1) : 1;
 }
 
-function branchOf(
+function createBranch(
   page: TreePage,
   key: Uint8Array,
   limits: PageLimits,
@@ -141,65 +144,72 @@ function branchOf(
   let pages = 1;
   if (page.kind === 'leaf') {
     entries = page.entries.length;
-    for (const entry of page.entries) pages += pagesOfEntry(entry, limits, inlineMax);
+    for (const entry of page.entries) pages += countEntryPages(entry, limits, inlineMax);
   } else {
     for (const branch of page.branches) {
       entries += branch.entries;
       pages += branch.pages;
     }
   }
-  return { key, below: page, entries, pages, expiresAtMs: leastExpiry(page), endsAtMs: greatestExpiry(page) };
+  return {
+    key,
+    below: page,
+    entries,
+    pages,
+    expiresAtMs: earliestExpiry(page),
+    lastExpiresAtMs: latestExpiry(page),
+  };
 }
 
 /** The earliest expiry time in a page's subtree; 0 if no entry expires. */
-export function leastExpiry(page: TreePage): number {
-  let least = Infinity;
+export function earliestExpiry(page: TreePage): number {
+  let earliest = Infinity;
   for (const { expiresAtMs } of page.kind === 'leaf' ? page.entries : page.branches) {
-    if (expiresAtMs !== 0 && expiresAtMs < least) least = expiresAtMs;
+    if (expiresAtMs !== 0 && expiresAtMs < earliest) earliest = expiresAtMs;
   }
-  return least === Infinity ? 0 : least;
+  return earliest === Infinity ? 0 : earliest;
 }
 
 /** The latest expiry time in a page's subtree; 0 if some entry never expires, or if there are no entries. */
-export function greatestExpiry(page: TreePage): number {
-  let greatest = 0;
+export function latestExpiry(page: TreePage): number {
+  let latest = 0;
   for (const item of page.kind === 'leaf' ? page.entries : page.branches) {
-    const endsAtMs = 'endsAtMs' in item ? item.endsAtMs : item.expiresAtMs;
-    if (endsAtMs === 0) return 0;
-    if (endsAtMs > greatest) greatest = endsAtMs;
+    const lastExpiresAtMs = 'lastExpiresAtMs' in item ? item.lastExpiresAtMs : item.expiresAtMs;
+    if (lastExpiresAtMs === 0) return 0;
+    if (lastExpiresAtMs > latest) latest = lastExpiresAtMs;
   }
-  return greatest;
+  return latest;
 }
 
-/** The shortest separator key: greater than all keys in `before`, and not greater than any key in `page`. */
-function keyBetween(before: TreePage, page: TreePage): Uint8Array {
+/** The shortest separator key: greater than all keys in `previous`, and not greater than any key in `page`. */
+function separatorKey(previous: TreePage, page: TreePage): Uint8Array {
   if (page.kind === 'inner') return page.branches[0]?.key ?? new Uint8Array(0);
-  const last = before.kind === 'leaf' ? before.entries.at(-1)?.key : undefined;
+  const last = previous.kind === 'leaf' ? previous.entries.at(-1)?.key : undefined;
   const first = page.entries[0]?.key ?? new Uint8Array(0);
-  let shared = 0;
-  while (shared < first.length && last?.[shared] === first[shared]) shared++;
-  return first.slice(0, shared + 1);
+  let commonLength = 0;
+  while (commonLength < first.length && last?.[commonLength] === first[commonLength]) commonLength++;
+  return first.slice(0, commonLength + 1);
 }
 
 /** Merges the child page at `index` with a neighbour if it has become too small. `load` returns the page that a branch points to. */
-export function joinShort(
+export function mergeIfUnderfull(
   branches: Branch[],
   index: number,
   { limits, load }: { readonly limits: PageLimits; readonly load: (branch: Branch) => TreePage },
 ): void {
   const changed = branches[index];
-  const short = changed && newPageBelow(changed);
-  if (short === undefined || branches.length < 2) return;
-  if (pageLength(short, limits) > limits.pageBytesMax * shortShare) return;
+  const page = changed && unsavedChild(changed);
+  if (page === undefined || branches.length < 2) return;
+  if (pageLength(page, limits) > limits.pageBytesMax * underfullShare) return;
   const at = index > 0 ? index - 1 : index;
   const [left, right] = branches.slice(at, at + 2);
   if (left === undefined || right === undefined) return;
-  const joined = joinPages(load(left), load(right), right.key);
-  if (pageLength(joined, limits) > limits.pageBytesMax * joinedShareMax) return;
-  branches.splice(at, 2, branchOf(joined, left.key, limits));
+  const merged = mergePages(load(left), load(right), right.key);
+  if (pageLength(merged, limits) > limits.pageBytesMax * mergedShareMax) return;
+  branches.splice(at, 2, createBranch(merged, left.key, limits));
 }
 
-function joinPages(left: TreePage, right: TreePage, rightKey: Uint8Array): TreePage {
+function mergePages(left: TreePage, right: TreePage, rightKey: Uint8Array): TreePage {
   if (left.kind === 'leaf' && right.kind === 'leaf') {
     return { kind: 'leaf', entries: [...left.entries, ...right.entries] };
   }
@@ -211,6 +221,9 @@ function joinPages(left: TreePage, right: TreePage, rightKey: Uint8Array): TreeP
   };
 }
 
-function withKey({ below, entries, pages, expiresAtMs, endsAtMs }: Branch, key: Uint8Array): Branch {
-  return { key, below, entries, pages, expiresAtMs, endsAtMs };
+function withKey(
+  { below: child, entries, pages, expiresAtMs, lastExpiresAtMs }: Branch,
+  key: Uint8Array,
+): Branch {
+  return { key, below: child, entries, pages, expiresAtMs, lastExpiresAtMs };
 }

@@ -3,11 +3,11 @@ import { test } from 'node:test';
 import type { NodeId } from '../../core/config.ts';
 import { crc32 } from '../../core/bytes/crc32.ts';
 import { limits } from '../../core/limits.ts';
-import { treeRange, treeRoot } from '../../core/tree/hash-tree.ts';
+import { merkleRange, merkleRoot } from '../../core/merkle/merkle-tree.ts';
 import { computePlacement } from '../../core/ring/placement.ts';
 import { encodeRecord, type StoredRecord } from '../../core/record/record.ts';
 import { compareTokens, partitionOf, type TokenRange } from '../../core/ring/token.ts';
-import { emptySum } from '../../core/tree/version-sum.ts';
+import { emptyRangeHash } from '../../core/merkle/range-hash.ts';
 import { silentObserver } from '../../ports/observer.ts';
 import type { TokenSummary } from '../../protocol/anti-entropy-messages.ts';
 import { SimDisk } from '../../sim/disk/sim-disk.ts';
@@ -16,7 +16,7 @@ import type { LogStore } from '../../storage/log-store.ts';
 import type { LossReason } from '../../storage/store.ts';
 import { ownedPartitions, sharedPartitions } from '../../core/ring/owned-partitions.ts';
 import { murmur3 } from '../../core/ring/partitioner.ts';
-import { listVersions, TreeResponder } from './tree-responder.ts';
+import { listVersions, MerkleResponder } from './merkle-responder.ts';
 
 const self = 'n1' as NodeId;
 const members = ['n1', 'n2', 'n3', 'n4'].map((id) => ({ id: id as NodeId, weight: 1, zone: '' }));
@@ -25,22 +25,22 @@ const placement = computePlacement({ members, partitions, replicationFactor: 2, 
 const owned = ownedPartitions(placement, self);
 const foreign = [0, 1, 2, 3].find((partition) => !placement.replicaIds(partition).includes(self)) ?? 0;
 const own = owned[0]?.partition ?? 0;
-const rangeOf = (partition: number): TokenRange => treeRange(treeRoot(partition), partitions);
+const rangeOf = (partition: number): TokenRange => merkleRange(merkleRoot(partition), partitions);
 
 async function responder(
   frameBytesMax = 1_000_000,
   options: { readonly store?: LogStore; readonly cause?: LossReason | undefined } = { cause: 'lost' },
-): Promise<{ store: LogStore; trees: TreeResponder }> {
+): Promise<{ store: LogStore; trees: MerkleResponder }> {
   const store = options.store ?? (await openTestStore(new SimDisk(), { partitions }));
   const { cause } = options;
-  const vouching = { stateOf: () => (cause === undefined ? 'yes' : 'no') } as const;
+  const authority = { stateOf: () => (cause === undefined ? 'yes' : 'no') } as const;
   return {
     store,
-    trees: new TreeResponder({
+    trees: new MerkleResponder({
       self,
       store,
       placement,
-      vouching,
+      authority,
       observer: silentObserver,
       valueBytesMax: frameBytesMax - limits.frameOverheadBytes,
       frameBytesMax,
@@ -75,10 +75,10 @@ test('partitions that this node does not own are refused', async () => {
     { kind: 'fetch-range', timeoutMs, range },
     { kind: 'fetch-tokens', timeoutMs, tokens: [range.first] },
   ] as const;
-  for (const request of requests) await assert.rejects(trees.answer(request), { code: 'NOT_OWNER' });
+  for (const request of requests) await assert.rejects(trees.handle(request), { code: 'NOT_OWNER' });
   const across = { first: rangeOf(own).first, last: whole.last };
   if (own < partitions - 1) {
-    await assert.rejects(trees.answer({ kind: 'fetch-range', timeoutMs, range: across }), {
+    await assert.rejects(trees.handle({ kind: 'fetch-range', timeoutMs, range: across }), {
       code: 'BAD_REQUEST',
     });
   }
@@ -88,7 +88,7 @@ test('sums cover all versions or those up to a time, and say if this node vouche
   const { store, trees } = await responder();
   await store.merge(recordIn(own));
   const ask = async (upToMs: number | undefined): Promise<number | undefined> => {
-    const reply = await trees.answer({
+    const reply = await trees.handle({
       kind: 'partition-sums',
       timeoutMs: 1,
       upToMs,
@@ -106,7 +106,7 @@ test('records that can never fit into a frame are refused, not sent', async () =
   const record = recordIn(own, 3_000);
   await store.merge(record);
   const request = { kind: 'fetch-tokens', timeoutMs: 1, tokens: [record.token] } as const;
-  await assert.rejects(trees.answer(request), { code: 'LIMIT_EXCEEDED' });
+  await assert.rejects(trees.handle(request), { code: 'LIMIT_EXCEEDED' });
 });
 
 test('lists come in pages that leave nothing out', async () => {
@@ -133,8 +133,8 @@ test('a replica testifies to its readable versions, but not where it may have lo
   await store.merge(record);
   const tokens = [record.token, empty].toSorted(compareTokens);
   const at = tokens.indexOf(record.token);
-  const ask = async (trees: TreeResponder): Promise<readonly TokenSummary[]> => {
-    const reply = await trees.answer({ kind: 'testify', timeoutMs: 1, tokens });
+  const ask = async (trees: MerkleResponder): Promise<readonly TokenSummary[]> => {
+    const reply = await trees.handle({ kind: 'testify', timeoutMs: 1, tokens });
     return reply.kind === 'testimonies' ? reply.testimonies : [];
   };
   const { trees } = await responder(1_000, { store, cause: undefined });
@@ -145,7 +145,7 @@ test('a replica testifies to its readable versions, but not where it may have lo
   assert.deepEqual(said[1 - at], {
     isAuthoritative: true,
     newest: { wallMs: 0, counter: 0 },
-    hash: emptySum,
+    hash: emptyRangeHash,
   });
   const healing = await responder(1_000, { store, cause: 'damaged' });
   assert.deepEqual(
@@ -170,7 +170,7 @@ test('an unreadable version blocks the floor of its partition, but not compariso
   const { trees } = await responder(1_000, { store, cause: undefined });
   const ask = async (upToMs: number | undefined): Promise<string | undefined> => {
     const asked = [{ partition: own, floorMs: 0 }];
-    const reply = await trees.answer({ kind: 'partition-sums', timeoutMs: 1, upToMs, partitions: asked });
+    const reply = await trees.handle({ kind: 'partition-sums', timeoutMs: 1, upToMs, partitions: asked });
     return reply.kind === 'partition-sums' ? reply.states[0]?.authority : reply.kind;
   };
   assert.equal(await ask(100), 'yes');

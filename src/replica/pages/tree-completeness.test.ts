@@ -3,10 +3,10 @@ import { test } from 'node:test';
 
 import { openTestStore } from '../../../test/support/storage/log-store-harness-contract.ts';
 import { crc32 } from '../../core/bytes/crc32.ts';
-import { NewPages, versionName, type PageName } from '../../core/pages/page-name.ts';
-import { noPages, PageTree } from '../../core/pages/page-tree.ts';
-import { decodePage, namesIn, type Entry, type Page } from '../../core/btree/page.ts';
-import { treeName, type TreeName } from '../../core/btree/tree-name.ts';
+import { NewPages, encodeVersionId, type PageId } from '../../core/btree/page-id.ts';
+import { noPages, BTree } from '../../core/btree/btree.ts';
+import { decodePage, referencedIds, type Entry, type Page } from '../../core/btree/page.ts';
+import { formatTreeName, type TreeName } from '../../core/btree/tree-name.ts';
 import { decodeTreeValue, encodeTreeValue } from '../../core/btree/tree-value.ts';
 import type { Dot } from '../../core/record/dot.ts';
 import { nextHistory } from '../../core/record/history.ts';
@@ -16,12 +16,12 @@ import { SimDisk } from '../../sim/disk/sim-disk.ts';
 import { partitionOf } from '../../core/ring/token.ts';
 import { murmur3 } from '../../core/ring/partitioner.ts';
 import type { PageStore } from '../../storage/pages/page-store.ts';
-import { WholeTrees } from './whole-trees.ts';
+import { TreeCompleteness } from './tree-completeness.ts';
 import { textOfName } from '../../../test/support/pages/stored-pages.ts';
 
 const key = new TextEncoder().encode('board');
 const dot = { wallMs: 1_000, counter: 0, actor: 'n1.a' };
-const began = versionName(dot);
+const began = encodeVersionId(dot);
 const limits = { pageBytesMax: 96, inlineBytesMax: 12 };
 
 interface LongValue {
@@ -35,14 +35,14 @@ function longValue(): LongValue {
     const value = new TextEncoder().encode(`${number}`.repeat(12));
     return { key: new Uint8Array(0), value, expiresAtMs: 0 };
   });
-  return written(PageTree.of(entries, noPages, limits), dot);
+  return written(BTree.of(entries, noPages, limits), dot);
 }
 
-function written(tree: PageTree, dot: Dot, before?: StoredRecord): LongValue {
+function written(tree: BTree, dot: Dot, before?: StoredRecord): LongValue {
   const added = new NewPages(dot);
   const value = encodeTreeValue(began, [tree.write(added)]);
-  const pages = added.pages.map(({ name, bytes }) =>
-    encodeRecord({ key: name, dot, value: bytes }, crc32, murmur3),
+  const pages = added.pages.map(({ id, bytes }) =>
+    encodeRecord({ key: id, dot, value: bytes }, crc32, murmur3),
   );
   return {
     root: encodeRecord({ key, dot, value, history: nextHistory(before), isTree: true }, crc32, murmur3),
@@ -54,11 +54,11 @@ function written(tree: PageTree, dot: Dot, before?: StoredRecord): LongValue {
 function appended({ root, pages }: LongValue, wallMs: number): LongValue {
   const [top] = decodeTreeValue(root.version.value).roots;
   assert.ok(top !== undefined);
-  const page = (name: PageName): Page | undefined => {
+  const page = (name: PageId): Page | undefined => {
     const record = pages.get(textOfName(name));
     return record && decodePage(record.version.value);
   };
-  const tree = new PageTree(top, { page }, limits);
+  const tree = new BTree(top, { page }, limits);
   const lines = Array.from({ length: 20 }, (): Entry => {
     return { key: new Uint8Array(0), value: new TextEncoder().encode(`at ${wallMs}`), expiresAtMs: 0 };
   });
@@ -69,7 +69,7 @@ function appended({ root, pages }: LongValue, wallMs: number): LongValue {
 function fetchingFrom(
   pages: ReadonlyMap<string, StoredRecord>,
   answers: number,
-): (tree: TreeName, names: readonly PageName[]) => Promise<readonly StoredRecord[]> {
+): (tree: TreeName, names: readonly PageId[]) => Promise<readonly StoredRecord[]> {
   let left = answers;
   return async (_, names) => (left-- > 0 ? names.flatMap((name) => pages.get(textOfName(name)) ?? []) : []);
 }
@@ -77,25 +77,25 @@ function fetchingFrom(
 /** The pages that a store has although it lacks some of their children. */
 function torn(store: PageStore, name: TreeName, pages: ReadonlyMap<string, StoredRecord>): number {
   const isTorn = (page: StoredRecord): boolean =>
-    namesIn(decodePage(page.version.value)).some((below) => !store.has(name, below));
+    referencedIds(decodePage(page.version.value)).some((below) => !store.has(name, below));
   return [...pages.values()].filter((page) => store.has(name, page.key) && isTorn(page)).length;
 }
 
 test('wherever a fetch is interrupted, no page is stored without the pages below it', async () => {
   const { root, pages } = longValue();
-  const name = treeName(root.token, began);
+  const name = formatTreeName(root.token, began);
   for (let answers = 0; ; answers++) {
     const { pages: store } = await openTestStore(new SimDisk().session());
-    const trees = new WholeTrees({
+    const trees = new TreeCompleteness({
       exchange: { store, fetch: fetchingFrom(pages, answers) },
       checksum: crc32,
     });
     const isFilled = await trees.fill(root);
     assert.equal(torn(store, name, pages), 0, `after ${answers} answers`);
-    assert.equal(trees.isWhole(root), isFilled);
+    assert.equal(trees.isComplete(root), isFilled);
     if (!isFilled) continue;
     assert.ok(answers > 2);
-    assert.deepEqual(store.stored(), [{ tree: name, pages: pages.size, damaged: 0 }]);
+    assert.deepEqual(store.stored(), [{ tree: name, pages: pages.size, corruptPages: 0 }]);
     return;
   }
 });
@@ -107,7 +107,7 @@ test('versions of one tree that come at once fetch the pages that they share onc
   const { pages: store } = await openTestStore(new SimDisk().session());
   const fetched: string[] = [];
   const fetch = fetchingFrom(all, Infinity);
-  const trees = new WholeTrees({
+  const trees = new TreeCompleteness({
     exchange: {
       store,
       fetch: (tree, names) => {
@@ -124,15 +124,15 @@ test('versions of one tree that come at once fetch the pages that they share onc
 
 test('pages that came with a version count, unless pages below them are missing', async () => {
   const { root, pages } = longValue();
-  const tree = treeName(root.token, began);
+  const tree = formatTreeName(root.token, began);
   const { pages: store } = await openTestStore(new SimDisk().session());
-  const trees = new WholeTrees({ exchange: { store, fetch: fetchingFrom(pages, 0) }, checksum: crc32 });
+  const trees = new TreeCompleteness({ exchange: { store, fetch: fetchingFrom(pages, 0) }, checksum: crc32 });
   const given = [...pages.values()].map((record) => ({ tree, record }));
-  assert.equal(trees.isWhole(root, given), true);
-  assert.equal(trees.isWhole(root, given.slice(1)), false);
+  assert.equal(trees.isComplete(root, given), true);
+  assert.equal(trees.isComplete(root, given.slice(1)), false);
   assert.equal(await trees.fill(root, given.slice(1)), false);
   assert.equal(await trees.fill(root, given), true);
-  assert.equal(trees.isWhole(root), true);
+  assert.equal(trees.isComplete(root), true);
 });
 
 test('a replica that has stored a version does not check older pages of versions derived from it', async () => {
@@ -140,7 +140,7 @@ test('a replica that has stored a version does not check older pages of versions
   const second = appended(first, 2_000);
   const all = new Map([...first.pages, ...second.pages]);
   const third = appended({ root: second.root, pages: all }, 3_000);
-  const tree = treeName(first.root.token, began);
+  const tree = formatTreeName(first.root.token, began);
   const given = ({ pages }: LongValue): RunPage[] => [...pages.values()].map((record) => ({ tree, record }));
   const { pages: store } = await openTestStore(new SimDisk().session());
   const looked: string[] = [];
@@ -149,21 +149,25 @@ test('a replica that has stored a version does not check older pages of versions
     looked.push(textOfName(page));
     return has(name, page);
   };
-  const trees = new WholeTrees({ exchange: { store, fetch: fetchingFrom(all, 0) }, checksum: crc32 });
+  const trees = new TreeCompleteness({ exchange: { store, fetch: fetchingFrom(all, 0) }, checksum: crc32 });
   for (const { root, pages } of [first, second]) {
-    assert.equal(trees.isWhole(third.root, given(third)), false, 'pages of the second version are missing');
+    assert.equal(
+      trees.isComplete(third.root, given(third)),
+      false,
+      'pages of the second version are missing',
+    );
     assert.equal(await trees.fill(root, given({ root, pages })), true);
-    trees.noteStored(root);
+    trees.recordStored(root);
   }
   looked.length = 0;
-  assert.equal(trees.isWhole(third.root, given(third)), true);
+  assert.equal(trees.isComplete(third.root, given(third)), true);
   assert.ok(looked.every((name) => second.pages.has(name)));
   // A version that was not made from the stored one may need any page.
   const { root } = written(
-    new PageTree(decodeTreeValue(first.root.version.value).roots[0] ?? assert.fail(), noPages, limits),
+    new BTree(decodeTreeValue(first.root.version.value).roots[0] ?? assert.fail(), noPages, limits),
     { ...dot, wallMs: 4_000 },
   );
-  assert.equal(trees.isWhole(root), true);
+  assert.equal(trees.isComplete(root), true);
   assert.ok(looked.some((name) => first.pages.has(name)));
 });
 
@@ -172,10 +176,10 @@ test('a partition is whole only once the versions that were accepted without pag
   const second = appended(first, 2_000);
   const store = await openTestStore(new SimDisk().session());
   const fetch = fetchingFrom(new Map([...first.pages, ...second.pages]), Infinity);
-  const trees = new WholeTrees({ exchange: { store: store.pages, fetch }, checksum: crc32 });
+  const trees = new TreeCompleteness({ exchange: { store: store.pages, fetch }, checksum: crc32 });
   await store.merge(first.root);
   const arrived = async (): Promise<void> => void (await store.merge(second.root));
   const partition = partitionOf(first.root.token, 16);
   assert.equal(await trees.fillPartition(partition, new AbortController().signal, arrived), true);
-  assert.equal(trees.isWhole(second.root), true);
+  assert.equal(trees.isComplete(second.root), true);
 });
