@@ -19,7 +19,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
 
 import { freePorts } from '../src/server/local-cluster/free-ports.ts';
-import { defaultVnodes, partitionsFor } from '../src/core/config.ts';
+import { defaultVnodes, choosePartitionCount } from '../src/core/config.ts';
 import { runOf } from '../src/core/record/entry-run.ts';
 import { encodeRecord } from '../src/core/record/record.ts';
 import { latestLevel } from '../src/core/ring/cluster-level.ts';
@@ -62,7 +62,7 @@ async function fill(dataDirectory: string): Promise<void> {
     random: new SystemRandom(),
     observer: silentObserver,
     checksum: zlibChecksum,
-    partitions: partitionsFor(1, defaultVnodes),
+    partitions: choosePartitionCount(1, defaultVnodes),
     durability: { mode: 'never' },
     checkpointAfterBytes: Infinity,
   });

@@ -18,7 +18,7 @@ import { parseArgs, promisify } from 'node:util';
 import { childEnvironment } from '../src/program/compile-cache.ts';
 import { freePorts } from '../src/server/local-cluster/free-ports.ts';
 import { heapFlags, mainPath } from '../src/program/program-process.ts';
-import { defaultVnodes, partitionsFor } from '../src/core/config.ts';
+import { defaultVnodes, choosePartitionCount } from '../src/core/config.ts';
 import { encodeRecord } from '../src/core/record/record.ts';
 import { latestLevel } from '../src/core/ring/cluster-level.ts';
 import { murmur3 } from '../src/core/ring/partitioner.ts';
@@ -71,7 +71,7 @@ async function fill(dataDir: string, keys: number): Promise<Filled> {
     random: new SystemRandom(),
     observer: silentObserver,
     checksum: zlibChecksum,
-    partitions: partitionsFor(1, defaultVnodes),
+    partitions: choosePartitionCount(1, defaultVnodes),
     // Skip fsync to save time, since only memory is measured.
     durability: { mode: 'never' },
   });

@@ -8,7 +8,7 @@ import {
   defaultQuorum,
   defaultTiming,
   defaultVnodes,
-  partitionsFor,
+  choosePartitionCount,
   type QuorumSettings,
   type Timing,
 } from '../core/config.ts';
@@ -107,7 +107,7 @@ function placeOf({ host, port }: Address): string {
 function partitionProblems(file: NodesFile): string[] {
   const { partitions, vnodes = defaultVnodes } = file;
   const members = memberCount(file);
-  const derived = partitionsFor(file.nodes.length, vnodes);
+  const derived = choosePartitionCount(file.nodes.length, vnodes);
   if (file.partitioner === 'redis-slots' && (partitions ?? derived) > slotCount) {
     return [
       `there are ${partitions ?? derived} partitions, but the partitioner redis-slots allows at most ${slotCount}, one for each hash slot`,

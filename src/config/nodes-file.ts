@@ -13,7 +13,7 @@ import {
   defaultScrubMs,
   defaultVnodes,
   isNodeId,
-  partitionsFor,
+  choosePartitionCount,
 } from '../core/config.ts';
 import { StoreError } from '../core/errors.ts';
 import { sizeWarnings } from '../frontends/schemas/caches-schema.ts';
@@ -112,7 +112,7 @@ function settingsOf(
 ): ClusterSettings {
   const tls = clientTlsOf(file, path);
   // Count nodes, not workers, so that adding workers does not change the number of partitions.
-  const partitions = file.partitions ?? partitionsFor(file.nodes.length, file.vnodes ?? defaultVnodes);
+  const partitions = file.partitions ?? choosePartitionCount(file.nodes.length, file.vnodes ?? defaultVnodes);
   const ofEachNode = new Set(['nodes', 'vnodes', 'engine', 'peerTls', 'tls', 'users']);
   const shared = Object.entries(fields).filter(([name]) => !ofEachNode.has(name));
   return {
@@ -151,7 +151,7 @@ function settingsOf(
 /** The settings of a single node, for `serve` without a `nodes.json`. Each key has one copy, on one worker. */
 export function singleNodeSettings(entry: NodeEntry): ClusterSettings {
   const clusterName = `${defaultClusterName}-single`;
-  const partitions = partitionsFor(workersOf(entry), defaultVnodes);
+  const partitions = choosePartitionCount(workersOf(entry), defaultVnodes);
   const fields = { clusterName, partitions, n: 1, r: 1, w: 1 };
   return { ...settingsOf({ ...fields, nodes: [entry] }, '', fields), path: undefined };
 }

@@ -5,7 +5,7 @@
  * updating the record needs a majority, so the record may still have the old address.
  */
 
-import { foundingRecord, type ClusterMember, type ClusterRecord } from '../core/ring/cluster-record.ts';
+import { createInitialRecord, type ClusterMember, type ClusterRecord } from '../core/ring/cluster-record.ts';
 import type { SharedSettings } from '../core/config.ts';
 import { StoreError } from '../core/errors.ts';
 import { describeSiblings } from '../platform/network/siblings-setting.ts';
@@ -104,7 +104,7 @@ export function settingsDifferenceOf(
 
 /** Computes the fingerprint of the initial configuration in a nodes file. This fingerprint identifies the cluster. */
 export function foundingOf({ nodes, config: { partitions, quorum } }: ClusterSettings): number {
-  return foundingRecord(nodes.map(memberOfNode), { partitions, replicas: quorum.n }).founding;
+  return createInitialRecord(nodes.map(memberOfNode), { partitions, replicas: quorum.n }).founding;
 }
 
 export function memberOfNode(node: ClusterNode): ClusterMember {

@@ -72,7 +72,7 @@ export interface Timing {
 
 /**
  * Settings that all nodes share. They are read from the nodes file until they are changed at run time, by consensus
- * (`ring/cluster-record.ts`). The settings in force are in the `config` of the current membership epoch (`replica/tenure.ts`).
+ * (`ring/cluster-record.ts`). The settings in force are in the `config` of the current membership epoch (`replica/epoch-state.ts`).
  */
 export interface SharedSettings {
   /** Key prefixes under which concurrent versions are kept as siblings. */
@@ -155,7 +155,7 @@ export const defaultVnodes = 64;
 export const defaultClusterName = 'mini-dynamo';
 
 /** The number of partitions: the smallest power of two that gives each initial node at least `vnodes` partitions. */
-export function partitionsFor(nodes: number, vnodes: number): number {
+export function choosePartitionCount(nodes: number, vnodes: number): number {
   let partitions = 1;
   while (partitions < nodes * vnodes && partitions < limits.partitionsMax) partitions *= 2;
   return partitions;

@@ -13,7 +13,7 @@
 
 import type { NodeId } from '../core/config.ts';
 import type { IncarnationWithLog, IncarnationId } from '../core/ring/incarnation.ts';
-import type { ClusterRecord, RecordHead } from '../core/ring/cluster-record.ts';
+import type { ClusterRecord, ClusterRecordHeader } from '../core/ring/cluster-record.ts';
 
 /**
  * The identity that a peer presented in its handshake. A node gets a new incarnation at every start, and replies addressed to its earlier
@@ -111,7 +111,7 @@ export interface PeerEndpoint {
 }
 
 /** The parts of the cluster record on which connections depend. */
-export type TransportConfig = RecordHead & Partial<Pick<ClusterRecord, 'regions' | 'lastRegions'>>;
+export type TransportConfig = ClusterRecordHeader & Partial<Pick<ClusterRecord, 'regions' | 'lastRegions'>>;
 
 export interface Transport {
   /** Starts connecting to every other member and accepting their connections. */

@@ -195,7 +195,7 @@ const requests: fc.Arbitrary<Request> = fc.oneof(
       sharedSum: sums,
       rumours: fc.subarray(['n1', 'n22'] as NodeId[]),
     },
-    { requiredKeys: ['kind', 'logEntries', 'rumours'] },
+    { requiredKeys: ['kind', 'logEntries', 'suspects'] },
   ),
   healingRequests,
   channelRequests,
@@ -277,19 +277,19 @@ const conditions = fc
   .chain((condition) =>
     fc.constantFrom(
       condition,
-      ...['isNew', 'isMovingHomes', 'lacksRegion', 'hasSlowDisk'].map((flag) => ({
+      ...['isNew', 'isMovingHomes', 'isRegionUnreachable', 'hasSlowDisk'].map((flag) => ({
         ...condition,
         [flag]: true,
       })),
       ...[0, 4_000, Infinity].map((ms) => ({ ...condition, regionLag: { ms, partitions: 7 } })),
       { ...condition, confirmedMs: 2 ** 47 },
-      ...[undefined, 'a' as NodeId, 'n1-2' as NodeId].flatMap((named, index) => {
+      ...[undefined, 'a' as NodeId, 'n1-2' as NodeId].flatMap((master, index) => {
         const naming = {
           term: 2 ** 40 * index,
-          named,
-          seesNamed: index === 0,
-          isFit: index === 1,
-          isAsked: index === 2,
+          master,
+          seesMaster: index === 0,
+          isEligible: index === 1,
+          isQueried: index === 2,
         };
         return [
           { ...condition, naming },

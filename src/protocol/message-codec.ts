@@ -21,7 +21,7 @@
  *                 u32 records to hand over · optionally `lag` or, from level 5, `parts` (told apart by their length)
  *   lag           replication lag behind another region: u32 ms · u32 number of lagging partitions
  *   parts         u8 flags that say which fields follow · 1: lag · 2: u48 ms of the latest confirmed timestamp · 4: naming
- *   naming        the Sentinel master: u8 flags: 1 `seesNamed`, 2 `isFit`, 4 `isAsked`, 8 `isForced`, 16 `reachesHome`,
+ *   naming        the Sentinel master: u8 flags: 1 `seesMaster`, 2 `isEligible`, 4 `isQueried`, 8 `isForced`, 16 `reachesHome`,
  *                 32 a port follows · u48 term · u8 length · node id, or none · optional u16 Sentinel port
  *                 (nodes that don't know the last three flags ignore them, and the port)
  *   refused (134) u8 code length · code · message (UTF-8)
@@ -60,7 +60,7 @@ import {
 } from './message-frame.ts';
 import type { Naming, NodeCondition, Message, Ping, RegionLag, Reply, Request, Traced } from './messages.ts';
 import { pageReplies, pageRequests } from './page-messages.ts';
-import { recordReply, recordRequest } from './record-messages.ts';
+import { clusterRecordReplyCodec, clusterRecordRequestCodec } from './cluster-record-messages.ts';
 import { clientReplies, clientRequests } from './request-codec.ts';
 import { isTraced, withoutTraceparent, withTraceparent } from './traced-frame.ts';
 import { watchRequests } from './watch-message.ts';
@@ -93,7 +93,7 @@ const requests = new FormTable<Request>([
   ...antiEntropyRequestCodecs,
   ...keyTraceRequests,
   ...floorRequestCodecs,
-  recordRequest,
+  clusterRecordRequestCodec,
   publishRequest,
   subscriptionsRequest,
   ...watchRequests,
@@ -110,7 +110,7 @@ const replies = new FormTable<Reply>([
   ...antiEntropyReplyCodecs,
   keyTraceReply,
   ...floorReplyCodecs,
-  recordReply,
+  clusterRecordReplyCodec,
   ...publishReplies,
   subscriptionsReply,
   ...pageReplies,
@@ -192,9 +192,11 @@ function encodePong(header: MessageHeader, { sharedSum, condition }: Pong): Uint
   }
   if (confirmedMs !== undefined) writer.uint48(confirmedMs);
   if (naming !== undefined) {
-    const { seesNamed, isFit, isAsked, isForced = false, reachesHome = false, sentinelPort } = naming;
-    writer.uint8(bitsOf(seesNamed, isFit, isAsked, isForced, reachesHome, sentinelPort !== undefined));
-    shortText.write(writer.uint48(naming.term), naming.named ?? '');
+    const { seesMaster, isEligible, isQueried, isForced = false, reachesHome = false, sentinelPort } = naming;
+    writer.uint8(
+      bitsOf(seesMaster, isEligible, isQueried, isForced, reachesHome, sentinelPort !== undefined),
+    );
+    shortText.write(writer.uint48(naming.term), naming.master ?? '');
     if (sentinelPort !== undefined) writer.uint16(sentinelPort);
   }
   return writer.frame;
@@ -210,7 +212,7 @@ function optionalBytesOf(condition: NodeCondition): number {
     Number(hasParts(condition)) +
     (regionLag === undefined ? 0 : regionLagBytes) +
     (confirmedMs === undefined ? 0 : confirmedBytes) +
-    (naming === undefined ? 0 : namingFixedBytes + (naming.named?.length ?? 0)) +
+    (naming === undefined ? 0 : namingFixedBytes + (naming.master?.length ?? 0)) +
     (naming?.sentinelPort === undefined ? 0 : portBytes)
   );
 }
@@ -260,10 +262,10 @@ function decodeNaming(reader: FieldReader): Naming {
   const named = id === '' ? undefined : nodeIdIn(id);
   return {
     term,
-    named,
-    seesNamed: (flags & 1) !== 0,
-    isFit: (flags & 2) !== 0,
-    isAsked: (flags & 4) !== 0,
+    master: named,
+    seesMaster: (flags & 1) !== 0,
+    isEligible: (flags & 2) !== 0,
+    isQueried: (flags & 4) !== 0,
     ...((flags & 8) === 0 ? {} : { isForced: true }),
     ...((flags & 16) === 0 ? {} : { reachesHome: true }),
     ...((flags & 32) === 0 ? {} : { sentinelPort: reader.uint16() }),

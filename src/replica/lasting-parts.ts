@@ -19,8 +19,8 @@ import { RequestAge } from './peers/rpc/request-age.ts';
 import { createMessaging } from './pubsub/node-messaging.ts';
 import { refusalReply, regionsOf } from './regions/node-regions.ts';
 import { RequestPipeline } from './request-pipeline.ts';
-import { Serving } from './serving.ts';
-import { peersOf, type LastingParts, type Tenure, type Terms } from './tenure.ts';
+import { ServingGate } from './serving-gate.ts';
+import { listPeers, type NodeServices, type EpochState, type EpochConfig } from './epoch-state.ts';
 import { WorkerRequests } from './workers/worker-requests.ts';
 
 interface Dependencies {
@@ -28,38 +28,37 @@ interface Dependencies {
   readonly nodeClock: NodeClock;
   readonly observer: Counters;
   readonly liveness: PeerLiveness;
-  readonly naming: Pick<MasterTracker, 'report'>;
-  readonly tenure: () => Tenure;
+  readonly master: Pick<MasterTracker, 'report'>;
+  readonly epoch: () => EpochState;
   readonly membership: () => Membership;
   readonly pipeline: () => RequestPipeline;
-  readonly condition: () => NodeCondition;
+  readonly status: () => NodeCondition;
   readonly replicasOf: (key: Uint8Array) => readonly NodeId[];
 }
 
 export function createLastingParts(
   options: NodeOptions,
-  { config }: Terms,
+  { config }: EpochConfig,
   dependencies: Dependencies,
-): LastingParts {
+): NodeServices {
   const { identity, store, random, checksum, members } = options;
-  const { clock, nodeClock, observer, liveness, naming, tenure, membership, pipeline, condition } =
-    dependencies;
+  const { clock, nodeClock, observer, liveness, master, epoch, membership, pipeline, status } = dependencies;
   const { health, suspicion, heartbeat } = liveness;
   const inFlightWrites = new InFlightWrites();
   const serving = createServing(dependencies);
   const { messages, keyWatch } = createMessaging(options, {
     ...{ clock, observer, nodeClock, health, suspicion },
-    peers: () => peersOf(tenure().config),
+    peers: () => listPeers(epoch().config),
     replicasOf: (token) => pipeline().coordinator.holdersOf(token).replicaIds,
   });
   const regions = regionsOf(options, {
     ...{ clock, observer, nodeClock, heartbeat },
-    condition: () => ({ ...condition(), ...naming.report() }),
-    present: () => ({ membership: membership(), tenure: tenure() }),
+    condition: () => ({ ...status(), ...master.report() }),
+    present: () => ({ membership: membership(), tenure: epoch() }),
   });
   return {
     incarnation: identity.incarnation,
-    lifeBeganAtMs: clock.monotonicNow(),
+    incarnationStartMs: clock.monotonicNow(),
     store,
     clusterFile: members.file,
     transport: options.transport,
@@ -89,14 +88,15 @@ export function createLastingParts(
     consensus: RequestPipeline.agreementOf(pipeline),
     isUp: liveness.isUp,
     silentMs: (peer) => heartbeat.stalledMs(peer),
-    onRumours: (...rumours) => [heartbeat, regions].forEach((each) => each.onRumours(...rumours)),
-    condition: () => ({ ...condition(), ...nodeClock.tellConfirmed(), ...naming.report() }),
+    onSuspectGossip: (...suspects) =>
+      [heartbeat, regions].forEach((listener) => listener.onSuspectGossip(...suspects)),
+    condition: () => ({ ...status(), ...nodeClock.tellConfirmed(), ...master.report() }),
     onPeerLog: options.onPeerLog,
     tracing: options.tracing,
     crossEpoch: {
-      hearOfLater: (peer) => membership().hearOfLater(peer),
-      defer: (from, frame) => serving.keepEarly(from, frame),
-      handleRecordRequest: (request) => membership().answer(request).catch(refusalReply),
+      onNewerEpoch: (peer) => membership().onNewerEpoch(peer),
+      defer: (from, frame) => serving.deferRequest(from, frame),
+      handleRecordRequest: (request) => membership().handle(request).catch(refusalReply),
     },
   };
 }
@@ -104,14 +104,14 @@ export function createLastingParts(
 function createWorkerRequests(
   { config: file, identity, transport, serialStart = 0 }: NodeOptions,
   config: NodeConfig,
-  { clock, nodeClock, observer, liveness, tenure, pipeline, replicasOf }: Dependencies,
+  { clock, nodeClock, observer, liveness, epoch, pipeline, replicasOf }: Dependencies,
 ): WorkerRequests | undefined {
   const isWorker = [...file.members, ...config.members].some(
     ({ id, node }) => id === config.id && node !== undefined,
   );
   if (!isWorker) return undefined;
   return new WorkerRequests({
-    ...{ clock, observer, transport, serialStart, replicasOf, terms: tenure },
+    ...{ clock, observer, transport, serialStart, replicasOf, terms: epoch },
     incarnation: identity.incarnation,
     health: liveness.health,
     suspicion: liveness.suspicion,
@@ -120,13 +120,13 @@ function createWorkerRequests(
   });
 }
 
-function createServing({ clock, nodeClock, liveness, tenure, pipeline }: Dependencies): Serving {
-  return new Serving({
-    config: () => tenure().config,
+function createServing({ clock, nodeClock, liveness, epoch, pipeline }: Dependencies): ServingGate {
+  return new ServingGate({
+    config: () => epoch().config,
     clock,
-    membersUp: () => tenure().config.members.filter((member) => liveness.isUp(member.id)).length,
-    hasHeardOwner: () => nodeClock.hasHeardOwner,
-    isBehind: () => peersOf(tenure().config).some((peer) => liveness.isBehind(peer)),
+    membersUp: () => epoch().config.members.filter((member) => liveness.isUp(member.id)).length,
+    hasVoterReading: () => nodeClock.hasHeardOwner,
+    isEpochStale: () => listPeers(epoch().config).some((peer) => liveness.isBehind(peer)),
     awaitsGroups: () => pipeline().groups.areAwaited,
   });
 }

@@ -12,7 +12,12 @@ import type { CachesApi } from './caches/caches-api.ts';
 import type { NodeId, QuorumSettings, SharedSettings } from '../core/config.ts';
 import type { ErrorCode } from '../core/errors.ts';
 import type { StoredRecord, VersionDigest } from '../core/record/record.ts';
-import type { ClusterMember, ClusterRecord, MemberWish, Plan } from '../core/ring/cluster-record.ts';
+import type {
+  ClusterMember,
+  ClusterRecord,
+  StagedChange,
+  RebalancePlan,
+} from '../core/ring/cluster-record.ts';
 import type { Partitioner } from '../core/ring/partitioner.ts';
 import type { TimeBounds } from '../core/clock/time-bounds.ts';
 import type { HintSummary, OldestHint, ScanCursor, ScrubReport, StoreStatus } from '../storage/store.ts';
@@ -225,15 +230,15 @@ export interface MembersApi {
   readonly record: ClusterRecord;
   readonly regions: RegionsApi;
   /** This node's software version. */
-  readonly program: string | undefined;
+  readonly softwareVersion: string | undefined;
   /** Returns the status of each member. Asks every other member which members it can reach. */
   status(): Promise<readonly MemberStatus[]>;
   /** Former members that may come back. */
   removed(): readonly RemovedMember[];
-  plan(): Plan;
+  plan(): RebalancePlan;
   /** Adds members, which initially own no partitions. Resolves to the cluster record that they need to start. */
   join(members: readonly ClusterMember[]): Promise<ClusterRecord>;
-  wish(changes: ReadonlyMap<NodeId, MemberWish>): Promise<ClusterRecord>;
+  wish(changes: ReadonlyMap<NodeId, StagedChange>): Promise<ClusterRecord>;
   /** Starts the rebalance that `plan` shows for the given version of the cluster record. */
   apply(options: { readonly version: number; readonly acceptLoss: boolean }): Promise<ClusterRecord>;
   cancel(): Promise<ClusterRecord>;

@@ -40,7 +40,10 @@ export interface NodeOptions {
   readonly tracing?: Tracing | undefined;
   /** Receives the length of each peer's log, so that a rolled-back disk can be detected when the peer restarts. */
   readonly onPeerLog: OnPeerLog;
-  readonly members: Pick<MembershipOptions, 'file' | 'founded' | 'diskOf' | 'adoptedId' | 'onGone'> & {
+  readonly members: Pick<
+    MembershipOptions,
+    'file' | 'initialRecord' | 'diskIdOf' | 'adoptedId' | 'onRemoved'
+  > & {
     /** Called before this node switches to a new cluster record (membership and settings). */
     readonly onRecord: (record: ClusterRecord) => void;
   };

@@ -24,12 +24,12 @@ import {
 } from '../core/ring/incarnation.ts';
 import { createDeferred } from '../core/async/deferred.ts';
 import {
-  foundingRecord,
-  foundingVersion,
-  placementOfRecord,
+  createInitialRecord,
+  initialVersion,
+  toPlacement,
   type ClusterMember,
   type ClusterRecord,
-  type RecordHead,
+  type ClusterRecordHeader,
 } from '../core/ring/cluster-record.ts';
 import { ownedPartitions } from '../core/ring/owned-partitions.ts';
 import { computePlacement } from '../core/ring/placement.ts';
@@ -168,7 +168,7 @@ export class NodeProcess {
       ) {
         // Save an initial `head` (version and compatibility level). Until the members agree on a cluster record, this `head` is the proof
         // that no earlier release has used this disk.
-        const head = { version: foundingVersion, level: foundingLevel ?? firstLevel };
+        const head = { version: initialVersion, level: foundingLevel ?? firstLevel };
         await clusterFile.update((state) => ({ ...state, head }));
       }
       const identity = await NodeIdentity.open({ disk, config, random, previous, logEntries });
@@ -226,7 +226,7 @@ export class NodeProcess {
         onIdInUse: onFatal,
       },
     });
-    const initialRecord = foundingRecord(
+    const initialRecord = createInitialRecord(
       config.members.map((member) => ({ ...member, ...(addressesOf(member.id) ?? emptyAddresses) })),
       { partitions: config.partitions, replicas: config.quorum.n, ...resolveRecordHead(file.state, config) },
     );
@@ -245,14 +245,14 @@ export class NodeProcess {
     const node = new DynamoNode({
       ...this.#environment,
       identity,
-      isNew: file.state?.head?.version === foundingVersion,
+      isNew: file.state?.head?.version === initialVersion,
       store: this.#store,
       transport,
       members: {
         file,
-        founded: initialRecord,
-        onGone: (reason) => void this.#leave(reason),
-        diskOf: (peer) => knownPeers.known(peer)?.log.generation,
+        initialRecord,
+        onRemoved: (reason) => void this.#leave(reason),
+        diskIdOf: (peer) => knownPeers.known(peer)?.log.generation,
         adoptedId: () => cluster.id,
         onRecord: (next) => {
           cluster.follow(next);
@@ -286,7 +286,7 @@ export class NodeProcess {
     const file = this.#clusterFile;
     const authoritative = initialAuthority(
       file.state?.vouched,
-      placementOfRecord(record, config.quorum.n),
+      toPlacement(record, config.quorum.n),
       config.id,
     );
     try {
@@ -354,7 +354,7 @@ function rejectReplicaLoss(
     members,
     partitions,
     replicationFactor: quorum.n,
-    epoch: foundingVersion,
+    epoch: initialVersion,
   });
   const isGaining = ownedPartitions(placement, id).some(({ partition }) => !state.vouched.has(partition));
   if (!isGaining) return;
@@ -371,9 +371,9 @@ function rejectReplicaLoss(
 function resolveRecordHead(
   state: ClusterState | undefined,
   { foundingLevel }: Pick<NodeConfig, 'foundingLevel'>,
-): RecordHead {
-  const head = state?.head ?? { version: foundingVersion, level: foundingLevel ?? firstLevel };
-  const isPreset = head.version === foundingVersion && head.level >= levelFor.clusterIds;
+): ClusterRecordHeader {
+  const head = state?.head ?? { version: initialVersion, level: foundingLevel ?? firstLevel };
+  const isPreset = head.version === initialVersion && head.level >= levelFor.clusterIds;
   return isPreset ? { ...head, id: presetClusterId } : head;
 }
 

@@ -89,7 +89,7 @@ function vouchingOf(setup: Setup): { readonly vouching: PartitionAuthority; read
       },
     },
     observer: silentObserver,
-    lifeBeganAtMs: 1_000,
+    incarnationStartMs: 1_000,
     isRemoved,
     remoteReplicas,
     fetchForeignPartitions,

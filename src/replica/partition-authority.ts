@@ -47,7 +47,7 @@ export interface PartitionAuthorityOptions {
   readonly clusterFile: Pick<ClusterFile, 'state' | 'update'>;
   readonly observer: Observer;
   /** When this incarnation of the node began, in monotonic time. */
-  readonly lifeBeganAtMs: number;
+  readonly incarnationStartMs: number;
   /** True if this node was removed from the cluster, and is only handing over its records. */
   readonly isRemoved: boolean;
   /** The `PartitionAuthority` of the previous placement. The node continues to vouch for the partitions that it already vouched for. */
@@ -94,7 +94,7 @@ export class PartitionAuthority {
   constructor(options: PartitionAuthorityOptions) {
     // Drop the reference to `previous`, or the chain of references would keep every earlier instance in memory.
     this.#options = { ...options, previous: undefined };
-    const { config, placement, store, clusterFile, lifeBeganAtMs, previous, remoteReplicas } = options;
+    const { config, placement, store, clusterFile, incarnationStartMs, previous, remoteReplicas } = options;
     const { quorum } = config;
     const owned = ownedPartitions(placement, config.id);
     this.#ownedPartitions = owned.map(({ partition }) => partition);
@@ -106,7 +106,7 @@ export class PartitionAuthority {
     // Writes that this node acknowledged before a restart may still be in flight. A request may last for two timeouts: one for its prepare
     // and one for its accept. A node that started on an empty disk does not wait.
     const inFlightMsMax = this.#lossReason === 'fresh' ? 0 : 2 * config.timing.requestTimeoutMs;
-    this.#comparisonsValidFromMs = lifeBeganAtMs + inFlightMsMax;
+    this.#comparisonsValidFromMs = incarnationStartMs + inFlightMsMax;
     const saved = clusterFile.state?.vouched;
     for (const { partition, peers, replicaCount, isNew } of owned) {
       const isGained = saved?.has(partition) !== true;

@@ -17,7 +17,7 @@ import { SimDisk } from '../sim/disk/sim-disk.ts';
 import { openTestStore } from '../../test/support/storage/log-store-harness-contract.ts';
 import type { LogStore } from '../storage/log-store.ts';
 import type { Counters } from './operator/counters.ts';
-import { foundingVersion } from '../core/ring/cluster-record.ts';
+import { initialVersion } from '../core/ring/cluster-record.ts';
 import { murmur3 } from '../core/ring/partitioner.ts';
 import { RemoteCalls } from './peers/rpc/remote-calls.ts';
 import type { Replica } from './replica.ts';
@@ -59,7 +59,7 @@ async function startHandler(disk = new SimDisk()): Promise<Node> {
   const counters = silentCounters();
   const store = await openTestStore(disk);
   const nodeClock = nodeClockOn(clock);
-  const shared = { transport: transport as Transport, nodeClock, observer: counters, epoch: foundingVersion };
+  const shared = { transport: transport as Transport, nodeClock, observer: counters, epoch: initialVersion };
   const calls = new RemoteCalls({
     ...shared,
     clock,
@@ -93,12 +93,12 @@ async function startHandler(disk = new SimDisk()): Promise<Node> {
     clock,
     requestAge: new RequestAge(),
     crossEpoch: {
-      hearOfLater: () => undefined,
+      onNewerEpoch: () => undefined,
       defer: (_, frame) => void early.push(frame),
       handleRecordRequest: antiEntropy.handle,
     },
   });
-  const ask = (request: Request, epoch = foundingVersion, sentMs = clock.monotonicNow()): Promise<Reply> =>
+  const ask = (request: Request, epoch = initialVersion, sentMs = clock.monotonicNow()): Promise<Reply> =>
     new Promise((resolve) => {
       replies.push(resolve);
       const sentTick = tickOf(sentMs);
@@ -168,10 +168,10 @@ test('the first arrival of a version is remembered', async () => {
 test('a request of an earlier epoch is refused, one of a later epoch waits for it, and nothing is stored', async () => {
   const { store, ask, early } = await startHandler();
   for (const request of [putOf(recordOf('apples')), get]) {
-    const reply = await ask(request, foundingVersion - 1);
+    const reply = await ask(request, initialVersion - 1);
     assert.ok(reply.kind === 'refused' && reply.code === 'PLACEMENT_MISMATCH');
   }
-  void ask(get, foundingVersion + 1);
+  void ask(get, initialVersion + 1);
   assert.equal(early.length, 1);
   assert.equal(await store.get(key, murmurHash(key)), undefined);
 });
@@ -181,10 +181,7 @@ test('a query is dropped if its sender has timed out, but a request with a recor
   await ask(get);
   clock.advance(5_000);
   const sentMs = clock.monotonicNow() - 1_200;
-  const replies = [
-    ask(get, foundingVersion, sentMs),
-    ask(putOf(recordOf('apples')), foundingVersion, sentMs),
-  ];
+  const replies = [ask(get, initialVersion, sentMs), ask(putOf(recordOf('apples')), initialVersion, sentMs)];
   const answered = await Promise.race([...replies, turns(1_000)]);
   assert.deepEqual(answered, stored, 'there is one reply, that of the put');
   assert.equal(counters.read('requests.expired'), 1);
@@ -195,7 +192,7 @@ test('a request that was delayed for less than its timeout is answered', async (
   const { ask, counters, clock } = await startHandler();
   await ask(get);
   clock.advance(5_000);
-  assert.equal(heldIn(await ask(get, foundingVersion, clock.monotonicNow() - 950)).isVouched, true);
+  assert.equal(heldIn(await ask(get, initialVersion, clock.monotonicNow() - 950)).isVouched, true);
   assert.equal(counters.read('requests.expired'), 0);
 });
 
@@ -206,7 +203,7 @@ test('an old timestamp counts as a lagging clock only if the write was not delay
   const write = putOf(recordOf('apples'), 'write', 1_000);
   const lagging = await ask(write);
   assert.equal(lagging.kind === 'stored' && lagging.refusals[0]?.code, 'CLOCK_BEHIND');
-  assert.deepEqual(await ask(write, foundingVersion, clock.monotonicNow() - 4_000), stored);
+  assert.deepEqual(await ask(write, initialVersion, clock.monotonicNow() - 4_000), stored);
 });
 
 test('a record that was corrupted in transit is refused, and nothing is stored', async () => {

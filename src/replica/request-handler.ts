@@ -28,7 +28,7 @@ import type {
   Request,
   StoredReply,
 } from '../protocol/messages.ts';
-import type { RecordRequest } from '../protocol/record-messages.ts';
+import type { ClusterRecordRequest } from '../protocol/cluster-record-messages.ts';
 import { longTailOf } from '../protocol/request-codec.ts';
 import type { AntiEntropyRequests } from './repair/anti-entropy-requests.ts';
 import type { LeaseKeeper } from './consensus/lease-keeper.ts';
@@ -46,11 +46,11 @@ import type { WorkerRequests } from './workers/worker-requests.ts';
 /** Handles peers that are in a different placement epoch from this node. */
 export interface CrossEpochHandler {
   /** Called when a peer turns out to be in a later epoch. */
-  hearOfLater(peer: NodeId): void;
+  onNewerEpoch(peer: NodeId): void;
   /** Queues a request from a later epoch until this node enters that epoch. */
   defer(from: PeerIdentity, frame: Uint8Array): void;
   /** Serves a request about the cluster record (membership and settings), regardless of its epoch. */
-  handleRecordRequest(request: RecordRequest): Promise<Reply>;
+  handleRecordRequest(request: ClusterRecordRequest): Promise<Reply>;
 }
 
 interface RequestHandlerOptions {
@@ -79,7 +79,7 @@ interface RequestHandlerOptions {
   /** Returns this node's state, for heartbeat replies. */
   readonly condition?: () => NodeCondition;
   /** Called with the gossip in a peer's probe: a list of nodes that this node should probe too. */
-  readonly onRumours?: (from: NodeId, rumours: readonly NodeId[]) => void;
+  readonly onSuspectGossip?: (from: NodeId, suspects: readonly NodeId[]) => void;
   readonly requestAge: RequestAge;
   readonly crossEpoch: CrossEpochHandler;
   /** Receives the spans of traced requests. */
@@ -110,7 +110,7 @@ export class RequestHandler {
       }
       const { header, request, traceparent } = message;
       if (header.epoch > epoch) {
-        crossEpoch.hearOfLater(from.id);
+        crossEpoch.onNewerEpoch(from.id);
         if (request.kind !== 'ping' && request.kind !== 'record') {
           crossEpoch.defer(from, frame);
           return;
@@ -197,7 +197,7 @@ export class RequestHandler {
   ): Reply | Promise<Reply> {
     const { replica, antiEntropy, leases, epoch, condition } = this.#options;
     if (request.kind === 'ping') {
-      if (request.rumours !== undefined) this.#options.onRumours?.(from.id, request.rumours);
+      if (request.rumours !== undefined) this.#options.onSuspectGossip?.(from.id, request.rumours);
       const pong = antiEntropy.onPing(from, request, header.epoch === epoch);
       return condition === undefined ? pong : { ...pong, condition: condition() };
     }

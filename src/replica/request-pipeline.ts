@@ -15,11 +15,11 @@ import type { NodeOptions } from './node-options.ts';
 import { NotifyingRequests } from './pubsub/key-notifications.ts';
 import type { ClientRequests } from './requests/api/client-request.ts';
 import { Coordinator } from './requests/coordinator/coordinator.ts';
-import type { LastingParts, Tenure } from './tenure.ts';
+import type { NodeServices, EpochState } from './epoch-state.ts';
 
 interface PipelineParts {
-  readonly lasting: LastingParts;
-  readonly tenure: () => Tenure;
+  readonly lasting: NodeServices;
+  readonly tenure: () => EpochState;
   readonly node: NodeGroupsOptions['node'];
   readonly isClusterNew: () => boolean;
 }
@@ -45,7 +45,7 @@ export class RequestPipeline {
         changeRecords: (request) => updates.update(request),
         supportsTransactions: () => tenure().placement.level >= levelFor.transactions,
         storesWriteTimes: () => tenure().placement.level >= levelFor.lateWrites,
-        scan: (request) => coordinator.scan(request, () => tenure().trees),
+        scan: (request) => coordinator.scan(request, () => tenure().merkle),
         watch: (...watch) => keyWatch.watch(...watch),
         wallNow: () => nodeClock.wallNow,
         pagesOf: (record) => tenure().nodeContext.pages.pagesOf(record),

@@ -10,7 +10,7 @@
  */
 
 import { StoreError } from '../core/errors.ts';
-import { canDecide, foundingRecord, type ClusterRecord } from '../core/ring/cluster-record.ts';
+import { hasVoterMajority, createInitialRecord, type ClusterRecord } from '../core/ring/cluster-record.ts';
 import type { Disk } from '../ports/disk.ts';
 import { FormerMemberError } from '../replica/node-process.ts';
 import { ClusterFile, clusterIdIn } from '../storage/node-files/cluster-file.ts';
@@ -34,7 +34,7 @@ export async function checkCluster(disk: Disk, settings: ServeSettings): Promise
   const record =
     file.state?.record ??
     joined ??
-    foundingRecord(nodes.map(memberOfNode), { partitions, replicas: quorum.n });
+    createInitialRecord(nodes.map(memberOfNode), { partitions, replicas: quorum.n });
   const others = nodesOfRecord(record.members, settings).filter(({ id }) => id !== config.id);
   const rings = await Promise.all(
     others.map(({ address }) => pageOf(address, 'GET /debug/ring').catch(() => undefined)),
@@ -56,7 +56,7 @@ export async function checkCluster(disk: Disk, settings: ServeSettings): Promise
     config.id,
     ...others.flatMap(({ id }, at) => (isMemberIn(ofCluster[at]) ? [id] : [])),
   ]);
-  if (later === undefined || canDecide(record, (id) => isWith.has(id))) return;
+  if (later === undefined || hasVoterMajority(record, (id) => isWith.has(id))) return;
   const reason = `${config.id} is no longer a member of the cluster: it was removed while it was down`;
   // Do not record the removal in an empty data directory, because a new node may still join from that directory under this node id.
   if (isUsed) await file.update((state) => ({ ...state, gone: reason }));

@@ -15,7 +15,7 @@ import { join } from 'node:path';
 import { StoreError } from '../core/errors.ts';
 import { latestLevel } from '../core/ring/cluster-level.ts';
 import type { ClusterRecord } from '../core/ring/cluster-record.ts';
-import { parseRecord, recordText } from '../core/ring/cluster-record-text.ts';
+import { parseClusterRecord, serializeClusterRecord } from '../core/ring/cluster-record-json.ts';
 import { clusterIdHeader, spokenLevelHeader } from '../frontends/http/admin/joining-members.ts';
 import { FileDisk } from '../platform/disk/file-disk.ts';
 import { ClusterFile, clusterFilePath, clusterIdIn } from '../storage/node-files/cluster-file.ts';
@@ -133,7 +133,7 @@ async function refuseMissing(certificate: PeerTlsSettings | undefined): Promise<
 
 function joinedIn(answer: AnswerTo<'POST /cluster/members'>, path: string): JoinedNode {
   const { settings, record, needs_nodes_file: needsNodesFile } = answer;
-  return { settings, record: parseRecord(JSON.stringify(record)), needsNodesFile, path };
+  return { settings, record: parseClusterRecord(JSON.stringify(record)), needsNodesFile, path };
 }
 
 /** Writes `joined.json`. The node starts from the cluster record in that file until it has stored a record in `cluster.json`. */
@@ -144,7 +144,7 @@ export async function keepJoined(
   const fields = [
     `"settings":${JSON.stringify(settings, undefined, 2)}`,
     `"needs_nodes_file":${needsNodesFile}`,
-    `"record":${recordText(record)}`,
+    `"record":${serializeClusterRecord(record)}`,
   ];
   const text = `{${fields.join(',\n')}}\n`;
   const disk = new FileDisk({ root: dataDirectory });

@@ -10,7 +10,7 @@ import { join } from 'node:path';
 import type { NodeId } from '../core/config.ts';
 import { limits } from '../core/limits.ts';
 import { programLimits } from '../program/program-limits.ts';
-import { foundingVersion, type ClusterRecord } from '../core/ring/cluster-record.ts';
+import { initialVersion, type ClusterRecord } from '../core/ring/cluster-record.ts';
 import { Access } from '../frontends/access/access.ts';
 import { Users } from '../frontends/access/users.ts';
 import { figuresSchema, type OtherMembers } from '../frontends/http/monitoring/cluster-routes.ts';
@@ -149,7 +149,7 @@ export class NodePorts {
       clusterName: config.clusterName,
       peers: peers.map(peerAddressOf),
       record,
-      epoch: foundingVersion,
+      epoch: initialVersion,
       fingerprint: record.founding,
       siblings: describeSiblings(config.siblings),
       partitioner: config.partitioner,

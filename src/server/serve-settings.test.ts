@@ -8,7 +8,7 @@ import { join } from 'node:path';
 import { after, before, test } from 'node:test';
 
 import type { NodeId } from '../core/config.ts';
-import { foundingRecord } from '../core/ring/cluster-record.ts';
+import { createInitialRecord } from '../core/ring/cluster-record.ts';
 import { keepJoined } from './joined-node.ts';
 import { memberOfNode } from '../config/record-nodes.ts';
 import { membersOf } from '../config/worker-members.ts';
@@ -102,7 +102,7 @@ test('a joined node contacts a member again only if its address has changed', as
     port,
   });
   const nodes = membersOf([{ id: 'n3' as NodeId, addr: here(9003), peerAddr: here(9103) }]);
-  const record = foundingRecord(nodes.map(memberOfNode), { partitions: 4, replicas: 1 });
+  const record = createInitialRecord(nodes.map(memberOfNode), { partitions: 4, replicas: 1 });
   const dataDir = join(folder, 'joined');
   await keepJoined(dataDir, { settings: { n: 1, r: 1, w: 1 }, record, needsNodesFile: false });
   const { port } = member.address() as AddressInfo;

@@ -1,6 +1,6 @@
 /** Builds a simulated cluster with typical settings: log-structured stores and, by default, N = 3 and R = W = 2. */
 
-import { defaultTiming, partitionsFor } from '../core/config.ts';
+import { defaultTiming, choosePartitionCount } from '../core/config.ts';
 import { crc32 } from '../core/bytes/crc32.ts';
 import { openLogStore, type LogStoreOptions } from '../storage/log-store.ts';
 import { storageLimits } from '../storage/storage-limits.ts';
@@ -32,7 +32,7 @@ export function ordinaryCluster(
     ...(network === undefined ? {} : { network }),
     config: {
       clusterName: 'simulated',
-      partitions: partitionsFor(nodes, 16),
+      partitions: choosePartitionCount(nodes, 16),
       quorum: { n: 3, r: 2, w: 2 },
       quorumMode: 'sloppy',
       valueBytesMax: storageLimits.valueBytesDefault,

@@ -3,8 +3,8 @@
 import type { Member, NodeConfig, NodeId, SharedSettings } from '../core/config.ts';
 import { errorMessageOf, StoreError } from '../core/errors.ts';
 import { latestLevel } from '../core/ring/cluster-level.ts';
-import { parseRecord, recordText } from '../core/ring/cluster-record-text.ts';
-import { foundingVersion, type ClusterRecord } from '../core/ring/cluster-record.ts';
+import { parseClusterRecord, serializeClusterRecord } from '../core/ring/cluster-record-json.ts';
+import { initialVersion, type ClusterRecord } from '../core/ring/cluster-record.ts';
 import { computePlacement, type PlacementTable } from '../core/ring/placement.ts';
 import { SimNetwork } from './network/sim-network.ts';
 import type { LinkConditions } from './network/link-conditions.ts';
@@ -117,7 +117,11 @@ export class SimCluster {
   /** Adds a machine for a member that joined the running cluster. Does not start the node. */
   addJoined(member: Member, joined: ClusterRecord): SimNode {
     // The record may come from a member that runs another release, so it is serialized and parsed again.
-    const node = this.#newMachine(member.id, this.#options.members, parseRecord(recordText(joined)));
+    const node = this.#newMachine(
+      member.id,
+      this.#options.members,
+      parseClusterRecord(serializeClusterRecord(joined)),
+    );
     this.nodes = [...this.nodes, node];
     this.#tellNetwork();
     return node;
@@ -234,5 +238,5 @@ export class SimCluster {
 
 function placementOf(members: readonly Member[], config: SharedConfig): PlacementTable {
   const { partitions, quorum } = config;
-  return computePlacement({ members, partitions, replicationFactor: quorum.n, epoch: foundingVersion });
+  return computePlacement({ members, partitions, replicationFactor: quorum.n, epoch: initialVersion });
 }

@@ -5,7 +5,7 @@ import assert from 'node:assert/strict';
 import { clusterSchema, type ClusterPage } from '../../src/frontends/http/openapi/response-schemas.ts';
 import { hasStatus, statusText, type KeyClient } from '../../src/program/api-client/key-client.ts';
 import { latestLevel } from '../../src/core/ring/cluster-level.ts';
-import { parseRecord } from '../../src/core/ring/cluster-record-text.ts';
+import { parseClusterRecord } from '../../src/core/ring/cluster-record-json.ts';
 import { murmurHash, partitionOf } from '../../src/core/ring/token.ts';
 
 export async function clusterPage(client: KeyClient): Promise<ClusterPage> {
@@ -27,7 +27,7 @@ export async function misplacedKeys(
 ): Promise<{ readonly misplaced: readonly string[]; readonly of: number }> {
   const [client] = nodes.values();
   assert.ok(client !== undefined);
-  const { owners } = parseRecord(JSON.stringify((await clusterPage(client)).record));
+  const { owners } = parseClusterRecord(JSON.stringify((await clusterPage(client)).record));
   const held = new Map(
     await Promise.all(
       [...nodes].map(async ([id, node]) => [id, await keysOn(node)] as [string, ReadonlySet<string>]),

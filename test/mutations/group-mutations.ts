@@ -93,18 +93,18 @@ export const groupMutations: readonly Mutation[] = [
   {
     name: 'groups-of-silent-founders',
     guarantee: 'a founding member that starts late may hold keys from before the groups',
-    file: 'src/replica/members/level-rise.ts',
-    find: 'const areWhole = record.members.every(({ id }) => isNew(id) === true);',
-    replace: 'const areWhole = true;',
+    file: 'src/replica/members/level-upgrade.ts',
+    find: 'const isMigrated = record.members.every(({ id }) => isNew(id) === true);',
+    replace: 'const isMigrated = true;',
     tests: [begin],
   },
   {
     name: 'serving-latest-record',
     guarantee: 'clients of a node that was away wait until it serves the record of the others',
-    file: 'src/replica/serving.ts',
-    find: ' && !isBehind() && !awaitsGroups();',
+    file: 'src/replica/serving-gate.ts',
+    find: ' && !isEpochStale() && !awaitsGroups();',
     replace: ';',
-    tests: ['src/replica/serving.test.ts'],
+    tests: ['src/replica/serving-gate.test.ts'],
   },
   {
     name: 'groups-look-outside',
@@ -173,7 +173,7 @@ export const groupMutations: readonly Mutation[] = [
   {
     name: 'groups-open-again',
     guarantee: 'keys that keep siblings no more are looked for outside of their groups',
-    file: 'src/replica/members/members-requests.ts',
+    file: 'src/replica/members/members-service.ts',
     find: 'before.siblings, before.groups), wholeGroups: [] };',
     replace: 'before.siblings, before.groups) };',
     tests: [siblings],

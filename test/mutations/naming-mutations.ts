@@ -18,7 +18,7 @@ export const namingMutations: readonly Mutation[] = [
     guarantee: 'all nodes name the same node while one of them cannot reach it',
     file: 'src/replica/advertised-node/choose-master.ts',
     find: 'if (isConfirmed(unchanged, peerChoices) ||',
-    replace: 'if (unchanged.seesNamed ||',
+    replace: 'if (unchanged.seesMaster ||',
     tests,
   },
   {

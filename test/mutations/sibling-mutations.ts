@@ -123,7 +123,7 @@ export const siblingMutations: readonly Mutation[] = [
     name: 'settings-change-between-tenures',
     guarantee: 'all nodes follow a change of a shared setting',
     file: 'src/replica/node.ts',
-    find: 'applySiblingSettings(this.#options.store.siblingKeys, terms.config, this.#counters);',
+    find: 'applySiblingSettings(this.#options.store.siblingKeys, epochConfig.config, this.#counters);',
     replace: '',
     tests: ['src/replica/siblings/settings-change.test.ts'],
   },

@@ -6,8 +6,8 @@ import { json } from 'node:stream/consumers';
 import { test, type TestContext } from 'node:test';
 
 import type { NodeId } from '../../core/config.ts';
-import { foundingRecord } from '../../core/ring/cluster-record.ts';
-import { recordText } from '../../core/ring/cluster-record-text.ts';
+import { createInitialRecord } from '../../core/ring/cluster-record.ts';
+import { serializeClusterRecord } from '../../core/ring/cluster-record-json.ts';
 import { regionsCommand } from './regions.ts';
 
 interface NewCluster {
@@ -43,7 +43,9 @@ async function newCluster(t: TestContext, id: string): Promise<NewCluster> {
 
 function clusterPage(id: string, address: string, isWhole: boolean): object {
   const member = { id: id as NodeId, weight: 1, zone: '', address, clients: address };
-  const record: unknown = JSON.parse(recordText(foundingRecord([member], { partitions: 1, replicas: 1 })));
+  const record: unknown = JSON.parse(
+    serializeClusterRecord(createInitialRecord([member], { partitions: 1, replicas: 1 })),
+  );
   const state = { node: id, wish: null, owns: 1, will_own: 1, up: true, silent_ms: 0, heard_by: [] };
   const members = [{ ...member, ...state, to_fetch: 0, gains: 0 }];
   const groups = isWhole ? [] : ['bull:'];

@@ -5,7 +5,7 @@
 
 import { resolve } from 'node:path';
 
-import { foundingRecord } from '../../core/ring/cluster-record.ts';
+import { createInitialRecord } from '../../core/ring/cluster-record.ts';
 import { nodeConfigOf, type ClusterSettings } from '../../config/cluster-settings.ts';
 import { dataDirectoryOf, openLocalCluster } from '../../server/local-cluster/local-cluster.ts';
 import { defaultDataRoot } from '../../config/nodes-file-choice.ts';
@@ -227,7 +227,7 @@ function misfitOf(manifest: BackupManifest, settings: ClusterSettings): string |
   if (!record.followsFile) return undefined;
   const [first] = settings.nodes;
   const members = first === undefined ? [] : nodeConfigOf(settings, first.id).members;
-  const founded = foundingRecord(
+  const founded = createInitialRecord(
     members.map((member) => ({ ...member, address: '', clients: '' })),
     { partitions, replicas },
   );

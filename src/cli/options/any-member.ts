@@ -4,7 +4,7 @@
  * A POST that may have been received is not retried, because the next member would either reject it or apply it a second time.
  */
 
-import { parseRecord } from '../../core/ring/cluster-record-text.ts';
+import { parseClusterRecord } from '../../core/ring/cluster-record-json.ts';
 import { formatAddress, type Address } from '../../program/address.ts';
 import type { ClusterNode } from '../../config/cluster-node.ts';
 import { nodesFromHere, type FileNodes } from '../../config/record-nodes.ts';
@@ -27,7 +27,7 @@ export class AnyMember {
   /** Fetches the members and their state, and remembers their addresses for later failover. */
   async cluster(): Promise<{ readonly page: ClusterPage; readonly nodes: readonly ClusterNode[] }> {
     const page = await this.ask('GET /cluster');
-    const nodes = nodesFromHere(parseRecord(JSON.stringify(page.record)).members, this.#file);
+    const nodes = nodesFromHere(parseClusterRecord(JSON.stringify(page.record)).members, this.#file);
     const known = new Set(this.#addresses.map(formatAddress));
     const further = nodes
       .map(({ address }) => address)

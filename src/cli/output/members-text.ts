@@ -1,7 +1,7 @@
 /** Formats the output of the commands `members`, `plan` and `apply`. */
 
 import { levelFor } from '../../core/ring/cluster-level.ts';
-import { namedPartitions } from '../../core/ring/cluster-record.ts';
+import { formatPartitions } from '../../core/ring/cluster-record.ts';
 import { formatDuration } from '../../core/text/format-duration.ts';
 import { formatBytes, formatTable } from '../../program/terminal.ts';
 import type { ClusterPage, PlanPage } from '../../frontends/http/openapi/response-schemas.ts';
@@ -146,7 +146,7 @@ export function planWarnings({ endangered, crowded }: PlanPage): readonly string
     ...(endangered.length === 0
       ? []
       : [
-          `Writes may be lost in partitions ${namedPartitions(endangered)}: too few of their replicas can hand over their data. ` +
+          `Writes may be lost in partitions ${formatPartitions(endangered)}: too few of their replicas can hand over their data. ` +
             'Start the missing nodes, or apply the plan with --accept-loss.',
         ]),
     ...(crowded === 0

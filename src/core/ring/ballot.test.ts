@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { NodeId } from '../config.ts';
-import { acceptedIn, isBelow, isMajority, promisedTo, type Ballot, type Voter } from './ballot.ts';
+import { applyAccept, isLowerBallot, isMajority, applyPromise, type Ballot, type Voter } from './ballot.ts';
 import type { ClusterMember, ClusterRecord } from './cluster-record.ts';
 
 const id = (number: number): NodeId => `n${number}` as NodeId;
@@ -57,10 +57,10 @@ test('a voter promises only higher ballots, and accepts no ballot below its prom
   const record = recordWith(['a']);
   for (const [at, earlier] of ballots.entries()) {
     for (const [behind, later] of ballots.entries()) {
-      assert.equal(isBelow(earlier, later), at < behind);
+      assert.equal(isLowerBallot(earlier, later), at < behind);
       const vote = { promised: earlier };
-      assert.equal(promisedTo(vote, later) !== undefined, at < behind);
-      assert.equal(acceptedIn(vote, { ballot: later, record }) !== undefined, at <= behind);
+      assert.equal(applyPromise(vote, later) !== undefined, at < behind);
+      assert.equal(applyAccept(vote, { ballot: later, record }) !== undefined, at <= behind);
     }
   }
 });

@@ -27,20 +27,20 @@ export interface Proposal {
   readonly record: ClusterRecord;
 }
 
-export function isBelow(one: Ballot, other: Ballot): boolean {
-  if (one.round !== other.round) return one.round < other.round;
-  return one.node === other.node ? one.incarnation < other.incarnation : one.node < other.node;
+export function isLowerBallot(left: Ballot, right: Ballot): boolean {
+  if (left.round !== right.round) return left.round < right.round;
+  return left.node === right.node ? left.incarnation < right.incarnation : left.node < right.node;
 }
 
 /** Returns the acceptor state after promising `ballot`; undefined if an equal or higher ballot was already promised. */
-export function promisedTo(vote: Vote | undefined, ballot: Ballot): Vote | undefined {
-  if (vote !== undefined && !isBelow(vote.promised, ballot)) return undefined;
+export function applyPromise(vote: Vote | undefined, ballot: Ballot): Vote | undefined {
+  if (vote !== undefined && !isLowerBallot(vote.promised, ballot)) return undefined;
   return { ...vote, promised: ballot };
 }
 
 /** Returns the acceptor state after accepting `proposal`; undefined if a higher ballot was already promised. */
-export function acceptedIn(vote: Vote | undefined, proposal: Proposal): Vote | undefined {
-  if (vote !== undefined && isBelow(proposal.ballot, vote.promised)) return undefined;
+export function applyAccept(vote: Vote | undefined, proposal: Proposal): Vote | undefined {
+  if (vote !== undefined && isLowerBallot(proposal.ballot, vote.promised)) return undefined;
   return { promised: proposal.ballot, accepted: proposal };
 }
 
@@ -57,18 +57,18 @@ export interface Voter {
  * Whether this voter's vote is valid. After a disk replacement, a node cannot vote until a cluster record lists the new disk. The node may
  * have cast a conflicting vote that was lost with the old disk.
  */
-export function isEntitled({ members }: ClusterRecord, { id, disk, isFirstDisk }: Voter): boolean {
+export function isEligibleVoter({ members }: ClusterRecord, { id, disk, isFirstDisk }: Voter): boolean {
   const known = members.find((member) => member.id === id)?.disk ?? '';
   return known === '' ? isFirstDisk : known === disk;
 }
 
-/** Whether the replies form a quorum: either all voters replied, or a majority of them cast valid votes (`isEntitled`). */
+/** Whether the replies form a quorum: either all voters replied, or a majority of them cast valid votes (`isEligibleVoter`). */
 export function isMajority(
   record: ClusterRecord,
   voters: readonly NodeId[],
-  answered: readonly Voter[],
+  replied: readonly Voter[],
 ): boolean {
-  if (answered.length >= voters.length) return true;
-  const counted = answered.filter((voter) => isEntitled(record, voter));
-  return counted.length > voters.length / 2;
+  if (replied.length >= voters.length) return true;
+  const eligible = replied.filter((voter) => isEligibleVoter(record, voter));
+  return eligible.length > voters.length / 2;
 }

@@ -15,8 +15,8 @@ import type { OtherRegion } from './regions.ts';
 export const presetClusterId = '0'.repeat(32);
 
 /** Generates a cluster id of 32 hexadecimal digits. Pass `Random.below` as the source of randomness. */
-export function newClusterId(below: (bound: number) => number): string {
-  const word = (): string => below(2 ** 32).toString(16);
+export function newClusterId(randomBelow: (bound: number) => number): string {
+  const word = (): string => randomBelow(2 ** 32).toString(16);
   return Array.from({ length: 4 }, () => word().padStart(8, '0')).join('');
 }
 
@@ -29,8 +29,8 @@ export function isClusterId(text: string): boolean {
  * A peer in another region must have that region's cluster id. If that id is not known yet, any id is accepted.
  */
 export function isExpectedCluster(
-  claimed: string | undefined,
-  { own, region }: { readonly own: string | undefined; readonly region: OtherRegion | undefined },
+  presented: string | undefined,
+  { ownId, region }: { readonly ownId: string | undefined; readonly region: OtherRegion | undefined },
 ): boolean {
-  return region === undefined ? claimed === own : region.id === undefined || region.id === claimed;
+  return region === undefined ? presented === ownId : region.id === undefined || region.id === presented;
 }

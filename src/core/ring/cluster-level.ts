@@ -50,11 +50,11 @@ export const levelFor = {
    */
   confirmedTimestamps: 5,
   /** Heartbeats carry the id of the node that is reported to Redis Sentinel clients as the master. */
-  naming: 5,
+  advertisedMaster: 5,
   /** A single read request can fetch full records for some keys and only digests for other keys. */
   mixedReads: 5,
   /** Probes carry gossip about other nodes, so a node need not probe all its peers at each heartbeat. */
-  rumours: 5,
+  gossip: 5,
   /** Nodes report their cache sizes to one member, which broadcasts the totals. */
   cacheTotals: 5,
   /** Fields of a Redis hash can expire individually. */

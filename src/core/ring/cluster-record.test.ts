@@ -4,31 +4,31 @@ import fc from 'fast-check';
 import type { NodeId } from '../config.ts';
 import { errorCodeOf } from '../errors.ts';
 import {
-  applied,
-  awaitedNoMore,
-  cancelled,
-  finished,
-  joined,
-  left,
-  ownedBy,
-  placementOfRecord,
-  planOf,
-  risen,
-  wished,
+  applyPlan,
+  forgetRemovedMember,
+  cancelPlan,
+  finishRebalance,
+  addMembers,
+  dropLeftMember,
+  countOwnedPartitions,
+  toPlacement,
+  planRebalance,
+  raiseLevel,
+  stageChanges,
   withDisks,
   withFormerNodes,
   withHomes,
-  withoutLost,
+  removeLostMembers,
   withoutRegions,
   withRegions,
   withSettings,
   type ClusterMember,
   type ClusterRecord,
-  type MemberWish,
+  type StagedChange,
 } from './cluster-record.ts';
 import { latestLevel, levelFor } from './cluster-level.ts';
 import { computePlacement } from './placement.ts';
-import { parseRecord, recordForCommands, recordText } from './cluster-record-text.ts';
+import { parseClusterRecord, toCliRecord, serializeClusterRecord } from './cluster-record-json.ts';
 import type { PrefixHome } from './regions.ts';
 
 const replicas = 3;
@@ -48,45 +48,45 @@ function founded(nodes: number, partitions = 64): ClusterRecord {
   return { version: 1, founding: 7, level: 2, followsFile: true, members, owners };
 }
 
-function wishing(record: ClusterRecord, number: number, wish: MemberWish): ClusterRecord {
-  return wished(record, new Map([[id(number), wish]]), quorum);
+function wishing(record: ClusterRecord, number: number, wish: StagedChange): ClusterRecord {
+  return stageChanges(record, new Map([[id(number), wish]]), quorum);
 }
 
 function apply(record: ClusterRecord): ClusterRecord {
-  return applied(record, rules, { version: record.version, acceptLoss: false });
+  return applyPlan(record, rules, { version: record.version, acceptLoss: false });
 }
 
 const owning = (record: ClusterRecord): number[] =>
-  record.members.map((each) => ownedBy(record.owners, each.id));
+  record.members.map((each) => countOwnedPartitions(record.owners, each.id));
 
 describe('a member that joins', () => {
   test('owns nothing until a plan is applied, then its share, and no partition moves twice', () => {
-    const four = joined(founded(3), [member(4)]);
+    const four = addMembers(founded(3), [member(4)]);
     assert.deepEqual([four.version, owning(four)], [2, [64, 64, 64, 0]]);
-    assert.deepEqual(joined(four, [member(4)]), four, 'asking again changes nothing');
+    assert.deepEqual(addMembers(four, [member(4)]), four, 'asking again changes nothing');
     const elsewhere = { ...member(4), address: 'n4:1', clients: 'n4:2' };
-    const moved = joined(apply(four), [elsewhere]);
+    const moved = addMembers(apply(four), [elsewhere]);
     assert.deepEqual([moved.version, moved.members[3]], [4, elsewhere], 'its address may change at any time');
-    const plan = planOf(four, rules);
+    const plan = planRebalance(four, rules);
     assert.deepEqual([plan.moving, plan.copies], [48, 192]);
     const moving = apply(four);
-    const { moves } = placementOfRecord(moving, replicas);
+    const { moves } = toPlacement(moving, replicas);
     assert.equal(moves?.size, 48);
     for (const [partition, { before, after }] of moves ?? []) {
       assert.equal(after.filter((owner) => !before.includes(owner)).length, 1);
-      assert.deepEqual(placementOfRecord(moving, replicas).replicaIds(partition), [...before, id(4)]);
+      assert.deepEqual(toPlacement(moving, replicas).replicaIds(partition), [...before, id(4)]);
     }
-    const done = finished(moving);
+    const done = finishRebalance(moving);
     assert.deepEqual([done.version, owning(done), done.next], [4, [48, 48, 48, 48], undefined]);
   });
 });
 
 describe('a member that leaves', () => {
   test('stays in the record until it has handed over its data, unless it is dead', () => {
-    const leaving = finished(apply(wishing(founded(4), 1, { go: 'leave' })));
+    const leaving = finishRebalance(apply(wishing(founded(4), 1, { go: 'leave' })));
     assert.deepEqual(owning(leaving), [0, 64, 64, 64]);
-    assert.equal(left(leaving, id(1)).members.length, 3);
-    const removed = finished(apply(wishing(founded(4), 1, { go: 'remove' })));
+    assert.equal(dropLeftMember(leaving, id(1)).members.length, 3);
+    const removed = finishRebalance(apply(wishing(founded(4), 1, { go: 'remove' })));
     assert.deepEqual(
       removed.members.map((each) => each.id),
       [id(2), id(3), id(4)],
@@ -94,9 +94,9 @@ describe('a member that leaves', () => {
   });
 
   test('is replaced by another member without any other copy moving', () => {
-    const record = wishing(joined(founded(5), [member(6)]), 2, { go: 'remove', replacedBy: id(6) });
-    const { owners, moving } = planOf(record, rules);
-    assert.equal(moving, ownedBy(record.owners, id(2)));
+    const record = wishing(addMembers(founded(5), [member(6)]), 2, { go: 'remove', replacedBy: id(6) });
+    const { owners, moving } = planRebalance(record, rules);
+    assert.equal(moving, countOwnedPartitions(record.owners, id(2)));
     owners.forEach((after, partition) => {
       const before = record.owners[partition]?.map((owner) => (owner === id(2) ? id(6) : owner)) ?? [];
       assert.deepEqual(after.toSorted(), before.toSorted());
@@ -114,9 +114,9 @@ describe('a member that leaves', () => {
 
 test('under sloppy quorums, members that are removed together may hold the only copies of acknowledged writes', () => {
   const inDanger = (numbers: readonly number[], quorumMode: 'sloppy' | 'strict'): number => {
-    const known = withDisks(joined(founded(6), [member(7)]), (each) => (each === id(7) ? '' : 'known'));
+    const known = withDisks(addMembers(founded(6), [member(7)]), (each) => (each === id(7) ? '' : 'known'));
     const wishes = new Map(numbers.map((number) => [id(number), { go: 'remove' as const }]));
-    return planOf(wished(known, wishes, quorum), { quorum, quorumMode }).endangered.length;
+    return planRebalance(stageChanges(known, wishes, quorum), { quorum, quorumMode }).endangered.length;
   };
   assert.equal(inDanger([6], 'sloppy'), 0);
   assert.equal(inDanger([5, 6], 'sloppy'), 64);
@@ -127,8 +127,8 @@ test('under sloppy quorums, members that are removed together may hold the only 
 test('after a member is removed without a replacement, each owner may have the only copy of a write', () => {
   const two = apply(wishing(founded(3), 3, { go: 'remove' }));
   assert.deepEqual(owning(two), [64, 64]);
-  const inDanger = (record: ClusterRecord): number => planOf(record, rules).endangered.length;
-  const three = joined(two, [member(4)]);
+  const inDanger = (record: ClusterRecord): number => planRebalance(record, rules).endangered.length;
+  const three = addMembers(two, [member(4)]);
   assert.equal(inDanger(three), 0);
   assert.equal(inDanger(wishing(three, 2, { go: 'remove' })), 64);
 });
@@ -136,15 +136,15 @@ test('after a member is removed without a replacement, each owner may have the o
 describe('a member that was removed', () => {
   const known = (nodes: number): ClusterRecord =>
     withDisks({ ...founded(nodes), followsFile: false }, (each) => `disk of ${each}`);
-  const removed = finished(apply(wishing(known(5), 5, { go: 'remove' })));
+  const removed = finishRebalance(apply(wishing(known(5), 5, { go: 'remove' })));
   const awaited = (record: ClusterRecord): readonly string[] => (record.removed ?? []).map((each) => each.id);
 
   test('is awaited until it has handed over its records, joins again, or is removed again', () => {
     assert.deepEqual([awaited(removed), removed.members.length], [['n5'], 4]);
     assert.equal(removed.removed?.[0]?.wish, undefined);
     assert.deepEqual(awaited(apply(wishing(removed, 4, { weight: 2 }))), ['n5'], 'through other changes');
-    assert.equal(awaitedNoMore(removed, id(5)).removed, undefined);
-    const back = joined(removed, [member(5)]);
+    assert.equal(forgetRemovedMember(removed, id(5)).removed, undefined);
+    const back = addMembers(removed, [member(5)]);
     assert.deepEqual([back.members.length, back.removed], [5, undefined]);
     const givenUp = wishing(removed, 5, { go: 'remove' });
     assert.deepEqual([givenUp.members, givenUp.removed], [removed.members, undefined]);
@@ -156,17 +156,17 @@ describe('a member that was removed', () => {
 
   test('is not awaited below the compatibility level that records removed members', () => {
     const first = { ...known(5), level: 1 };
-    assert.equal(finished(apply(wishing(first, 5, { go: 'remove' }))).removed, undefined);
+    assert.equal(finishRebalance(apply(wishing(first, 5, { go: 'remove' }))).removed, undefined);
   });
 
   test('is not awaited if no member has ever met it', () => {
-    const never = apply(wishing(joined(known(3), [member(4)]), 4, { go: 'remove' }));
+    const never = apply(wishing(addMembers(known(3), [member(4)]), 4, { go: 'remove' }));
     assert.deepEqual([never.members.length, never.removed], [3, undefined]);
   });
 
   test('may share the only copies of acknowledged writes with other removed members, if quorums are sloppy', () => {
     const inDanger = (record: ClusterRecord, quorumMode: 'sloppy' | 'strict'): number =>
-      planOf(record, { quorum, quorumMode }).endangered.length;
+      planRebalance(record, { quorum, quorumMode }).endangered.length;
     const one = wishing(known(6), 6, { go: 'remove' });
     assert.deepEqual([inDanger(one, 'sloppy'), inDanger(one, 'strict')], [0, 0]);
     const two = wishing(removed, 4, { go: 'remove' });
@@ -181,15 +181,18 @@ describe('a member that was removed', () => {
 
 test('the compatibility level is part of a record, and level 1 is omitted from its text', () => {
   const first = { ...founded(3), level: 1 };
-  assert.doesNotMatch(recordText(first), /level/);
+  assert.doesNotMatch(serializeClusterRecord(first), /level/);
   const later = { ...first, level: 2 };
-  assert.deepEqual([parseRecord(recordText(later)), parseRecord(recordText(first))], [later, first]);
-  assert.equal(placementOfRecord(apply(joined(later, [member(4)])), replicas).level, 2);
+  assert.deepEqual(
+    [parseClusterRecord(serializeClusterRecord(later)), parseClusterRecord(serializeClusterRecord(first))],
+    [later, first],
+  );
+  assert.equal(toPlacement(apply(addMembers(later, [member(4)])), replicas).level, 2);
 });
 
 test('the CLI of a level 2 release can read a record of any compatibility level', () => {
   const shown = (level: number): unknown =>
-    parseRecord(JSON.stringify(recordForCommands({ ...founded(3), level })));
+    parseClusterRecord(JSON.stringify(toCliRecord({ ...founded(3), level })));
   assert.deepEqual(
     [1, 2, 99].map(shown),
     [1, 2, 2].map((level) => ({ ...founded(3), level })),
@@ -198,46 +201,48 @@ test('the CLI of a level 2 release can read a record of any compatibility level'
 
 test('members follow the nodes file until they change, whatever the level', () => {
   const first = founded(3);
-  const later = risen({ ...first, level: 1 }, 2);
+  const later = raiseLevel({ ...first, level: 1 }, 2);
   assert.deepEqual([later.version, later.level, later.followsFile], [2, 2, true]);
-  assert.equal(risen(later, 2), later);
+  assert.equal(raiseLevel(later, 2), later);
   assert.deepEqual(withDisks(later, () => 'new').members, first.members, 'a nodes file names no disks');
-  const four = joined(later, [member(4)]);
+  const four = addMembers(later, [member(4)]);
   assert.deepEqual([four.followsFile, wishing(later, 1, { weight: 2 }).followsFile], [false, false]);
-  assert.throws(() => risen({ ...apply(four), level: 1 }, 2), { code: 'CONDITION_FAILED' });
-  assert.throws(() => parseRecord(recordText({ ...four, level: 99 })), { code: 'FORMAT_UNSUPPORTED' });
+  assert.throws(() => raiseLevel({ ...apply(four), level: 1 }, 2), { code: 'CONDITION_FAILED' });
+  assert.throws(() => parseClusterRecord(serializeClusterRecord({ ...four, level: 99 })), {
+    code: 'FORMAT_UNSUPPORTED',
+  });
 });
 
 test('a plan is refused once the cluster has changed', () => {
-  const record = joined(founded(3), [member(4)]);
+  const record = addMembers(founded(3), [member(4)]);
   const changed = wishing(record, 2, { weight: 2 });
   assert.throws(
-    () => applied(changed, rules, { version: record.version, acceptLoss: false }),
+    () => applyPlan(changed, rules, { version: record.version, acceptLoss: false }),
     (error) => errorCodeOf(error) === 'CONDITION_FAILED',
   );
 });
 
 test('while owners change, a second change is refused, and cancelling restores the old owners', () => {
-  const record = wishing(joined(founded(3), [member(4)]), 1, { weight: 2 });
+  const record = wishing(addMembers(founded(3), [member(4)]), 1, { weight: 2 });
   const moving = apply(record);
   for (const change of [
     () => apply(moving),
-    () => joined(moving, [member(5)]),
+    () => addMembers(moving, [member(5)]),
     () => wishing(moving, 1, {}),
   ]) {
     assert.throws(change, (error) => errorCodeOf(error) === 'CONDITION_FAILED');
   }
-  const back = cancelled(moving);
+  const back = cancelPlan(moving);
   assert.deepEqual([back.owners, back.next], [record.owners, undefined]);
   assert.deepEqual(
     back.members.map(({ weight, wish }) => [weight, wish]),
     back.members.map(() => [1, undefined]),
   );
-  assert.throws(() => cancelled(back), /nothing to cancel/);
+  assert.throws(() => cancelPlan(back), /nothing to cancel/);
 });
 
 test('a record round-trips through its text, and corrupt text is refused', () => {
-  const wishes: readonly MemberWish[] = [{ go: 'leave' }, { weight: 2.5, zone: 'b' }, { go: 'remove' }];
+  const wishes: readonly StagedChange[] = [{ go: 'leave' }, { weight: 2.5, zone: 'b' }, { go: 'remove' }];
   fc.assert(
     fc.property(
       fc.integer({ min: 3, max: 7 }),
@@ -245,15 +250,15 @@ test('a record round-trips through its text, and corrupt text is refused', () =>
       fc.boolean(),
       fc.nat(),
       (nodes, wish, isMoving, at) => {
-        const weighed = wishing(joined(founded(nodes, 8), [member(nodes + 1)]), 1, { weight: 3 });
+        const weighed = wishing(addMembers(founded(nodes, 8), [member(nodes + 1)]), 1, { weight: 3 });
         const noted = wishing(weighed, 1, wish);
         const record = isMoving ? apply(noted) : noted;
-        const text = recordText(record);
-        assert.deepEqual(parseRecord(text), record);
-        assert.equal(recordText(parseRecord(text)), text);
+        const text = serializeClusterRecord(record);
+        assert.deepEqual(parseClusterRecord(text), record);
+        assert.equal(serializeClusterRecord(parseClusterRecord(text)), text);
         const cut = text.slice(0, at % text.length);
         assert.throws(
-          () => parseRecord(cut),
+          () => parseClusterRecord(cut),
           (error) => errorCodeOf(error) === 'RECORD_INVALID',
         );
       },
@@ -268,11 +273,11 @@ test('shared settings survive every change, and require their compatibility leve
   ] as const;
   const set = withSettings(founded(3), { siblings });
   assert.deepEqual([set.version, set.followsFile, set.settings], [2, true, { siblings }]);
-  const moving = apply(joined(set, [member(4)]));
+  const moving = apply(addMembers(set, [member(4)]));
   assert.throws(() => withSettings(moving, {}), /a membership change is still moving partitions/);
-  for (const record of [set, moving, finished(moving), withoutLost(moving, [id(2)], replicas)]) {
+  for (const record of [set, moving, finishRebalance(moving), removeLostMembers(moving, [id(2)], replicas)]) {
     assert.deepEqual(record.settings, { siblings });
-    assert.deepEqual(parseRecord(recordText(record)), record);
+    assert.deepEqual(parseClusterRecord(serializeClusterRecord(record)), record);
   }
   assert.deepEqual(withSettings(set, { siblings: [] }).settings, { siblings: [] });
   assert.throws(() => withSettings({ ...founded(3), level: 1 }, { siblings }), /once all members run/);
@@ -280,7 +285,7 @@ test('shared settings survive every change, and require their compatibility leve
 
 test("a region's record keeps what it knows about other regions, including former regions", () => {
   const open = { prefix: 'order:', home: 'us', state: 'open', sinceMs: 50, term: 1 } as const;
-  const record = withRegions(risen(founded(3), latestLevel), {
+  const record = withRegions(raiseLevel(founded(3), latestLevel), {
     here: 'us',
     home: 'us',
     homes: [
@@ -293,19 +298,19 @@ test("a region's record keeps what it knows about other regions, including forme
     formerNodes: ['u9' as NodeId],
     givenUpBy: 'eu',
   });
-  assert.deepEqual(parseRecord(recordText(record)), record);
+  assert.deepEqual(parseClusterRecord(serializeClusterRecord(record)), record);
   const { regions } = record;
   assert.ok(regions);
   const alone = withoutRegions(record, regions);
   assert.deepEqual([alone.regions, alone.lastRegions], [undefined, regions]);
-  assert.deepEqual(parseRecord(recordText(alone)), alone);
+  assert.deepEqual(parseClusterRecord(serializeClusterRecord(alone)), alone);
 });
 
 test('a removed member is awaited only from the compatibility level at which all members keep that field', () => {
   const removedAt = (level: number): readonly NodeId[] | undefined => {
     const record = founded(4);
     const members = record.members.map((each) => ({ ...each, disk: 'k3f9xa' }));
-    return finished(apply(wishing({ ...record, level, members }, 4, { go: 'remove' }))).removed?.map(
+    return finishRebalance(apply(wishing({ ...record, level, members }, 4, { go: 'remove' }))).removed?.map(
       (each) => each.id,
     );
   };
@@ -316,7 +321,7 @@ test('a removed member is awaited only from the compatibility level at which all
 test('departed members are remembered while this region is the home of keys that another region also has', () => {
   const others = [{ name: 'eu', founding: 7, nodes: [] }];
   const home = { prefix: 'order:', home: 'us', from: 'us', state: 'open', sinceMs: 5, term: 1 } as const;
-  const before = withRegions(risen(founded(3), latestLevel), { here: 'us', home: 'eu', others });
+  const before = withRegions(raiseLevel(founded(3), latestLevel), { here: 'us', home: 'eu', others });
   const after = (homes: readonly PrefixHome[]): readonly string[] | undefined => {
     const present = withHomes(before, homes);
     const [gone, ...members] = present.members;

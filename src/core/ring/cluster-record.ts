@@ -9,7 +9,7 @@
  * (`next`). While the future owners fetch their data, every request needs a quorum in both sets (`Holders`). The second version keeps only
  * the future owners.
  *
- * Membership changes are first staged without taking effect (`MemberWish`). `planOf` previews the partition moves that they require, and
+ * Membership changes are first staged without taking effect (`StagedChange`). `planRebalance` previews the partition moves that they require, and
  * the function `applied` starts exactly those moves.
  *
  * A removed member may merely be unreachable, and may have the only copy of acknowledged writes. So the record lists it under `removed` for
@@ -24,7 +24,7 @@ import { computePlacement, placementFingerprint, createPlacement, type Placement
 import type { PrefixHome, Regions } from './regions.ts';
 
 /** A staged change to a member. It takes effect when the staged changes are applied and the partitions have moved. */
-export interface MemberWish {
+export interface StagedChange {
   /** `leave`: the member hands over its data, and then leaves. `remove`: the member is down, and is removed without a handover. */
   readonly go?: 'leave' | 'remove';
   /** The replacement node, which takes over all of this member's partitions and no others. */
@@ -43,10 +43,10 @@ export interface ClusterMember extends Member {
    * a new version lists the new disk.
    */
   readonly disk: string;
-  readonly wish?: MemberWish;
+  readonly wish?: StagedChange;
 }
 
-type Owners = readonly (readonly NodeId[])[];
+type ReplicaTable = readonly (readonly NodeId[])[];
 
 export interface ClusterRecord {
   readonly version: number;
@@ -60,10 +60,10 @@ export interface ClusterRecord {
   readonly followsFile: boolean;
   readonly members: readonly ClusterMember[];
   /** The owners of each partition, in preference order. */
-  readonly owners: Owners;
+  readonly owners: ReplicaTable;
   /** The future owners, while partitions are moving. */
   readonly next?: {
-    readonly owners: Owners;
+    readonly owners: ReplicaTable;
     /** If true, the new owners do not wait for members that are down, even though those members may have the only copy of a write. */
     readonly acceptLoss: boolean;
   };
@@ -81,28 +81,28 @@ export interface ClusterRecord {
 }
 
 /** The version of every new cluster's first record. */
-export const foundingVersion = 1;
+export const initialVersion = 1;
 
 /** The part of a record that doesn't come from the nodes file. */
-export type RecordHead = Pick<ClusterRecord, 'version' | 'id' | 'level' | 'settings'>;
+export type ClusterRecordHeader = Pick<ClusterRecord, 'version' | 'id' | 'level' | 'settings'>;
 
 /**
  * How far a forced recovery advances the version. This is more than the number of versions that the lost members could create while they
  * are unreachable.
  */
-const versionsAhead = 1_024;
+const recoveryVersionJump = 1_024;
 
 /** Maximum length of `Regions.formerNodes`: several times the maximum cluster size. */
 const formerNodesMax = 1_024;
 
 /** Maximum number of partitions listed in an error message. */
-const partitionsNamed = 8;
+const listedPartitionsMax = 8;
 
 /** A preview of the membership change that the function `applied` would start. */
-export interface Plan {
+export interface RebalancePlan {
   /** The version of the cluster record from which the plan was computed. */
   readonly version: number;
-  readonly owners: Owners;
+  readonly owners: ReplicaTable;
   /** The number of partition replicas that change owner (`moving`), out of all partition replicas (`copies`). */
   readonly moving: number;
   readonly copies: number;
@@ -116,19 +116,19 @@ export interface Plan {
 }
 
 /** The quorum sizes, and whether non-owners may accept writes in place of owners that are down (sloppy quorum). */
-export type WriteRules = Pick<NodeConfig, 'quorum' | 'quorumMode'>;
+export type QuorumRules = Pick<NodeConfig, 'quorum' | 'quorumMode'>;
 
 /** Derives a record from a nodes file. Nodes with identical files derive identical records. */
-export function foundingRecord(
+export function createInitialRecord(
   members: readonly (Member & Pick<ClusterMember, 'address' | 'clients'>)[],
   {
     partitions,
     replicas: replicationFactor,
-    version = foundingVersion,
+    version = initialVersion,
     id,
     level = firstLevel,
     settings,
-  }: { readonly partitions: number; readonly replicas: number } & Partial<RecordHead>,
+  }: { readonly partitions: number; readonly replicas: number } & Partial<ClusterRecordHeader>,
 ): ClusterRecord {
   const table = computePlacement({ members, partitions, replicationFactor, epoch: version });
   return {
@@ -143,10 +143,10 @@ export function foundingRecord(
   };
 }
 
-export function placementOfRecord(record: ClusterRecord, replicationFactor: number): PlacementTable {
+export function toPlacement(record: ClusterRecord, replicationFactor: number): PlacementTable {
   const { version, level, members, owners: replicaIds, next } = record;
-  const gone = next?.acceptLoss === true ? members.filter(({ wish }) => wish?.go === 'remove') : [];
-  const lost = new Set(gone.map(({ id }) => id));
+  const removedMembers = next?.acceptLoss === true ? members.filter(({ wish }) => wish?.go === 'remove') : [];
+  const lost = new Set(removedMembers.map(({ id }) => id));
   return createPlacement({
     epoch: version,
     level,
@@ -159,32 +159,35 @@ export function placementOfRecord(record: ClusterRecord, replicationFactor: numb
 }
 
 /** Returns the members that vote on the next version: those that own at least one partition. */
-export function votersOf({ owners }: Pick<ClusterRecord, 'owners'>): readonly NodeId[] {
+export function listVoters({ owners }: Pick<ClusterRecord, 'owners'>): readonly NodeId[] {
   return [...new Set(owners.flat())].toSorted();
 }
 
 /** Whether a majority of the voters is up. */
-export function canDecide(record: Pick<ClusterRecord, 'owners'>, isUp: (id: NodeId) => boolean): boolean {
-  const voters = votersOf(record);
+export function hasVoterMajority(
+  record: Pick<ClusterRecord, 'owners'>,
+  isUp: (id: NodeId) => boolean,
+): boolean {
+  const voters = listVoters(record);
   return voters.filter(isUp).length > voters.length / 2;
 }
 
 /** Adds members, which own no partitions yet. Joining is idempotent: for an existing member, only the addresses are updated. */
-export function joined(record: ClusterRecord, joining: readonly ClusterMember[]): ClusterRecord {
+export function addMembers(record: ClusterRecord, joining: readonly ClusterMember[]): ClusterRecord {
   const added = joining.filter(({ id }) => !record.members.some((member) => member.id === id));
   if (added.length === 0) {
-    const members = record.members.map((member) => withPlaceOf(member, joining));
+    const members = record.members.map((member) => withAddresses(member, joining));
     return members.every((member, index) => member === record.members[index])
       ? record
       : withMembers(record, members);
   }
-  refuseWhileMoving(record);
+  rejectIfMoving(record);
   if (record.members.length + added.length > limits.membersMax) {
     throw new StoreError('LIMIT_EXCEEDED', `a cluster can have at most ${limits.membersMax} members`);
   }
-  const isBack = ({ id }: ClusterMember): boolean => added.some((member) => member.id === id);
+  const isRejoining = ({ id }: ClusterMember): boolean => added.some((member) => member.id === id);
   return withMembers(
-    withRemoved(record, (member) => !isBack(member)),
+    withRemoved(record, (member) => !isRejoining(member)),
     [...record.members, ...added],
   );
 }
@@ -193,48 +196,48 @@ export function joined(record: ClusterRecord, joining: readonly ClusterMember[])
  * Stages membership changes. Each is merged into the member's earlier staged change, if any. If an already removed member is removed again,
  * the cluster stops waiting for it to return. Throws `UNKNOWN_NODE` or `BAD_REQUEST`.
  */
-export function wished(
+export function stageChanges(
   record: ClusterRecord,
-  wishes: ReadonlyMap<NodeId, MemberWish>,
+  changes: ReadonlyMap<NodeId, StagedChange>,
   quorum: QuorumSettings,
 ): ClusterRecord {
-  refuseWhileMoving(record);
-  const isGivenUp = (id: NodeId, { go }: MemberWish): boolean =>
+  rejectIfMoving(record);
+  const isAbandoned = (id: NodeId, { go }: StagedChange): boolean =>
     go === 'remove' && record.removed?.some((member) => member.id === id) === true;
-  for (const [id, wish] of wishes) {
+  for (const [id, wish] of changes) {
     const { replacedBy } = wish;
-    if (isGivenUp(id, wish)) continue;
-    memberOf(record, id);
+    if (isAbandoned(id, wish)) continue;
+    requireMember(record, id);
     if (replacedBy === undefined) continue;
-    const successor = memberOf(record, replacedBy);
-    if (replacedBy === id || ownedBy(record.owners, replacedBy) > 0 || isGoing(successor)) {
+    const successor = requireMember(record, replacedBy);
+    if (replacedBy === id || countOwnedPartitions(record.owners, replacedBy) > 0 || isLeaving(successor)) {
       throw badRequest(
         `${replacedBy} can't replace ${id}: the replacement must be another member that owns no partitions and is not leaving`,
       );
     }
   }
   const members = record.members.map((member) => {
-    const wish = wishes.get(member.id);
+    const wish = changes.get(member.id);
     return wish === undefined ? member : { ...member, wish: { ...member.wish, ...wish } };
   });
-  const staying = members.filter((member) => !isGoing(member)).length;
+  const remaining = members.filter((member) => !isLeaving(member)).length;
   const needed = Math.max(quorum.r, quorum.w);
-  if (staying < needed) {
+  if (remaining < needed) {
     throw badRequest(
-      `too few members would remain: ${staying}, but quorums need ${needed} (r = ${quorum.r}, w = ${quorum.w}): ` +
+      `too few members would remain: ${remaining}, but quorums need ${needed} (r = ${quorum.r}, w = ${quorum.w}): ` +
         'add new members first',
     );
   }
   return withMembers(
-    withRemoved(record, ({ id }) => wishes.get(id)?.go !== 'remove'),
+    withRemoved(record, ({ id }) => changes.get(id)?.go !== 'remove'),
     members,
   );
 }
 
 /** Computes the partition moves that the staged changes require, without changing the record. */
-export function planOf(record: ClusterRecord, rules: WriteRules): Plan {
+export function planRebalance(record: ClusterRecord, rules: QuorumRules): RebalancePlan {
   const replicationFactor = rules.quorum.n;
-  const { version, members, owners: present } = record;
+  const { version, members, owners: current } = record;
   const successors = new Map(
     members.flatMap(({ id, wish }) => (wish?.replacedBy ? [[id, wish.replacedBy]] : [])),
   );
@@ -242,24 +245,24 @@ export function planOf(record: ClusterRecord, rules: WriteRules): Plan {
     epoch: version,
     replicationFactor,
     members,
-    replicaIds: present.map((owners) => owners.map((owner) => successors.get(owner) ?? owner)),
+    replicaIds: current.map((owners) => owners.map((replicaId) => successors.get(replicaId) ?? replicaId)),
   });
   const table = computePlacement({
-    members: members.filter((member) => !isGoing(member)).map(withWish),
-    partitions: present.length,
+    members: members.filter((member) => !isLeaving(member)).map(applyStagedChange),
+    partitions: current.length,
     replicationFactor,
     epoch: version + 1,
     previous,
   });
-  return planned(
+  return buildPlan(
     record,
-    present.map((_, partition) => table.replicaIds(partition)),
+    current.map((_, partition) => table.replicaIds(partition)),
     rules,
   );
 }
 
 /** Returns the members that gain at least one partition in `next`. */
-export function gaining(
+export function findGainingMembers(
   { owners }: Pick<ClusterRecord, 'owners'>,
   next: Pick<ClusterRecord, 'owners'>,
 ): readonly NodeId[] {
@@ -275,35 +278,35 @@ export function gaining(
  */
 function endangered(
   record: ClusterRecord,
-  owners: Owners,
-  { quorum, quorumMode }: WriteRules,
+  owners: ReplicaTable,
+  { quorum, quorumMode }: QuorumRules,
 ): readonly number[] {
-  const going = record.members.filter(({ wish }) => wish?.go === 'remove');
-  const gone = new Set(going.map(({ id }) => id));
+  const removing = record.members.filter(({ wish }) => wish?.go === 'remove');
+  const removedMembers = new Set(removing.map(({ id }) => id));
   // A member with no recorded disk id has never run in this cluster, so it holds no data.
-  const lost = going.filter(({ disk }) => disk !== '').length;
-  const away = lost + (record.removed?.length ?? 0);
-  if (quorumMode === 'sloppy' && lost > 0 && away >= quorum.w && haveFallbacks(record)) {
+  const lost = removing.filter(({ disk }) => disk !== '').length;
+  const absent = lost + (record.removed?.length ?? 0);
+  if (quorumMode === 'sloppy' && lost > 0 && absent >= quorum.w && hasFallbacks(record)) {
     return [...record.owners.keys()];
   }
   return record.owners.flatMap((before, partition) => {
-    const isGaining = owners[partition]?.some((owner) => !before.includes(owner)) === true;
-    const sources = before.filter((owner) => !gone.has(owner)).length;
+    const isGaining = owners[partition]?.some((replicaId) => !before.includes(replicaId)) === true;
+    const sources = before.filter((replicaId) => !removedMembers.has(replicaId)).length;
     return isGaining && sources < sourcesNeeded(before.length, quorum) ? [partition] : [];
   });
 }
 
 /** Whether any partition has a fallback: a member that does not own the partition, and so can stand in for an owner that is down. */
-function haveFallbacks({ members, owners }: ClusterRecord): boolean {
-  return owners.some((owning) => owning.length < members.length);
+function hasFallbacks({ members, owners }: ClusterRecord): boolean {
+  return owners.some((replicaIds) => replicaIds.length < members.length);
 }
 
 /** Formats the first few partition numbers for an error message. */
-export function namedPartitions(partitions: readonly number[]): string {
-  const named = partitions.slice(0, partitionsNamed).join(', ');
-  return partitions.length > partitionsNamed
-    ? `${named} and ${partitions.length - partitionsNamed} more`
-    : named;
+export function formatPartitions(partitions: readonly number[]): string {
+  const listed = partitions.slice(0, listedPartitionsMax).join(', ');
+  return partitions.length > listedPartitionsMax
+    ? `${listed} and ${partitions.length - listedPartitionsMax} more`
+    : listed;
 }
 
 /**
@@ -315,34 +318,34 @@ export function sourcesNeeded(owners: number, { n, r, w }: QuorumSettings): numb
   return Math.min(owners, n - Math.min(r, w, Math.floor(n / 2) + 1) + 1);
 }
 
-/** Starts the change that `planOf` previewed for `options.version`. Throws if the record has changed since then. */
-export function applied(
+/** Starts the change that `planRebalance` previewed for `options.version`. Throws if the record has changed since then. */
+export function applyPlan(
   record: ClusterRecord,
-  rules: WriteRules,
+  rules: QuorumRules,
   options: { readonly version: number; readonly acceptLoss: boolean },
 ): ClusterRecord {
-  refuseWhileMoving(record);
+  rejectIfMoving(record);
   if (options.version !== record.version) {
     throw new StoreError(
       'CONDITION_FAILED',
       `the cluster has changed since plan ${options.version} was created: review the current plan (${record.version})`,
     );
   }
-  const { owners, moving } = planOf(record, rules);
+  const { owners, moving } = planRebalance(record, rules);
   const next = { owners, acceptLoss: options.acceptLoss };
   // If no data has to move, the staged changes take effect immediately.
   return moving === 0
-    ? finished({ ...record, next })
+    ? finishRebalance({ ...record, next })
     : { ...withNextVersion(record), followsFile: false, next };
 }
 
 /** Restores the owners from before the change, and drops all staged changes. */
-export function cancelled(record: ClusterRecord): ClusterRecord {
+export function cancelPlan(record: ClusterRecord): ClusterRecord {
   const { next, ...rest } = record;
   if (next === undefined && record.members.every(({ wish }) => wish === undefined)) {
     throw badRequest('there is nothing to cancel');
   }
-  return withMembers(rest, record.members.map(withoutWish));
+  return withMembers(rest, record.members.map(clearStagedChange));
 }
 
 /**
@@ -350,14 +353,14 @@ export function cancelled(record: ClusterRecord): ClusterRecord {
  * and writes that only the lost members stored are gone. The new version number is far higher than any that the lost members may have
  * chosen.
  */
-export function withoutLost(
+export function removeLostMembers(
   record: ClusterRecord,
   lost: readonly NodeId[],
   replicationFactor: number,
 ): ClusterRecord {
-  for (const id of lost) memberOf(record, id);
-  const members = record.members.filter(({ id }) => !lost.includes(id)).map(withoutWish);
-  const version = record.version + versionsAhead;
+  for (const id of lost) requireMember(record, id);
+  const members = record.members.filter(({ id }) => !lost.includes(id)).map(clearStagedChange);
+  const version = record.version + recoveryVersionJump;
   const { length: partitions } = record.owners;
   const previous = createPlacement({
     epoch: record.version,
@@ -372,23 +375,23 @@ export function withoutLost(
 }
 
 /** Completes the change, once the future owners have fetched all their data. They become the only owners. */
-export function finished(record: ClusterRecord): ClusterRecord {
+export function finishRebalance(record: ClusterRecord): ClusterRecord {
   const { next, ...rest } = record;
   if (next === undefined) throw new StoreError('INTERNAL', 'expected a membership change to be in progress');
   const isRemoved = ({ wish }: ClusterMember): boolean => wish?.go === 'remove';
   const members = record.members
     .filter((member) => !isRemoved(member))
-    .map((member) => (isGoing(member) ? member : withWish(member)));
+    .map((member) => (isLeaving(member) ? member : applyStagedChange(member)));
   // A member with no recorded disk id has never run in this cluster, so it has no data to hand over.
   const awaited = record.members
     .filter((member) => isRemoved(member) && member.disk !== '' && record.level >= levelFor.removedMembers)
-    .map(withoutWish);
+    .map(clearStagedChange);
   const removed = [...(record.removed ?? []), ...awaited].slice(-limits.membersMax);
   return withMembers({ ...rest, owners: next.owners, ...(removed.length === 0 ? {} : { removed }) }, members);
 }
 
 /** Stops waiting for a removed member, because it has handed over its data or its grace period has expired. */
-export function awaitedNoMore(record: ClusterRecord, id: NodeId): ClusterRecord {
+export function forgetRemovedMember(record: ClusterRecord, id: NodeId): ClusterRecord {
   return withMembers(
     withRemoved(record, (member) => member.id !== id),
     record.members,
@@ -403,8 +406,8 @@ function withRemoved(record: ClusterRecord, isAwaited: (member: ClusterMember) =
 }
 
 /** Removes a leaving member once it owns no partitions and has handed over all its data. */
-export function left(record: ClusterRecord, id: NodeId): ClusterRecord {
-  if (!hasLeft(record, memberOf(record, id)))
+export function dropLeftMember(record: ClusterRecord, id: NodeId): ClusterRecord {
+  if (!hasLeft(record, requireMember(record, id)))
     throw new StoreError('INTERNAL', `expected ${id} to have finished leaving`);
   return withMembers(
     record,
@@ -414,12 +417,12 @@ export function left(record: ClusterRecord, id: NodeId): ClusterRecord {
 
 /** Whether a member that is leaving has given up all of its partitions. */
 export function hasLeft({ owners, next }: ClusterRecord, member: ClusterMember): boolean {
-  return isGoing(member) && next === undefined && ownedBy(owners, member.id) === 0;
+  return isLeaving(member) && next === undefined && countOwnedPartitions(owners, member.id) === 0;
 }
 
 /** Raises the compatibility level. All members must support it. */
-export function risen(record: ClusterRecord, level: number): ClusterRecord {
-  refuseWhileMoving(record);
+export function raiseLevel(record: ClusterRecord, level: number): ClusterRecord {
+  rejectIfMoving(record);
   return level <= record.level ? record : { ...withNextVersion(record), level };
 }
 
@@ -430,7 +433,7 @@ export function lacksId({ id, level }: ClusterRecord): boolean {
 
 /** Updates the cluster-wide settings. Settings that are absent from `settings` keep their values. */
 export function withSettings(record: ClusterRecord, settings: SharedSettings): ClusterRecord {
-  refuseWhileMoving(record);
+  rejectIfMoving(record);
   if (record.level < levelFor.sharedSettings) {
     const message =
       'settings can be changed once all members run this version and the upgrade has finished: run "mini-dynamo members" ' +
@@ -449,7 +452,7 @@ export function withRegions(
   regions: Regions | undefined,
   settings: SharedSettings | undefined = record.settings,
 ): ClusterRecord {
-  refuseWhileMoving(record);
+  rejectIfMoving(record);
   if (record.level < levelFor.regions) {
     const message =
       'adding regions requires a higher compatibility level: run "mini-dynamo members" to see what the upgrade is waiting for';
@@ -484,7 +487,7 @@ export function withHomes(record: ClusterRecord, homes: readonly PrefixHome[]): 
 }
 
 /** Marks this region as removed by another region. This is allowed even while partitions are moving. */
-export function givenUp(record: ClusterRecord, by: string): ClusterRecord {
+export function markRegionRemoved(record: ClusterRecord, by: string): ClusterRecord {
   const { regions } = record;
   if (regions === undefined) return record;
   return { ...withNextVersion(record), regions: { ...regions, givenUpBy: by } };
@@ -497,15 +500,15 @@ export function givenUp(record: ClusterRecord, by: string): ClusterRecord {
 export function withFormerNodes(before: ClusterRecord, record: ClusterRecord): ClusterRecord {
   const { regions } = record;
   if (regions?.homes?.some(({ home }) => home === regions.here) !== true) return record;
-  const present = new Set(knownIn(record));
-  const gone = knownIn(before).filter((id) => !present.has(id));
-  if (gone.length === 0) return record;
-  const formerNodes = [...new Set([...(regions.formerNodes ?? []), ...gone])].slice(-formerNodesMax);
+  const current = new Set(knownNodeIds(record));
+  const departed = knownNodeIds(before).filter((id) => !current.has(id));
+  if (departed.length === 0) return record;
+  const formerNodes = [...new Set([...(regions.formerNodes ?? []), ...departed])].slice(-formerNodesMax);
   return { ...record, regions: { ...regions, formerNodes } };
 }
 
 /** Returns the ids of all members, including removed members that may still return. */
-export function knownIn({ members, removed = [] }: ClusterRecord): readonly NodeId[] {
+export function knownNodeIds({ members, removed = [] }: ClusterRecord): readonly NodeId[] {
   return [...members, ...removed].map(({ id }) => id);
 }
 
@@ -521,27 +524,27 @@ export function withDisks(record: ClusterRecord, diskOf: (id: NodeId) => string 
   return { ...record, members };
 }
 
-export function isGoing({ wish }: Pick<ClusterMember, 'wish'>): boolean {
+export function isLeaving({ wish }: Pick<ClusterMember, 'wish'>): boolean {
   return wish?.go !== undefined || wish?.replacedBy !== undefined;
 }
 
-export function ownedBy(owners: Owners, id: NodeId): number {
-  return owners.reduce((sum, owning) => sum + Number(owning.includes(id)), 0);
+export function countOwnedPartitions(owners: ReplicaTable, id: NodeId): number {
+  return owners.reduce((sum, replicaIds) => sum + Number(replicaIds.includes(id)), 0);
 }
 
-function planned(record: ClusterRecord, owners: Owners, rules: WriteRules): Plan {
+function buildPlan(record: ClusterRecord, owners: ReplicaTable, rules: QuorumRules): RebalancePlan {
   const rows = record.members.map(({ id }) => ({
     id,
-    owns: ownedBy(record.owners, id),
-    willOwn: ownedBy(owners, id),
+    owns: countOwnedPartitions(record.owners, id),
+    willOwn: countOwnedPartitions(owners, id),
   }));
   const moving = owners.reduce(
     (sum, after, partition) =>
-      sum + after.filter((owner) => !record.owners[partition]?.includes(owner)).length,
+      sum + after.filter((replicaId) => !record.owners[partition]?.includes(replicaId)).length,
     0,
   );
   // `moving` can be 0 even though the owners change, since a partition that only loses owners needs no data transfer.
-  const copies = owners.reduce((sum, owning) => sum + owning.length, 0);
+  const copies = owners.reduce((sum, replicaIds) => sum + replicaIds.length, 0);
   const { version } = record;
   return { version, owners, moving, copies, members: rows, endangered: endangered(record, owners, rules) };
 }
@@ -550,22 +553,22 @@ function withMembers(record: ClusterRecord, members: readonly ClusterMember[]): 
   return { ...record, version: record.version + 1, followsFile: false, members };
 }
 
-function withPlaceOf(member: ClusterMember, joining: readonly ClusterMember[]): ClusterMember {
+function withAddresses(member: ClusterMember, joining: readonly ClusterMember[]): ClusterMember {
   const { address, clients } = joining.find(({ id }) => id === member.id) ?? member;
-  const isThere = address === member.address && clients === member.clients;
-  return isThere ? member : { ...member, address, clients };
+  const isUnchanged = address === member.address && clients === member.clients;
+  return isUnchanged ? member : { ...member, address, clients };
 }
 
-function withoutWish(member: ClusterMember): ClusterMember {
+function clearStagedChange(member: ClusterMember): ClusterMember {
   const { wish, ...rest } = member;
   return wish === undefined ? member : rest;
 }
 
-function withWish({ wish, ...member }: ClusterMember): ClusterMember {
+function applyStagedChange({ wish, ...member }: ClusterMember): ClusterMember {
   return { ...member, weight: wish?.weight ?? member.weight, zone: wish?.zone ?? member.zone };
 }
 
-function memberOf({ members }: ClusterRecord, id: NodeId): ClusterMember {
+function requireMember({ members }: ClusterRecord, id: NodeId): ClusterMember {
   const member = members.find((each) => each.id === id);
   if (member !== undefined) return member;
   throw new StoreError(
@@ -574,7 +577,7 @@ function memberOf({ members }: ClusterRecord, id: NodeId): ClusterMember {
   );
 }
 
-function refuseWhileMoving({ next }: ClusterRecord): void {
+function rejectIfMoving({ next }: ClusterRecord): void {
   if (next === undefined) return;
   throw new StoreError(
     'CONDITION_FAILED',

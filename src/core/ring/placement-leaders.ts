@@ -8,7 +8,7 @@
  * Lead roles are passed along chains of co-owners until each member has its share. Changing the lead of a partition moves no data.
  */
 
-import { cheapestChain, type OfferStep } from './cheapest-chain.ts';
+import { findAugmentingPath, type EdgeVisitor } from './augmenting-path.ts';
 import { assert, outOfRange } from '../errors.ts';
 
 export interface LeaderOptions {
@@ -88,18 +88,18 @@ class LeaderAssignment {
       const donors =
         overloaded.length > 0 ? overloaded : members.filter((member) => this.#deficit(member) < 0);
       if (overloaded.length === 0 && !members.some(isUnderloaded)) return;
-      const path = cheapestChain({
+      const path = findAugmentingPath({
         members: members.length,
         sources: donors,
         isTarget: isRecipient,
-        offerSteps: (from, offer) => this.#forEachEdge(from, offer),
+        forEachEdge: (from, offer) => this.#forEachEdge(from, offer),
       });
       assert(path !== undefined, 'expected a chain of transfers that balances the partition leads');
-      for (const { partition, from, to } of path.steps) this.#transfer(partition, from, to);
+      for (const { partition, from, to } of path.transfers) this.#transfer(partition, from, to);
     }
   }
 
-  #forEachEdge(from: number, visit: OfferStep): void {
+  #forEachEdge(from: number, visit: EdgeVisitor): void {
     for (const partition of this.#ledPartitions[from] ?? []) {
       for (const to of this.#options.replicaSets[partition] ?? []) if (to !== from) visit(to, partition, 1);
     }

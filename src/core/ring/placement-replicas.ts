@@ -10,7 +10,7 @@
  * zone and member, and deal them out to the partitions round-robin (McNaughton's rule, 1959).
  */
 
-import { cheapestChain, type OfferStep } from './cheapest-chain.ts';
+import { findAugmentingPath, type EdgeVisitor } from './augmenting-path.ts';
 import { assert, outOfRange } from '../errors.ts';
 import type { Zones } from './placement-shares.ts';
 
@@ -109,19 +109,19 @@ class ReplicaAssignment {
     for (;;) {
       const sources = this.#deficits.flatMap((deficit, member) => (deficit < 0 ? [member] : []));
       if (sources.length === 0) return;
-      const path = cheapestChain({
+      const path = findAugmentingPath({
         members: this.#deficits.length,
         sources,
         isTarget: (member) => this.#deficit(member) > 0,
-        offerSteps: (from, offer) => this.#forEachEdge(from, offer),
+        forEachEdge: (from, offer) => this.#forEachEdge(from, offer),
       });
       assert(path !== undefined, 'expected a chain of transfers to a member below its share');
       if (path.cost > costMax) return;
-      for (const { partition, from, to } of path.steps) this.#transfer(partition, from, to);
+      for (const { partition, from, to } of path.transfers) this.#transfer(partition, from, to);
     }
   }
 
-  #forEachEdge(from: number, visit: OfferStep): void {
+  #forEachEdge(from: number, visit: EdgeVisitor): void {
     const { previous, slots } = this.#options;
     for (const partition of this.#partitions[from] ?? []) {
       const assigned = this.assigned[partition] ?? [];

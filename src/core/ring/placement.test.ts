@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
-import { partitionsFor, type Member, type NodeId } from '../config.ts';
+import { choosePartitionCount, type Member, type NodeId } from '../config.ts';
 import { fairShares, computeZones } from './placement-shares.ts';
 import { computePlacement, placementFingerprint, type PlacementTable } from './placement.ts';
 import { murmurHash, partitionOf } from './token.ts';
@@ -300,7 +300,7 @@ test('with fewer members than N every member owns everything', () => {
 });
 
 test('three nodes with 64 vnodes each own equal shares, and so do sequential keys', () => {
-  const partitions = partitionsFor(3, 64);
+  const partitions = choosePartitionCount(3, 64);
   assert.equal(partitions, 256);
   const table = computePlacement({ members: equalMembers(3), partitions, replicationFactor: 1, epoch: 1 });
   for (const count of slotCounts(table).values()) assert.ok(Math.abs(count - 256 / 3) < 1);

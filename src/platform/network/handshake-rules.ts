@@ -87,7 +87,7 @@ export function judgeClusterId(hello: Hello, context: HandshakeContext): Handsha
   // A node of an unknown cluster is refused later with `UNKNOWN_NODE`. That refusal also reports whether the node's region was removed.
   if (!isMember && region === undefined && hello.fingerprint !== own.fingerprint) return undefined;
   const [claimed, ownId] = [hello.clusterId, context.cluster?.id];
-  if (isExpectedCluster(claimed, { own: ownId, region })) {
+  if (isExpectedCluster(claimed, { ownId, region })) {
     const isUnproven = isMember && founding === undefined && ownId === undefined;
     if (!isUnproven || context.cluster?.knowsPeer(hello) !== false || context.doubts?.(hello.id) !== true)
       return undefined;

@@ -4,7 +4,7 @@ import * as z from 'zod';
 
 import { isNodeId } from '../../core/config.ts';
 import type { ClusterRecord } from '../../core/ring/cluster-record.ts';
-import { parseRecord } from '../../core/ring/cluster-record-text.ts';
+import { parseClusterRecord } from '../../core/ring/cluster-record-json.ts';
 import { answerTable } from '../../frontends/http/openapi/response-table.ts';
 import { clusterFiguresSchema } from '../../frontends/http/console/console-schemas.ts';
 import { checkDiskPath } from '../../ports/disk-path.ts';
@@ -34,7 +34,7 @@ const jobs = {
     replicas: z.number(),
     /** The compatibility level. Earlier releases omit this field, and report the level only in `record`. */
     level: z.number().optional(),
-    record: z.looseObject({}).transform((value): ClusterRecord => parseRecord(JSON.stringify(value))),
+    record: z.looseObject({}).transform((value): ClusterRecord => parseClusterRecord(JSON.stringify(value))),
   }),
   compact: z.object({ wal_bytes: z.number() }),
   repair: z.object({

@@ -12,20 +12,20 @@ function view(members: string, peerChoices: readonly MasterChoice[] = []): Clust
 }
 
 test('the highest term wins, and among equal terms the lowest id', () => {
-  const heard = [a, c, b].map((named) => ({ term: named === a ? 1 : 2, named, seesNamed: true }));
-  assert.deepEqual(chooseMaster(noChoice, view('a+ b+ c+', heard)), { term: 2, named: b, seesNamed: true });
+  const heard = [a, c, b].map((master) => ({ term: master === a ? 1 : 2, master, seesMaster: true }));
+  assert.deepEqual(chooseMaster(noChoice, view('a+ b+ c+', heard)), { term: 2, master: b, seesMaster: true });
 });
 
 test('a node with an unfit worker is named only if every node has one', () => {
-  assert.equal(chooseMaster(noChoice, view('a+ a- b+ b+')).named, b);
-  assert.equal(chooseMaster(noChoice, view('a- a- b+ b- c- c+')).named, b);
-  assert.equal(chooseMaster(noChoice, view('a- b-')).named, undefined);
+  assert.equal(chooseMaster(noChoice, view('a+ a- b+ b+')).master, b);
+  assert.equal(chooseMaster(noChoice, view('a- a- b+ b- c- c+')).master, b);
+  assert.equal(chooseMaster(noChoice, view('a- b-')).master, undefined);
 });
 
 test('a node without a quorum begins no term', () => {
-  const own = { term: 3, named: a, seesNamed: true };
+  const own = { term: 3, master: a, seesMaster: true };
   assert.deepEqual(chooseMaster(own, { ...view('a- b- c+'), hasQuorum: false }), {
     ...own,
-    seesNamed: false,
+    seesMaster: false,
   });
 });

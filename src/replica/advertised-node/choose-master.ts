@@ -12,7 +12,7 @@ import { countJointly } from '../../core/ring/quorum.ts';
 import { getReplicaSet, type PlacementTable } from '../../core/ring/placement.ts';
 import type { Naming } from '../../protocol/messages.ts';
 
-export type MasterChoice = Pick<Naming, 'term' | 'named' | 'seesNamed' | 'isForced'>;
+export type MasterChoice = Pick<Naming, 'term' | 'master' | 'seesMaster' | 'isForced'>;
 
 export interface ClusterView {
   /**
@@ -27,7 +27,7 @@ export interface ClusterView {
   readonly termMin?: number;
 }
 
-export const noChoice: MasterChoice = { term: 0, named: undefined, seesNamed: false };
+export const noChoice: MasterChoice = { term: 0, master: undefined, seesMaster: false };
 
 /** Computes this node's next choice from its current choice and those of its peers. */
 export function chooseMaster(
@@ -35,14 +35,14 @@ export function chooseMaster(
   { members, peerChoices, hasQuorum, termMin = 0 }: ClusterView,
 ): MasterChoice {
   const healthy = listHealthyNodes(members);
-  const { term, named, isForced } = peerChoices.reduce(
+  const { term, master, isForced } = peerChoices.reduce(
     (best, choice) => (outranks(choice, best) ? choice : best),
     current,
   );
-  const seesMaster = named !== undefined && healthy.includes(named);
-  const unchanged = { term, named, seesNamed: seesMaster, ...(isForced === true && { isForced }) };
+  const seesMaster = master !== undefined && healthy.includes(master);
+  const unchanged = { term, master, seesMaster, ...(isForced === true && { isForced }) };
   if (isConfirmed(unchanged, peerChoices) || !hasQuorum || healthy[0] === undefined) return unchanged;
-  return { term: Math.max(term + 1, termMin), named: healthy[0], seesNamed: true };
+  return { term: Math.max(term + 1, termMin), master: healthy[0], seesMaster: true };
 }
 
 /**
@@ -50,12 +50,12 @@ export function chooseMaster(
  * other healthy node, or no quorum.
  */
 export function chooseSuccessor(
-  { term, named }: MasterChoice,
+  { term, master }: MasterChoice,
   { members, hasQuorum, termMin = 0 }: ClusterView,
 ): MasterChoice | undefined {
-  const others = hasQuorum ? listHealthyNodes(members).filter((node) => node !== named) : [];
-  const next = others.find((node) => node > (named ?? '')) ?? others[0];
-  return next && { term: Math.max(term + 1, termMin), named: next, seesNamed: true, isForced: true };
+  const others = hasQuorum ? listHealthyNodes(members).filter((node) => node !== master) : [];
+  const next = others.find((node) => node > (master ?? '')) ?? others[0];
+  return next && { term: Math.max(term + 1, termMin), master: next, seesMaster: true, isForced: true };
 }
 
 /**
@@ -64,12 +64,14 @@ export function chooseSuccessor(
  */
 export function chooseFirst({ members, hasQuorum }: ClusterView): MasterChoice {
   const [master] = hasQuorum ? listHealthyNodes(members) : [];
-  return { term: 0, named: master, seesNamed: master !== undefined };
+  return { term: 0, master, seesMaster: master !== undefined };
 }
 
 /** Whether this node or one of its peers sees that the chosen node is healthy. */
 export function isConfirmed(choice: MasterChoice, peerChoices: readonly MasterChoice[]): boolean {
-  return choice.seesNamed || peerChoices.some(({ named, seesNamed }) => seesNamed && named === choice.named);
+  return (
+    choice.seesMaster || peerChoices.some(({ master, seesMaster }) => seesMaster && master === choice.master)
+  );
 }
 
 /**
@@ -101,7 +103,7 @@ export function listHealthyNodes(members: ClusterView['members']): readonly Node
 }
 
 function outranks(left: MasterChoice, right: MasterChoice): boolean {
-  if (left.named === undefined) return false;
-  if (right.named === undefined) return true;
-  return left.term === right.term ? left.named < right.named : left.term > right.term;
+  if (left.master === undefined) return false;
+  if (right.master === undefined) return true;
+  return left.term === right.term ? left.master < right.master : left.term > right.term;
 }

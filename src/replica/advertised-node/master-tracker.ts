@@ -78,7 +78,7 @@ interface MasterTrackerDependencies {
   readonly refusal: string | undefined;
 }
 
-const announcedFields = ['named', 'seesNamed', 'reachesHome', 'isFit', 'isAsked'] as const;
+const announcedFields = ['master', 'seesMaster', 'reachesHome', 'isEligible', 'isQueried'] as const;
 
 const noQuorum = 'for most keys, this node does not reach a majority of the replicas';
 const homeUnreachable = 'this node cannot reach the home region, although its peers can';
@@ -86,7 +86,7 @@ const homeUnreachable = 'this node cannot reach the home region, although its pe
 export class MasterTracker implements MasterApi {
   readonly #dependencies: () => MasterTrackerDependencies;
   readonly #listeners: MasterListener[] = [];
-  #localState: Naming = { ...noChoice, isFit: false, isAsked: false };
+  #localState: Naming = { ...noChoice, isEligible: false, isQueried: false };
   #wasQueried = false;
   #view: Omit<ClusterView, 'peerChoices'> & { readonly peerChoices: readonly Naming[] } = {
     members: [],
@@ -150,7 +150,7 @@ export class MasterTracker implements MasterApi {
     const { term, isForced } = this.#localState;
     if (
       isForced === true &&
-      this.#view.peerChoices.some((peerState) => peerState.isFit && peerState.term < term)
+      this.#view.peerChoices.some((peerState) => peerState.isEligible && peerState.term < term)
     )
       return 'in-progress';
     const choice = chooseSuccessor(this.#localState, this.#view);
@@ -179,8 +179,8 @@ export class MasterTracker implements MasterApi {
     const nowMs = this.#dependencies().services.clock.monotonicNow();
     this.#checkHomeLinks(nowMs);
     this.recompute();
-    const { isFit, isAsked } = this.#localState;
-    const shouldShed = !isFit && isAsked && nowMs <= this.#shedsUntilMs;
+    const { isEligible, isQueried } = this.#localState;
+    const shouldShed = !isEligible && isQueried && nowMs <= this.#shedsUntilMs;
     // A client that is disconnected too early may ask a peer that still advertises this node.
     const shouldStepDown = this.#wasDeposed && !this.#isAdvertised();
     if (shouldStepDown) this.#wasDeposed = false;
@@ -216,22 +216,23 @@ export class MasterTracker implements MasterApi {
     });
     const before = this.#localState;
     const choice = this.#canGossip ? chooseMaster(from, view) : chooseFirst(view);
-    const isAsked = this.#wasQueried || before.isAsked || peerChoices.some((peerState) => peerState.isAsked);
+    const isQueried =
+      this.#wasQueried || before.isQueried || peerChoices.some((peerState) => peerState.isQueried);
     this.#localState = {
       ...choice,
-      isFit: isEligible,
-      isAsked,
+      isEligible,
+      isQueried,
       ...(this.#reachesHome && { reachesHome: true }),
       ...(this.#sentinelPort !== undefined && { sentinelPort: this.#sentinelPort }),
     };
-    if (choice.named !== before.named && before.named === this.#localNode)
+    if (choice.master !== before.master && before.master === this.#localNode)
       this.#wasDeposed = choice.isForced === true;
-    if (before.isFit && !canServe) {
+    if (before.isEligible && !canServe) {
       this.#shedsUntilMs = nowMs + replicaLimits.shedClientsFactor * timing.peerDownAfterMs;
     }
-    if (isAsked && announcedFields.some((field) => before[field] !== this.#localState[field]))
+    if (isQueried && announcedFields.some((field) => before[field] !== this.#localState[field]))
       this.#announceSoon();
-    this.#setMaster(isConfirmed(choice, peerChoices) ? choice.named : undefined);
+    this.#setMaster(isConfirmed(choice, peerChoices) ? choice.master : undefined);
     this.#setHealthy(listHealthyNodes(view.members));
     this.#onRecomputed?.();
   }
@@ -245,7 +246,7 @@ export class MasterTracker implements MasterApi {
     const isDone = (): boolean => this.#master === undefined || !this.#isAdvertised();
     this.#stage = 'handing-over';
     this.recompute();
-    if (!this.#localState.isAsked || isDone()) return;
+    if (!this.#localState.isQueried || isDone()) return;
     await new Promise<void>((resolve) => {
       const cancel = services.clock.startTimer(replicaLimits.handOverMsMax, resolve);
       this.#onRecomputed = () => {
@@ -263,7 +264,7 @@ export class MasterTracker implements MasterApi {
   }
 
   get #canGossip(): boolean {
-    return this.#dependencies().epoch.placement.level >= levelFor.naming;
+    return this.#dependencies().epoch.placement.level >= levelFor.advertisedMaster;
   }
 
   /** The id of this member's node. It differs from the member's id only for a worker. */
@@ -275,7 +276,7 @@ export class MasterTracker implements MasterApi {
   /** Whether this node, or any peer that is up, names this node. */
   #isAdvertised(): boolean {
     const node = this.#localNode;
-    return this.#master === node || this.#view.peerChoices.some(({ named }) => named === node);
+    return this.#master === node || this.#view.peerChoices.some(({ master }) => master === node);
   }
 
   /** Why this member can't serve although it has a quorum. */
@@ -300,7 +301,7 @@ export class MasterTracker implements MasterApi {
     const isIsolated =
       isAway &&
       !this.#reachesHome &&
-      this.#view.peerChoices.some(({ isFit, reachesHome }) => isFit && reachesHome === true);
+      this.#view.peerChoices.some(({ isEligible, reachesHome }) => isEligible && reachesHome === true);
     this.#isolatedSinceMs = isIsolated ? Math.min(this.#isolatedSinceMs, nowMs) : Infinity;
   }
 
@@ -342,6 +343,6 @@ export class MasterTracker implements MasterApi {
  * Treating it as healthy makes nodes that start together choose the same node.
  */
 function countsAsEligible(naming: Naming | undefined): boolean {
-  // compat(level 4): earlier releases don't report `isFit`.
-  return naming?.named === undefined || naming.isFit;
+  // compat(level 4): earlier releases don't report `isEligible`.
+  return naming?.master === undefined || naming.isEligible;
 }

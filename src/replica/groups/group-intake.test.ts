@@ -7,7 +7,7 @@ import { recordOf } from '../../../test/support/storage/store-contract-records.t
 import type { NodeId } from '../../core/config.ts';
 import { GroupKeys } from '../../core/groups/group-keys.ts';
 import { latestLevel } from '../../core/ring/cluster-level.ts';
-import { foundingRecord, withSettings } from '../../core/ring/cluster-record.ts';
+import { createInitialRecord, withSettings } from '../../core/ring/cluster-record.ts';
 import { silentObserver } from '../../ports/observer.ts';
 import type { ScanOutcome } from '../requests/api/request-outcomes.ts';
 import { GroupIntake } from './group-intake.ts';
@@ -16,7 +16,7 @@ type Failure = 'scan' | 'migration' | 'unreadable' | 'settings';
 
 const pages = 10;
 const members = [{ id: 'n1' as NodeId, weight: 1, zone: '', address: '', clients: '' }];
-const founded = foundingRecord(members, { partitions: 1, replicas: 1, level: latestLevel });
+const founded = createInitialRecord(members, { partitions: 1, replicas: 1, level: latestLevel });
 
 /** Migrates one key per page. The failure lasts for twenty iterations. Resolves to the number of pages read. */
 async function pagesReadWith(failure: Failure): Promise<number> {

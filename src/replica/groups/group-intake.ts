@@ -3,7 +3,7 @@
  * steps for the whole cluster:
  *
  * 1. Once the cluster's compatibility level supports groups, it copies the configured groups from the nodes file to the cluster record (the
- *    agreed membership and settings). In a new cluster, the groups are set in the same update as the level (members/level-rise.ts).
+ *    agreed membership and settings). In a new cluster, the groups are set in the same update as the level (members/level-upgrade.ts).
  * 2. It scans for keys that are still stored outside their groups, and migrates them (outside-keys.ts). Clients are served meanwhile.
  * 3. It waits until all writes from before the groups were enabled have reached their replicas. If a further scan then finds no key to
  *    migrate, it marks the groups as complete in the cluster record. From then on, no node looks for keys outside their groups.

@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { errorCodeOf } from '../../core/errors.ts';
-import { ownedBy, type ClusterRecord } from '../../core/ring/cluster-record.ts';
+import { countOwnedPartitions, type ClusterRecord } from '../../core/ring/cluster-record.ts';
 import {
   apply,
   assertAllFound,
@@ -173,7 +173,7 @@ test('nodes that join at the same time get different partitions', () =>
     await apply(stage, 3);
     const { owners } = stage.node(3).members.record;
     for (const owning of owners) assert.equal(new Set(owning).size, 3);
-    const shares = [1, 2, 3, 4, 5].map((number) => ownedBy(owners, id(number)));
+    const shares = [1, 2, 3, 4, 5].map((number) => countOwnedPartitions(owners, id(number)));
     assert.ok(Math.max(...shares) - Math.min(...shares) <= 1, shares.join());
     await assertAllFound(stage, [4, 5]);
   }));

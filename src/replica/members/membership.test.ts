@@ -6,17 +6,17 @@ import { defaultTiming, type NodeConfig, type NodeId } from '../../core/config.t
 import { StoreError } from '../../core/errors.ts';
 import { latestLevel } from '../../core/ring/cluster-level.ts';
 import {
-  foundingRecord,
-  givenUp,
-  risen,
-  wished,
-  withoutLost,
+  createInitialRecord,
+  markRegionRemoved,
+  raiseLevel,
+  stageChanges,
+  removeLostMembers,
   withRegions,
   type ClusterRecord,
 } from '../../core/ring/cluster-record.ts';
 import { silentObserver } from '../../ports/observer.ts';
 import { sleep } from '../../ports/clock.ts';
-import type { RecordRequest } from '../../protocol/record-messages.ts';
+import type { ClusterRecordRequest } from '../../protocol/cluster-record-messages.ts';
 import { SimDisk } from '../../sim/disk/sim-disk.ts';
 import { SimRandom } from '../../sim/kernel/sim-random.ts';
 import { ClusterFile } from '../../storage/node-files/cluster-file.ts';
@@ -27,7 +27,7 @@ const ids = ['n1', 'n2', 'n3'] as NodeId[];
 const [n1, n2, n3] = ids as [NodeId, NodeId, NodeId];
 const quorum = { n: 3, r: 2, w: 2 };
 const founders = ids.map((id) => ({ id, weight: 1, zone: '', address: '', clients: '' }));
-const founded = foundingRecord(founders, { partitions: 4, replicas: 3 });
+const founded = createInitialRecord(founders, { partitions: 4, replicas: 3 });
 
 class Cluster {
   readonly clock = new ManualClock(0);
@@ -44,7 +44,7 @@ class Cluster {
   /** How long an answer takes. */
   answerMs = 0;
   /** Loses a message if it returns true. */
-  loses: (from: NodeId, to: NodeId, step: RecordRequest['step']) => boolean = () => false;
+  loses: (from: NodeId, to: NodeId, step: ClusterRecordRequest['step']) => boolean = () => false;
 
   static async start(): Promise<Cluster> {
     const cluster = new Cluster();
@@ -71,7 +71,7 @@ class Cluster {
     const membership = new Membership({
       adoptedId: () => undefined,
       config,
-      founded: foundingRecord(founders, { partitions: 4, replicas: 3, ...file.state?.head }),
+      initialRecord: createInitialRecord(founders, { partitions: 4, replicas: 3, ...file.state?.head }),
       clock: this.clock,
       random: new SimRandom(1),
       observer: silentObserver,
@@ -84,20 +84,20 @@ class Cluster {
           if (request.kind !== 'record' || other === undefined || this.loses(id, to, request.step)) {
             return { kind: 'timeout' };
           }
-          return await other.answer(request);
+          return await other.handle(request);
         },
       }),
       isUp: (peer) => this.isUp(peer),
-      spokenBy: (member) => (member === id || this.isUp(member) ? this.speaks(member) : undefined),
+      levelWith: (member) => (member === id || this.isUp(member) ? this.speaks(member) : undefined),
       isNew: () => false,
-      diskOf: (peer) => peer,
-      conditionOf: () => undefined,
-      serve: (_, save) => save(),
-      forgetFloors: () => {
+      diskIdOf: (peer) => peer,
+      statusOf: () => undefined,
+      switchTo: (_, save) => save(),
+      resetFloors: () => {
         this.floorsForgotten++;
         return Promise.resolve();
       },
-      onGone: (reason) => this.gone.push(reason),
+      onRemoved: (reason) => this.gone.push(reason),
     });
     this.members.set(id, membership);
     return membership;
@@ -143,7 +143,7 @@ async function turns(): Promise<void> {
 
 /** An edit that records who proposed it. */
 function weigh(weight: number): (record: ClusterRecord) => ClusterRecord {
-  return (record) => wished(record, new Map([[n1, { weight }]]), quorum);
+  return (record) => stageChanges(record, new Map([[n1, { weight }]]), quorum);
 }
 
 function weightIn(record: ClusterRecord): number | undefined {
@@ -226,10 +226,13 @@ test('with one member set to manual upgrades, the level does not rise automatica
   await cluster.beat(400);
   assert.deepEqual(new Set(cluster.heads()), new Set(['1 at level 1']));
   cluster.speaks = (id) => (id === n2 ? 1 : 2);
-  await assert.rejects(cluster.settled(cluster.of(n1).levelRise.now()), /while n2 runs an earlier version/);
+  await assert.rejects(
+    cluster.settled(cluster.of(n1).levelUpgrade.raise()),
+    /while n2 runs an earlier version/,
+  );
   cluster.speaks = () => 2;
-  const { level } = await cluster.settled(cluster.of(n1).levelRise.now());
-  const again = await cluster.settled(cluster.of(n1).levelRise.now());
+  const { level } = await cluster.settled(cluster.of(n1).levelUpgrade.raise());
+  const again = await cluster.settled(cluster.of(n1).levelUpgrade.raise());
   assert.deepEqual([level, again.version], [2, 2]);
 });
 
@@ -259,7 +262,7 @@ test('a stop while the disk is full causes no unhandled rejection', async () => 
   process.on('unhandledRejection', note);
   const record = weigh(2)(founded);
   cluster.disks.get(n1)?.failNext({ operation: 'write', code: 'DISK_FULL', times: Infinity });
-  await cluster.of(n1).answer({ step: 'tell', record });
+  await cluster.of(n1).handle({ step: 'tell', record });
   await turns();
   assert.deepEqual(cluster.of(n1).record, founded, 'it waits for the disk');
   cluster.of(n1).stop();
@@ -273,7 +276,7 @@ test('a member exits when peers with a later record reject it as unknown, unless
   const member = cluster.of(n3);
   const hear = (recordVersion: number): void => {
     for (let heard = 0; heard < 10; heard++) {
-      member.unknownTo(n1, recordVersion);
+      member.onRejectedBy(n1, recordVersion);
       cluster.clock.advance(1_000);
     }
   };
@@ -282,12 +285,12 @@ test('a member exits when peers with a later record reject it as unknown, unless
   hear(1);
   assert.deepEqual(cluster.gone, []);
   // One rejection is not enough, since the node may have just started. Reaching a majority resets the grace period.
-  member.unknownTo(n1, 2);
+  member.onRejectedBy(n1, 2);
   cluster.isUp = () => true;
   member.onHeartbeat();
   cluster.isUp = (id) => id === n3;
   cluster.clock.advance(60_000);
-  member.unknownTo(n1, 2);
+  member.onRejectedBy(n1, 2);
   assert.deepEqual(cluster.gone, []);
   hear(2);
   assert.equal(cluster.gone.length, 1);
@@ -300,7 +303,7 @@ test('a member exits when peers with a later record reject it as unknown, unless
 test('a region that begins empty has no floors, and vouches for nothing', async () => {
   const cluster = await Cluster.start();
   cluster.speaks = () => latestLevel;
-  await cluster.settled(cluster.of(n1).change((record) => risen(record, latestLevel)));
+  await cluster.settled(cluster.of(n1).change((record) => raiseLevel(record, latestLevel)));
   const savedBy = (id: NodeId): Promise<ClusterFile> =>
     ClusterFile.open((cluster.disks.get(id) ?? new SimDisk()).session());
   const before = await savedBy(n1);
@@ -319,13 +322,13 @@ test('a region that begins empty has no floors, and vouches for nothing', async 
 test('all members of a removed region exit, together or, without a majority, one by one', async () => {
   const cluster = await Cluster.start();
   cluster.speaks = () => latestLevel;
-  await cluster.settled(cluster.of(n1).change((record) => risen(record, latestLevel)));
+  await cluster.settled(cluster.of(n1).change((record) => raiseLevel(record, latestLevel)));
   const others = [{ name: 'us', founding: 7, nodes: [{ id: 'u1' as NodeId, address: '' }] }];
   const regions = { here: 'eu', home: 'eu', others };
   await cluster.settled(cluster.of(n1).change((record) => withRegions(record, regions)));
   const hear = (): void => {
     for (let heard = 0; heard < 10; heard++) {
-      cluster.of(n3).givenUpBy('us');
+      cluster.of(n3).onRegionRemoved('us');
       cluster.clock.advance(1_000);
     }
   };
@@ -335,7 +338,7 @@ test('all members of a removed region exit, together or, without a majority, one
   hear();
   assert.match(cluster.gone.join(), /^n3 is exiting: region us has removed this node's region \(eu\)/);
   cluster.isUp = () => true;
-  const ending = cluster.of(n1).change((record) => givenUp(record, 'us'));
+  const ending = cluster.of(n1).change((record) => markRegionRemoved(record, 'us'));
   await assert.rejects(cluster.settled(ending), { code: 'STOPPING' });
   await turns();
   assert.deepEqual(cluster.gone.length, 3);
@@ -344,11 +347,13 @@ test('all members of a removed region exit, together or, without a majority, one
 test('a region keeps its former members listed while it is the home of keys that another region has too', async () => {
   const cluster = await Cluster.start();
   cluster.speaks = () => latestLevel;
-  await cluster.settled(cluster.of(n1).change((record) => risen(record, latestLevel)));
+  await cluster.settled(cluster.of(n1).change((record) => raiseLevel(record, latestLevel)));
   const others = [{ name: 'us', founding: 7, nodes: [{ id: 'u1' as NodeId, address: '' }] }];
   const home = { prefix: 'a', home: 'eu', from: 'eu', state: 'open', sinceMs: 1, term: 1 } as const;
   const regions = { here: 'eu', home: 'us', others, homes: [home] };
   const record = await cluster.settled(cluster.of(n1).change((before) => withRegions(before, regions)));
-  const { regions: known } = await cluster.settled(cluster.of(n1).impose(withoutLost(record, [n3], 3)));
+  const { regions: known } = await cluster.settled(
+    cluster.of(n1).forceRecord(removeLostMembers(record, [n3], 3)),
+  );
   assert.deepEqual(known?.formerNodes, [n3]);
 });

@@ -5,26 +5,26 @@ import type { KeyValueApi } from '../node-api.ts';
 import type { NodeOptions } from '../node-options.ts';
 import type { PeerLiveness } from '../peers/peer-liveness.ts';
 import { HomeMoves } from '../regions/home-moves.ts';
-import type { LastingParts, Tenure } from '../tenure.ts';
-import { MembersRequests } from './members-requests.ts';
+import type { NodeServices, EpochState } from '../epoch-state.ts';
+import { MembersService } from './members-service.ts';
 import { Membership, type MembershipOptions } from './membership.ts';
 
-interface MembershipParts extends Pick<MembershipOptions, 'serve'> {
+interface MembershipParts extends Pick<MembershipOptions, 'switchTo'> {
   readonly config: NodeConfig;
-  readonly lasting: LastingParts;
+  readonly lasting: NodeServices;
   readonly liveness: PeerLiveness;
-  readonly tenure: () => Tenure;
+  readonly epoch: () => EpochState;
   readonly scan: KeyValueApi['scan'];
 }
 
 export function createMembership(
   options: NodeOptions,
-  { config, lasting, liveness, tenure, serve, scan }: MembershipParts,
-): { readonly membership: Membership; readonly requests: MembersRequests } {
+  { config, lasting, liveness, epoch, switchTo, scan }: MembershipParts,
+): { readonly membership: Membership; readonly requests: MembersService } {
   const { identity, random, softwareVersion, store } = options;
   const { clock, nodeClock, observer, health, regions } = lasting;
-  const { isUp, conditionOf, spokenBy } = liveness;
-  const states = { isUp, conditionOf, spokenBy };
+  const { isUp, statusOf, levelWith } = liveness;
+  const states = { isUp, statusOf, levelWith };
   const moves = new HomeMoves({ ...states, config, peers: regions, nodeClock });
   const membership = new Membership({
     ...states,
@@ -35,25 +35,25 @@ export function createMembership(
     clock,
     random,
     observer,
-    program: softwareVersion,
+    softwareVersion,
     voter: {
       id: config.id,
       incarnation: identity.incarnation,
       disk: identity.self.log.generation,
       isFirstDisk: identity.self.log.since === 0,
     },
-    calls: () => tenure().nodeContext.calls,
-    serve,
-    editOfRegions: (record) => moves.dueEdit(record),
-    forgetFloors: () => store.forgetFloors(),
+    calls: () => epoch().nodeContext.calls,
+    switchTo,
+    findRegionEdit: (record) => moves.dueEdit(record),
+    resetFloors: () => store.forgetFloors(),
   });
-  const requests = new MembersRequests({
+  const requests = new MembersService({
     ...states,
     config,
     membership,
-    program: softwareVersion,
+    softwareVersion,
     silentMs: (node) => health.silentMs(node, clock.monotonicNow()),
-    stampedMs: () => nodeClock.last.wallMs,
+    lastTimestampMs: () => nodeClock.last.wallMs,
     regions: { peers: regions, scan: (from) => scan({ from, limit: 1 }) },
   });
   return { membership, requests };

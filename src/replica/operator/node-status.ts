@@ -2,7 +2,7 @@
 
 import { durationText } from '../../core/text/format-duration.ts';
 import type { NodeConfig, NodeId } from '../../core/config.ts';
-import { isGoing, type ClusterRecord } from '../../core/ring/cluster-record.ts';
+import { isLeaving, type ClusterRecord } from '../../core/ring/cluster-record.ts';
 import { currentReplicas, type PlacementTable } from '../../core/ring/placement.ts';
 import { partitionOf, textOfToken, type Token } from '../../core/ring/token.ts';
 import type { NodeCondition } from '../../protocol/messages.ts';
@@ -113,8 +113,8 @@ export function recordsToHandOver(
 ): number {
   const self = members.find(({ id }) => id === config.id);
   // A removed node is not listed in `members`.
-  const isLeaving = self === undefined || isGoing(self);
-  if (!isLeaving || placement.moves !== undefined) return 0;
+  const isDeparting = self === undefined || isLeaving(self);
+  if (!isDeparting || placement.moves !== undefined) return 0;
   const hints = store.hints().reduce((sum, { count }) => sum + count, 0);
   return owners.reduce((sum, _, partition) => sum + store.partitionSum(partition).count, hints);
 }

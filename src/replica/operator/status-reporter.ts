@@ -17,7 +17,7 @@ import type {
 import type { PeerLiveness } from '../peers/peer-liveness.ts';
 import type { AntiEntropyStatus } from '../repair/anti-entropy-status.ts';
 import type { RequestPipeline } from '../request-pipeline.ts';
-import { peersOf, type LastingParts, type Tenure } from '../tenure.ts';
+import { listPeers, type NodeServices, type EpochState } from '../epoch-state.ts';
 import {
   conditionOfStore,
   hintStatusOf,
@@ -30,9 +30,9 @@ import {
 import { computeReadiness, type Readiness } from './readiness.ts';
 
 interface ReporterParts {
-  readonly lasting: LastingParts;
+  readonly lasting: NodeServices;
   readonly liveness: PeerLiveness;
-  readonly tenure: () => Tenure;
+  readonly epoch: () => EpochState;
   readonly membership: () => Membership;
   readonly pipeline: () => RequestPipeline;
   readonly isStopping: () => boolean;
@@ -40,34 +40,34 @@ interface ReporterParts {
 
 export class StatusReporter implements StatusApi {
   readonly #parts: ReporterParts;
-  readonly #lasting: LastingParts;
-  readonly #tenure: () => Tenure;
+  readonly #services: NodeServices;
+  readonly #epoch: () => EpochState;
 
   constructor(parts: ReporterParts) {
     this.#parts = parts;
-    this.#lasting = parts.lasting;
-    this.#tenure = parts.tenure;
+    this.#services = parts.lasting;
+    this.#epoch = parts.epoch;
   }
 
   health(): Health {
-    return problemOfStorage(this.storage()) ?? this.#lasting.nodeClock.problem ?? { ok: true };
+    return problemOfStorage(this.storage()) ?? this.#services.nodeClock.problem ?? { ok: true };
   }
 
   readiness(): Readiness {
-    return this.readinessWith(this.#lasting.isUp);
+    return this.readinessWith(this.#services.isUp);
   }
 
   /** The readiness that this node would have if exactly the members for which `isUp` holds were up. */
   readinessWith(isUp: (node: NodeId) => boolean): Readiness {
-    const { config, placement, vouching } = this.#tenure();
-    const { health, nodeClock, regions } = this.#lasting;
+    const { config, placement, authority } = this.#epoch();
+    const { health, nodeClock, regions } = this.#services;
     return computeReadiness({
       config,
       placement,
       isUp,
       isAuthoritative: (node, partition) =>
         node === config.id
-          ? vouching.isAuthoritative(partition)
+          ? authority.isAuthoritative(partition)
           : health.conditionOf(node)?.vouches !== false,
       isWritable: (node) =>
         node === config.id
@@ -88,36 +88,36 @@ export class StatusReporter implements StatusApi {
   }
 
   ring(): RingStatus {
-    return ringStatusOf(this.#tenure());
+    return ringStatusOf(this.#epoch());
   }
 
   placementOf(key: Uint8Array): KeyPlacement {
     // A key in a key group is stored in the group's record, so the key has the replicas of that record.
     const group = this.#parts.pipeline().groups.groupOf(keyBytes(key));
-    const { placement, partitioner } = this.#tenure().nodeContext;
+    const { placement, partitioner } = this.#epoch().nodeContext;
     return keyPlacementOf(partitioner.tokenOf(group ?? key), placement);
   }
 
   hints(): HintStatus {
-    return hintStatusOf(this.#lasting.store, this.#lasting.observer, this.#tenure().handoff.lastError);
+    return hintStatusOf(this.#services.store, this.#services.observer, this.#epoch().handoff.lastError);
   }
 
   antiEntropy(): AntiEntropyStatus {
-    return this.#tenure().antiEntropy.status();
+    return this.#epoch().antiEntropy.status();
   }
 
   floor(): FloorStatus {
-    return this.#tenure().floor.status(this.#lasting.observer);
+    return this.#epoch().floor.status(this.#services.observer);
   }
 
   peers(): readonly PeerStatus[] {
-    const { clock, health, suspicion, store } = this.#lasting;
+    const { clock, health, suspicion, store } = this.#services;
     const news = { health, suspicion, nowMs: clock.monotonicNow(), hints: store.hints() };
-    return peersOf(this.#tenure().config).map((id) => peerStatusOf(id, news));
+    return listPeers(this.#epoch().config).map((id) => peerStatusOf(id, news));
   }
 
   storage(): StoreStatus {
-    return this.#lasting.store.status();
+    return this.#services.store.status();
   }
 
   get durations(): StatusApi['durations'] {
@@ -125,19 +125,19 @@ export class StatusReporter implements StatusApi {
   }
 
   counters(): Readonly<Record<string, number>> {
-    return this.#lasting.observer.readAll();
+    return this.#services.observer.readAll();
   }
 
   /** This node's state, as reported in heartbeats. */
-  condition(): NodeCondition {
-    const tenure = this.#tenure();
-    const { nodeClock, store, regions } = this.#lasting;
+  status(): NodeCondition {
+    const epoch = this.#epoch();
+    const { nodeClock, store, regions } = this.#services;
     return {
       wallMs: nodeClock.tell(),
-      epoch: tenure.placement.epoch,
-      toFetch: tenure.vouching.partitionsToFetch,
-      toHandOver: recordsToHandOver(tenure, this.#parts.membership().record, store),
-      vouches: tenure.vouching.isFullyAuthoritative,
+      epoch: epoch.placement.epoch,
+      toFetch: epoch.authority.partitionsToFetch,
+      toHandOver: recordsToHandOver(epoch, this.#parts.membership().record, store),
+      vouches: epoch.authority.isFullyAuthoritative,
       takesMessages: true,
       ...(this.#parts.liveness.isClusterNew ? { isNew: true } : {}),
       ...conditionOfStore(store),

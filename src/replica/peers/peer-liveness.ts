@@ -2,7 +2,7 @@
 
 import type { NodeId } from '../../core/config.ts';
 import { latestLevel } from '../../core/ring/cluster-level.ts';
-import { foundingVersion } from '../../core/ring/cluster-record.ts';
+import { initialVersion } from '../../core/ring/cluster-record.ts';
 import type { Clock } from '../../ports/clock.ts';
 import type { Observer } from '../../ports/observer.ts';
 import type { PeerIdentity, Transport } from '../../ports/transport.ts';
@@ -10,7 +10,7 @@ import type { NodeCondition } from '../../protocol/messages.ts';
 import type { Membership } from '../members/membership.ts';
 import type { MasterTracker } from '../advertised-node/master-tracker.ts';
 import type { NodeOptions } from '../node-options.ts';
-import { peersOf, type LastingParts, type Tenure, type Terms } from '../tenure.ts';
+import { listPeers, type NodeServices, type EpochState, type EpochConfig } from '../epoch-state.ts';
 import { Heartbeat, type Pong } from './liveness/heartbeat.ts';
 import { PeerHealth } from './liveness/peer-health.ts';
 import { PeerSuspicion } from './liveness/peer-suspicion.ts';
@@ -18,12 +18,12 @@ import { PeerSuspicion } from './liveness/peer-suspicion.ts';
 interface LivenessParts {
   readonly clock: Clock;
   readonly observer: Observer;
-  readonly naming: Pick<MasterTracker, 'recompute'>;
-  readonly lasting: () => LastingParts;
-  readonly tenure: () => Tenure;
+  readonly master: Pick<MasterTracker, 'recompute'>;
+  readonly lasting: () => NodeServices;
+  readonly epoch: () => EpochState;
   readonly membership: () => Membership;
   /** This node's state, as reported in heartbeats. */
-  readonly condition: () => NodeCondition;
+  readonly status: () => NodeCondition;
   /** Called when a peer shows that the cluster, which this node took for new, already exists. */
   readonly onClusterExists: () => void;
 }
@@ -38,9 +38,9 @@ export class PeerLiveness {
   #isClusterNew: boolean;
   #tickDueMs: number | undefined;
 
-  constructor(options: NodeOptions, { config, removed, placement }: Terms, parts: LivenessParts) {
-    const { clock, tenure, condition } = parts;
-    const peers = peersOf(config, removed);
+  constructor(options: NodeOptions, { config, removed, placement }: EpochConfig, parts: LivenessParts) {
+    const { clock, epoch, status } = parts;
+    const peers = listPeers(config, removed);
     this.#id = config.id;
     this.#options = options;
     this.#parts = parts;
@@ -51,9 +51,9 @@ export class PeerLiveness {
       timing: config.timing,
       clock,
       health: this.health,
-      calls: () => tenure().nodeContext.calls,
-      pingFor: (peer) => tenure().healing.createPing(peer),
-      condition,
+      calls: () => epoch().nodeContext.calls,
+      pingFor: (peer) => epoch().antiEntropyRequests.createPing(peer),
+      condition: status,
       onPong: (...pong) => this.#onPong(...pong),
     });
     this.heartbeat.setPeers(peers, placement.level);
@@ -71,11 +71,11 @@ export class PeerLiveness {
   readonly isUp = (node: NodeId): boolean =>
     node === this.#id || this.health.isUp(node, this.#parts.clock.monotonicNow());
 
-  readonly conditionOf = (node: NodeId): NodeCondition | undefined =>
-    node === this.#id ? this.#parts.condition() : this.health.conditionOf(node);
+  readonly statusOf = (node: NodeId): NodeCondition | undefined =>
+    node === this.#id ? this.#parts.status() : this.health.conditionOf(node);
 
   /** The highest compatibility level that both `node` and this node support. */
-  readonly spokenBy = (node: NodeId): number | undefined => {
+  readonly levelWith = (node: NodeId): number | undefined => {
     const { maxLevel = latestLevel, transport } = this.#options;
     return node === this.#id ? maxLevel : transport.levelWith(node);
   };
@@ -88,7 +88,7 @@ export class PeerLiveness {
 
   /** True if a peer is in a later placement epoch than this node. */
   isBehind(peer: NodeId): boolean {
-    return (this.health.conditionOf(peer)?.epoch ?? 0) > this.#parts.tenure().placement.epoch;
+    return (this.health.conditionOf(peer)?.epoch ?? 0) > this.#parts.epoch().placement.epoch;
   }
 
   setPeers(peers: readonly NodeId[], level: number): void {
@@ -120,14 +120,14 @@ export class PeerLiveness {
           ? regions.unansweredMs(peer.id)
           : this.health.unansweredMs(peer.id, clock.monotonicNow()),
       onRefusedAsUnknown: (by, recordVersion) => {
-        if (!regions.unknownTo(by, recordVersion)) membership().unknownTo(by, recordVersion);
+        if (!regions.unknownTo(by, recordVersion)) membership().onRejectedBy(by, recordVersion);
       },
     });
   }
 
   /** Starts hinted handoff and anti-entropy immediately when a peer comes back. */
   onPeerUp(peer: NodeId): void {
-    const { handoff, antiEntropy } = this.#parts.tenure();
+    const { handoff, antiEntropy } = this.#parts.epoch();
     handoff.onPeerUp();
     antiEntropy.onPeerUp(peer);
   }
@@ -137,7 +137,7 @@ export class PeerLiveness {
     const wasUp = this.health.isUp(from.id, nowMs);
     this.health.heard(from.id, nowMs);
     if (!wasUp) this.onPeerUp(from.id);
-    this.#parts.tenure().handler.onFrame(from, frame);
+    this.#parts.epoch().handler.onFrame(from, frame);
   }
 
   #onConnected(peer: PeerIdentity): void {
@@ -152,11 +152,11 @@ export class PeerLiveness {
     const { leases, messages, keyWatch, workers } = this.#parts.lasting();
     this.health.disconnected(peer);
     leases.onDown(peer.id);
-    this.#parts.tenure().onDisconnected(peer);
+    this.#parts.epoch().onDisconnected(peer);
     messages.onDisconnected(peer);
     keyWatch.onDisconnected(peer);
     workers?.onDisconnected(peer);
-    this.#parts.naming.recompute();
+    this.#parts.master.recompute();
   }
 
   #onSuspicion(peer: NodeId, isSuspect: boolean): void {
@@ -169,28 +169,28 @@ export class PeerLiveness {
     observer.log('info', event, `${peer} ${message}`, { peer });
   }
 
-  #onPong(peer: NodeId, { sharedSum, condition }: Pong, askedAtMs: number): void {
-    const { tenure, membership, naming } = this.#parts;
+  #onPong(peer: NodeId, { sharedSum, condition }: Pong, sentAtMs: number): void {
+    const { epoch, membership, master } = this.#parts;
     const { nodeClock, keyWatch, serving } = this.#parts.lasting();
     if (condition !== undefined) {
       // Ignore the clocks of removed members.
-      if (!tenure().removed.includes(peer))
-        nodeClock.told(peer, condition.wallMs, askedAtMs, condition.confirmedMs);
+      if (!epoch().removed.includes(peer))
+        nodeClock.told(peer, condition.wallMs, sentAtMs, condition.confirmedMs);
       this.health.told(peer, condition);
       this.#checkWhetherNew(condition);
       keyWatch.onPeerUp(peer);
-      naming.recompute();
-      if (this.isBehind(peer)) membership().hearOfLater(peer);
+      master.recompute();
+      if (this.isBehind(peer)) membership().onNewerEpoch(peer);
     }
-    serving.heard(peer);
-    if (sharedSum !== undefined) tenure().healing.onSharedHash(peer, sharedSum);
+    serving.onPeerReply(peer);
+    if (sharedSum !== undefined) epoch().antiEntropyRequests.onSharedHash(peer, sharedSum);
   }
 
   /** Bootstraps a new cluster once enough members are up, or learns from a peer that the cluster already exists. */
   #checkWhetherNew({ epoch, isNew = false }: NodeCondition): void {
-    if (!this.#isClusterNew || this.#parts.tenure().placement.epoch !== foundingVersion) return;
+    if (!this.#isClusterNew || this.#parts.epoch().placement.epoch !== initialVersion) return;
     if (isNew) this.#parts.membership().onHeartbeat();
-    else if (epoch === foundingVersion) {
+    else if (epoch === initialVersion) {
       this.#isClusterNew = false;
       this.#parts.onClusterExists();
     }

@@ -5,7 +5,7 @@ import { defaultTiming, type NodeId } from '../../core/config.ts';
 import { Homes } from '../../core/ring/homes.ts';
 import { latestLevel } from '../../core/ring/cluster-level.ts';
 import {
-  foundingRecord,
+  createInitialRecord,
   withHomes,
   withRegions,
   type ClusterRecord,
@@ -21,7 +21,7 @@ const ids = ['e1', 'e2', 'e3'] as NodeId[];
 const members = ids.map((id) => ({ id, weight: 1, zone: '', address: '', clients: '' }));
 const other = { name: 'us', founding: 7, nodes: [{ id: 'u1' as NodeId, address: '' }] };
 const regions = { here: 'eu', home: 'eu', others: [other] };
-const founded = foundingRecord(members, { partitions: 4, replicas: 3, level: latestLevel });
+const founded = createInitialRecord(members, { partitions: 4, replicas: 3, level: latestLevel });
 const met = withRegions(founded, regions);
 const giving = withHomes(met, givenAway(regions, new Map([['session:', anyRegion]]), []));
 
@@ -41,7 +41,7 @@ function nextHomes(
     config: { quorum: { n: 3, r: 2, w: 2 }, timing: defaultTiming },
     peers: { records, dueEdit: () => undefined },
     isUp: (id) => !down.includes(id),
-    conditionOf: (id) => ({ epoch: record.version, ...conditions[id] }) as NodeCondition,
+    statusOf: (id) => ({ epoch: record.version, ...conditions[id] }) as NodeCondition,
     nodeClock: { last: { wallMs: nowMs + 300, counter: 0 }, wallNow: nowMs },
   });
   return moves.dueEdit(record)?.(record).regions?.homes;

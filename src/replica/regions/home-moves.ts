@@ -15,7 +15,7 @@
 
 import type { NodeConfig, NodeId } from '../../core/config.ts';
 import type { ClusterRecord } from '../../core/ring/cluster-record.ts';
-import { knownIn, knownRegions, withHomes } from '../../core/ring/cluster-record.ts';
+import { knownNodeIds, knownRegions, withHomes } from '../../core/ring/cluster-record.ts';
 import {
   isBeingGiven,
   isDueIn,
@@ -35,7 +35,7 @@ export interface HomeMovesOptions {
   readonly config: Pick<NodeConfig, 'quorum' | 'timing'>;
   readonly peers: Pick<RegionPeers, 'records' | 'dueEdit'>;
   readonly isUp: (node: NodeId) => boolean;
-  readonly conditionOf: (node: NodeId) => NodeCondition | undefined;
+  readonly statusOf: (node: NodeId) => NodeCondition | undefined;
   readonly nodeClock: Pick<NodeClock, 'last' | 'wallNow'>;
 }
 
@@ -86,10 +86,10 @@ export class HomeMoves {
    * members must include a quorum of every partition's replicas.
    */
   #isKnown({ version, members, owners }: ClusterRecord, stage: 'applied' | 'done'): boolean {
-    const { isUp, conditionOf, config } = this.#options;
+    const { isUp, statusOf, config } = this.#options;
     const up = new Set(members.map(({ id }) => id).filter(isUp));
     const isDone = (id: NodeId): boolean => {
-      const condition = conditionOf(id);
+      const condition = statusOf(id);
       return condition?.epoch === version && (stage === 'applied' || condition.isMovingHomes !== true);
     };
     const { prepare, accept } = quorumSizes(config.quorum);
@@ -110,6 +110,6 @@ export function followHomes(
   clock: Pick<NodeClock, 'observe'>,
 ): void {
   const regions = knownRegions(record);
-  homes.follow(regions, knownIn(record));
+  homes.follow(regions, knownNodeIds(record));
   for (const { sinceMs: wallMs } of regions?.homes ?? []) clock.observe({ wallMs, counter: 0 });
 }

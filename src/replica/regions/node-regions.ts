@@ -8,16 +8,16 @@ import type { Membership } from '../members/membership.ts';
 import type { NodeOptions } from '../node-options.ts';
 import type { Heartbeat } from '../peers/liveness/heartbeat.ts';
 import type { NodeClock } from '../peers/clock/node-clock.ts';
-import type { Tenure } from '../tenure.ts';
+import type { EpochState } from '../epoch-state.ts';
 import { RegionPeers } from './region-peers.ts';
 
 /**
- * Components that are created after `RegionPeers`, and so are looked up on each use. A `Tenure` holds the components of one configuration
+ * Components that are created after `RegionPeers`, and so are looked up on each use. A `EpochState` holds the components of one configuration
  * epoch, and is replaced whenever the cluster record (membership and settings) changes.
  */
 export interface PresentParts {
-  readonly membership: Pick<Membership, 'answer' | 'givenUpBy'>;
-  readonly tenure: Pick<Tenure, 'answerRegion'>;
+  readonly membership: Pick<Membership, 'handle' | 'onRegionRemoved'>;
+  readonly tenure: Pick<EpochState, 'handleRegionRequest'>;
 }
 
 export function regionsOf(
@@ -43,9 +43,9 @@ export function regionsOf(
     logEntries: () => store.status().logEntries,
     onPeerLog,
     onSuspects: (suspects) => node.heartbeat.announce(suspects),
-    answerRecord: (request) => node.present().membership.answer(request).catch(refusalReply),
-    answer: (request, from) => node.present().tenure.answerRegion(request, from),
-    onGivenUp: (by) => node.present().membership.givenUpBy(by),
+    answerRecord: (request) => node.present().membership.handle(request).catch(refusalReply),
+    answer: (request, from) => node.present().tenure.handleRegionRequest(request, from),
+    onGivenUp: (by) => node.present().membership.onRegionRemoved(by),
   });
 }
 

@@ -3,7 +3,7 @@ import { test } from 'node:test';
 
 import { defaultTiming, type NodeId } from '../../core/config.ts';
 import { latestLevel } from '../../core/ring/cluster-level.ts';
-import { foundingRecord, withRegions } from '../../core/ring/cluster-record.ts';
+import { createInitialRecord, withRegions } from '../../core/ring/cluster-record.ts';
 import { exchangeMark } from '../../core/ring/regions.ts';
 import { murmur3 } from '../../core/ring/partitioner.ts';
 import { silentObserver } from '../../ports/observer.ts';
@@ -15,7 +15,7 @@ import { RegionPeers } from './region-peers.ts';
 
 const [e1, u1] = ['e1', 'u1'] as [NodeId, NodeId];
 const members = [{ id: e1, weight: 1, zone: '', address: '', clients: '' }];
-const founded = foundingRecord(members, { partitions: 1, replicas: 1, level: latestLevel });
+const founded = createInitialRecord(members, { partitions: 1, replicas: 1, level: latestLevel });
 const other = { name: 'us', founding: 7, nodes: [{ id: u1, address: '' }], metAt: 3 };
 const regions = { here: 'eu', home: 'eu', others: [other] };
 const record = withRegions(founded, regions);

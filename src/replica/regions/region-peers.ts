@@ -14,13 +14,13 @@ import type { NodeConfig, NodeId } from '../../core/config.ts';
 import { errorCodeOf, errorMessageOf, type ErrorCode } from '../../core/errors.ts';
 import type { HlcTime } from '../../core/clock/hybrid-logical-clock.ts';
 import {
-  givenUp,
+  markRegionRemoved,
   withRegions,
-  placementOfRecord,
+  toPlacement,
   type ClusterRecord,
 } from '../../core/ring/cluster-record.ts';
 import { levelFor } from '../../core/ring/cluster-level.ts';
-import { recordText } from '../../core/ring/cluster-record-text.ts';
+import { serializeClusterRecord } from '../../core/ring/cluster-record-json.ts';
 import type { PlacementTable } from '../../core/ring/placement.ts';
 import { partitionOf } from '../../core/ring/token.ts';
 import { exchangeMark, sharedTerms, type OtherRegion, type RegionNode } from '../../core/ring/regions.ts';
@@ -35,7 +35,7 @@ import { decodeMessage, encodeReply } from '../../protocol/message-codec.ts';
 import type { MessageHeader } from '../../protocol/message-frame.ts';
 import type { NodeCondition, PutRequest, RegionLag, Reply, Request } from '../../protocol/messages.ts';
 import type { GetPagesRequest } from '../../protocol/page-messages.ts';
-import type { RecordRequest } from '../../protocol/record-messages.ts';
+import type { ClusterRecordRequest } from '../../protocol/cluster-record-messages.ts';
 import { longTailOf } from '../../protocol/request-codec.ts';
 import type { OnPeerLog } from '../repair/anti-entropy-requests.ts';
 import type { MerkleRequest } from '../repair/merkle-responder.ts';
@@ -74,7 +74,7 @@ export interface RegionPeersOptions {
   readonly logEntries: () => number;
   readonly onPeerLog: OnPeerLog;
   readonly condition: () => NodeCondition;
-  readonly answerRecord: (request: RecordRequest) => Promise<Reply>;
+  readonly answerRecord: (request: ClusterRecordRequest) => Promise<Reply>;
   /** Serves a request under the current placement. Never rejects. */
   readonly answer: (request: RegionRequest, from: NodeId) => Promise<Reply>;
   /** Called at each heartbeat once this node knows that the region `by` has removed this node's region from the cluster. */
@@ -188,8 +188,8 @@ export class RegionPeers {
   }
 
   /** Handles rumours (gossiped requests to probe a node) by probing the named nodes of other regions. */
-  onRumours(from: NodeId, rumours: readonly NodeId[]): void {
-    this.#heartbeat.onRumours(from, rumours);
+  onSuspectGossip(from: NodeId, suspects: readonly NodeId[]): void {
+    this.#heartbeat.onSuspectGossip(from, suspects);
   }
 
   /** All other regions, if replication is active with every one of them; otherwise undefined. */
@@ -339,7 +339,7 @@ export class RegionPeers {
       ...replicaIds.filter((id) => up.includes(id)),
       ...up.filter((id) => !replicaIds.includes(id)),
     ];
-    const unfit = nodes.filter((id) => this.conditionOf(id)?.naming?.isFit === false);
+    const unfit = nodes.filter((id) => this.conditionOf(id)?.naming?.isEligible === false);
     if (unfit.length === 0) return nodes;
     const fit = nodes.filter((id) => !unfit.includes(id));
     const areMostUnfit = 2 * replicaIds.filter((id) => unfit.includes(id)).length > replicaIds.length;
@@ -358,7 +358,7 @@ export class RegionPeers {
    */
   dueEdit(record: ClusterRecord): RecordEdit | undefined {
     const by = this.#givenUpBy;
-    if (by !== undefined) return (present) => givenUp(present, by);
+    if (by !== undefined) return (present) => markRegionRemoved(present, by);
     if (record.next !== undefined) return undefined;
     const { regions } = record;
     const changed = this.#known.find(({ region, record: theirs }) => {
@@ -487,7 +487,7 @@ export class RegionPeers {
     const { condition, onPeerLog, answerRecord, answer } = this.#options;
     if (request.kind === 'ping') {
       onPeerLog(from, request.logEntries);
-      if (request.rumours !== undefined) this.onRumours(from.id, request.rumours);
+      if (request.rumours !== undefined) this.onSuspectGossip(from.id, request.rumours);
       return { kind: 'pong', condition: condition() };
     }
     if (request.kind === 'forward' || request.kind === 'forward-end') {
@@ -532,7 +532,7 @@ export class RegionPeers {
     // node. In that case other nodes of the region report a higher version, and the record is ignored.
     const up = region.nodes.map(({ id }) => id).filter((id) => this.isUp(id));
     const isLatest = up.every((id) => (this.conditionOf(id)?.epoch ?? 0) <= theirs.version);
-    return isLatest && recordText(theirs) !== recordText(record);
+    return isLatest && serializeClusterRecord(theirs) !== serializeClusterRecord(record);
   }
 
   /** The reason why replication with a region is blocked; undefined if it is not blocked. */
@@ -551,7 +551,7 @@ export class RegionPeers {
     delete known.heard;
     const { record, region } = known;
     if (record === undefined || this.#problemWith(known) !== undefined) return;
-    const placement: PlacementTable = placementOfRecord(record, this.#options.config.quorum.n);
+    const placement: PlacementTable = toPlacement(record, this.#options.config.quorum.n);
     known.heard = {
       name: region.name,
       nodes: nodesOf(record).map(({ id }) => id),

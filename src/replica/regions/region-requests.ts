@@ -47,7 +47,7 @@ export interface RegionRequestsOptions {
   readonly members: Pick<MembersApi, 'settings'>;
   readonly peers: Pick<RegionPeers, 'status' | 'homeRequests' | 'wallNow'>;
   readonly isUp: (node: NodeId) => boolean;
-  readonly conditionOf: (node: NodeId) => NodeCondition | undefined;
+  readonly statusOf: (node: NodeId) => NodeCondition | undefined;
   readonly scan: (from: ScanPosition) => Promise<ScanOutcome>;
 }
 
@@ -83,9 +83,9 @@ export class RegionRequests implements RegionsApi {
   }
 
   status(): readonly FollowedRegion[] {
-    const { peers, membership, isUp, conditionOf } = this.#options;
+    const { peers, membership, isUp, statusOf } = this.#options;
     const up = membership.record.members.map(({ id }) => id).filter(isUp);
-    const ownLag = lagOf(up.map(conditionOf));
+    const ownLag = lagOf(up.map(statusOf));
     return peers.status().map((region) => ({ ...region, ownLag }));
   }
 
@@ -165,8 +165,8 @@ export class RegionRequests implements RegionsApi {
       const message = `${heard.name} is reachable: run the command on a node of that region, without --accept-loss, so that no writes are lost. If that fails, stop its nodes before forcing a failover`;
       throw badRequest(message);
     }
-    const { membership, isUp, conditionOf } = this.#options;
-    const lacking = membership.record.members.find(({ id }) => isUp(id) && conditionOf(id)?.vouches !== true);
+    const { membership, isUp, statusOf } = this.#options;
+    const lacking = membership.record.members.find(({ id }) => isUp(id) && statusOf(id)?.vouches !== true);
     if (lacking !== undefined) {
       const message = `can't force a failover while ${lacking.id} is waiting to sync with the other region. Remove that region instead`;
       throw badRequest(message);
@@ -229,9 +229,9 @@ export class RegionRequests implements RegionsApi {
    * waiting for this region.
    */
   #checkMembers(): void {
-    const { membership, isUp, conditionOf } = this.#options;
+    const { membership, isUp, statusOf } = this.#options;
     const ids = membership.record.members.map(({ id }) => id);
-    const lacking = ids.filter((id) => !isUp(id) || conditionOf(id)?.vouches !== true);
+    const lacking = ids.filter((id) => !isUp(id) || statusOf(id)?.vouches !== true);
     if (lacking.length === 0) return;
     const message = `all nodes must be up and in sync, but these are not: ${lacking.join(', ')}`;
     throw new StoreError('BAD_REQUEST', message, { retryable: true });

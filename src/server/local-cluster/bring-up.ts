@@ -6,7 +6,7 @@
  */
 
 import { errorMessageOf, StoreError } from '../../core/errors.ts';
-import { foundingVersion } from '../../core/ring/cluster-record.ts';
+import { initialVersion } from '../../core/ring/cluster-record.ts';
 import { hasData, keepJoined, readJoined } from '../joined-node.ts';
 import { nameOf, nodeConfigOf, workersOfNode, type ClusterSettings } from '../../config/cluster-settings.ts';
 import type { ClusterNode } from '../../config/cluster-node.ts';
@@ -71,7 +71,7 @@ export async function bringUp(
 async function giveRecord(cluster: LocalCluster, node: ClusterNode): Promise<void> {
   const { record } = cluster;
   const isMember = record?.members.some(({ id }) => id === node.id) === true;
-  if (record === undefined || !isMember || record.version === foundingVersion) return;
+  if (record === undefined || !isMember || record.version === initialVersion) return;
   const dataDirectory = dataDirectoryOf(cluster, node);
   if ((await hasData(dataDirectory)) || (await readJoined(dataDirectory)) !== undefined) return;
   await keepJoined(dataDirectory, { settings: {}, record, needsNodesFile: true });

@@ -7,7 +7,7 @@
 import { StoreError } from '../../core/errors.ts';
 import { firstLevel } from '../../core/ring/cluster-level.ts';
 import { headerBytes } from '../../protocol/message-frame.ts';
-import { recordKinds } from '../../protocol/record-messages.ts';
+import { clusterRecordKinds } from '../../protocol/cluster-record-messages.ts';
 
 /** The fields of a cluster record that each compatibility level added. */
 const fieldsByLevel: readonly (readonly string[])[] = [
@@ -33,8 +33,8 @@ interface SentRecord {
  * frame, because nodes must not send such a frame until every member supports a later level.
  */
 export function canReadEarlier(frame: Uint8Array, level: number): boolean {
-  const isRequest = frame[1] === recordKinds.request;
-  if (!isRequest && frame[1] !== recordKinds.reply) return true;
+  const isRequest = frame[1] === clusterRecordKinds.request;
+  if (!isRequest && frame[1] !== clusterRecordKinds.reply) return true;
   const text = new TextDecoder().decode(frame.subarray(headerBytes + (isRequest ? timeoutBytes : 0)));
   const { record, accepted } = JSON.parse(text) as { readonly [name in 'record' | 'accepted']?: SentRecord };
   const records = [record, accepted].map((sent) => sent?.later ?? sent ?? {});

@@ -7,7 +7,7 @@ import type { NodeId } from '../../core/config.ts';
 import { limits } from '../../core/limits.ts';
 import { isExpectedCluster } from '../../core/ring/cluster-id.ts';
 import { firstLevel, latestLevel } from '../../core/ring/cluster-level.ts';
-import { foundingVersion, knownRegions, type ClusterRecord } from '../../core/ring/cluster-record.ts';
+import { initialVersion, knownRegions, type ClusterRecord } from '../../core/ring/cluster-record.ts';
 import { strangerTerms, type StrangerTerms } from '../../core/ring/regions.ts';
 import { isSameIncarnation } from '../../core/ring/incarnation.ts';
 import type {
@@ -82,7 +82,7 @@ export class SimTransport implements Transport, ConnectedLife {
     this.#admission = options.admission ?? new IncarnationCheck();
     this.#network = options.network;
     this.#peerIds = options.peers;
-    this.record = options.record ?? { version: foundingVersion, level: firstLevel };
+    this.record = options.record ?? { version: initialVersion, level: firstLevel };
     this.speaks = options.speaks ?? latestLevel;
   }
 
@@ -187,7 +187,7 @@ export class SimTransport implements Transport, ConnectedLife {
   isOfCluster(peer: ConnectedLife): boolean {
     const region = this.#regionOf(peer);
     if (region === undefined && peer.record.founding !== this.record.founding) return true;
-    return isExpectedCluster(peer.offerTo(this)?.clusterId, { own: this.#admission.cluster?.id, region });
+    return isExpectedCluster(peer.offerTo(this)?.clusterId, { ownId: this.#admission.cluster?.id, region });
   }
 
   #regionOf({ record }: ConnectedLife): StrangerTerms['region'] {

@@ -18,13 +18,13 @@ import type { NodeId, SharedSettings } from '../../core/config.ts';
 import { errorMessageOf } from '../../core/errors.ts';
 import {
   hasLeft,
-  isGoing,
-  votersOf,
+  isLeaving,
+  listVoters,
   type ClusterMember,
   type ClusterRecord,
-  type MemberWish,
+  type StagedChange,
 } from '../../core/ring/cluster-record.ts';
-import { recordText } from '../../core/ring/cluster-record-text.ts';
+import { serializeClusterRecord } from '../../core/ring/cluster-record-json.ts';
 import type { Violation } from '../checkers/broken-promise.ts';
 import { homesOf } from '../clients/atomic-client.ts';
 import { type ListOperation, changesFormOneLine } from '../checkers/changes-form-one-line.ts';
@@ -348,7 +348,7 @@ class Mover {
     const staying = (): number => members.record.members.filter((member) => !isMissing(member)).length;
     while (staying() < Math.max(r, w)) await this.#join(at);
     await this.#world.sleep(2_000 * this.#plan.timing.peerDownAfterMs);
-    const left = members.record.members.filter((member) => isMissing(member) && !isGoing(member));
+    const left = members.record.members.filter((member) => isMissing(member) && !isLeaving(member));
     if (left.length > 0) await members.wish(new Map(left.map(({ id }) => [id, { go: 'remove' }])));
   }
 
@@ -383,7 +383,7 @@ class Mover {
 
   #compare(id: NodeId, record: ClusterRecord): void {
     this.#compared.add(record);
-    const text = recordText(record);
+    const text = serializeClusterRecord(record);
     const known = this.#versions.get(record.version) ?? text;
     this.#versions.set(record.version, known);
     if (known === text) return;
@@ -448,7 +448,7 @@ class Mover {
     this.#count('moves.applied', `${at.id} applies the membership plan`);
   }
 
-  async #wish(at: SimNode, id: NodeId, wish: MemberWish): Promise<void> {
+  async #wish(at: SimNode, id: NodeId, wish: StagedChange): Promise<void> {
     this.#world.note(`${at.id} stages a change for ${id}: ${JSON.stringify(wish)}`);
     await at.api?.members.wish(new Map([[id, wish]]));
   }
@@ -478,7 +478,7 @@ class Mover {
     const replacedBy = this.#random.below(2) === 0 ? await this.#join(at) : undefined;
     const node = nodes.find((each) => each.id === id);
     // The remaining voters must form a majority, so that they can commit the removal.
-    const voters = at.api === undefined ? [] : votersOf(at.api.members.record);
+    const voters = at.api === undefined ? [] : listVoters(at.api.members.record);
     const isDying = mayLoseOne && voters.length > 2 && id !== at.id && node !== undefined && nodes.length > n;
     if (isDying) {
       this.#dead.add(id);

@@ -5,7 +5,7 @@
  * the last write.
  */
 
-import { placementOfRecord } from '../../core/ring/cluster-record.ts';
+import { toPlacement } from '../../core/ring/cluster-record.ts';
 import { replicasConverge } from '../checkers/replicas-converge.ts';
 import { treesOf } from '../checkers/trees-are-whole.ts';
 import { sumsOf } from '../held-by-nodes.ts';
@@ -29,7 +29,7 @@ export async function rest(stage: Stage): Promise<string[]> {
   await world.sleep(4_000 * plan.timing.requestTimeoutMs);
   let lastTimestampMs = latestWallMs(cluster);
   const record = cluster.nodes[0]?.api?.members.record;
-  if (record !== undefined) cluster.placement = placementOfRecord(record, plan.quorum.n);
+  if (record !== undefined) cluster.placement = toPlacement(record, plan.quorum.n);
   const deadline = world.scheduler.nowMicros + restWithinMicros;
   for (;;) {
     const unrest = await unrestIn(stage, lastTimestampMs);

@@ -3,7 +3,7 @@
  * second region may be added as its follower (core/ring/regions.ts).
  */
 
-import { partitionsFor, type NodeId } from '../../core/config.ts';
+import { choosePartitionCount, type NodeId } from '../../core/config.ts';
 import { StoreError } from '../../core/errors.ts';
 import type { NodeApi } from '../../replica/node-api.ts';
 import { ordinaryCluster } from '../ordinary-cluster.ts';
@@ -52,7 +52,7 @@ export class StoryCluster {
   async create(shape: StoryClusterShape): Promise<void> {
     if (this.isCreated) throw new StoreError('BAD_REQUEST', 'there is a cluster already');
     const { nodes, quorumMode, ...quorum } = shape;
-    const partitions = partitionsFor(nodes, partitionsPerNodeMin);
+    const partitions = choosePartitionCount(nodes, partitionsPerNodeMin);
     this.#config = { clusterName: 'story', partitions, quorum, quorumMode };
     this.#cluster = ordinaryCluster(this.world, { nodes, config: this.#config });
     await this.startAll();

@@ -25,8 +25,12 @@
 import type { Ballot, Vote } from '../../core/ring/ballot.ts';
 import { StoreError } from '../../core/errors.ts';
 import { firstLevel, latestLevel } from '../../core/ring/cluster-level.ts';
-import { foundingVersion, type ClusterRecord, type RecordHead } from '../../core/ring/cluster-record.ts';
-import { parseRecord, recordText } from '../../core/ring/cluster-record-text.ts';
+import {
+  initialVersion,
+  type ClusterRecord,
+  type ClusterRecordHeader,
+} from '../../core/ring/cluster-record.ts';
+import { parseClusterRecord, serializeClusterRecord } from '../../core/ring/cluster-record-json.ts';
 import type { Disk } from '../../ports/disk.ts';
 import { storageLimits } from '../storage-limits.ts';
 import {
@@ -55,7 +59,7 @@ export interface ClusterState {
   /** The cluster record; undefined as long as the nodes file defines the membership. */
   readonly record?: ClusterRecord | undefined;
   /** The cluster record without its members. It is stored instead of `record` as long as the nodes file defines the membership. */
-  readonly head?: RecordHead | undefined;
+  readonly head?: ClusterRecordHeader | undefined;
   readonly vote?: Vote | undefined;
   /** The reason why this node is no longer a member; undefined while it is a member. */
   readonly gone?: string | undefined;
@@ -129,7 +133,7 @@ export function clusterIdIn(state: ClusterState | undefined): string | undefined
 export function keeping(record: ClusterRecord): Pick<ClusterState, 'record' | 'head'> {
   if (!record.followsFile) return { record };
   const { version, id, level, settings } = record;
-  if (version === foundingVersion) return {};
+  if (version === initialVersion) return {};
   return {
     head: {
       version,
@@ -153,12 +157,15 @@ function contentOf({ vouched, record, head, vote, gone }: ClusterState): string 
   const accepted = vote?.accepted;
   const fields = [
     `"vouched":"${rangesText([...vouched].toSorted((left, right) => left - right))}"`,
-    ...(record === undefined ? [] : [`"record":${recordText(record)}`]),
+    ...(record === undefined ? [] : [`"record":${serializeClusterRecord(record)}`]),
     ...(head === undefined ? [] : [`"head":${JSON.stringify(head)}`]),
     ...(vote === undefined ? [] : [`"promised":${JSON.stringify(vote.promised)}`]),
     ...(accepted === undefined
       ? []
-      : [`"ballot":${JSON.stringify(accepted.ballot)}`, `"accepted":${recordText(accepted.record)}`]),
+      : [
+          `"ballot":${JSON.stringify(accepted.ballot)}`,
+          `"accepted":${serializeClusterRecord(accepted.record)}`,
+        ]),
     ...(gone === undefined ? [] : [`"gone":${JSON.stringify(gone)}`]),
   ];
   return `{${fields.join(',')}}`;
@@ -169,13 +176,13 @@ function parse(content: string): ClusterState {
   const { vouched, record, head, promised, ballot, accepted, gone } = JSON.parse(content) as {
     readonly vouched: string;
     readonly record?: unknown;
-    readonly head?: RecordHead;
+    readonly head?: ClusterRecordHeader;
     readonly promised?: Ballot;
     readonly ballot?: Ballot;
     readonly accepted?: unknown;
     readonly gone?: string;
   };
-  const recordIn = (value: unknown): ClusterRecord => parseRecord(JSON.stringify(value));
+  const recordIn = (value: unknown): ClusterRecord => parseClusterRecord(JSON.stringify(value));
   return {
     vouched: partitionsIn(vouched),
     ...(record === undefined ? {} : { record: recordIn(record) }),

@@ -14,7 +14,7 @@ import { join } from 'node:path';
 import * as z from 'zod';
 
 import { isNodeId, type NodeId } from '../../core/config.ts';
-import { parseRecord, recordText } from '../../core/ring/cluster-record-text.ts';
+import { parseClusterRecord, serializeClusterRecord } from '../../core/ring/cluster-record-json.ts';
 import type { PartitionerName } from '../../core/ring/partitioner.ts';
 import { partitionerMarkerPath } from '../../storage/node-files/partitioner-marker.ts';
 import { errnoOf } from '../../platform/disk/disk-error.ts';
@@ -47,7 +47,7 @@ const manifestSchema = z.object({
   /** Whether the backup includes enough nodes to contain every acknowledged write. Absent in backups from earlier releases. */
   isComplete: z.boolean().optional(),
   /** The newest version of the cluster record (members and partition owners) that any of the nodes had. */
-  record: z.looseObject({}).transform((value) => parseRecord(JSON.stringify(value))),
+  record: z.looseObject({}).transform((value) => parseClusterRecord(JSON.stringify(value))),
   nodes: z.array(nodeSchema).min(1).readonly(),
 });
 
@@ -113,7 +113,7 @@ export async function writeManifest(folder: string, manifest: BackupManifest): P
     ...(partitioner === 'murmur3' ? { format: 1 } : { format, partitioner }),
     program: `mini-dynamo ${packageVersion()}`,
     ...manifest,
-    record: JSON.parse(recordText(manifest.record)) as unknown,
+    record: JSON.parse(serializeClusterRecord(manifest.record)) as unknown,
   });
   const temporary = join(folder, unfinishedName);
   {

@@ -7,7 +7,7 @@ import { temporaryFolder } from '../../../test/support/frontends/stored-node.ts'
 import { withoutPosix } from '../../../test/support/skips.ts';
 import type { NodeId } from '../../core/config.ts';
 import { latestLevel } from '../../core/ring/cluster-level.ts';
-import { foundingRecord } from '../../core/ring/cluster-record.ts';
+import { createInitialRecord } from '../../core/ring/cluster-record.ts';
 import { lockDirectory } from '../../platform/disk/directory-lock.ts';
 import { ownIdentity } from '../../platform/disk/process-identity.ts';
 import { beginManifest, noteNodeFolder, writeManifest } from './backup-manifest.ts';
@@ -31,7 +31,7 @@ async function finish(
 ): Promise<void> {
   const { address = 'n1:9001', ...head } = cluster;
   const member = { id: 'n1' as NodeId, zone: '', weight: 1, address, clients: address };
-  const record = foundingRecord([member], { partitions: 4, replicas: 1, level: latestLevel, ...head });
+  const record = createInitialRecord([member], { partitions: 4, replicas: 1, level: latestLevel, ...head });
   await writeManifest(backup, { made: '', replicas: 1, record, nodes: [{ id: member.id, files: [] }] });
 }
 

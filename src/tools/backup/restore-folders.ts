@@ -9,7 +9,7 @@
 import { chmod, chown, copyFile, constants, mkdir, open, readdir, rename, rm, stat } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 
-import { foundingVersion, placementOfRecord, type ClusterRecord } from '../../core/ring/cluster-record.ts';
+import { initialVersion, toPlacement, type ClusterRecord } from '../../core/ring/cluster-record.ts';
 import { partitionerMarkerPath } from '../../storage/node-files/partitioner-marker.ts';
 import { errnoOf } from '../../platform/disk/disk-error.ts';
 import { FileDisk } from '../../platform/disk/file-disk.ts';
@@ -140,7 +140,7 @@ async function writeClusterFile(
   if (record === undefined && !startsEmpty) return;
   const isWhole = record !== undefined && !startsEmpty;
   const vouched = isWhole
-    ? initialAuthority(undefined, placementOfRecord(record, replicas), node.id)
+    ? initialAuthority(undefined, toPlacement(record, replicas), node.id)
     : new Set<number>();
   const file = await ClusterFile.open(new FileDisk({ root: incoming }));
   await file.update(() => ({ ...(record && keeping(record)), vouched }));
@@ -148,7 +148,7 @@ async function writeClusterFile(
 
 /** The cluster record for the restored members; undefined if the cluster still had its initial record. */
 function agreedRecordOf({ record }: BackupManifest): ClusterRecord | undefined {
-  if (record.version === foundingVersion) return undefined;
+  if (record.version === initialVersion) return undefined;
   // The original cluster may still be running, so drop its cluster id. The restored members will choose a new one.
   const { id: _, ...anonymous } = record;
   // Clear the recorded disk ids, so that each member can vote in consensus with its new disk.

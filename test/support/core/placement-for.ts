@@ -1,9 +1,9 @@
 /** The initial placement of a cluster with this configuration. */
 
 import type { NodeConfig } from '../../../src/core/config.ts';
-import { foundingVersion } from '../../../src/core/ring/cluster-record.ts';
+import { initialVersion } from '../../../src/core/ring/cluster-record.ts';
 import { computePlacement, type PlacementTable } from '../../../src/core/ring/placement.ts';
 
 export function placementFor({ members, partitions, quorum }: NodeConfig): PlacementTable {
-  return computePlacement({ members, partitions, replicationFactor: quorum.n, epoch: foundingVersion });
+  return computePlacement({ members, partitions, replicationFactor: quorum.n, epoch: initialVersion });
 }

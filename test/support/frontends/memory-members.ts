@@ -4,15 +4,15 @@ import assert from 'node:assert/strict';
 import type { NodeId } from '../../../src/core/config.ts';
 import { latestLevel } from '../../../src/core/ring/cluster-level.ts';
 import {
-  applied,
-  cancelled,
-  foundingRecord,
-  joined,
-  ownedBy,
-  planOf,
-  risen,
-  wished,
-  withoutLost,
+  applyPlan,
+  cancelPlan,
+  createInitialRecord,
+  addMembers,
+  countOwnedPartitions,
+  planRebalance,
+  raiseLevel,
+  stageChanges,
+  removeLostMembers,
   withHomes,
   withRegions,
   withSettings,
@@ -33,7 +33,7 @@ export function memoryMembers(ids: readonly string[]): MembersApi {
     address: `127.0.0.1:${9_001 + index}`,
     clients: `127.0.0.1:${9_001 + index}`,
   }));
-  let record = foundingRecord(members, { partitions: 16, replicas: quorum.n });
+  let record = createInitialRecord(members, { partitions: 16, replicas: quorum.n });
   const change = (edit: (record: ClusterRecord) => ClusterRecord): Promise<ClusterRecord> =>
     new Promise((resolve) => resolve((record = edit(record))));
   return {
@@ -86,12 +86,12 @@ export function memoryMembers(ids: readonly string[]): MembersApi {
         ),
       part: () => change((present) => withRegions(present, undefined)),
     },
-    program: '0.2.0',
+    softwareVersion: '0.2.0',
     status: () =>
       Promise.resolve(
         record.members.map((member) => ({
           member,
-          partitionCount: ownedBy(record.owners, member.id),
+          partitionCount: countOwnedPartitions(record.owners, member.id),
           isUp: true,
           silentMs: 0,
           reachableBy: [],
@@ -101,16 +101,16 @@ export function memoryMembers(ids: readonly string[]): MembersApi {
         })),
       ),
     removed: () => [],
-    plan: () => planOf(record, rules),
-    join: (joining) => change((present) => joined(present, joining)),
-    wish: (wishes) => change((present) => wished(present, wishes, quorum)),
-    apply: (options) => change((present) => applied(present, rules, options)),
-    cancel: () => change(cancelled),
+    plan: () => planRebalance(record, rules),
+    join: (joining) => change((present) => addMembers(present, joining)),
+    wish: (wishes) => change((present) => stageChanges(present, wishes, quorum)),
+    apply: (options) => change((present) => applyPlan(present, rules, options)),
+    cancel: () => change(cancelPlan),
     get settings() {
       return { siblings: [], groups: [], wholeGroups: [], ...record.settings };
     },
     set: (settings) => change((present) => withSettings(present, settings)),
-    upgrade: () => change((present) => risen(present, latestLevel)),
-    forceRemove: (lost) => change((present) => withoutLost(present, lost, quorum.n)),
+    upgrade: () => change((present) => raiseLevel(present, latestLevel)),
+    forceRemove: (lost) => change((present) => removeLostMembers(present, lost, quorum.n)),
   };
 }

@@ -3,7 +3,7 @@
  */
 
 import assert from 'node:assert/strict';
-import { defaultTiming, partitionsFor, type NodeId, type Timing } from '../../../src/core/config.ts';
+import { defaultTiming, choosePartitionCount, type NodeId, type Timing } from '../../../src/core/config.ts';
 import { crc32 } from '../../../src/core/bytes/crc32.ts';
 import { equalHashes } from '../../../src/core/merkle/range-hash.ts';
 import { inMacrotask } from '../../../src/sim/kernel/drain.ts';
@@ -75,7 +75,7 @@ export function playOnStage(options: StageOptions, story: (stage: Stage) => Prom
       members,
       config: {
         clusterName: 'stage',
-        partitions: partitionsFor(nodes, 4),
+        partitions: choosePartitionCount(nodes, 4),
         quorum: { n: 3, r: 2, w: 2 },
         quorumMode: 'sloppy',
         valueBytesMax: 100_000,

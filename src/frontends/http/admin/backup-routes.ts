@@ -12,7 +12,7 @@
  */
 
 import * as z from 'zod';
-import { recordForCommands } from '../../../core/ring/cluster-record-text.ts';
+import { toCliRecord } from '../../../core/ring/cluster-record-json.ts';
 import type { NodeApi } from '../../../replica/node-api.ts';
 import { supportsCoordinatedBackup } from '../../../replica/transactions/ledger-freeze.ts';
 import { checkedInput, nothing } from '../checked-input.ts';
@@ -61,7 +61,7 @@ export function backupRoutes(node: NodeApi, copies: CopiesOfStore): readonly Rou
     id: node.id,
     replicas: node.ring().quorum.n,
     level: node.members.record.level,
-    record: recordForCommands(node.members.record),
+    record: toCliRecord(node.members.record),
   });
   return [
     route('GET /debug/backup', 'admin', () => json(jobJson(job, copyJson))),

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { NodeId } from '../../../core/config.ts';
 import { latestLevel } from '../../../core/ring/cluster-level.ts';
-import { parseRecord, recordText } from '../../../core/ring/cluster-record-text.ts';
+import { parseClusterRecord, serializeClusterRecord } from '../../../core/ring/cluster-record-json.ts';
 import { StoreError } from '../../../core/errors.ts';
 import { spokenLevelHeader } from './joining-members.ts';
 import { startHarness, type Harness } from '../../../../test/support/frontends/test-harness.ts';
@@ -31,7 +31,7 @@ test('a member joins, the plan says what moves, and only this plan is applied', 
   const joined = await ask(harness, 'POST', '/cluster/members', { members: [n4] });
   assert.deepEqual([joined.status, joined.body.version], [202, 2]);
   assert.deepEqual(joined.body.settings, { clusterName: 'shop', n: 3 });
-  assert.equal(parseRecord(JSON.stringify(joined.body.record)).members.at(-1)?.clients, n4.address);
+  assert.equal(parseClusterRecord(JSON.stringify(joined.body.record)).members.at(-1)?.clients, n4.address);
 
   const plan = await ask(harness, 'GET', '/cluster/plan');
   assert.deepEqual(
@@ -68,7 +68,7 @@ test('a member joins, the plan says what moves, and only this plan is applied', 
     program: '0.2.0',
     speaks: latestLevel,
   });
-  assert.equal(parseRecord(JSON.stringify(cluster.body.record)).version, 3);
+  assert.equal(parseClusterRecord(JSON.stringify(cluster.body.record)).version, 3);
 
   const second = await ask(harness, 'POST', '/cluster/wishes', { wishes: [{ id: 'n1', go: 'leave' }] });
   assert.deepEqual([second.status, second.body.code], [409, 'CONDITION_FAILED']);
@@ -117,7 +117,7 @@ test('settings of all nodes change by one request, and a node that joins gets th
   assert.deepEqual([cluster.settings, cluster.settings_agreed], [{ siblings, groups: [] }, ['siblings']]);
   const { members } = harness.node;
   const joined = { ...members.record, settings: { siblings: [] } };
-  assert.deepEqual(parseRecord(recordText(joined)), joined);
+  assert.deepEqual(parseClusterRecord(serializeClusterRecord(joined)), joined);
   const join = async (id: string): Promise<unknown> => {
     const headers = { [spokenLevelHeader]: String(latestLevel) };
     const body = JSON.stringify({ members: [{ id, address: `${id}:9001` }] });

@@ -16,15 +16,15 @@ import { limits } from '../../../core/limits.ts';
 import { firstLevel } from '../../../core/ring/cluster-level.ts';
 import {
   knownRegions,
-  namedPartitions,
-  ownedBy,
+  formatPartitions,
+  countOwnedPartitions,
   sourcesNeeded,
   type ClusterMember,
   type ClusterRecord,
-  type MemberWish,
-  type Plan,
+  type StagedChange,
+  type RebalancePlan,
 } from '../../../core/ring/cluster-record.ts';
-import { recordForCommands, recordText } from '../../../core/ring/cluster-record-text.ts';
+import { toCliRecord, serializeClusterRecord } from '../../../core/ring/cluster-record-json.ts';
 import type { MembersApi, MemberStatus, NodeApi, RemovedMember } from '../../../replica/node-api.ts';
 import { cachesSchema } from '../../schemas/caches-schema.ts';
 import { siblingListSchema, siblingsJson } from '../../schemas/siblings-schema.ts';
@@ -124,7 +124,7 @@ export function membersRoutes({
           version: record.version,
           settings: withAgreed(joinTerms.settings, record),
           needs_nodes_file: joinTerms.needsNodesFile,
-          record: JSON.parse(recordText(record)) as unknown,
+          record: JSON.parse(serializeClusterRecord(record)) as unknown,
         };
       }),
     ),
@@ -233,7 +233,7 @@ function refuseLoss({ owners }: ClusterRecord, lost: readonly NodeId[], quorum: 
   });
   if (partitions.length === 0) return;
   throw badRequest(
-    `without ${lost.join(', ')}, writes may be lost in partitions ${namedPartitions(partitions)}: start those nodes, or accept the loss`,
+    `without ${lost.join(', ')}, writes may be lost in partitions ${formatPartitions(partitions)}: start those nodes, or accept the loss`,
   );
 }
 
@@ -249,7 +249,7 @@ function wishesOf(
   record: ClusterRecord,
   wishes: readonly WishFields[],
   status: readonly MemberStatus[],
-): ReadonlyMap<NodeId, MemberWish> {
+): ReadonlyMap<NodeId, StagedChange> {
   const isAlive = (id: string): boolean =>
     status.some(({ member, isUp, reachableBy }) => member.id === id && (isUp || reachableBy.length > 0));
   return new Map(
@@ -261,7 +261,7 @@ function wishesOf(
           `${name} has ${workers.length} workers and ${successor} has ${successors.length}: a replacement node must have the same number of workers`,
         );
       }
-      return workers.map((worker, index): [NodeId, MemberWish] => {
+      return workers.map((worker, index): [NodeId, StagedChange] => {
         const replacedBy = successors[index];
         // A member that is being replaced leaves gracefully if it is up. Otherwise it cannot hand over its data, and is removed.
         const going = go ?? (replacedBy === undefined ? undefined : isAlive(worker) ? 'leave' : 'remove');
@@ -321,7 +321,7 @@ function clusterJson(
         return {
           ...placeJson(member),
           owns: partitionCount,
-          will_own: next === undefined ? partitionCount : ownedBy(next.owners, member.id),
+          will_own: next === undefined ? partitionCount : countOwnedPartitions(next.owners, member.id),
           up: isUp,
           silent_ms: silentMs === undefined ? null : Math.round(silentMs),
           heard_by: isUp && member.id !== self ? [self, ...reachableBy] : reachableBy,
@@ -334,7 +334,7 @@ function clusterJson(
     ),
     removed: members.removed().map(removedJson),
     ...settingsJson(members),
-    record: recordForCommands(record),
+    record: toCliRecord(record),
   };
 }
 
@@ -385,7 +385,7 @@ function placeJson(member: ClusterMember): object {
   };
 }
 
-function wishJson({ replacedBy, ...wish }: MemberWish): object {
+function wishJson({ replacedBy, ...wish }: StagedChange): object {
   return { ...wish, ...(replacedBy === undefined ? {} : { replaced_by: replacedBy }) };
 }
 
@@ -419,7 +419,7 @@ function partitionBytes(node: NodeApi): number | undefined {
  * Counts the partitions that gain more than one new owner under the plan. Requests for those partitions may have to wait until the data has
  * been transferred.
  */
-function crowdedIn({ owners }: ClusterRecord, plan: Plan): number {
+function crowdedIn({ owners }: ClusterRecord, plan: RebalancePlan): number {
   return plan.owners.filter(
     (after, partition) => after.filter((owner) => owners[partition]?.includes(owner) !== true).length > 1,
   ).length;

@@ -68,7 +68,7 @@ export function clusterRoutes({
 
 function figuresOf(node: NodeApi, recent: RecentFigures): MemberFigures {
   const { id, members } = node;
-  const { program } = members;
+  const { softwareVersion } = members;
   const health = node.health();
   const hints = node.hints();
   const load = loadSchema.parse(loadJson(node));
@@ -80,7 +80,7 @@ function figuresOf(node: NodeApi, recent: RecentFigures): MemberFigures {
   const lasting = { ...healing, owners };
   return {
     id,
-    ...(program === undefined ? {} : { program }),
+    ...(softwareVersion === undefined ? {} : { program: softwareVersion }),
     operations: operationsOf(node),
     running_ms: Math.round(performance.now()),
     recent,

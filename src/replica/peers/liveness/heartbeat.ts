@@ -51,7 +51,7 @@ export class Heartbeat {
   beat(): void {
     const { self, health, clock, timing, onSuspects } = this.#options;
     const nowMs = clock.monotonicNow();
-    const { peers, rumours } = this.#schedule.beat({
+    const { peers, suspects: rumours } = this.#schedule.beat({
       isUp: (peer) => health.isUp(peer, nowMs),
       isOverdue: (peer) => health.unansweredMs(peer, nowMs) >= timing.heartbeatMs / 2,
       hasNews: this.#schedule.spreadsRumours && this.#takeNews(nowMs),
@@ -76,7 +76,7 @@ export class Heartbeat {
     this.#schedule.probed(peer);
   }
 
-  onRumours(from: NodeId, rumours: readonly NodeId[]): void {
+  onSuspectGossip(from: NodeId, rumours: readonly NodeId[]): void {
     for (const peer of this.#schedule.hear(from, rumours)) this.probe(peer);
   }
 

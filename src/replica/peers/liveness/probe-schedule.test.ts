@@ -30,18 +30,18 @@ test('each peer is probed once in a rotation, and at most six at a heartbeat', (
 });
 
 test('below the level of rumours every heartbeat probes all peers', () => {
-  const { peers, rumours } = scheduleOf(30, levelFor.rumours - 1).beat({ ...silent, hasNews: true });
-  assert.deepEqual([peers.length, rumours], [30, []]);
+  const { peers, suspects } = scheduleOf(30, levelFor.gossip - 1).beat({ ...silent, hasNews: true });
+  assert.deepEqual([peers.length, suspects], [30, []]);
 });
 
 test('a silent peer is named to all once, and probed at each heartbeat until it is down', () => {
   const schedule = scheduleOf(30);
   schedule.beat(healthy);
   schedule.probed(dead);
-  const { peers, rumours } = schedule.beat(silent);
-  assert.deepEqual([peers.length, rumours], [30, [dead]]);
+  const { peers, suspects } = schedule.beat(silent);
+  assert.deepEqual([peers.length, suspects], [30, [dead]]);
   const next = schedule.beat(silent);
-  assert.deepEqual([next.peers.includes(dead), next.rumours], [true, []]);
+  assert.deepEqual([next.peers.includes(dead), next.suspects], [true, []]);
   assert.ok(!schedule.beat({ ...silent, isUp: (peer) => peer !== dead }).peers.includes(dead));
 });
 
@@ -50,12 +50,12 @@ test('a rumour triggers one probe, and is not spread further', () => {
   assert.deepEqual(schedule.hear(other, [dead, self, 'stranger' as NodeId]), [dead]);
   schedule.probed(dead);
   assert.deepEqual(schedule.hear(other, [dead]), []);
-  assert.deepEqual(schedule.beat(silent).rumours, []);
+  assert.deepEqual(schedule.beat(silent).suspects, []);
 });
 
 test('a node with news names itself, and is probed even if a probe is in flight', () => {
   const schedule = scheduleOf(30);
-  assert.deepEqual(schedule.beat({ ...healthy, hasNews: true }).rumours, [self]);
+  assert.deepEqual(schedule.beat({ ...healthy, hasNews: true }).suspects, [self]);
   schedule.probed(other);
   assert.deepEqual(schedule.hear(other, [other]), [other]);
 });

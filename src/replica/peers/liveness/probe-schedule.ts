@@ -18,7 +18,7 @@ import { replicaLimits } from '../../replica-limits.ts';
 /** How many heartbeats it takes to probe each peer once. */
 export function beatsPerRotation(cluster: { readonly peers: number; readonly level: number }): number {
   // compat(level 4): earlier releases do not support rumours, so every heartbeat probes all peers.
-  if (cluster.level < levelFor.rumours) return 1;
+  if (cluster.level < levelFor.gossip) return 1;
   return Math.max(1, Math.ceil(cluster.peers / replicaLimits.probesPerHeartbeat));
 }
 
@@ -34,7 +34,7 @@ export interface PeerView {
 export interface Probes {
   readonly peers: readonly NodeId[];
   /** The nodes that the probed peers are asked to probe. */
-  readonly rumours: readonly NodeId[];
+  readonly suspects: readonly NodeId[];
 }
 
 export class ProbeSchedule {
@@ -74,8 +74,8 @@ export class ProbeSchedule {
   /** Returns the probes to send at this heartbeat. */
   beat(view: PeerView): Probes {
     const rotation = this.#rotation;
-    if (this.#probesAll) return { peers: rotation, rumours: [] };
-    const rumours = view.hasNews ? [this.#self] : [];
+    if (this.#probesAll) return { peers: rotation, suspects: [] };
+    const suspects = view.hasNews ? [this.#self] : [];
     const peers = new Set<NodeId>();
     for (const [peer, probe] of this.#open) {
       // A peer that is down is probed only when the rotation reaches it.
@@ -83,19 +83,19 @@ export class ProbeSchedule {
       peers.add(peer);
       if (probe.isRumoured || !view.isOverdue(peer)) continue;
       probe.isRumoured = true;
-      rumours.push(peer);
+      suspects.push(peer);
     }
-    if (rumours.length > 0) return { peers: rotation, rumours };
+    if (suspects.length > 0) return { peers: rotation, suspects };
     for (let count = 0; count < replicaLimits.probesPerHeartbeat; count++) {
       this.#next %= rotation.length;
       for (const peer of rotation.slice(this.#next, ++this.#next)) peers.add(peer);
     }
-    return { peers: [...peers], rumours };
+    return { peers: [...peers], suspects };
   }
 
   /** Handles rumours received from a peer, and returns the nodes to probe immediately. */
-  hear(from: NodeId, rumours: readonly NodeId[]): readonly NodeId[] {
-    const named = rumours.filter((node) => this.#rotation.includes(node));
+  hear(from: NodeId, suspects: readonly NodeId[]): readonly NodeId[] {
+    const named = suspects.filter((node) => this.#rotation.includes(node));
     // If the rumour is about its sender, probe the sender even if a probe is outstanding. The reply to the earlier probe may predate the
     // sender's status change.
     const toProbe = named.filter((node) => node === from || !this.#open.has(node));

@@ -304,7 +304,7 @@ export class Coordinator implements ClientRequests {
   }
 
   #isOutOfReach(quorum: number): boolean {
-    return this.#nodeContext.serving?.isOutOfReach(quorum) === true;
+    return this.#nodeContext.serving?.isQuorumUnreachable(quorum) === true;
   }
 
   /** Queues a request for admission. Requests that are admitted in the same tick start together. */

@@ -9,47 +9,47 @@
 import { outOfRange } from '../errors.ts';
 
 /** One transfer in a chain: member `to` replaces member `from` in `partition`. */
-interface ChainStep {
+interface Transfer {
   readonly from: number;
   readonly to: number;
   readonly partition: number;
 }
 
-export interface Chain {
+export interface AugmentingPath {
   readonly cost: number;
-  readonly steps: readonly ChainStep[];
+  readonly transfers: readonly Transfer[];
 }
 
 /** Callback that receives one outgoing edge of the member being visited. */
-export type OfferStep = (to: number, partition: number, cost: number) => void;
+export type EdgeVisitor = (to: number, partition: number, cost: number) => void;
 
 /**
  * Edge costs are multiplied by this factor. It exceeds the length of any chain, so chains are ordered by cost, and length only breaks ties.
  */
 const costWeight = 1 << 12;
 
-export function cheapestChain(options: {
+export function findAugmentingPath(options: {
   /** Number of members; they are numbered from 0. */
   readonly members: number;
   readonly sources: readonly number[];
   readonly isTarget: (member: number) => boolean;
-  /** Calls `offer` for each outgoing edge of member `from`. */
-  readonly offerSteps: (from: number, offer: OfferStep) => void;
-}): Chain | undefined {
-  const { members, sources, isTarget, offerSteps } = options;
-  const lengths = new Float64Array(members).fill(Number.POSITIVE_INFINITY);
+  /** Calls `visit` for each outgoing edge of member `from`. */
+  readonly forEachEdge: (from: number, visit: EdgeVisitor) => void;
+}): AugmentingPath | undefined {
+  const { members, sources, isTarget, forEachEdge } = options;
+  const distances = new Float64Array(members).fill(Number.POSITIVE_INFINITY);
   const previous = new Int32Array(members).fill(-1);
   const partitions = new Int32Array(members).fill(-1);
-  for (const source of sources) lengths[source] = 0;
+  for (const source of sources) distances[source] = 0;
   let queue = [...sources];
   while (queue.length > 0) {
     const improved = new Set<number>();
     for (const from of queue) {
-      const length = lengths[from] ?? outOfRange();
-      offerSteps(from, (to, partition, cost) => {
-        const through = length + cost * costWeight + 1;
-        if (through >= (lengths[to] ?? outOfRange())) return;
-        lengths[to] = through;
+      const distance = distances[from] ?? outOfRange();
+      forEachEdge(from, (to, partition, cost) => {
+        const candidate = distance + cost * costWeight + 1;
+        if (candidate >= (distances[to] ?? outOfRange())) return;
+        distances[to] = candidate;
         previous[to] = from;
         partitions[to] = partition;
         improved.add(to);
@@ -59,18 +59,18 @@ export function cheapestChain(options: {
   }
   let best = -1;
   for (let member = 0; member < members; member++) {
-    const isReached = (lengths[member] ?? outOfRange()) < Number.POSITIVE_INFINITY;
+    const isReached = (distances[member] ?? outOfRange()) < Number.POSITIVE_INFINITY;
     if (
       isReached &&
       isTarget(member) &&
-      (best < 0 || (lengths[member] ?? outOfRange()) < (lengths[best] ?? outOfRange()))
+      (best < 0 || (distances[member] ?? outOfRange()) < (distances[best] ?? outOfRange()))
     )
       best = member;
   }
   if (best < 0) return undefined;
-  const steps: ChainStep[] = [];
+  const transfers: Transfer[] = [];
   for (let to = best; (previous[to] ?? -1) >= 0; to = previous[to] ?? -1) {
-    steps.unshift({ from: previous[to] ?? -1, to, partition: partitions[to] ?? -1 });
+    transfers.unshift({ from: previous[to] ?? -1, to, partition: partitions[to] ?? -1 });
   }
-  return { cost: Math.floor((lengths[best] ?? outOfRange()) / costWeight), steps };
+  return { cost: Math.floor((distances[best] ?? outOfRange()) / costWeight), transfers };
 }

@@ -4,23 +4,23 @@ import type { NodeConfig, NodeId, SharedSettings } from '../../core/config.ts';
 import { badRequest, StoreError } from '../../core/errors.ts';
 import { problemWithChange, problemWithNames } from '../../core/groups/group-names.ts';
 import {
-  applied,
-  canDecide,
-  cancelled,
-  gaining,
-  joined,
+  applyPlan,
+  hasVoterMajority,
+  cancelPlan,
+  findGainingMembers,
+  addMembers,
   knownRegions,
-  namedPartitions,
-  ownedBy,
-  planOf,
-  votersOf,
-  wished,
-  withoutLost,
+  formatPartitions,
+  countOwnedPartitions,
+  planRebalance,
+  listVoters,
+  stageChanges,
+  removeLostMembers,
   withSettings,
   type ClusterMember,
   type ClusterRecord,
-  type MemberWish,
-  type Plan,
+  type StagedChange,
+  type RebalancePlan,
 } from '../../core/ring/cluster-record.ts';
 import { freeKeysIn } from '../../core/ring/prefix-homes.ts';
 import { beginningAt, type SiblingPrefix } from '../../core/siblings/sibling-keys.ts';
@@ -29,26 +29,26 @@ import type { MembersApi, MemberStatus, RemovedMember } from '../node-api.ts';
 import { RegionRequests, type RegionRequestsOptions } from '../regions/region-requests.ts';
 import type { Membership } from './membership.ts';
 
-export interface MembersRequestsOptions {
+export interface MembersServiceOptions {
   readonly config: NodeConfig;
   readonly membership: Membership;
   /** This node's software version. */
-  readonly program: string | undefined;
+  readonly softwareVersion: string | undefined;
   /** The highest compatibility level that both a member and this node support. */
-  readonly spokenBy: (node: NodeId) => number | undefined;
+  readonly levelWith: (node: NodeId) => number | undefined;
   readonly isUp: (node: NodeId) => boolean;
   readonly silentMs: (node: NodeId) => number | undefined;
-  readonly conditionOf: (node: NodeId) => NodeCondition | undefined;
+  readonly statusOf: (node: NodeId) => NodeCondition | undefined;
   /** The highest timestamp that this node has seen, in wall-clock milliseconds. */
-  readonly stampedMs: () => number;
+  readonly lastTimestampMs: () => number;
   readonly regions: Pick<RegionRequestsOptions, 'peers' | 'scan'>;
 }
 
-export class MembersRequests implements MembersApi {
+export class MembersService implements MembersApi {
   readonly regions: RegionRequests;
-  readonly #options: MembersRequestsOptions;
+  readonly #options: MembersServiceOptions;
 
-  constructor(options: MembersRequestsOptions) {
+  constructor(options: MembersServiceOptions) {
     this.#options = options;
     this.regions = new RegionRequests({ ...options, ...options.regions, members: this });
   }
@@ -57,160 +57,160 @@ export class MembersRequests implements MembersApi {
     return this.#options.membership.record;
   }
 
-  get program(): string | undefined {
-    return this.#options.program;
+  get softwareVersion(): string | undefined {
+    return this.#options.softwareVersion;
   }
 
   async status(): Promise<readonly MemberStatus[]> {
-    const { config, membership, program, spokenBy, isUp, silentMs, conditionOf } = this.#options;
-    const told = await membership.askAll();
+    const { config, membership, softwareVersion, levelWith, isUp, silentMs, statusOf } = this.#options;
+    const replies = await membership.queryPeers();
     const { version, members, owners } = this.record;
     // Ignore a report based on another version of the cluster record, because its count refers to a different partition assignment.
     const toFetch = (id: NodeId): number | undefined => {
-      const condition = conditionOf(id);
-      return condition?.epoch === version ? condition.toFetch : undefined;
+      const peerStatus = statusOf(id);
+      return peerStatus?.epoch === version ? peerStatus.toFetch : undefined;
     };
     return members.map((member) => ({
       member,
-      partitionCount: ownedBy(owners, member.id),
+      partitionCount: countOwnedPartitions(owners, member.id),
       isUp: isUp(member.id),
       silentMs: silentMs(member.id),
       reachableBy: members
         .map(({ id }) => id)
-        .filter((id) => told.get(id)?.hears.includes(member.id) === true),
+        .filter((id) => replies.get(id)?.hears.includes(member.id) === true),
       toFetch: toFetch(member.id),
-      softwareVersion: member.id === config.id ? program : told.get(member.id)?.program,
-      maxLevel: spokenBy(member.id),
+      softwareVersion: member.id === config.id ? softwareVersion : replies.get(member.id)?.program,
+      maxLevel: levelWith(member.id),
     }));
   }
 
   removed(): readonly RemovedMember[] {
-    const { isUp, silentMs, conditionOf } = this.#options;
+    const { isUp, silentMs, statusOf } = this.#options;
     const { version, removed = [] } = this.record;
     return removed.map((member) => {
       const { id } = member;
-      const condition = conditionOf(id);
+      const peerStatus = statusOf(id);
       // A removed member knows of its removal once it has switched to the current version of the cluster record.
-      const isTold = isUp(id) && condition?.epoch === version;
+      const knowsOfRemoval = isUp(id) && peerStatus?.epoch === version;
       return {
         member,
         isUp: isUp(id),
         silentMs: silentMs(id),
-        toHandOver: isTold ? condition.toHandOver : undefined,
+        toHandOver: knowsOfRemoval ? peerStatus.toHandOver : undefined,
       };
     });
   }
 
-  plan(): Plan {
-    return planOf(this.record, this.#options.config);
+  plan(): RebalancePlan {
+    return planRebalance(this.record, this.#options.config);
   }
 
   async join(members: readonly ClusterMember[]): Promise<ClusterRecord> {
     const { membership, isUp } = this.#options;
     return await membership.change((record) => {
       for (const { id, address } of members) {
-        const known = record.members.find((member) => member.id === id);
-        if (known === undefined || known.address === address || !isUp(id)) continue;
+        const existing = record.members.find((member) => member.id === id);
+        if (existing === undefined || existing.address === address || !isUp(id)) continue;
         throw new StoreError(
           'ID_IN_USE',
-          `${id} is already a member, at ${known.address}: choose another id`,
+          `${id} is already a member, at ${existing.address}: choose another id`,
         );
       }
-      return joined(record, members);
+      return addMembers(record, members);
     });
   }
 
-  async wish(wishes: ReadonlyMap<NodeId, MemberWish>): Promise<ClusterRecord> {
-    const removed = [...wishes].flatMap(([id, { go }]) => (go === 'remove' ? [id] : []));
+  async wish(changes: ReadonlyMap<NodeId, StagedChange>): Promise<ClusterRecord> {
+    const removed = [...changes].flatMap(([id, { go }]) => (go === 'remove' ? [id] : []));
     const status = removed.length === 0 ? [] : await this.status();
     for (const { member, isUp, reachableBy } of status) {
       if (!removed.includes(member.id) || (!isUp && reachableBy.length === 0)) continue;
-      const by = isUp ? this.#options.config.id : reachableBy.join(', ');
+      const reachableFrom = isUp ? this.#options.config.id : reachableBy.join(', ');
       throw badRequest(
-        `${member.id} is alive (reachable from ${by}) and can't be removed. Use "leave" instead, so that it hands over its data`,
+        `${member.id} is alive (reachable from ${reachableFrom}) and can't be removed. Use "leave" instead, so that it hands over its data`,
       );
     }
-    const back = this.removed().find(({ member, isUp }) => isUp && removed.includes(member.id));
-    if (back !== undefined) {
+    const returned = this.removed().find(({ member, isUp }) => isUp && removed.includes(member.id));
+    if (returned !== undefined) {
       throw badRequest(
-        `${back.member.id} was already removed, but is running again. It will exit once it has handed over its data`,
+        `${returned.member.id} was already removed, but is running again. It will exit once it has handed over its data`,
       );
     }
     const { membership, config } = this.#options;
-    return await membership.change((record) => wished(record, wishes, config.quorum));
+    return await membership.change((record) => stageChanges(record, changes, config.quorum));
   }
 
   async apply(options: { readonly version: number; readonly acceptLoss: boolean }): Promise<ClusterRecord> {
     const { membership, config, isUp } = this.#options;
     return await membership.change((record) => {
-      const next = applied(record, config, options);
-      const plan = planOf(record, config);
-      if (!canDecide(plan, isUp)) {
-        const voters = votersOf(plan);
-        const silent = voters.filter((id) => !isUp(id)).join(', ');
+      const next = applyPlan(record, config, options);
+      const plan = planRebalance(record, config);
+      if (!hasVoterMajority(plan, isUp)) {
+        const voters = listVoters(plan);
+        const unreachable = voters.filter((id) => !isUp(id)).join(', ');
         throw new StoreError(
           'NO_MAJORITY',
-          `after this change, the voting members (${voters.join(', ')}) would have no majority without ${silent}. ` +
+          `after this change, the voting members (${voters.join(', ')}) would have no majority without ${unreachable}. ` +
             'Start the unreachable nodes, or remove them in the same change',
           { retryable: true },
         );
       }
-      const absent = gaining(record, plan).filter((id) => !isUp(id));
-      if (absent.length > 0) {
+      const unreachableTargets = findGainingMembers(record, plan).filter((id) => !isUp(id));
+      if (unreachableTargets.length > 0) {
         throw new StoreError(
           'BAD_REQUEST',
-          `this change assigns partitions to unreachable nodes (${absent.join(', ')}): start those nodes, or remove them in the same change`,
+          `this change assigns partitions to unreachable nodes (${unreachableTargets.join(', ')}): start those nodes, or remove them in the same change`,
           { retryable: true },
         );
       }
       const lost = plan.endangered;
       if (lost.length === 0 || options.acceptLoss) return next;
       throw badRequest(
-        `writes may be lost in partitions ${namedPartitions(lost)}: too few of their replicas ` +
+        `writes may be lost in partitions ${formatPartitions(lost)}: too few of their replicas ` +
           'can hand over their data. Start the missing nodes, or accept the loss',
       );
     });
   }
 
   async cancel(): Promise<ClusterRecord> {
-    return await this.#options.membership.change(cancelled);
+    return await this.#options.membership.change(cancelPlan);
   }
 
   get settings(): Required<SharedSettings> {
-    return this.#settingsIn(this.record);
+    return this.#effectiveSettings(this.record);
   }
 
-  #settingsIn({ settings }: ClusterRecord): Required<SharedSettings> {
+  #effectiveSettings({ settings }: ClusterRecord): Required<SharedSettings> {
     const { siblings = [] } = this.#options.config;
     return { siblings, groups: [], wholeGroups: [], ...settings };
   }
 
   async set(
     { siblings, groups, wholeGroups }: SharedSettings,
-    from?: Pick<ClusterRecord, 'settings'>,
+    expected?: Pick<ClusterRecord, 'settings'>,
   ): Promise<ClusterRecord> {
-    const { membership, stampedMs } = this.#options;
+    const { membership, lastTimestampMs } = this.#options;
     if (membership.record.regions !== undefined) {
       throw badRequest(
         "these settings are shared by all regions, and can't change while there is more than one region",
       );
     }
     // New sibling prefixes must take effect after every timestamp that this node has seen.
-    const nowMs = stampedMs() + 1;
+    const nowMs = lastTimestampMs() + 1;
     return await membership.change((record) => {
-      if (from !== undefined && JSON.stringify(from.settings) !== JSON.stringify(record.settings))
+      if (expected !== undefined && JSON.stringify(expected.settings) !== JSON.stringify(record.settings))
         return record;
-      const before = this.#settingsIn(record);
+      const before = this.#effectiveSettings(record);
       const problem = groups && (problemWithNames(groups) ?? problemWithChange(before.groups, groups));
       if (problem !== undefined) throw badRequest(`invalid list of key groups: ${problem}`);
-      const free = groups && freeKeysIn(knownRegions(record), groups);
-      if (free !== undefined) {
+      const activeActivePrefix = groups && freeKeysIn(knownRegions(record), groups);
+      if (activeActivePrefix !== undefined) {
         throw badRequest(
-          `keys under ${JSON.stringify(free)} are permanently active-active, so they can't be in a key group`,
+          `keys under ${JSON.stringify(activeActivePrefix)} are permanently active-active, so they can't be in a key group`,
         );
       }
       return withSettings(record, {
-        ...(siblings === undefined ? {} : siblingsWith(nowMs, siblings, before)),
+        ...(siblings === undefined ? {} : withSiblingPrefixes(nowMs, siblings, before)),
         ...(groups === undefined ? {} : { groups }),
         ...(wholeGroups === undefined ? {} : { wholeGroups }),
       });
@@ -218,7 +218,7 @@ export class MembersRequests implements MembersApi {
   }
 
   async upgrade(): Promise<ClusterRecord> {
-    return await this.#options.membership.levelRise.now();
+    return await this.#options.membership.levelUpgrade.raise();
   }
 
   async forceRemove(lost: readonly NodeId[]): Promise<ClusterRecord> {
@@ -229,7 +229,7 @@ export class MembersRequests implements MembersApi {
     if (alive.length > 0)
       throw badRequest(`can't declare nodes lost while they are still reachable: ${alive.join(', ')}`);
     if (lost.includes(config.id)) throw badRequest(`${config.id} can't declare itself lost`);
-    return await membership.impose(withoutLost(this.record, lost, config.quorum.n));
+    return await membership.forceRecord(removeLostMembers(this.record, lost, config.quorum.n));
   }
 }
 
@@ -238,7 +238,7 @@ export class MembersRequests implements MembersApi {
  * list of key groups whose keys have all been moved into the group's record. The reset is needed because a key that stops keeping siblings
  * may still be stored outside its group.
  */
-function siblingsWith(
+function withSiblingPrefixes(
   nowMs: number,
   siblings: readonly SiblingPrefix[],
   before: Required<SharedSettings>,

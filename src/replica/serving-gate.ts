@@ -20,7 +20,7 @@ import type { PeerIdentity } from '../ports/transport.ts';
 import { replicaLimits } from './replica-limits.ts';
 import type { AdmissionGate } from './requests/admission/admission-gate.ts';
 
-interface ServingOptions {
+interface ServingGateOptions {
   /** Returns the current configuration, whose members may change over time. */
   readonly config: () => Pick<NodeConfig, 'members' | 'quorum'>;
   readonly clock: Clock;
@@ -30,57 +30,57 @@ interface ServingOptions {
    * True once this node knows the cluster's latest timestamp. A partition owner reads it from its own disk; any other node learns it from
    * an owner.
    */
-  readonly hasHeardOwner: () => boolean;
+  readonly hasVoterReading: () => boolean;
   /** True if a peer already uses a newer cluster configuration. */
-  readonly isBehind: () => boolean;
+  readonly isEpochStale: () => boolean;
   /** True if the cluster is new, and has yet to enable its key groups. */
   readonly awaitsGroups: () => boolean;
 }
 
-export class Serving {
-  readonly #options: ServingOptions;
-  readonly #heard = new Set<NodeId>();
+export class ServingGate {
+  readonly #options: ServingGateOptions;
+  readonly #reachedPeers = new Set<NodeId>();
   /** Queued requests from peers that are already in a later epoch. */
-  readonly #early: { readonly from: PeerIdentity; readonly frame: Uint8Array }[] = [];
+  readonly #deferred: { readonly from: PeerIdentity; readonly frame: Uint8Array }[] = [];
   #gate: Pick<AdmissionGate, 'open' | 'close'> | undefined;
   #cancelTimer: CancelTimer = () => undefined;
-  #hasMetPeers = false;
+  #hasEnoughPeers = false;
   #waitsForPeers = false;
   readonly #firstContact = createDeferred<void>();
 
-  constructor(options: ServingOptions) {
+  constructor(options: ServingGateOptions) {
     this.#options = options;
   }
 
   /** Takes control of the admission gate, and keeps it closed until enough peers have been reached. */
   start(gate: Pick<AdmissionGate, 'open' | 'close'>): void {
     this.#gate = gate;
-    this.#look();
-    if (this.#hasMetPeers) return;
+    this.#reevaluate();
+    if (this.#hasEnoughPeers) return;
     this.#waitsForPeers = true;
     gate.close();
     this.#cancelTimer = this.#options.clock.startTimer(replicaLimits.firstContactMsMax, () => this.#open());
   }
 
   /** Called when a peer replies to a heartbeat. */
-  heard(peer: NodeId): void {
-    if (this.#hasMetPeers) return;
-    this.#heard.add(peer);
-    this.#look();
+  onPeerReply(peer: NodeId): void {
+    if (this.#hasEnoughPeers) return;
+    this.#reachedPeers.add(peer);
+    this.#reevaluate();
   }
 
   /** True if a quorum of this size needs peers that this node has not reached since it started. */
-  isOutOfReach(quorum: number): boolean {
-    if (this.#hasMetPeers || this.#waitsForPeers) return false;
-    return this.#options.membersUp() < quorum || !this.#options.hasHeardOwner();
+  isQuorumUnreachable(quorum: number): boolean {
+    if (this.#hasEnoughPeers || this.#waitsForPeers) return false;
+    return this.#options.membersUp() < quorum || !this.#options.hasVoterReading();
   }
 
   /** See `NodeApi.confirmLevel`. */
   confirmLevel(): Promise<void> | undefined {
-    if (this.#hasMetPeers) return undefined;
-    const { config, isBehind } = this.#options;
+    if (this.#hasEnoughPeers) return undefined;
+    const { config, isEpochStale } = this.#options;
     const check = (): void => {
-      if (!isBehind() && (this.#heard.size > 0 || config().quorum.w === 1)) return;
+      if (!isEpochStale() && (this.#reachedPeers.size > 0 || config().quorum.w === 1)) return;
       throw new StoreError(
         'NOT_READY',
         'this node has yet to learn its cluster configuration from a peer; try again or use another node',
@@ -99,18 +99,18 @@ export class Serving {
 
   /** Called when this node has entered the next epoch. Admits the waiting clients, and passes the queued peer requests to `onFrame`. */
   resume(onFrame: (from: PeerIdentity, frame: Uint8Array) => void): void {
-    if (!this.#hasMetPeers) this.#look();
+    if (!this.#hasEnoughPeers) this.#reevaluate();
     this.#gate?.open();
-    for (const { from, frame } of this.#early.splice(0)) onFrame(from, frame);
+    for (const { from, frame } of this.#deferred.splice(0)) onFrame(from, frame);
   }
 
   /**
    * Queues a peer's request until this node enters the request's epoch. If the queue is full, the oldest request is dropped, since its
    * sender has probably timed out.
    */
-  keepEarly(from: PeerIdentity, frame: Uint8Array): void {
-    this.#early.push({ from, frame });
-    if (this.#early.length > replicaLimits.earlyRequestsMax) this.#early.shift();
+  deferRequest(from: PeerIdentity, frame: Uint8Array): void {
+    this.#deferred.push({ from, frame });
+    if (this.#deferred.length > replicaLimits.earlyRequestsMax) this.#deferred.shift();
   }
 
   stop(): void {
@@ -118,13 +118,13 @@ export class Serving {
     this.#firstContact.resolve();
   }
 
-  #look(): void {
-    const { config, membersUp, hasHeardOwner, isBehind, awaitsGroups } = this.#options;
+  #reevaluate(): void {
+    const { config, membersUp, hasVoterReading, isEpochStale, awaitsGroups } = this.#options;
     const { members, quorum } = config();
-    const isMajority = this.#heard.size + 1 > members.length / 2 && hasHeardOwner();
-    this.#hasMetPeers =
-      isMajority && membersUp() >= Math.max(quorum.r, quorum.w) && !isBehind() && !awaitsGroups();
-    if (this.#hasMetPeers) this.#open();
+    const isMajority = this.#reachedPeers.size + 1 > members.length / 2 && hasVoterReading();
+    this.#hasEnoughPeers =
+      isMajority && membersUp() >= Math.max(quorum.r, quorum.w) && !isEpochStale() && !awaitsGroups();
+    if (this.#hasEnoughPeers) this.#open();
   }
 
   #open(): void {

@@ -3,24 +3,24 @@ import { test } from 'node:test';
 
 import { ManualClock } from '../../test/support/sim/manual-clock.ts';
 import type { NodeConfig, NodeId } from '../core/config.ts';
-import { Serving } from './serving.ts';
+import { ServingGate } from './serving-gate.ts';
 
 test('clients of a node that has started wait for a majority, and until it serves the record of its peers', () => {
   const config = { members: [{}, {}, {}], quorum: { n: 3, r: 2, w: 2 } } as unknown as NodeConfig;
   let [isOpen, isBehind] = [true, true];
-  const serving = new Serving({
+  const serving = new ServingGate({
     config: () => config,
     clock: new ManualClock(),
     membersUp: () => 3,
-    hasHeardOwner: () => true,
-    isBehind: () => isBehind,
+    hasVoterReading: () => true,
+    isEpochStale: () => isBehind,
     awaitsGroups: () => false,
   });
   serving.start({ open: () => void (isOpen = true), close: () => void (isOpen = false) });
   assert.equal(isOpen, false);
-  serving.heard('n2' as NodeId);
+  serving.onPeerReply('n2' as NodeId);
   assert.equal(isOpen, false);
   isBehind = false;
-  serving.heard('n2' as NodeId);
+  serving.onPeerReply('n2' as NodeId);
   assert.equal(isOpen, true);
 });

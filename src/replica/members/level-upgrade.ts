@@ -15,10 +15,10 @@ import type { NodeConfig, NodeId } from '../../core/config.ts';
 import { StoreError } from '../../core/errors.ts';
 import { newClusterId } from '../../core/ring/cluster-id.ts';
 import {
-  canDecide,
-  foundingVersion,
+  hasVoterMajority,
+  initialVersion,
   lacksId,
-  risen,
+  raiseLevel,
   withNextVersion,
   type ClusterRecord,
 } from '../../core/ring/cluster-record.ts';
@@ -26,9 +26,9 @@ import { latestLevel } from '../../core/ring/cluster-level.ts';
 import type { Clock } from '../../ports/clock.ts';
 import type { Observer } from '../../ports/observer.ts';
 import type { Random } from '../../ports/random.ts';
-import type { RecordReply } from '../../protocol/record-messages.ts';
+import type { ClusterRecordReply } from '../../protocol/cluster-record-messages.ts';
 
-export interface LevelRiseOptions {
+export interface LevelUpgradeOptions {
   readonly config: NodeConfig;
   readonly clock: Clock;
   readonly random: Random;
@@ -36,28 +36,28 @@ export interface LevelRiseOptions {
   /** Returns the cluster id that this node has adopted from a peer. It is used while this node's cluster record has no id. */
   readonly adoptedId: () => string | undefined;
   /** The highest level that both a member and this node support; undefined while the member is unreachable. */
-  readonly spokenBy: (member: NodeId) => number | undefined;
+  readonly levelWith: (member: NodeId) => number | undefined;
   /** Whether a member started from an empty disk, on this release or a later one. Undefined while the member is unreachable. */
   readonly isNew: (member: NodeId) => boolean | undefined;
   /** The key groups to enable when a new cluster is bootstrapped. */
   readonly groups?: readonly string[] | undefined;
   /** Asks each live peer for its state. An entry is undefined if the peer did not reply. */
-  readonly askAll: () => Promise<ReadonlyMap<NodeId, RecordReply | undefined>>;
+  readonly queryPeers: () => Promise<ReadonlyMap<NodeId, ClusterRecordReply | undefined>>;
   readonly change: (edit: (record: ClusterRecord) => ClusterRecord) => Promise<ClusterRecord>;
 }
 
 /** The delay before the next attempt to raise the level, if a member is configured for manual upgrades. */
 const retryMs = 60_000;
 /** How long a new cluster waits for members that have not started yet. */
-const foundersWaitMs = 1_000;
+const bootstrapWaitMs = 1_000;
 
-export class LevelRise {
-  readonly #options: LevelRiseOptions;
+export class LevelUpgrade {
+  readonly #options: LevelUpgradeOptions;
   readonly #startedAtMs: number;
   /** The earliest time for the next attempt to raise the level, in monotonic time. */
-  #triesAgainAtMs = Number.NEGATIVE_INFINITY;
+  #retryAtMs = Number.NEGATIVE_INFINITY;
 
-  constructor(options: LevelRiseOptions) {
+  constructor(options: LevelUpgradeOptions) {
     this.#options = options;
     this.#startedAtMs = options.clock.monotonicNow();
   }
@@ -65,22 +65,22 @@ export class LevelRise {
   /** True if it is time to try raising the level. */
   isDue(record: ClusterRecord): boolean {
     const { config, clock } = this.#options;
-    if (config.upgrade === 'manual' || clock.monotonicNow() < this.#triesAgainAtMs) return false;
-    return this.#membersBehind(record).length === 0;
+    if (config.upgrade === 'manual' || clock.monotonicNow() < this.#retryAtMs) return false;
+    return this.#findLaggingMembers(record).length === 0;
   }
 
-  async try(): Promise<void> {
-    const { clock, observer, askAll } = this.#options;
-    const replies = [...(await askAll())];
+  async tryRaise(): Promise<void> {
+    const { clock, observer, queryPeers } = this.#options;
+    const replies = [...(await queryPeers())];
     // If a member did not reply, try again at the next heartbeat.
     if (replies.some(([, reply]) => reply === undefined)) return;
-    const waiting = replies.flatMap(([id, reply]) => (reply?.awaitsOperator === true ? [id] : []));
-    if (waiting.length === 0) {
-      await this.now();
+    const manualMembers = replies.flatMap(([id, reply]) => (reply?.awaitsOperator === true ? [id] : []));
+    if (manualMembers.length === 0) {
+      await this.raise();
       return;
     }
-    this.#triesAgainAtMs = clock.monotonicNow() + retryMs;
-    const message = `every member supports a higher compatibility level, but it will not be raised automatically: "upgrade" is "manual" on ${waiting.join(', ')}`;
+    this.#retryAtMs = clock.monotonicNow() + retryMs;
+    const message = `every member supports a higher compatibility level, but it will not be raised automatically: "upgrade" is "manual" on ${manualMembers.join(', ')}`;
     observer.log('info', 'members.level-waits', message);
   }
 
@@ -88,18 +88,18 @@ export class LevelRise {
    * Raises the level to the highest that all members support. Does nothing if this node supports no higher level. Rejects with
    * `BAD_REQUEST` if another member is unreachable or supports no higher level.
    */
-  async now(): Promise<ClusterRecord> {
-    const { config, change, spokenBy } = this.#options;
+  async raise(): Promise<ClusterRecord> {
+    const { config, change, levelWith } = this.#options;
     return await change((record) => {
-      const behind = this.#membersBehind(record);
-      if (behind.length === 0) {
-        const level = Math.min(...record.members.map(({ id }) => spokenBy(id) ?? latestLevel));
-        return this.#withId(this.#withGroups(risen(record, level), record));
+      const laggingMembers = this.#findLaggingMembers(record);
+      if (laggingMembers.length === 0) {
+        const level = Math.min(...record.members.map(({ id }) => levelWith(id) ?? latestLevel));
+        return this.#withId(this.#withGroups(raiseLevel(record, level), record));
       }
-      if (behind.includes(config.id)) return record;
+      if (laggingMembers.includes(config.id)) return record;
       throw new StoreError(
         'BAD_REQUEST',
-        `can't raise the compatibility level while ${behind.join(', ')} runs an earlier version or is unreachable: make sure that ` +
+        `can't raise the compatibility level while ${laggingMembers.join(', ')} runs an earlier version or is unreachable: make sure that ` +
           'every member is running this version',
         { retryable: true },
       );
@@ -108,12 +108,12 @@ export class LevelRise {
 
   /** True if the cluster has no id yet, and one can be assigned now because all members are reachable. */
   isIdDue(record: ClusterRecord): boolean {
-    const { spokenBy } = this.#options;
-    return lacksId(record) && record.members.every(({ id }) => spokenBy(id) !== undefined);
+    const { levelWith } = this.#options;
+    return lacksId(record) && record.members.every(({ id }) => levelWith(id) !== undefined);
   }
 
   /** Returns the next version of the cluster record, with a cluster id assigned. Returns `record` unchanged if `isIdDue` is false. */
-  identified(record: ClusterRecord): ClusterRecord {
+  assignId(record: ClusterRecord): ClusterRecord {
     return this.isIdDue(record) ? this.#withId(withNextVersion(record)) : record;
   }
 
@@ -124,31 +124,34 @@ export class LevelRise {
   }
 
   /** The members that are not known to support a higher level than the current one. */
-  #membersBehind(record: ClusterRecord): readonly NodeId[] {
-    const { clock, spokenBy } = this.#options;
+  #findLaggingMembers(record: ClusterRecord): readonly NodeId[] {
+    const { clock, levelWith } = this.#options;
     const { members, level } = record;
-    const hasWaited = clock.monotonicNow() - this.#startedAtMs >= foundersWaitMs;
-    const unheard = hasWaited && this.#isFounding(record) ? latestLevel : 0;
-    return members.map(({ id }) => id).filter((id) => (spokenBy(id) ?? unheard) <= level);
+    const hasWaited = clock.monotonicNow() - this.#startedAtMs >= bootstrapWaitMs;
+    const unreachableLevel = hasWaited && this.#isBootstrapping(record) ? latestLevel : 0;
+    return members.map(({ id }) => id).filter((id) => (levelWith(id) ?? unreachableLevel) <= level);
   }
 
   /** True if the reachable members are bootstrapping a new cluster, and form a majority. */
-  #isFounding(record: ClusterRecord): boolean {
+  #isBootstrapping(record: ClusterRecord): boolean {
     const { isNew } = this.#options;
     const { version, members } = record;
     return (
-      version === foundingVersion &&
+      version === initialVersion &&
       members.every(({ id }) => isNew(id) !== false) &&
-      canDecide(record, (id) => isNew(id) === true)
+      hasVoterMajority(record, (id) => isNew(id) === true)
     );
   }
 
   #withGroups(next: ClusterRecord, record: ClusterRecord): ClusterRecord {
     const { groups = [], isNew } = this.#options;
-    if (groups.length === 0 || next === record || !this.#isFounding(record)) return next;
+    if (groups.length === 0 || next === record || !this.#isBootstrapping(record)) return next;
     // An unreachable member may still have keys from an earlier cluster, stored outside their groups. So mark the groups as fully migrated
     // only if every member is known to be new.
-    const areWhole = record.members.every(({ id }) => isNew(id) === true);
-    return { ...next, settings: { ...next.settings, groups, ...(areWhole ? { wholeGroups: groups } : {}) } };
+    const isMigrated = record.members.every(({ id }) => isNew(id) === true);
+    return {
+      ...next,
+      settings: { ...next.settings, groups, ...(isMigrated ? { wholeGroups: groups } : {}) },
+    };
   }
 }

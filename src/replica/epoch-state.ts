@@ -9,7 +9,7 @@
  *    from the old placement epoch is accepted.
  * 3. The new version is saved, and the next tenure starts.
  *
- * Clocks, peer health, counters and the admission queue outlive a tenure (`LastingParts`).
+ * Clocks, peer health, counters and the admission queue outlive a tenure (`NodeServices`).
  */
 
 import type { NodeConfig, NodeId } from '../core/config.ts';
@@ -17,7 +17,7 @@ import type { GroupKeys } from '../core/groups/group-keys.ts';
 import { assert, errorCodeOf, errorMessageOf } from '../core/errors.ts';
 import { limits } from '../core/limits.ts';
 import { storageLimits } from '../storage/storage-limits.ts';
-import { hasLeft, placementOfRecord, type ClusterRecord } from '../core/ring/cluster-record.ts';
+import { hasLeft, toPlacement, type ClusterRecord } from '../core/ring/cluster-record.ts';
 import type { PlacementTable } from '../core/ring/placement.ts';
 import type { Tracing } from '../ports/tracing.ts';
 import type { PeerIdentity, Transport } from '../ports/transport.ts';
@@ -51,19 +51,19 @@ import { RegionHealing } from './regions/region-anti-entropy.ts';
 import type { RegionPeers, RegionRequest } from './regions/region-peers.ts';
 import { RegionSending } from './regions/region-sending.ts';
 import { Replica } from './replica.ts';
-import type { Serving } from './serving.ts';
+import type { ServingGate } from './serving-gate.ts';
 import { PartitionAuthority } from './partition-authority.ts';
 import type { WorkerRequests } from './workers/worker-requests.ts';
 import type { NodeContext } from './node-context.ts';
 
 /** The parts of a node that outlive its tenures. */
-export interface LastingParts extends Omit<
+export interface NodeServices extends Omit<
   NodeContext,
   'config' | 'placement' | 'replica' | 'calls' | 'pages'
 > {
   readonly incarnation: number;
   /** When this incarnation of the node began, in monotonic time. */
-  readonly lifeBeganAtMs: number;
+  readonly incarnationStartMs: number;
   readonly store: Store;
   readonly clusterFile: ClusterFile;
   readonly transport: Transport;
@@ -77,9 +77,9 @@ export interface LastingParts extends Omit<
   readonly groupKeys: GroupKeys;
   readonly arrivals: ArrivalLog;
   readonly requestAge: RequestAge;
-  readonly serving: Serving;
+  readonly serving: ServingGate;
   readonly condition: () => NodeCondition;
-  readonly onRumours: (from: NodeId, rumours: readonly NodeId[]) => void;
+  readonly onSuspectGossip: (from: NodeId, suspects: readonly NodeId[]) => void;
   readonly onPeerLog: OnPeerLog;
   readonly crossEpoch: CrossEpochHandler;
   readonly regions: RegionPeers;
@@ -87,7 +87,7 @@ export interface LastingParts extends Omit<
 }
 
 /** The membership and placement defined by one version of the cluster record. */
-export interface Terms {
+export interface EpochConfig {
   /** The node's configuration, with the members and settings taken from the cluster record. */
   readonly config: NodeConfig;
   readonly placement: PlacementTable;
@@ -96,14 +96,14 @@ export interface Terms {
   /** True if this node was removed from the cluster. It then hands over its records and exits. */
   readonly isRemoved: boolean;
   /** True if this node no longer owns any partition. It leaves the cluster as soon as it reports that it has no data left. */
-  readonly isOnItsWayOut: boolean;
+  readonly isLeaving: boolean;
   /** True if there are other regions. */
   readonly hasRegions: boolean;
 }
 
-/** Derives the `Terms` from a cluster record. If this node was removed, it is still included in `config.members`. */
-export function termsOf(config: NodeConfig, record: ClusterRecord): Terms {
-  const placement = placementOfRecord(record, config.quorum.n);
+/** Derives the `EpochConfig` from a cluster record. If this node was removed, it is still included in `config.members`. */
+export function createEpochConfig(config: NodeConfig, record: ClusterRecord): EpochConfig {
+  const placement = toPlacement(record, config.quorum.n);
   const { removed = [] } = record;
   const self = removed.filter(({ id }) => id === config.id);
   return {
@@ -111,7 +111,7 @@ export function termsOf(config: NodeConfig, record: ClusterRecord): Terms {
     config: { ...config, groups: [], ...record.settings, members: [...record.members, ...self] },
     removed: removed.map(({ id }) => id).filter((id) => id !== config.id),
     isRemoved: self.length > 0,
-    isOnItsWayOut:
+    isLeaving:
       self.length > 0 || record.members.some((member) => member.id === config.id && hasLeft(record, member)),
     hasRegions: record.regions !== undefined,
     placement,
@@ -119,24 +119,24 @@ export function termsOf(config: NodeConfig, record: ClusterRecord): Terms {
 }
 
 /** Returns the ids of the other members, plus the `removed` members, which may come back. */
-export function peersOf({ id, members }: NodeConfig, removed: readonly NodeId[] = []): NodeId[] {
+export function listPeers({ id, members }: NodeConfig, removed: readonly NodeId[] = []): NodeId[] {
   return [...members.map((member) => member.id).filter((member) => member !== id), ...removed];
 }
 
-export class Tenure {
+export class EpochState {
   readonly config: NodeConfig;
   readonly placement: PlacementTable;
   readonly removed: readonly NodeId[];
   readonly nodeContext: NodeContext;
   readonly replica: Replica;
-  readonly vouching: PartitionAuthority;
+  readonly authority: PartitionAuthority;
   readonly antiEntropy: AntiEntropy;
-  readonly trees: MerkleResponder;
+  readonly merkle: MerkleResponder;
   readonly floor: FloorAdvancer;
   readonly tracer: KeyTracer;
   /** False if the peer has reported that it can't store records durably. */
   readonly takesRecords: (node: NodeId) => boolean;
-  readonly healing: AntiEntropyRequests;
+  readonly antiEntropyRequests: AntiEntropyRequests;
   readonly handler: RequestHandler;
   readonly handoff: HintedHandoff;
   readonly #calls: RemoteCalls;
@@ -144,84 +144,84 @@ export class Tenure {
   readonly #pageSweep: PageSweep;
   readonly #pages: PageExchange;
   /** Anti-entropy with other regions; undefined if there are none. */
-  readonly regionHealing: RegionHealing | undefined;
-  readonly regionSending: RegionSending | undefined;
-  readonly #regionArrivals: RegionArrivals;
+  readonly regionAntiEntropy: RegionHealing | undefined;
+  readonly regionSender: RegionSending | undefined;
+  readonly #regionReceiver: RegionArrivals;
 
-  constructor(lasting: LastingParts, terms: Terms, former?: Tenure) {
-    const { config, placement, removed, isRemoved, hasRegions } = terms;
-    const { store, clock, nodeClock, observer, health, checksum, crossEpoch } = lasting;
-    const regions = hasRegions ? lasting.regions : undefined;
-    if (former !== undefined) assertEpochChange(former, placement);
+  constructor(services: NodeServices, epochConfig: EpochConfig, previous?: EpochState) {
+    const { config, placement, removed, isRemoved, hasRegions } = epochConfig;
+    const { store, clock, nodeClock, observer, health, checksum, crossEpoch } = services;
+    const regions = hasRegions ? services.regions : undefined;
+    if (previous !== undefined) assertEpochChange(previous, placement);
     this.config = config;
     this.placement = placement;
     this.removed = removed;
     store.followLevel(placement.level);
     store.followExpiryHorizon(() => expiryHorizonMs({ nodeClock, placement, config }));
-    const vouching = (this.vouching = new PartitionAuthority({
-      ...lasting,
+    const authority = (this.authority = new PartitionAuthority({
+      ...services,
       config,
       placement,
-      previous: former?.vouching,
+      previous: previous?.authority,
       isRemoved,
       remoteReplicas: regions && ((partition) => regions.all?.map(({ replicasOf }) => replicasOf(partition))),
-      fetchForeignPartitions: (member) => this.#foreignAt(member),
+      fetchForeignPartitions: (member) => this.#fetchForeignPartitions(member),
     }));
-    const vouchesFor = (partition: number): boolean => vouching.isAuthoritative(partition);
+    const isAuthoritative = (partition: number): boolean => authority.isAuthoritative(partition);
     this.#calls = new RemoteCalls({
-      ...lasting,
+      ...services,
       epoch: placement.epoch,
       clockReading: () => nodeClock.last,
       peerIncarnation: (peer) => health.incarnationOf(peer),
-      onBehind: (peer) => crossEpoch.hearOfLater(peer),
+      onBehind: (peer) => crossEpoch.onNewerEpoch(peer),
     });
     const calls = new BatchedCalls(this.#calls, { checksum, level: placement.level });
     const pages = (this.#pages = new PageExchange({
       config,
       placement,
       calls,
-      isUp: lasting.isUp,
+      isUp: services.isUp,
       checksum,
       observer,
       pages: store.pages,
       removed,
       remoteRegions: regions,
     }));
-    const wholeTrees = new TreeCompleteness({ exchange: pages, checksum });
+    const treeCompleteness = new TreeCompleteness({ exchange: pages, checksum });
     this.replica = new Replica({
-      ...lasting,
-      trees: wholeTrees,
-      refusesHints: terms.isOnItsWayOut,
+      ...services,
+      trees: treeCompleteness,
+      refusesHints: epochConfig.isLeaving,
       config,
       placement,
       clock: nodeClock,
-      isAuthoritative: vouchesFor,
+      isAuthoritative,
     });
-    const ofSending = { ...lasting, config, placement };
-    this.regionSending = regions && new RegionSending({ nodeContext: ofSending, regions });
+    const senderContext = { ...services, config, placement };
+    this.regionSender = regions && new RegionSending({ nodeContext: senderContext, regions });
     const nodeContext = (this.nodeContext = {
-      ...lasting,
+      ...services,
       config,
       placement,
       replica: this.replica,
       calls,
       pages,
-      regionSender: this.regionSending,
-      blockingKeys: new BlockingKeys(lasting.clock),
+      regionSender: this.regionSender,
+      blockingKeys: new BlockingKeys(services.clock),
     });
-    const arrivals = (this.#regionArrivals = arrivalsTold(nodeContext, lasting));
+    const receiver = (this.#regionReceiver = createRegionReceiver(nodeContext, services));
     const antiEntropy = (this.antiEntropy = new AntiEntropy({
       nodeContext,
       store,
-      authority: vouching,
-      treeCompleteness: wholeTrees,
+      authority,
+      treeCompleteness,
       incarnationOf: (peer) => health.incarnationOf(peer),
     }));
-    const trees = (this.trees = new MerkleResponder({
+    const merkle = (this.merkle = new MerkleResponder({
       self: config.id,
       store,
       placement,
-      authority: vouching,
+      authority,
       observer,
       valueBytesMax: config.valueBytesMax,
       frameBytesMax: storageLimits.valueBytesCeiling + limits.frameOverheadBytes,
@@ -229,62 +229,63 @@ export class Tenure {
     const silentMs = (peer: NodeConfig['id']): number | undefined =>
       health.silentMs(peer, clock.monotonicNow());
     this.floor = new FloorAdvancer({
-      ...lasting,
+      ...services,
       nodeContext,
       removed,
-      merkle: trees,
+      merkle,
       silentMs,
       remoteRegions: regions,
     });
-    const tracer = (this.tracer = new KeyTracer({ nodeContext, store, vouching }));
+    const tracer = (this.tracer = new KeyTracer({ nodeContext, store, vouching: authority }));
     this.takesRecords = (node) => health.conditionOf(node)?.takesRecords !== false;
-    this.healing = new AntiEntropyRequests({ ...lasting, antiEntropy, merkle: trees, tracer });
+    this.antiEntropyRequests = new AntiEntropyRequests({ ...services, antiEntropy, merkle, tracer });
     this.handler = new RequestHandler({
-      ...lasting,
+      ...services,
       replica: this.replica,
       calls: this.#calls,
       pages,
-      antiEntropy: this.healing,
+      antiEntropy: this.antiEntropyRequests,
       floor: this.floor,
       epoch: placement.epoch,
       isReturning: (peer) => removed.includes(peer) && health.conditionOf(peer)?.vouches === true,
     });
-    const ofRegions = { ...lasting, nodeContext, vouching, wholeTrees, arrivals };
-    this.regionHealing = regions && new RegionHealing(ofRegions);
+    const regionOptions = {
+      ...services,
+      nodeContext,
+      vouching: authority,
+      wholeTrees: treeCompleteness,
+      arrivals: receiver,
+    };
+    this.regionAntiEntropy = regions && new RegionHealing(regionOptions);
     this.handoff = new HintedHandoff({ nodeContext, store });
     this.#promiseSweep = new PromiseSweep({ nodeContext, store });
-    this.#pageSweep = new PageSweep({
-      nodeContext,
-      store,
-      completeness: wholeTrees,
-      isAuthoritative: vouchesFor,
-    });
+    this.#pageSweep = new PageSweep({ nodeContext, store, completeness: treeCompleteness, isAuthoritative });
   }
 
   /** Starts the background loops, and resolves once this node can serve its partitions. */
   async start(): Promise<void> {
-    this.vouching.start();
+    this.authority.start();
     this.floor.task.start();
     await this.antiEntropy.start();
     this.handoff.start();
     this.#promiseSweep.start();
     this.#pageSweep.start();
-    this.regionHealing?.task.start();
+    this.regionAntiEntropy?.task.start();
   }
 
-  async #foreignAt(member: NodeId): Promise<readonly number[] | undefined> {
+  async #fetchForeignPartitions(member: NodeId): Promise<readonly number[] | undefined> {
     const timeoutMs = this.config.timing.requestTimeoutMs;
     const reply = await this.#calls.askOne(member, { kind: 'floor-report', timeoutMs }, timeoutMs);
     return reply.kind === 'floor-report' ? reply.foreignPartitions : undefined;
   }
 
   /** Serves a request from a node in another region. Never rejects. */
-  async answerRegion(request: RegionRequest, from: NodeId): Promise<Reply> {
+  async handleRegionRequest(request: RegionRequest, from: NodeId): Promise<Reply> {
     try {
-      if (request.kind === 'put') return await this.#regionArrivals.answer(request, from);
+      if (request.kind === 'put') return await this.#regionReceiver.answer(request, from);
       if (request.kind === 'get-pages') return await this.#pages.handle(request);
       if (request.kind === 'floor-report') return await this.floor.handle(request);
-      return await this.trees.handle(request);
+      return await this.merkle.handle(request);
     } catch (error) {
       return { kind: 'refused', code: errorCodeOf(error), message: errorMessageOf(error) };
     }
@@ -313,15 +314,15 @@ export class Tenure {
 
   async stopLoops(): Promise<void> {
     const loops = [this.handoff, this.#promiseSweep, this.#pageSweep, this.antiEntropy, this.floor.task];
-    if (this.regionHealing !== undefined) loops.push(this.regionHealing.task);
+    if (this.regionAntiEntropy !== undefined) loops.push(this.regionAntiEntropy.task);
     await Promise.all(loops.map((loop) => loop.stop()));
   }
 }
 
 /** Creates the receiver for records from other regions. It reports each record to `keyNews`, which invalidates client-side caches. */
-function arrivalsTold(
+function createRegionReceiver(
   nodeContext: NodeContext,
-  { messages, groupKeys }: Pick<LastingParts, 'messages' | 'groupKeys'>,
+  { messages, groupKeys }: Pick<NodeServices, 'messages' | 'groupKeys'>,
 ): RegionArrivals {
   return new RegionArrivals(nodeContext, (records) =>
     messages.keyNews.onArrival(records, (record) => groupKeys.has(record)),
@@ -329,8 +330,8 @@ function arrivalsTold(
 }
 
 /** Replies and promises of two epochs must never mix, so the former epoch must have ended before a later one begins. */
-function assertEpochChange(former: Tenure, next: PlacementTable): void {
-  const { placement, nodeContext } = former;
+function assertEpochChange(previous: EpochState, next: PlacementTable): void {
+  const { placement, nodeContext } = previous;
   assert(nodeContext.calls.isOver, 'the RPCs of an epoch must end before the next epoch begins');
   assert(next.epoch > placement.epoch, 'the epoch must rise');
   assert(next.partitions === placement.partitions, 'the number of partitions must never change');

@@ -13,7 +13,7 @@ import type { NodeId } from '../core/config.ts';
 import type { Ballot, Proposal, Voter } from '../core/ring/ballot.ts';
 import { firstLevel } from '../core/ring/cluster-level.ts';
 import type { ClusterRecord } from '../core/ring/cluster-record.ts';
-import { parseRecord, recordText } from '../core/ring/cluster-record-text.ts';
+import { parseClusterRecord, serializeClusterRecord } from '../core/ring/cluster-record-json.ts';
 import { isNodeId } from '../core/config.ts';
 import { formOf, jsonIn } from './message-form.ts';
 import { beginFrame, bodyReader, invalidFrame, type MessageHeader } from './message-frame.ts';
@@ -22,15 +22,18 @@ import { beginFrame, bodyReader, invalidFrame, type MessageHeader } from './mess
  * `ask` requests the newest cluster record, and `tell` sends one. `prepare` and `accept` are the Paxos phases that choose the record with
  * the given `version`.
  */
-export type RecordStep =
+export type ClusterRecordAction =
   | { readonly step: 'ask' }
   | { readonly step: 'tell'; readonly record: ClusterRecord }
   | { readonly step: 'prepare'; readonly version: number; readonly ballot: Ballot }
   | ({ readonly step: 'accept'; readonly version: number } & Proposal);
 
-export type RecordRequest = RecordStep & { readonly kind: 'record'; readonly timeoutMs: number };
+export type ClusterRecordRequest = ClusterRecordAction & {
+  readonly kind: 'record';
+  readonly timeoutMs: number;
+};
 
-export interface RecordReply extends Omit<Voter, 'id'> {
+export interface ClusterRecordReply extends Omit<Voter, 'id'> {
   readonly kind: 'record';
   /** The sender's cluster record, included if the requester's copy may be older. */
   readonly record?: ClusterRecord;
@@ -48,44 +51,48 @@ export interface RecordReply extends Omit<Voter, 'id'> {
   readonly accepted?: Proposal;
 }
 
-export const recordKinds = { request: 26, reply: 154 } as const;
+export const clusterRecordKinds = { request: 26, reply: 154 } as const;
 
 const encoder = new TextEncoder();
 
-function encodeRecordRequest(header: MessageHeader, request: RecordRequest): Uint8Array {
+function encodeRecordRequest(header: MessageHeader, request: ClusterRecordRequest): Uint8Array {
   const { kind: _, timeoutMs, ...step } = request;
-  const text = encoder.encode(textWith(step, 'record' in step ? step.record : undefined));
-  return beginFrame(header, recordKinds.request, 4 + text.length)
+  const text = encoder.encode(serializeBody(step, 'record' in step ? step.record : undefined));
+  return beginFrame(header, clusterRecordKinds.request, 4 + text.length)
     .uint32(timeoutMs)
     .bytes(text).frame;
 }
 
 /** Throws `FRAME_INVALID` or `RECORD_INVALID`. */
-function decodeRecordRequest(bytes: Uint8Array): RecordRequest {
+function decodeRecordRequest(bytes: Uint8Array): ClusterRecordRequest {
   const reader = bodyReader(bytes);
   const timeoutMs = reader.uint32();
   const fields = jsonIn(reader);
   const { step, version, ballot, record } = fields;
   const base = { kind: 'record', timeoutMs } as const;
   if (step === 'ask') return { ...base, step };
-  if (step === 'tell') return { ...base, step, record: recordIn(record) };
+  if (step === 'tell') return { ...base, step, record: parseGuarded(record) };
   if (typeof version !== 'number') throw invalidFrame('a cluster record request has no version');
-  if (step === 'prepare') return { ...base, step, version, ballot: ballotIn(ballot) };
+  if (step === 'prepare') return { ...base, step, version, ballot: parseBallot(ballot) };
   if (step === 'accept')
-    return { ...base, step, version, ballot: ballotIn(ballot), record: recordIn(record) };
+    return { ...base, step, version, ballot: parseBallot(ballot), record: parseGuarded(record) };
   throw invalidFrame('unknown kind of cluster record request');
 }
 
-function encodeRecordReply(header: MessageHeader, reply: RecordReply): Uint8Array {
+function encodeRecordReply(header: MessageHeader, reply: ClusterRecordReply): Uint8Array {
   const { kind: _, accepted, ...fields } = reply;
   const text = encoder.encode(
-    textWith({ ...fields, ...(accepted && { ballot: accepted.ballot }) }, fields.record, accepted?.record),
+    serializeBody(
+      { ...fields, ...(accepted && { ballot: accepted.ballot }) },
+      fields.record,
+      accepted?.record,
+    ),
   );
-  return beginFrame(header, recordKinds.reply, text.length).bytes(text).frame;
+  return beginFrame(header, clusterRecordKinds.reply, text.length).bytes(text).frame;
 }
 
 /** Throws `FRAME_INVALID` or `RECORD_INVALID`. */
-function decodeRecordReply(bytes: Uint8Array): RecordReply {
+function decodeRecordReply(bytes: Uint8Array): ClusterRecordReply {
   const fields = jsonIn(bodyReader(bytes));
   const { record, disk, isFirstDisk, isTaken, hears, program, awaitsOperator } = fields;
   const { promised, ballot, accepted } = fields;
@@ -98,43 +105,57 @@ function decodeRecordReply(bytes: Uint8Array): RecordReply {
     hears: Array.isArray(hears) ? hears.filter((id: unknown) => typeof id === 'string').filter(isNodeId) : [],
     ...(typeof program === 'string' ? { program } : {}),
     ...(awaitsOperator === true ? { awaitsOperator } : {}),
-    ...(record === undefined ? {} : { record: recordIn(record) }),
-    ...(promised === undefined ? {} : { promised: ballotIn(promised) }),
-    ...(accepted === undefined ? {} : { accepted: { ballot: ballotIn(ballot), record: recordIn(accepted) } }),
+    ...(record === undefined ? {} : { record: parseGuarded(record) }),
+    ...(promised === undefined ? {} : { promised: parseBallot(promised) }),
+    ...(accepted === undefined
+      ? {}
+      : { accepted: { ballot: parseBallot(ballot), record: parseGuarded(accepted) } }),
   };
 }
 
-export const recordRequest = formOf('record', recordKinds.request, encodeRecordRequest, decodeRecordRequest);
-export const recordReply = formOf('record', recordKinds.reply, encodeRecordReply, decodeRecordReply);
+export const clusterRecordRequestCodec = formOf(
+  'record',
+  clusterRecordKinds.request,
+  encodeRecordRequest,
+  decodeRecordRequest,
+);
+export const clusterRecordReplyCodec = formOf(
+  'record',
+  clusterRecordKinds.reply,
+  encodeRecordReply,
+  decodeRecordReply,
+);
 
-/** Serializes the fields as JSON, and the cluster records with `recordText`. */
-function textWith(fields: object, record: ClusterRecord | undefined, accepted?: ClusterRecord): string {
-  const others = JSON.stringify({ ...fields, record: undefined }).slice(1, -1);
+/** Serializes the fields as JSON, and the cluster records with `serializeClusterRecord`. */
+function serializeBody(fields: object, record: ClusterRecord | undefined, accepted?: ClusterRecord): string {
+  const fieldsJson = JSON.stringify({ ...fields, record: undefined }).slice(1, -1);
   const records = [
-    ...(record === undefined ? [] : [`"record":${guardedText(record)}`]),
-    ...(accepted === undefined ? [] : [`"accepted":${guardedText(accepted)}`]),
+    ...(record === undefined ? [] : [`"record":${serializeGuarded(record)}`]),
+    ...(accepted === undefined ? [] : [`"accepted":${serializeGuarded(accepted)}`]),
   ];
-  return `{${[others, ...records].filter((text) => text !== '').join(',')}}`;
+  return `{${[fieldsJson, ...records].filter((text) => text !== '').join(',')}}`;
 }
 
-function guardedText(record: ClusterRecord): string {
-  return record.level === firstLevel ? recordText(record) : `{"later":${recordText(record)}}`;
+function serializeGuarded(record: ClusterRecord): string {
+  return record.level === firstLevel
+    ? serializeClusterRecord(record)
+    : `{"later":${serializeClusterRecord(record)}}`;
 }
 
-function recordIn(value: unknown): ClusterRecord {
-  const isLater = typeof value === 'object' && value !== null && 'later' in value;
-  return parseRecord(JSON.stringify(isLater ? value.later : value));
+function parseGuarded(value: unknown): ClusterRecord {
+  const isGuarded = typeof value === 'object' && value !== null && 'later' in value;
+  return parseClusterRecord(JSON.stringify(isGuarded ? value.later : value));
 }
 
-function ballotIn(value: unknown): Ballot {
+function parseBallot(value: unknown): Ballot {
   const { round, node, incarnation }: { readonly [name in keyof Ballot]?: unknown } =
     typeof value === 'object' && value !== null ? value : {};
-  if (!isWhole(round) || !isWhole(incarnation) || typeof node !== 'string' || !isNodeId(node)) {
+  if (!isInteger(round) || !isInteger(incarnation) || typeof node !== 'string' || !isNodeId(node)) {
     throw invalidFrame('a ballot must have a valid round, node id and incarnation');
   }
   return { round, node, incarnation };
 }
 
-function isWhole(value: unknown): value is number {
+function isInteger(value: unknown): value is number {
   return typeof value === 'number' && Number.isSafeInteger(value);
 }
