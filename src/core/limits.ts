@@ -15,13 +15,13 @@ export const limits = {
    * Maximum size of a frame fragment. Larger frames are split into fragments, so that other frames can be sent in between. Sending one
    * fragment takes a millisecond at 1 Gbit/s.
    */
-  peerPieceBytes: 128 * kibibyte,
+  peerFragmentBytes: 128 * kibibyte,
   /** Maximum bytes inspected to detect the protocol of a new connection. This exceeds the longest command name or URL scheme. */
-  firstBytesMax: 64,
+  sniffBytesMax: 64,
   /** Timeout for the handshake of a peer connection. */
   handshakeTimeoutMs: 5_000,
   /** A connected peer may be dead once it has been silent for this long. A live peer sends a heartbeat every 500 ms. */
-  peerPresentMs: 3_000,
+  peerSilenceMsMax: 3_000,
   /** Initial value of the adaptive limit on concurrent client requests. It applies until the node has measured their latency. */
   admissionLimitStart: 256,
   /** Lower bound of the adaptive concurrency limit. It lets enough writes share each fsync to use a slow disk efficiently. */
@@ -47,9 +47,9 @@ export const limits = {
   /** Maximum tombstone GC watermarks (floors) in one message: 10 KiB in total. */
   floorsPerMessage: 1_024,
   /** Maximum index slots read per time slice when computing the Merkle hash of a range. Reading them takes about a millisecond. */
-  treeSlotsPerTurn: 16_384,
+  merkleSlotsPerSlice: 16_384,
   /** Maximum versions in one page of `listVersions`. A page may exceed this limit to include all versions of its last token (key hash). */
-  treeVersionsMax: 4_096,
+  merkleVersionsMax: 4_096,
   /** Maximum bytes of hints stored per unreachable replica, and in total. Beyond these limits, anti-entropy repairs the missed writes. */
   hintBytesPerTargetMax: 256 * mebibyte,
   hintBytesMax: 1024 * mebibyte,
@@ -57,11 +57,11 @@ export const limits = {
   /** Only replies up to this size are used to estimate a peer's latency. The time for a larger reply mostly reflects bandwidth. */
   sampledReplyBytesMax: 16 * kibibyte,
   /** Maximum token ranges in one anti-entropy request for Merkle hashes or version lists: 4 KiB in total. */
-  treeRangesPerRequest: 256,
+  merkleRangesPerRequest: 256,
   /** Maximum versions listed in one anti-entropy reply: 80 KiB in total. */
-  treeVersionsPerReply: 4_096,
+  merkleVersionsPerReply: 4_096,
   /** Maximum tokens in one anti-entropy request for records: 8 KiB in total. */
-  treeTokensPerRequest: 1_024,
+  merkleTokensPerRequest: 1_024,
   /**
    * The maximum number and length of the top-level key prefixes (key-branch.ts) that an index stores as text. For other prefixes it stores
    * only a hash. The web console shows up to 1,000 prefixes per database, so `branchesMax` is enough for several databases.
@@ -74,5 +74,5 @@ export const limits = {
    */
   queueWaitMsMax: 30_000,
   /** Maximum keys per internode message. A full client pipeline fits in one message, which the receiver processes in about 0.1 ms. */
-  keysAtOnceMax: 128,
+  keysPerMessageMax: 128,
 } as const;

@@ -51,7 +51,7 @@ export class SystemClock implements Clock {
     return () => void timer.close();
   }
 
-  nextTurn(callback: () => void): void {
+  setImmediate(callback: () => void): void {
     setImmediate(callback);
   }
 

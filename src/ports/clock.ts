@@ -14,7 +14,7 @@ export interface Clock {
   /** Calls `callback` once, after at least `delayMs`. */
   startTimer(delayMs: number, callback: () => void): CancelTimer;
   /** Calls `callback` in a later tick of the event loop, after all callbacks queued in the current tick. */
-  nextTurn(callback: () => void): void;
+  setImmediate(callback: () => void): void;
 }
 
 /** Resolves after at least `delayMs`, or as soon as `signal` aborts. Never rejects. */
@@ -34,6 +34,6 @@ export function sleep(clock: Clock, delayMs: number, signal?: AbortSignal): Prom
 }
 
 /** Yields to the event loop. Long-running tasks call this every few milliseconds. */
-export function nextTurn(clock: Pick<Clock, 'nextTurn'>): Promise<void> {
-  return new Promise((resolve) => clock.nextTurn(resolve));
+export function yieldToEventLoop(clock: Pick<Clock, 'setImmediate'>): Promise<void> {
+  return new Promise((resolve) => clock.setImmediate(resolve));
 }

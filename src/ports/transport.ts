@@ -2,7 +2,7 @@
  * The interface for messaging between nodes. The transport treats frames as opaque bytes; `protocol/` defines their format.
  *
  * A healthy connection delivers each frame at most once and in order, except that smaller frames may overtake a frame larger than
- * `limits.peerPieceBytes`. Frames may be lost, and the simulator also duplicates and reorders them.
+ * `limits.peerFragmentBytes`. Frames may be lost, and the simulator also duplicates and reorders them.
  *
  * The transport keeps one connection per peer and reconnects automatically, with jittered backoff. It reports a peer as connected after the
  * handshake, which compares the cluster's name, id and initial placement table, and checks the incarnations of both ends.

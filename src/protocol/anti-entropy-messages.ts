@@ -210,8 +210,8 @@ const filter = group<KeyFilter>({
   expiringFromMs: upToMs,
 });
 const branch = group<BranchCount>({ name: shortBytes, keys: uint32 });
-const ranges = items(range, limits.treeRangesPerRequest, assertDisjoint);
-const tokens = items(token, limits.treeTokensPerRequest, (list) =>
+const ranges = items(range, limits.merkleRangesPerRequest, assertDisjoint);
+const tokens = items(token, limits.merkleTokensPerRequest, (list) =>
   assertDisjoint(list.map((each) => ({ first: each, last: each }))),
 );
 
@@ -229,14 +229,14 @@ export const antiEntropyRequestCodecs = formsOf<Exclude<AntiEntropyRequest, Trac
 
 export const antiEntropyReplyCodecs = formsOf<Exclude<AntiEntropyReply, KeyTraceReply>>({
   'partition-sums': [144, { states: items(state, limits.partitionsMax) }],
-  'range-sums': [145, { hashes: items(sum, limits.treeRangesPerRequest) }],
-  versions: [146, { next, versions: items(version, limits.treeVersionsPerReply) }],
+  'range-sums': [145, { hashes: items(sum, limits.merkleRangesPerRequest) }],
+  versions: [146, { next, versions: items(version, limits.merkleVersionsPerReply) }],
   records: [147, { next, records: items(record, Infinity) }],
   'compare-progress': [
     148,
     { state: oneOf(['running', 'done', 'failed']), compared: uint32, fetched: uint32 },
   ],
-  testimonies: [150, { testimonies: items(tokenSummaryField, limits.treeTokensPerRequest) }],
+  testimonies: [150, { testimonies: items(tokenSummaryField, limits.merkleTokensPerRequest) }],
   branches: [157, { isComplete: flag, branches: items(branch, limits.branchesMax) }],
 });
 

@@ -86,7 +86,7 @@ const encoder = new TextEncoder();
  * transport sends it right after the frame.
  */
 export function longContentOf({ content }: ChannelMessage): Uint8Array | undefined {
-  return content.length > limits.peerPieceBytes ? content : undefined;
+  return content.length > limits.peerFragmentBytes ? content : undefined;
 }
 
 export const publishRequest: MessageForm<PublishRequest> = {

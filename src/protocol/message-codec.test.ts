@@ -218,12 +218,12 @@ const requests: fc.Arbitrary<Request> = fc.oneof(
     hintFor: fc.constantFrom(undefined, 'n2' as NodeId),
     path: fc.constantFrom('write' as const, 'read' as const, 'handoff' as const),
     ageMsMax: fc.option(fc.integer({ min: 1, max: 60_000 }), { nil: undefined }),
-    run: fc.array(records, { maxLength: limits.keysAtOnceMax }).map(runOf),
+    run: fc.array(records, { maxLength: limits.keysPerMessageMax }).map(runOf),
   }),
   fc.record({
     kind: fc.constant('get' as const),
     timeoutMs: timeouts,
-    keys: fc.array(keyPlaces, { maxLength: limits.keysAtOnceMax }),
+    keys: fc.array(keyPlaces, { maxLength: limits.keysPerMessageMax }),
   }),
   fc.record({
     kind: fc.constant('get-fingerprints' as const),
@@ -234,7 +234,7 @@ const requests: fc.Arbitrary<Request> = fc.oneof(
     kind: fc.constant('get-mixed' as const),
     timeoutMs: timeouts,
     tokens: signedWords(tokenWords),
-    keys: fc.array(keyPlaces, { maxLength: limits.keysAtOnceMax }),
+    keys: fc.array(keyPlaces, { maxLength: limits.keysPerMessageMax }),
   }),
 );
 
@@ -243,7 +243,7 @@ const refusals = fc.record({
   message: fc.string({ maxLength: 100 }),
 });
 const stored = fc
-  .array(fc.option(refusals, { nil: undefined }), { maxLength: limits.keysAtOnceMax })
+  .array(fc.option(refusals, { nil: undefined }), { maxLength: limits.keysPerMessageMax })
   .map((outcomes): Reply => ({
     kind: 'stored',
     count: outcomes.length,
@@ -251,7 +251,7 @@ const stored = fc
   }));
 const got = fc
   .array(fc.record({ record: fc.option(records, { nil: undefined }), isSure: fc.boolean() }), {
-    maxLength: limits.keysAtOnceMax,
+    maxLength: limits.keysPerMessageMax,
   })
   .map((answers): Reply => ({
     kind: 'got',
@@ -260,7 +260,7 @@ const got = fc
   }));
 /** Lists of items of `wordsEach` words, which may be any signed numbers. */
 function signedWords(wordsEach: number): fc.Arbitrary<number[]> {
-  const words = fc.array(fc.integer(), { maxLength: limits.keysAtOnceMax });
+  const words = fc.array(fc.integer(), { maxLength: limits.keysPerMessageMax });
   return words.map((all) => all.slice(0, all.length - (all.length % wordsEach)));
 }
 
@@ -456,9 +456,9 @@ test('lists that exceed their limit are refused before they are decoded', () => 
   const many = <Item>(count: number, item: (index: number) => Item): Item[] =>
     Array.from({ length: count }, (_, index) => item(index));
   const frames = (excess: number): Uint8Array[] => {
-    const ranges = many(limits.treeRangesPerRequest + excess, range);
-    const tokens = many(limits.treeTokensPerRequest + excess, (index) => range(index).first);
-    const versions = many(limits.treeVersionsPerReply + excess, (index) => ({
+    const ranges = many(limits.merkleRangesPerRequest + excess, range);
+    const tokens = many(limits.merkleTokensPerRequest + excess, (index) => range(index).first);
+    const versions = many(limits.merkleVersionsPerReply + excess, (index) => ({
       token: range(index).first,
       wallMs: 1,
       counter: 0,
@@ -480,21 +480,21 @@ test('lists that exceed their limit are refused before they are decoded', () => 
       encodeRequest(header, {
         kind: 'get',
         timeoutMs: 1,
-        keys: many(limits.keysAtOnceMax + excess, () => apple),
+        keys: many(limits.keysPerMessageMax + excess, () => apple),
       }),
       encodeRequest(header, {
         kind: 'get-fingerprints',
         timeoutMs: 1,
-        tokens: many(tokenWords * (limits.keysAtOnceMax + excess), () => 7),
+        tokens: many(tokenWords * (limits.keysPerMessageMax + excess), () => 7),
       }),
       encodeReply(header, {
         kind: 'got',
-        records: many(limits.keysAtOnceMax + excess, () => undefined),
+        records: many(limits.keysPerMessageMax + excess, () => undefined),
         unsure: new Set(),
       }),
       encodeReply(header, {
         kind: 'fingerprints',
-        fingerprints: new Fingerprints(many(fingerprintWords * (limits.keysAtOnceMax + excess), () => 7)),
+        fingerprints: new Fingerprints(many(fingerprintWords * (limits.keysPerMessageMax + excess), () => 7)),
       }),
       encodeReply(header, { kind: 'versions', versions, next: undefined }),
       encodeReply(header, { kind: 'range-sums', hashes: ranges.map(() => hash) }),
@@ -542,8 +542,8 @@ test('a large record is sent without a copy: frame and tail together are the mes
   const dot = { wallMs: 1, counter: 0, actor: 'n1.abc123' };
   const recordOf = (valueBytes: number): StoredRecord =>
     encodeRecord({ key: Uint8Array.of(1), dot, value: new Uint8Array(valueBytes).fill(7) }, crc32, murmur3);
-  const long = recordOf(limits.peerPieceBytes);
-  const short = recordOf(limits.peerPieceBytes - 200);
+  const long = recordOf(limits.peerFragmentBytes);
+  const short = recordOf(limits.peerFragmentBytes - 200);
   const putOf = (record: StoredRecord): Request => ({
     kind: 'put',
     path: 'write',

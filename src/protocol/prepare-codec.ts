@@ -37,7 +37,13 @@ function decodePrepare(bytes: Uint8Array, partitioner: Partitioner): PrepareRequ
   const reader = bodyReader(bytes);
   const timeoutMs = reader.uint32();
   const checksum = reader.uint32();
-  const run = decodeRun(bytes, partitioner, bytes.length - reader.restBytes, checksum, limits.keysAtOnceMax);
+  const run = decodeRun(
+    bytes,
+    partitioner,
+    bytes.length - reader.restBytes,
+    checksum,
+    limits.keysPerMessageMax,
+  );
   return { kind: 'claim', timeoutMs, run };
 }
 
@@ -71,7 +77,8 @@ function decodePromise(bytes: Uint8Array, partitioner: Partitioner): PromiseRepl
   const refusals: RefusedRecord[] = [];
   while (reader.restBytes > 0) {
     const index = records.length;
-    if (index >= limits.keysAtOnceMax) throw invalidFrame(`a Paxos promise has more than ${index} entries`);
+    if (index >= limits.keysPerMessageMax)
+      throw invalidFrame(`a Paxos promise has more than ${index} entries`);
     floorsMs.push(reader.uint48());
     const flags = reader.uint8();
     const what = flags & ~cutoffFollows;

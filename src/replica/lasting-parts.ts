@@ -90,7 +90,7 @@ export function createLastingParts(
     silentMs: (peer) => heartbeat.stalledMs(peer),
     onSuspectGossip: (...suspects) =>
       [heartbeat, regions].forEach((listener) => listener.onSuspectGossip(...suspects)),
-    condition: () => ({ ...status(), ...nodeClock.tellConfirmed(), ...master.report() }),
+    condition: () => ({ ...status(), ...nodeClock.reportConfirmed(), ...master.report() }),
     onPeerLog: options.onPeerLog,
     tracing: options.tracing,
     crossEpoch: {
@@ -125,7 +125,7 @@ function createServing({ clock, nodeClock, liveness, epoch, pipeline }: Dependen
     config: () => epoch().config,
     clock,
     membersUp: () => epoch().config.members.filter((member) => liveness.isUp(member.id)).length,
-    hasVoterReading: () => nodeClock.hasHeardOwner,
+    hasVoterReading: () => nodeClock.hasVoterReading,
     isEpochStale: () => listPeers(epoch().config).some((peer) => liveness.isBehind(peer)),
     awaitsGroups: () => pipeline().groups.areAwaited,
   });

@@ -148,7 +148,7 @@ test('a record is stored and read back, and its owner vouches for it', async () 
 
 test('a large record is sent without a copy, and arrives whole', async () => {
   const { ask } = await startHandler();
-  const long = recordOf('x'.repeat(limits.peerPieceBytes));
+  const long = recordOf('x'.repeat(limits.peerFragmentBytes));
   assert.deepEqual(await ask(putOf(long)), stored);
   const { record } = heldIn(await ask(get));
   assert.ok(record !== undefined && Buffer.compare(record.bytes, long.bytes) === 0);

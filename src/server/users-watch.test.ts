@@ -28,7 +28,7 @@ function watchOf(
     wallNow: () => 0,
     monotonicNow: () => 0,
     startTimer: () => () => undefined,
-    nextTurn: () => undefined,
+    setImmediate: () => undefined,
   };
   const watch = new UsersWatch({ nodesFile, access, clock, observer });
   context.after(() => watch.stop());

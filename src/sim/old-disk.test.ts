@@ -389,7 +389,7 @@ test('a restarted peer is admitted even while its previous process still seems c
     // No peer learns that the machine is down. It is back, with an old disk, before its silence is noticed.
     n3.rollBackDisk(snapshot);
     stage.cluster.start(n3);
-    await world.sleep((2 * limits.peerPresentMs + 2_000) * 1_000);
+    await world.sleep((2 * limits.peerSilenceMsMax + 2_000) * 1_000);
     assert.equal(n3.isServing, true);
     assert.equal(n3.api?.incarnation, 3);
     assert.equal(world.sometimes.read('exit.by-itself'), 0);

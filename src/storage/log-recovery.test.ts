@@ -280,7 +280,7 @@ describe('a checkpoint', () => {
     disk.holds = (operation, bytes) => operation === 'write' && bytes > 1_000 && disk.held.length === 0;
     // This record starts a new segment, and its write never finishes.
     store.merge(recordOf({ key: 'large', value: 'x'.repeat(1_500) })).catch(() => undefined);
-    while (disk.held.length === 0) await new Promise<void>((resolve) => testClock.nextTurn(resolve));
+    while (disk.held.length === 0) await new Promise<void>((resolve) => testClock.setImmediate(resolve));
     await store.checkpoint();
     const checkpoints = disk.paths().filter((path) => path.startsWith('snapshot/'));
     for (let start = 0; start < 2; start++) {

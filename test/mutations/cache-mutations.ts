@@ -19,7 +19,7 @@ export const cacheMutations: readonly Mutation[] = [
     name: 'cache-after-clocks-ahead',
     guarantee: 'a cache stays within its size after all clocks were ahead and set back',
     file: 'src/replica/peers/clock/node-clock.ts',
-    find: '    this.#followTime();\n',
+    find: '    this.#advanceFutureTime();\n',
     replace: '',
     tests: ofTrimmer,
   },

@@ -64,7 +64,7 @@ export const edgeMutations: readonly Mutation[] = [
     name: 'short-frames-pass-long-ones',
     guarantee: 'a large frame is sent in chunks, interleaved with other frames',
     file: 'src/platform/network/outbound-queue.ts',
-    find: 'if (length > limits.peerPieceBytes) {',
+    find: 'if (length > limits.peerFragmentBytes) {',
     replace: 'if (length < 0) {',
     tests: ['src/platform/network/outbound-queue.test.ts', 'src/platform/network/tcp-lifecycle.test.ts'],
   },

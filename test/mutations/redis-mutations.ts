@@ -295,7 +295,7 @@ export const redisMutations: readonly Mutation[] = [
     name: 'redis-first-bytes-wait',
     guarantee: 'a connection whose first bytes may become either protocol is decided when they tell',
     file: 'src/platform/network/port-sharing.ts',
-    find: "if (claimed === undefined && firstBytes.length < limits.firstBytesMax) return 'undecided';",
+    find: "if (claimed === undefined && firstBytes.length < limits.sniffBytesMax) return 'undecided';",
     replace: '',
     tests: ['src/platform/network/port-sharing.test.ts'],
   },

@@ -235,7 +235,7 @@ export const replicaMutations: readonly Mutation[] = [
     name: 'time-ahead-goes-on',
     guarantee: 'writes go on from a time that a majority has reached, although no clock shows it any more',
     file: 'src/replica/peers/clock/node-clock.ts',
-    find: 'return Math.max(wallMs + this.#clockSkewMsMax, reachedMs + spreadMs);',
+    find: 'return Math.max(wallMs + this.#clockSkewMsMax, acceptedFutureMs + spreadMs);',
     replace: 'return wallMs + this.#clockSkewMsMax + 0 * spreadMs;',
     tests: ['src/replica/peers/clock/node-clock.test.ts', stories],
   },

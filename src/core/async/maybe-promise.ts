@@ -3,18 +3,18 @@ import { isError } from '../errors.ts';
 
 export type MaybePromise<Value> = Value | Promise<Value>;
 
-/** Calls `ask`, and turns a synchronous exception into a rejected promise. */
-export function rejecting<Value>(ask: () => Promise<Value>): Promise<Value>;
-export function rejecting<Value>(ask: () => MaybePromise<Value>): MaybePromise<Value>;
-export function rejecting<Value>(ask: () => MaybePromise<Value>): MaybePromise<Value> {
+/** Calls `call`, and turns a synchronous exception into a rejected promise. */
+export function tryAsync<Value>(call: () => Promise<Value>): Promise<Value>;
+export function tryAsync<Value>(call: () => MaybePromise<Value>): MaybePromise<Value>;
+export function tryAsync<Value>(call: () => MaybePromise<Value>): MaybePromise<Value> {
   try {
-    return ask();
+    return call();
   } catch (error) {
-    return rejection(error);
+    return rejectWith(error);
   }
 }
 
 /** A promise that is rejected with this error. */
-export function rejection(error: unknown): Promise<never> {
+export function rejectWith(error: unknown): Promise<never> {
   return Promise.reject(isError(error) ? error : new Error(String(error)));
 }

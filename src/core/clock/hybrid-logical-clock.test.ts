@@ -31,7 +31,7 @@ test('a minted reading is greater than all earlier minted or observed readings, 
       for (const step of events) {
         const limitMs = step.nowMs + clockSkewMsMax;
         if (step.kind === 'mint') {
-          const minted = clock.mint(step.nowMs, limitMs, step.count);
+          const minted = clock.issue(step.nowMs, limitMs, step.count);
           if (minted === undefined) continue;
           assert.ok(compareTimes(minted, greatest) > 0);
           assert.ok(minted.wallMs <= limitMs);
@@ -59,22 +59,22 @@ test('a reading is refused exactly when it lies past the limit, and then changes
 
 test('readings follow the wall clock while it advances, and count up while it stalls or goes back', () => {
   const clock = new HybridLogicalClock();
-  assert.deepEqual(clock.mint(1_000, 1_500), { wallMs: 1_000, counter: 0 });
-  assert.deepEqual(clock.mint(1_000, 1_500), { wallMs: 1_000, counter: 1 });
-  assert.deepEqual(clock.mint(700, 1_200), { wallMs: 1_000, counter: 2 });
-  assert.deepEqual(clock.mint(1_001, 1_501), { wallMs: 1_001, counter: 0 });
+  assert.deepEqual(clock.issue(1_000, 1_500), { wallMs: 1_000, counter: 0 });
+  assert.deepEqual(clock.issue(1_000, 1_500), { wallMs: 1_000, counter: 1 });
+  assert.deepEqual(clock.issue(700, 1_200), { wallMs: 1_000, counter: 2 });
+  assert.deepEqual(clock.issue(1_001, 1_501), { wallMs: 1_001, counter: 0 });
 });
 
 test('a full counter carries into the next millisecond', () => {
   const clock = new HybridLogicalClock({ wallMs: 1_000, counter: 0xffff });
-  assert.deepEqual(clock.mint(1_000, 1_500), { wallMs: 1_001, counter: 0 });
+  assert.deepEqual(clock.issue(1_000, 1_500), { wallMs: 1_001, counter: 0 });
 });
 
 test('no reading is minted past the limit, and the clock stays unchanged', () => {
   const clock = new HybridLogicalClock({ wallMs: 10_000, counter: 3 });
-  assert.equal(clock.mint(9_499, 9_999), undefined);
+  assert.equal(clock.issue(9_499, 9_999), undefined);
   assert.deepEqual(clock.last, { wallMs: 10_000, counter: 3 });
-  assert.deepEqual(clock.mint(9_500, 10_000), { wallMs: 10_000, counter: 4 });
+  assert.deepEqual(clock.issue(9_500, 10_000), { wallMs: 10_000, counter: 4 });
 });
 
 test('readings are ordered by milliseconds, then by counter', () => {

@@ -53,7 +53,7 @@ export class HybridLogicalClock {
    * Issues `count` consecutive timestamps and returns the first. They all fall in one millisecond, and are greater than any earlier
    * timestamp. If they would be later than `limitMs`, returns undefined and changes nothing, because peers would refuse such timestamps.
    */
-  mint(nowMs: number, limitMs: number, count = 1): HlcTime | undefined {
+  issue(nowMs: number, limitMs: number, count = 1): HlcTime | undefined {
     const first = this.#successor(nowMs, count);
     if (first.wallMs > limitMs) return undefined;
     this.#wallMs = first.wallMs;
@@ -62,11 +62,11 @@ export class HybridLogicalClock {
   }
 
   /**
-   * Advances the clock to at least `seen`, a timestamp from another node. Returns false and changes nothing if `seen` is later than
+   * Advances the clock to at least `remote`, a timestamp from another node. Returns false and changes nothing if `remote` is later than
    * `limitMs`.
    */
-  observe(seen: HlcTime, limitMs: number): boolean {
-    const { wallMs, counter } = seen;
+  observe(remote: HlcTime, limitMs: number): boolean {
+    const { wallMs, counter } = remote;
     if (wallMs > limitMs) return false;
     if (wallMs > this.#wallMs || (wallMs === this.#wallMs && counter > this.#counter)) {
       this.#wallMs = wallMs;

@@ -20,7 +20,7 @@ function clockSets(count: number): number[][] {
 function boundsOfAllViews(clocks: readonly number[], roundTripMs = 0): ClockReading[] {
   const readings = clocks.map((ms, at) => {
     const earlyMs = (at % 2) * roundTripMs;
-    return { leastMs: ms - earlyMs, mostMs: ms - earlyMs + roundTripMs };
+    return { minMs: ms - earlyMs, maxMs: ms - earlyMs + roundTripMs };
   });
   return Array.from({ length: 2 ** clocks.length }, (_, heard) =>
     majorityBounds(
@@ -32,7 +32,7 @@ function boundsOfAllViews(clocks: readonly number[], roundTripMs = 0): ClockRead
 
 /** The worst case of how early a node can see a lease as expired that another node has set. */
 function earlyMs(setters: readonly ClockReading[], takers: readonly ClockReading[]): number {
-  return Math.max(...takers.map(({ leastMs }) => leastMs)) - Math.min(...setters.map(({ mostMs }) => mostMs));
+  return Math.max(...takers.map(({ minMs }) => minMs)) - Math.min(...setters.map(({ maxMs }) => maxMs));
 }
 
 test('no lease expires early, for any offsets of up to five clocks and any subsets that both nodes hear', () => {
@@ -54,7 +54,7 @@ test('no lease expires early if one clock is added or removed in between', () =>
 test('a node that hears all of an odd number of clocks has their median as both bounds', () => {
   for (const clocks of [1, 3, 5].flatMap(clockSets)) {
     const medianMs = clocks.toSorted((left, right) => left - right)[clocks.length >> 1];
-    assert.deepEqual(boundsOfAllViews(clocks).at(-1), { leastMs: medianMs, mostMs: medianMs });
+    assert.deepEqual(boundsOfAllViews(clocks).at(-1), { minMs: medianMs, maxMs: medianMs });
   }
 });
 

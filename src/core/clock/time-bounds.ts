@@ -24,24 +24,24 @@ export interface TimeBounds {
 
 /** Lower and upper bound on the current time of one clock. For a remote clock, the bounds differ by one network round trip. */
 export interface ClockReading {
-  readonly leastMs: number;
-  readonly mostMs: number;
+  readonly minMs: number;
+  readonly maxMs: number;
 }
 
 /**
- * Computes the bounds from `readings`, in a cluster with `clocks` clocks. The bounds are infinite unless a majority of the clocks have a
+ * Computes the bounds from `readings`, in a cluster with `clockCount` clocks. The bounds are infinite unless a majority of the clocks have a
  * reading.
  */
-export function majorityBounds(readings: readonly ClockReading[], clocks: number): ClockReading {
-  const majority = Math.floor(clocks / 2) + 1;
-  if (readings.length < majority) return { leastMs: -Infinity, mostMs: Infinity };
+export function majorityBounds(readings: readonly ClockReading[], clockCount: number): ClockReading {
+  const majority = Math.floor(clockCount / 2) + 1;
+  if (readings.length < majority) return { minMs: -Infinity, maxMs: Infinity };
   if (times.length !== readings.length) times = new Float64Array(readings.length);
   let at = 0;
-  for (const { leastMs } of readings) times[at++] = leastMs;
-  const leastMs = times.sort()[readings.length - majority] ?? -Infinity;
+  for (const { minMs } of readings) times[at++] = minMs;
+  const minMs = times.sort()[readings.length - majority] ?? -Infinity;
   at = 0;
-  for (const { mostMs } of readings) times[at++] = mostMs;
-  return { leastMs, mostMs: times.sort()[majority - 1] ?? Infinity };
+  for (const { maxMs } of readings) times[at++] = maxMs;
+  return { minMs, maxMs: times.sort()[majority - 1] ?? Infinity };
 }
 
 /** Scratch space. A busy node computes the bounds every millisecond, and sorting an ordinary array allocates over a kilobyte. */

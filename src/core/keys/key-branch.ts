@@ -42,7 +42,7 @@ const [slash, colon, atSign, openBrace, closeBrace] = [0x2f, 0x3a, 0x40, 0x7b, 0
 
 /** Length of the branch of a key; 0 if it has none. */
 export function branchLength(key: KeyBytes): number {
-  const skipped = databaseLength(key);
+  const skipped = databasePrefixLength(key);
   const end = segmentEnd(key, skipped);
   if (end > 0 && end < key.keyLength) return end;
   return skipped < key.keyLength ? skipped : 0;
@@ -50,7 +50,7 @@ export function branchLength(key: KeyBytes): number {
 
 /** Length of the branch of the keys that start with this prefix; 0 if those keys may be in different branches. */
 export function branchLengthOfPrefix(prefix: KeyBytes): number {
-  return segmentEnd(prefix, databaseLength(prefix));
+  return segmentEnd(prefix, databasePrefixLength(prefix));
 }
 
 /** The position after the first separator at or after `from`; 0 if there is none. */
@@ -64,21 +64,21 @@ export function segmentEnd({ source, keyStart, keyLength }: KeyBytes, from: numb
 
 /** Whether a key is a hash tag and nothing else, such as `{shop}`. */
 export function isTag(key: KeyBytes): boolean {
-  return key.source[key.keyStart] === openBrace && closingBraceIn(key) === key.keyLength - 1;
+  return key.source[key.keyStart] === openBrace && findClosingBrace(key) === key.keyLength - 1;
 }
 
 /** Whether this prefix can be extended to a bare hash tag, as `{sh` can to `{shop}`. */
-export function mayBeginTag(prefix: KeyBytes): boolean {
-  return prefix.source[prefix.keyStart] === openBrace && closingBraceIn(prefix) < 0;
+export function isTagPrefix(prefix: KeyBytes): boolean {
+  return prefix.source[prefix.keyStart] === openBrace && findClosingBrace(prefix) < 0;
 }
 
-function closingBraceIn({ source, keyStart, keyLength }: KeyBytes): number {
+function findClosingBrace({ source, keyStart, keyLength }: KeyBytes): number {
   for (let at = 0; at < keyLength; at++) if (source[keyStart + at] === closeBrace) return at;
   return -1;
 }
 
 /** Length of the key's Redis database prefix, such as `@db1/`; 0 if it has none. */
-function databaseLength({ source, keyStart, keyLength }: KeyBytes): number {
+function databasePrefixLength({ source, keyStart, keyLength }: KeyBytes): number {
   if (source[keyStart] !== atSign) return 0;
   const text = String.fromCharCode(...source.subarray(keyStart, keyStart + Math.min(keyLength, 6)));
   return /^@db\d\d?\//.exec(text)?.[0].length ?? 0;

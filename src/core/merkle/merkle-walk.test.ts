@@ -93,7 +93,7 @@ function pull(own: Owner, theirs: Owner, options: { page?: number; upToMs?: numb
         break;
       }
       case 'tokens': {
-        assert.ok(question.tokens.length <= limits.treeTokensPerRequest);
+        assert.ok(question.tokens.length <= limits.merkleTokensPerRequest);
         const { items, next } = pageOf(theirs.with(question.tokens), page);
         for (const version of items) own.merge(version);
         travelled.byToken.push(...items);

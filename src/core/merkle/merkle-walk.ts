@@ -74,11 +74,11 @@ export class MerkleWalk {
 
   /** Returns the next request; undefined once the walk is complete. */
   next(): WalkRequest | undefined {
-    if (this.#tokens.length >= limits.treeTokensPerRequest) return this.#requestTokens();
+    if (this.#tokens.length >= limits.merkleTokensPerRequest) return this.#requestTokens();
     const range = this.#rangesToFetch.shift();
     if (range !== undefined) return { kind: 'range', range };
     for (const lists of [this.#rangesToList, this.#sparseRangesToList]) {
-      if (lists.length >= limits.treeRangesPerRequest) return this.#requestVersions(lists);
+      if (lists.length >= limits.merkleRangesPerRequest) return this.#requestVersions(lists);
     }
     if (this.#nodes.length > 0) return this.#requestHashes();
     for (const lists of [this.#rangesToList, this.#sparseRangesToList]) {
@@ -137,7 +137,7 @@ export class MerkleWalk {
   /** Requests the hashes of the most recently found tree nodes. This depth-first order keeps the queue short. */
   #requestHashes(): WalkRequest {
     const requested = this.#nodes
-      .splice(-limits.treeRangesPerRequest)
+      .splice(-limits.merkleRangesPerRequest)
       .map((node) => ({ node, range: merkleRange(node, this.#partitions) }))
       .sort((left, right) => compareTokens(left.range.first, right.range.first));
     this.#requested = requested.map(({ node }) => node);
@@ -146,13 +146,13 @@ export class MerkleWalk {
 
   #requestVersions(lists: TokenRange[]): WalkRequest {
     lists.sort((left, right) => compareTokens(left.first, right.first));
-    const ranges = lists.splice(0, limits.treeRangesPerRequest);
+    const ranges = lists.splice(0, limits.merkleRangesPerRequest);
     return { kind: 'versions', ranges, sparse: lists === this.#sparseRangesToList };
   }
 
   #requestTokens(): WalkRequest {
     this.#tokens.sort(compareTokens);
-    return { kind: 'tokens', tokens: this.#tokens.splice(0, limits.treeTokensPerRequest) };
+    return { kind: 'tokens', tokens: this.#tokens.splice(0, limits.merkleTokensPerRequest) };
   }
 }
 

@@ -17,7 +17,7 @@ import {
 import type { ReadOutcome } from '../../replica/requests/api/request-outcomes.ts';
 
 /** Cached in a constant for speed: `limits` has so many fields that one property lookup takes as long as the rest of the `read` method. */
-const { keysAtOnceMax } = limits;
+const { keysPerMessageMax } = limits;
 
 interface BatchedRequest {
   /** Called if the node threw an exception. The outcome of a write is then unknown. Does nothing if the request has already completed. */
@@ -47,7 +47,7 @@ export class RequestBatcher {
 
   /** Queues a read until the end of this tick, or until the batch is large enough to fill an RPC. */
   read(read: BatchedRead): void {
-    if (this.#reads.push(read) >= keysAtOnceMax) this.#sendReads();
+    if (this.#reads.push(read) >= keysPerMessageMax) this.#sendReads();
     else this.#sendLater();
   }
 
@@ -60,7 +60,7 @@ export class RequestBatcher {
 
   /** Queues a write, like `read`. */
   write(write: BatchedWrite): void {
-    if (this.#writes.push(write) >= keysAtOnceMax) this.#sendWrites();
+    if (this.#writes.push(write) >= keysPerMessageMax) this.#sendWrites();
     else this.#sendLater();
   }
 

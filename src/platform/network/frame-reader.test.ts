@@ -132,8 +132,8 @@ test('frames between the pieces of a large frame stay intact when copied chunks 
   const parts: Uint8Array[] = [];
   const shorts: Uint8Array[] = [];
   const other = framed([long]);
-  for (let offset = 0; offset < other.length; offset += limits.peerPieceBytes) {
-    parts.push(pieceOf(other.subarray(offset, offset + limits.peerPieceBytes)));
+  for (let offset = 0; offset < other.length; offset += limits.peerFragmentBytes) {
+    parts.push(pieceOf(other.subarray(offset, offset + limits.peerFragmentBytes)));
     shorts.push(new Uint8Array(30_000).fill(shorts.length + 1));
     parts.push(framed(shorts.slice(-1)));
   }
@@ -160,7 +160,7 @@ test('frames between the pieces of a large frame stay intact when copied chunks 
 });
 
 test('a piece of invalid length is refused, and so is a piece or a wrong length within a piece', () => {
-  const longest = limits.peerPieceBytes + 4;
+  const longest = limits.peerFragmentBytes + 4;
   for (const [stream, reason] of [
     [prefix(pieceFlag), /a frame fragment of 0 bytes/],
     [

@@ -23,7 +23,7 @@ const firstBufferBytes = 64 * 1024;
  */
 const growthFactor = 8;
 /** Maximum length of a piece. The first piece of a frame also holds the frame's length. */
-const pieceBytesMax = limits.peerPieceBytes + lengthBytes;
+const pieceBytesMax = limits.peerFragmentBytes + lengthBytes;
 const noBytes = new Uint8Array(0);
 
 export interface FrameReaderOptions {

@@ -175,7 +175,7 @@ test('while the socket is congested, the frames of many ticks are collected in f
 test('small frames overtake the rest of a large frame, of which each flush sends one piece', async () => {
   const wire = new Wire();
   const queue = queueOn(wire);
-  const long = Uint8Array.from({ length: 3 * limits.peerPieceBytes + 5 }, (_, index) => index % 251);
+  const long = Uint8Array.from({ length: 3 * limits.peerFragmentBytes + 5 }, (_, index) => index % 251);
   queue.push(long);
   queue.push(Uint8Array.of(1));
   for (let flushes = 1; flushes <= 4; flushes++) {
@@ -196,13 +196,13 @@ test('small frames overtake the rest of a large frame, of which each flush sends
 });
 
 test('queued large frames count toward the queue limit', () => {
-  const queue = queueOn(new Wire(), 3 * limits.peerPieceBytes + 8);
-  const long = new Uint8Array(2 * limits.peerPieceBytes);
+  const queue = queueOn(new Wire(), 3 * limits.peerFragmentBytes + 8);
+  const long = new Uint8Array(2 * limits.peerFragmentBytes);
   assert.equal(queue.push(long), true);
   assert.equal(queue.push(long), false);
   queue.flush();
   assert.equal(queue.push(long), true, 'a piece has left');
-  assert.equal(queue.push(new Uint8Array(limits.peerPieceBytes)), false);
+  assert.equal(queue.push(new Uint8Array(limits.peerFragmentBytes)), false);
   queue.flushAnyway();
   assert.equal(queue.push(long), true);
 });
@@ -211,7 +211,10 @@ test('every byte leaves unchanged and in order, however late the kernel takes it
   const length = fc.oneof(
     { weight: 8, arbitrary: fc.integer({ min: 1, max: 3_000 }) },
     { weight: 1, arbitrary: fc.integer({ min: 16_000, max: 40_000 }) },
-    { weight: 1, arbitrary: fc.integer({ min: limits.peerPieceBytes, max: 4 * limits.peerPieceBytes }) },
+    {
+      weight: 1,
+      arbitrary: fc.integer({ min: limits.peerFragmentBytes, max: 4 * limits.peerFragmentBytes }),
+    },
   );
   const step = fc.oneof(
     {
@@ -248,7 +251,7 @@ test('every byte leaves unchanged and in order, however late the kernel takes it
       while (wire.writableLength > 0) wire.takeWaiting();
       const arrived = framesOn(wire);
       for (const isLong of [false, true]) {
-        const these = ({ length }: Uint8Array): boolean => length > limits.peerPieceBytes === isLong;
+        const these = ({ length }: Uint8Array): boolean => length > limits.peerFragmentBytes === isLong;
         assert.equal(Buffer.compare(framed(arrived.filter(these)), framed(frames.filter(these))), 0);
       }
     }),

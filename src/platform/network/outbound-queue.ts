@@ -56,7 +56,7 @@ export class OutboundQueue {
     const bytes = lengthBytes + length;
     const waitingBytes = this.#queuedBytes + this.#longBytes + this.#socket.writableLength;
     if (waitingBytes + bytes > this.#queueBytesMax) return false;
-    if (length > limits.peerPieceBytes) {
+    if (length > limits.peerFragmentBytes) {
       this.#long.push({ head: frame, tail });
       this.#longBytes += bytes;
       return true;
@@ -126,7 +126,7 @@ export class OutboundQueue {
     const { head, tail } = first;
     const length = head.length + tail.length;
     const from = this.#longSent;
-    const to = Math.min(length, from + limits.peerPieceBytes);
+    const to = Math.min(length, from + limits.peerFragmentBytes);
     // The first piece begins with the length of the frame.
     const headBytes = from === 0 ? 2 * lengthBytes : lengthBytes;
     if (this.#queuedBytes === 0) this.#reuseSlab();

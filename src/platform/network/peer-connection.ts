@@ -149,7 +149,7 @@ export class PeerConnection {
   #flushNextTurn(): void {
     if (this.#isFlushPlanned) return;
     this.#isFlushPlanned = true;
-    this.#options.clock.nextTurn(() => {
+    this.#options.clock.setImmediate(() => {
       this.#isFlushPlanned = false;
       this.flush();
     });

@@ -20,7 +20,7 @@ import { describeSocketError } from './socket-error.ts';
 export interface PortProtocol {
   /**
    * Whether a connection that starts with these bytes uses this protocol; undefined if more bytes are needed to decide. The port waits for
-   * at most `limits.firstBytesMax` bytes. The first protocol that returns true gets the connection.
+   * at most `limits.sniffBytesMax` bytes. The first protocol that returns true gets the connection.
    */
   readonly claims: (firstByte: number, firstBytes: Uint8Array) => boolean | undefined;
   /**
@@ -176,7 +176,7 @@ function protocolOf(
   for (const protocol of protocols) {
     const claimed = protocol.claims(firstBytes[0] ?? 0, firstBytes);
     if (claimed === true) return protocol;
-    if (claimed === undefined && firstBytes.length < limits.firstBytesMax) return 'undecided';
+    if (claimed === undefined && firstBytes.length < limits.sniffBytesMax) return 'undecided';
   }
   return protocols.at(-1);
 }

@@ -81,7 +81,7 @@ for (const [over, withMembers, longFrames] of [
       await left.transport.stop();
       await atRight.untilCount('disconnected', 1);
       const arrived = atRight.frames();
-      const isLong = ({ length }: Uint8Array): boolean => length > limits.peerPieceBytes;
+      const isLong = ({ length }: Uint8Array): boolean => length > limits.peerFragmentBytes;
       for (const these of [isLong, (frame: Uint8Array) => !isLong(frame)]) {
         assert.deepEqual(
           arrived.filter(these).map((frame) => [frame.length, frame[0]]),
@@ -93,7 +93,7 @@ for (const [over, withMembers, longFrames] of [
 
 test('a small frame that is sent later overtakes a large frame', () =>
   withConnectedPair(async (left, _right, _atLeft, atRight) => {
-    const long = new Uint8Array(2 * limits.peerPieceBytes + 1).fill(9);
+    const long = new Uint8Array(2 * limits.peerFragmentBytes + 1).fill(9);
     assert.equal(left.transport.send(n2, long), true);
     await new Promise((resolve) => setImmediate(resolve));
     assert.equal(left.transport.send(n2, Uint8Array.of(1)), true);
@@ -109,7 +109,7 @@ test('a small frame that is sent later overtakes a large frame', () =>
 class HeldClock extends SystemClock {
   readonly turns: (() => void)[] = [];
 
-  override nextTurn(callback: () => void): void {
+  override setImmediate(callback: () => void): void {
     this.turns.push(callback);
   }
 

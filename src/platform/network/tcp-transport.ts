@@ -266,7 +266,7 @@ export class TcpTransport implements Transport {
     if (!connection.isQueued) {
       connection.isQueued = true;
       this.#queued.push(connection);
-      if (this.#queued.length === 1 && !this.#isInFlushAfter) this.#options.clock.nextTurn(this.#flush);
+      if (this.#queued.length === 1 && !this.#isInFlushAfter) this.#options.clock.setImmediate(this.#flush);
     }
     return true;
   }
@@ -508,7 +508,7 @@ export class TcpTransport implements Transport {
     const connection = this.#connections.get(id);
     if (connection === undefined || !isSameIncarnation(connection.peer, life)) return false;
     const silentMs = this.#options.clock.monotonicNow() - connection.lastHeardMs;
-    return Math.min(silentMs, this.#unansweredMs(connection.peer)) < limits.peerPresentMs;
+    return Math.min(silentMs, this.#unansweredMs(connection.peer)) < limits.peerSilenceMsMax;
   }
 
   #unansweredMs(peer: PeerIdentity): number {

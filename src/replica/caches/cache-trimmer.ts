@@ -29,7 +29,7 @@ import type { Observer } from '../../ports/observer.ts';
 import type { CacheMeasure, StoreCaches } from '../../storage/caches/store-caches.ts';
 import { BackgroundTask } from '../background-task.ts';
 import type { NodeApi } from '../node-api.ts';
-import { aheadRate } from '../peers/clock/node-clock.ts';
+import { futureRate } from '../peers/clock/node-clock.ts';
 import type { CachesApi, CachesStatus } from './caches-api.ts';
 
 export interface CacheTrimmerOptions {
@@ -86,7 +86,7 @@ const measuringShare = 0.05;
 /** The maximum fraction of a cache that is kept free as headroom for growth until the next check. */
 const growthShareMax = 0.1;
 /**
- * If timestamps are more than this far ahead of the wall clock, the clocks must have been set back. Timestamps then advance at `aheadRate`.
+ * If timestamps are more than this far ahead of the wall clock, the clocks must have been set back. Timestamps then advance at `futureRate`.
  */
 const aheadMsMin = 60_000;
 /** Reports older than this are ignored. */
@@ -346,7 +346,7 @@ export class CacheTrimmer implements CachesApi {
   /** The rate at which timestamps advance, as a fraction of real time. */
   get #timestampRate(): number {
     const { node } = this.#options;
-    return node.timestampNow() - node.wallNow() > aheadMsMin ? aheadRate : 1;
+    return node.timestampNow() - node.wallNow() > aheadMsMin ? futureRate : 1;
   }
 
   /** Returns one report per live member; undefined unless every such member has sent a report that arrived after `afterMs`. */

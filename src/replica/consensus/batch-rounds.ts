@@ -100,7 +100,7 @@ export class BatchRounds implements RoundListener {
  */
 function isClockUnchecked({ phases }: RoundOptions): boolean {
   const { nodeContext, quorums } = phases();
-  return !nodeContext.nodeClock.hasHeardPeer && quorums.prepare > 1;
+  return !nodeContext.nodeClock.hasPeerReading && quorums.prepare > 1;
 }
 
 /** Sleeps with randomised exponential backoff, so that competing proposers can finish. */

@@ -15,7 +15,7 @@ import type { RunPage } from '../../core/record/entry-run.ts';
 import { determineOutcome, nextHistory, isPlainValue, type WriteOutcome } from '../../core/record/history.ts';
 import { readsAsDeleted, type StoredRecord } from '../../core/record/record.ts';
 import type { TimeBounds } from '../../core/clock/time-bounds.ts';
-import { nextTurn } from '../../ports/clock.ts';
+import { yieldToEventLoop } from '../../ports/clock.ts';
 import { expiryHorizonMs } from '../floor/expiry-horizon.ts';
 import type { NodeContext } from '../node-context.ts';
 import { DelegatingPageLoader, withPages, type PageLoader, type TreePages } from '../pages/tree-pages.ts';
@@ -154,7 +154,7 @@ class Decider {
   }
 
   async #resume(updates: readonly PendingUpdate[]): Promise<DecideResult> {
-    await nextTurn(this.#deciding.nodeContext.clock);
+    await yieldToEventLoop(this.#deciding.nodeContext.clock);
     return this.#tookMs > roundMsMax ? 'unfinished' : await this.decision(updates);
   }
 

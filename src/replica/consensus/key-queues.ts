@@ -73,7 +73,7 @@ export class KeyQueues<Update extends QueuedUpdate> {
   #schedule(queue: Queue<Update>): void {
     if (queue.batch !== undefined) return;
     if (queue.waiting.length > 0) {
-      if (this.#due.push(queue) === 1) this.#clock.nextTurn(this.#startDueBatches);
+      if (this.#due.push(queue) === 1) this.#clock.setImmediate(this.#startDueBatches);
     } else if (this.#queues.get(queue.name) === queue) this.#queues.delete(queue.name);
   }
 

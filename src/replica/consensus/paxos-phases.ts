@@ -148,7 +148,7 @@ export class PaxosPhases {
         else resolve(intent === undefined ? promised : this.#resolveIntents(promised));
       };
       if (this.#prepares.push({ record: prepare, replicaIds: replicaSet.replicaIds, span, onReply }) === 1)
-        clock.nextTurn(() => this.nodeContext.calls.together(() => this.#sendPrepares()));
+        clock.setImmediate(() => this.nodeContext.calls.together(() => this.#sendPrepares()));
     });
   }
 

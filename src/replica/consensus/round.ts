@@ -325,7 +325,7 @@ export class Round {
     }
     const dot = { wallMs: time.wallMs, counter: time.counter + count - 1, actor: this.#options.actor };
     const atMs = clock.monotonicNow();
-    return { dot, atMs, mode: mode === 'fast' && !nodeClock.mayPromise(time) ? 'read-only' : mode };
+    return { dot, atMs, mode: mode === 'fast' && !nodeClock.canPromise(time) ? 'read-only' : mode };
   }
 
   /**

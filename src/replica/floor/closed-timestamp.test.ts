@@ -109,7 +109,7 @@ describe('the closed timestamp', () => {
       clock: new ManualClock(wallMs + 7_200_000),
     });
     assert.deepEqual([await closedTimestamp.advance(), nodeClock.last.wallMs, boundMs()], [0, 0, 0]);
-    nodeClock.told('n2' as NodeId, wallMs, nodeClock.monotonicNow);
+    nodeClock.recordPeerTime('n2' as NodeId, wallMs, nodeClock.monotonicNow);
     assert.ok(Math.abs((await closedTimestamp.advance()) - (wallMs - 3_000)) <= 1);
   });
 

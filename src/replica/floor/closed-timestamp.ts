@@ -85,7 +85,7 @@ export class ClosedTimestamp {
   async advance(): Promise<number> {
     // Do nothing until this node has checked its clock against a majority of the nodes. If the clock were ahead, a future timestamp would
     // be persisted, and the node could not write until real time caught up.
-    if (!this.#nodeClock.hasHeardMajority) return 0;
+    if (!this.#nodeClock.hasMajorityReadings) return 0;
     await this.#nodeClock.reserve();
     this.#nodeClock.mint();
     const nowMs = Math.min(this.#clock.wallNow(), this.#nodeClock.last.wallMs);

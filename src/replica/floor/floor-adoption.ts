@@ -62,7 +62,7 @@ export async function dropStrays(options: {
   let dropped = 0;
   let range: TokenRange | undefined = partitionRange;
   while (range !== undefined) {
-    const listing = await store.listVersions(range, limits.treeVersionsPerReply / 2);
+    const listing = await store.listVersions(range, limits.merkleVersionsPerReply / 2);
     const end: Token = listing.versions.at(-1)?.token ?? partitionRange.last;
     const belowFloor = listing.versions.filter(({ wallMs }) => wallMs <= floorMs);
     if (belowFloor.length > 0) {

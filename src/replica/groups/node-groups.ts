@@ -9,7 +9,7 @@ import type { BranchList } from '../../core/keys/key-branch.ts';
 import { underWayMs } from '../../core/record/former-dot.ts';
 import { levelFor } from '../../core/ring/cluster-level.ts';
 import type { PlacementTable } from '../../core/ring/placement.ts';
-import { nextTurn, type Clock } from '../../ports/clock.ts';
+import { yieldToEventLoop, type Clock } from '../../ports/clock.ts';
 import type { Observer } from '../../ports/observer.ts';
 import type { Store } from '../../storage/store.ts';
 import { BackgroundTask } from '../background-task.ts';
@@ -54,7 +54,7 @@ export class NodeGroups extends GroupedKeys {
       onTimeout: () => observer.count('key-queue.timeouts'),
     };
     const { partitioner } = store;
-    super({ records, keys, partitioner, config, queueClock, pause: () => nextTurn(clock) });
+    super({ records, keys, partitioner, config, queueClock, pause: () => yieldToEventLoop(clock) });
     this.#options = options;
     this.#keys = keys;
     const isFirst = (): boolean => config().members.find(({ id }) => options.isUp(id))?.id === file.id;

@@ -133,7 +133,7 @@ export class StatusReporter implements StatusApi {
     const epoch = this.#epoch();
     const { nodeClock, store, regions } = this.#services;
     return {
-      wallMs: nodeClock.tell(),
+      wallMs: nodeClock.reportWallTime(),
       epoch: epoch.placement.epoch,
       toFetch: epoch.authority.partitionsToFetch,
       toHandOver: recordsToHandOver(epoch, this.#parts.membership().record, store),

@@ -18,7 +18,7 @@ import { decodeTreeValue, countPages } from '../../core/btree/tree-value.ts';
 import { partitionOf } from '../../core/ring/token.ts';
 import type { StoredTree } from '../../storage/pages/page-store.ts';
 import type { Store } from '../../storage/store.ts';
-import { nextTurn, sleep } from '../../ports/clock.ts';
+import { yieldToEventLoop, sleep } from '../../ports/clock.ts';
 import { BackgroundTask } from '../background-task.ts';
 import { expiryHorizonMs } from '../floor/expiry-horizon.ts';
 import type { NodeContext } from '../node-context.ts';
@@ -103,7 +103,7 @@ export class PageSweep {
     const swept = new Map<TreeName, SweptTree>();
     const horizonMs = expiryHorizonMs(this.#nodeContext);
     for (const [index, storedTree] of this.#store.pages.stored().entries()) {
-      if (index % treesPerTick === treesPerTick - 1) await nextTurn(clock);
+      if (index % treesPerTick === treesPerTick - 1) await yieldToEventLoop(clock);
       if (signal.aborted) return 0;
       const { tree, pages, corruptPages } = storedTree;
       // Capture the state before the visit, so that a concurrent change triggers another visit.

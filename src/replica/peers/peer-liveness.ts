@@ -175,7 +175,7 @@ export class PeerLiveness {
     if (condition !== undefined) {
       // Ignore the clocks of removed members.
       if (!epoch().removed.includes(peer))
-        nodeClock.told(peer, condition.wallMs, sentAtMs, condition.confirmedMs);
+        nodeClock.recordPeerTime(peer, condition.wallMs, sentAtMs, condition.confirmedMs);
       this.health.told(peer, condition);
       this.#checkWhetherNew(condition);
       keyWatch.onPeerUp(peer);

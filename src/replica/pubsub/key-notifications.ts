@@ -223,7 +223,7 @@ export class KeyNews {
       // listeners are told directly, and other nodes see a skipped sequence number.
       this.#missed(this.#id);
       this.#number++;
-      this.#clock.nextTurn(() => void this.#send());
+      this.#clock.setImmediate(() => void this.#send());
     }
     this.#tell(
       records
@@ -238,7 +238,7 @@ export class KeyNews {
     if (this.#clock.monotonicNow() >= this.#wantedUntilMs) return;
     this.#waiting.push(...changed);
     // Batch all changes of one event-loop tick into one message.
-    if (this.#waiting.length === changed.length) this.#clock.nextTurn(() => void this.#send());
+    if (this.#waiting.length === changed.length) this.#clock.setImmediate(() => void this.#send());
   }
 
   #pass(changed: readonly Changed[]): void {

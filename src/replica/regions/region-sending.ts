@@ -67,7 +67,7 @@ export class RegionSending {
     }
     if (this.#isDue) return;
     this.#isDue = true;
-    nodeContext.clock.nextTurn(() => {
+    nodeContext.clock.setImmediate(() => {
       this.#isDue = false;
       for (const region of regions.heard) this.#flush(region);
     });

@@ -185,7 +185,7 @@ function isValidVersionList(
   ranges: readonly TokenRange[],
   next: Token | undefined,
 ): boolean {
-  if (versions.length > limits.treeVersionsPerReply) return false;
+  if (versions.length > limits.merkleVersionsPerReply) return false;
   let index = 0;
   let previous: Token | undefined;
   for (const { token } of versions) {

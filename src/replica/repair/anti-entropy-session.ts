@@ -432,7 +432,7 @@ export async function listLocalVersionsByToken(
       await yieldTick();
       lookups = 1;
     }
-    const { versions } = await store.listVersions({ first: token, last: token }, limits.treeVersionsMax);
+    const { versions } = await store.listVersions({ first: token, last: token }, limits.merkleVersionsMax);
     localVersions.push(...versions);
   }
   return localVersions;

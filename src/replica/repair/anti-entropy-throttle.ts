@@ -55,7 +55,7 @@ export class AntiEntropyThrottle {
   /** Yields to the event loop, and measures how long the tick takes. */
   async yieldTick(): Promise<void> {
     const startMs = this.#clock.monotonicNow();
-    await new Promise<void>((resolve) => this.#clock.nextTurn(resolve));
+    await new Promise<void>((resolve) => this.#clock.setImmediate(resolve));
     this.#ticks += 1;
     this.#ticksMs += this.#clock.monotonicNow() - startMs;
   }

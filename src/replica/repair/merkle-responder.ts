@@ -146,7 +146,7 @@ export class MerkleResponder {
     let examined = 0;
     for (const range of ranges) {
       for (let first: Token | undefined = range.first; first !== undefined;) {
-        if (tokens.length >= limit || examined >= limits.treeSlotsPerTurn) return { tokens, next: first };
+        if (tokens.length >= limit || examined >= limits.merkleSlotsPerSlice) return { tokens, next: first };
         const page: VersionPage = await this.#store.listVersions(
           { first, last: range.last },
           Math.max(limit - tokens.length, replicaLimits.merkleVersionsPerReply),
@@ -251,7 +251,7 @@ export class MerkleResponder {
     readonly next: Token | undefined;
   }): RecordsReply {
     const bytes = page.records.reduce((sum, record) => sum + record.length, 0);
-    if (bytes > this.#frameBytesMax - limits.treeRangesPerRequest) {
+    if (bytes > this.#frameBytesMax - limits.merkleRangesPerRequest) {
       throw new StoreError(
         'LIMIT_EXCEEDED',
         `the records of one token (${bytes} bytes) exceed the frame size limit`,

@@ -68,7 +68,7 @@ describe('SimClock', () => {
   test('timers die with the process', () =>
     withClock({}, ({ scheduler, scope, clock }) => {
       clock.startTimer(10, () => assert.fail('a dead process ran'));
-      clock.nextTurn(() => assert.fail('a dead process ran'));
+      clock.setImmediate(() => assert.fail('a dead process ran'));
       scope.kill();
       scheduler.run();
     }));

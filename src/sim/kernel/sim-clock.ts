@@ -15,7 +15,7 @@ export const simulationStartWallMs = 1_893_456_000_000;
 
 /** A timer fires late by up to this much, as real timers do. */
 const timerLatenessMicrosMax = 1_000;
-/** Maximum delay before a `nextTurn` callback runs, unless it must wait for earlier callbacks. */
+/** Maximum delay before a `setImmediate` callback runs, unless it must wait for earlier callbacks. */
 const turnMicrosMax = 40;
 
 /** The clock hardware of a machine. */
@@ -72,7 +72,7 @@ export class SimClock implements Clock {
   readonly #scheduler: Scheduler;
   readonly #random: SimRandom;
   readonly #scope: ProcessScope;
-  /** When the most recent `nextTurn` callback is due. The next callback is scheduled later, to preserve their order. */
+  /** When the most recent `setImmediate` callback is due. The next callback is scheduled later, to preserve their order. */
   #lastTurnMicros = 0;
   /** The cancel functions of timers that have neither fired nor been cancelled. */
   readonly #timers = new Set<CancelTimer>();
@@ -124,7 +124,7 @@ export class SimClock implements Clock {
     };
   }
 
-  nextTurn(callback: () => void): void {
+  setImmediate(callback: () => void): void {
     const soon = this.#scheduler.nowMicros + 1 + this.#random.below(turnMicrosMax);
     this.#lastTurnMicros = Math.max(soon, this.#lastTurnMicros + 1);
     this.#scheduler.at(this.#lastTurnMicros, () => this.#scope.enter(callback));

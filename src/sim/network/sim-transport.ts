@@ -201,7 +201,7 @@ export class SimTransport implements Transport, ConnectedLife {
       if (open === undefined || !isSameIncarnation(open.identity, known)) return false;
       const silentMs = (this.#network.scheduler.nowMicros - open.lastHeardMicros) / 1_000;
       return (
-        Math.min(silentMs, this.#handler?.unansweredMs?.(open.identity) ?? Infinity) < limits.peerPresentMs
+        Math.min(silentMs, this.#handler?.unansweredMs?.(open.identity) ?? Infinity) < limits.peerSilenceMsMax
       );
     });
   }

@@ -20,7 +20,7 @@ import {
   branchLength,
   branchLengthOfPrefix,
   isTag,
-  mayBeginTag,
+  isTagPrefix,
   type BranchList,
   type KeyFilter,
 } from '../../core/keys/key-branch.ts';
@@ -146,7 +146,7 @@ export class BranchTable implements SlotTally {
 
   #select(prefix: Uint8Array, selected: Uint8Array): void {
     const wanted = keyBytes(prefix);
-    if (prefix.length === 0 || mayBeginTag(wanted)) selected[tagBranch] = 1;
+    if (prefix.length === 0 || isTagPrefix(wanted)) selected[tagBranch] = 1;
     const length = branchLengthOfPrefix(wanted);
     if (length > 0) selected[hashedOrdinal(hashOf(wanted, length))] = 1;
     else selected.fill(1, firstHashed).fill(1, noBranch, noBranch + 1);

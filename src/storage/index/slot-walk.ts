@@ -3,7 +3,7 @@
  * the walk resumes from the token (key hash) that it had reached, rather than from a slot number.
  */
 
-import { nextTurn, type Clock } from '../../ports/clock.ts';
+import { yieldToEventLoop, type Clock } from '../../ports/clock.ts';
 import { storageLimits } from '../storage-limits.ts';
 import type { PartitionIndex } from './partition-index.ts';
 
@@ -36,7 +36,7 @@ export class SlotWalk {
       if (this.#slotsThisTurn++ >= storageLimits.sweptSlotsPerTurn) {
         const token = table.tokenAt(slot);
         this.#slotsThisTurn = 0;
-        await nextTurn(this.#clock);
+        await yieldToEventLoop(this.#clock);
         slot = table.seek(token);
         continue;
       }

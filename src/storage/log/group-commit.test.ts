@@ -58,7 +58,7 @@ function clockByHand(stepMs = 0): {
 const slowWriteMs = 100 * storageLimits.commitDelayFromWriteMs;
 
 function nextTurn(): Promise<void> {
-  return new Promise((resolve) => testClock.nextTurn(resolve));
+  return new Promise((resolve) => testClock.setImmediate(resolve));
 }
 
 async function until(condition: () => boolean): Promise<void> {

@@ -221,7 +221,7 @@ export class GroupCommit<Entry = unknown, Rows = unknown> {
   }
 
   #runInNextTurn(): void {
-    this.#options.clock.nextTurn(() => this.#run());
+    this.#options.clock.setImmediate(() => this.#run());
   }
 
   #commit(batch: Batch<Entry, Rows>): void {

@@ -46,8 +46,8 @@ test('a large batch, or many small batches, are read in parts with event-loop ti
   const batches = [1_500, ...Array.from({ length: 400 }, () => 3), 700];
   const segment = await segmentWith(batches);
   let turns = 0;
-  const clock: Pick<Clock, 'nextTurn'> = {
-    nextTurn: (callback) => {
+  const clock: Pick<Clock, 'setImmediate'> = {
+    setImmediate: (callback) => {
       turns++;
       queueMicrotask(callback);
     },
@@ -107,8 +107,8 @@ test('a large file is fsynced incrementally as it is written', async () => {
 test('entries are found by their offsets alone, each once, with event-loop ticks in between', async () => {
   const segment = await segmentWith([1_500, 3, 700]);
   let turns = 0;
-  const clock: Pick<Clock, 'nextTurn'> = {
-    nextTurn: (callback) => {
+  const clock: Pick<Clock, 'setImmediate'> = {
+    setImmediate: (callback) => {
       turns++;
       queueMicrotask(callback);
     },
@@ -136,7 +136,7 @@ test('entries are found by their offsets alone, each once, with event-loop ticks
 test('an offset without a whole, intact entry marks the segment as corrupt', async () => {
   for (const shift of [1, -1, 1_000_000]) {
     const segment = await segmentWith([3]);
-    const clock: Pick<Clock, 'nextTurn'> = { nextTurn: (callback) => queueMicrotask(callback) };
+    const clock: Pick<Clock, 'setImmediate'> = { setImmediate: (callback) => queueMicrotask(callback) };
     const walk = { checksum: crc32, clock };
     let offset = 0;
     for await (const part of segmentParts(segment, walk)) {

@@ -8,7 +8,7 @@ import { readUint32 } from '../../core/bytes/bytes.ts';
 import type { Checksum } from '../../core/bytes/crc32.ts';
 import { errorCodeOf, StoreError } from '../../core/errors.ts';
 import { storageLimits } from '../storage-limits.ts';
-import { nextTurn, type Clock } from '../../ports/clock.ts';
+import { yieldToEventLoop, type Clock } from '../../ports/clock.ts';
 import { FileWindow } from './file-window.ts';
 import {
   batchChecksum,
@@ -35,7 +35,7 @@ export interface SegmentPart {
 
 export interface SegmentWalk {
   readonly checksum: Checksum;
-  readonly clock: Pick<Clock, 'nextTurn'>;
+  readonly clock: Pick<Clock, 'setImmediate'>;
 }
 
 /**
@@ -97,7 +97,7 @@ async function* walk(segment: Segment, options: SegmentWalk): AsyncGenerator<Seg
       entryAt += entry.length;
       if (++entriesInTurn < storageLimits.maintenanceEntriesPerTurn) continue;
       yield { sequence, bytes, fileOffset: start, entries };
-      await nextTurn(clock);
+      await yieldToEventLoop(clock);
       sequence += entries.length;
       entries = [];
       entriesInTurn = 0;
@@ -122,7 +122,7 @@ async function* walkAt(
     if (!hasEntry(window, offset)) {
       if (entries.length > 0) {
         yield { sequence, bytes: window.bytes, fileOffset: window.start, entries };
-        await nextTurn(clock);
+        await yieldToEventLoop(clock);
       }
       sequence += entries.length;
       entries = [];
@@ -133,7 +133,7 @@ async function* walkAt(
     entries.push(readEntry(window.bytes, at));
     if (entries.length < storageLimits.maintenanceEntriesPerTurn) continue;
     yield { sequence, bytes: window.bytes, fileOffset: window.start, entries };
-    await nextTurn(clock);
+    await yieldToEventLoop(clock);
     sequence += entries.length;
     entries = [];
   }

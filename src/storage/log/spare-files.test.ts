@@ -146,7 +146,7 @@ describe('the file of a dead segment', () => {
     await store.merge(large);
     disk.holds = (operation) => operation === 'read';
     const reading = store.get(large.key, large.token);
-    while (disk.held.length === 0) await new Promise<void>((resolve) => testClock.nextTurn(resolve));
+    while (disk.held.length === 0) await new Promise<void>((resolve) => testClock.setImmediate(resolve));
     disk.holds = () => false;
     for (let wallMs = 2_000; reused() < 2 * storageLimits.spareFilesMax; wallMs++) {
       await store.merge(

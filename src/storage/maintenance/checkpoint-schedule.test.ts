@@ -30,7 +30,7 @@ const options = {
     wallNow: () => 0,
     monotonicNow: () => 0,
     startTimer: () => () => undefined,
-    nextTurn: queueMicrotask,
+    setImmediate: queueMicrotask,
   },
 } satisfies TestOptions;
 

@@ -10,7 +10,7 @@
 import { giveBack } from '../../core/bytes/byte-pool.ts';
 import type { Checksum } from '../../core/bytes/crc32.ts';
 import { storageLimits } from '../storage-limits.ts';
-import { nextTurn, type Clock } from '../../ports/clock.ts';
+import { yieldToEventLoop, type Clock } from '../../ports/clock.ts';
 import type { Disk } from '../../ports/disk.ts';
 import {
   checkpointPath,
@@ -143,7 +143,7 @@ export class Checkpointer {
         giveBack(words);
         if (copiedBytes < storageLimits.checkpointTurnBytes) continue;
         copiedBytes = 0;
-        await nextTurn(this.#options.clock);
+        await yieldToEventLoop(this.#options.clock);
       }
     }
   }

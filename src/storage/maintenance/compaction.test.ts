@@ -42,7 +42,7 @@ async function overwrite(store: LogStore, rounds: number, keys: number): Promise
 
 async function afterTurns(count: number): Promise<void> {
   for (let turn = 0; turn < count; turn++) {
-    await new Promise<void>((resolve) => testClock.nextTurn(resolve));
+    await new Promise<void>((resolve) => testClock.setImmediate(resolve));
   }
 }
 
@@ -182,7 +182,7 @@ describe('compaction', () => {
     // It is the first and only live record of the first segment: after copying it, the compaction pauses.
     await store.merge(recordOf({ key: 'early', value: 'copied' }));
     const others = await overwrite(store, 30, 10);
-    while (waiting.length === 0) await new Promise<void>((resolve) => testClock.nextTurn(resolve));
+    while (waiting.length === 0) await new Promise<void>((resolve) => testClock.setImmediate(resolve));
     const newer = recordOf({ key: 'early', value: 'newer', wallMs: 9_000 });
     await store.merge(newer);
     isHeld = false;
@@ -215,7 +215,7 @@ describe('compaction', () => {
     };
     await Promise.all(newer.map((record) => store.merge(record)));
     // The power fails before the checkpoint that follows the compaction.
-    while (!isCut) await new Promise<void>((resolve) => testClock.nextTurn(resolve));
+    while (!isCut) await new Promise<void>((resolve) => testClock.setImmediate(resolve));
     assert.ok(disk.paths().some((path) => path.endsWith('.2.seg')));
     await assertHeld(await openTestStore(disk.session(), relaxed), ...newer);
   });
@@ -390,9 +390,9 @@ describe('compaction', () => {
     const isRepointing = (): boolean => disk.paths().some((path) => /\.[2-9]\.seg$/.test(path));
     const clock: Clock = {
       ...testClock,
-      nextTurn: (callback) => {
+      setImmediate: (callback) => {
         // The result already has its name, and no checkpoint that names it has begun.
-        if (!isRepointing() || ++turns !== 2) return testClock.nextTurn(callback);
+        if (!isRepointing() || ++turns !== 2) return testClock.setImmediate(callback);
         closing = store.close();
         // The store is told to stop only after a few event-loop ticks.
         void afterTurns(50).then(callback);
@@ -422,7 +422,7 @@ describe('compaction', () => {
     };
     const store = await openTestStore(disk.session(), { ...small, clock, compactionBytesPerSecond: 1_000 });
     const newest = await overwrite(store, 30, 10);
-    while (waits.length === 0) await new Promise<void>((resolve) => testClock.nextTurn(resolve));
+    while (waits.length === 0) await new Promise<void>((resolve) => testClock.setImmediate(resolve));
     assert.ok((waits[0] ?? 0) >= 10);
     // The timer above never fires, so waiting for it would never end.
     await store.close();

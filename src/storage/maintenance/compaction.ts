@@ -26,7 +26,7 @@ import {
 import { isExpiredBy, stubOf } from '../../core/record/expired-stub.ts';
 import { decodeRecord } from '../../core/record/record.ts';
 import type { Token } from '../../core/ring/token.ts';
-import { nextTurn, sleep, type Clock } from '../../ports/clock.ts';
+import { yieldToEventLoop, sleep, type Clock } from '../../ports/clock.ts';
 import type { Disk } from '../../ports/disk.ts';
 import type { Random } from '../../ports/random.ts';
 import { CompactionFile } from './compaction-file.ts';
@@ -310,7 +310,7 @@ class Compaction {
     for (let next = 0; next < this.#moves.count; next += storageLimits.compactionSlotsPerTurn) {
       // Continue even if the store is closing. A partly updated index would point to a deleted file.
       await this.#share.sliceToTheEnd(() => this.#repoint(next, segment));
-      await nextTurn(clock);
+      await yieldToEventLoop(clock);
     }
     this.#moves.clear();
     for (const source of run) index.segments.remove(source);

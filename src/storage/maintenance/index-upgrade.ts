@@ -10,7 +10,7 @@
 import { errorCodeOf, errorMessageOf } from '../../core/errors.ts';
 import { keyBytes } from '../../core/record/key-bytes.ts';
 import type { Token } from '../../core/ring/token.ts';
-import { nextTurn, type Clock } from '../../ports/clock.ts';
+import { yieldToEventLoop, type Clock } from '../../ports/clock.ts';
 import type { Observer } from '../../ports/observer.ts';
 import { unknownBranch } from '../index/branch-table.ts';
 import type { LogIndex } from '../index/log-index.ts';
@@ -66,7 +66,7 @@ export class IndexUpgrade {
         await share.slice(() => {
           from = this.#completeSome(table, start);
         });
-        await nextTurn(clock);
+        await yieldToEventLoop(clock);
       }
     }
     // Skip the checkpoint if no slot was upgraded. This happens when all remaining slots have unreadable keys.

@@ -67,8 +67,8 @@ test('a walk misses no remaining key, whichever keys are added and removed durin
   for (let key = 0; key < count; key++) place(index, '', `key ${key}`, first, 10 * key);
   const staying = new Set(Array.from({ length: count }, (_, key) => 10 * key));
   let turns = 0;
-  const clock: Pick<Clock, 'nextTurn'> = {
-    nextTurn: (callback) => {
+  const clock: Pick<Clock, 'setImmediate'> = {
+    setImmediate: (callback) => {
       // Slots before and after the position of the walk disappear, and other slots move.
       for (let change = 0; change < 300; change++) {
         const gone = (turns * 300 + change) * 7;

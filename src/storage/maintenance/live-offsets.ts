@@ -5,7 +5,7 @@
 
 import { storageLimits } from '../storage-limits.ts';
 import type { Token } from '../../core/ring/token.ts';
-import { nextTurn, type Clock } from '../../ports/clock.ts';
+import { yieldToEventLoop, type Clock } from '../../ports/clock.ts';
 import type { LogIndex } from '../index/log-index.ts';
 import type { PartitionIndex } from '../index/partition-index.ts';
 import type { Segment } from '../log/segment.ts';
@@ -18,7 +18,7 @@ import type { WorkShare } from '../upkeep/work-share.ts';
 export async function liveOffsets(
   index: LogIndex,
   segments: readonly Segment[],
-  { share, clock }: { readonly share: WorkShare; readonly clock: Pick<Clock, 'nextTurn'> },
+  { share, clock }: { readonly share: WorkShare; readonly clock: Pick<Clock, 'setImmediate'> },
 ): Promise<ReadonlyMap<Segment, Uint32Array>> {
   const found = new FoundOffsets(segments);
   if (segments.length === 0) return found.sorted();
@@ -33,7 +33,7 @@ export async function liveOffsets(
         });
         if (found.seenThisTurn < storageLimits.compactionSlotsSeenPerTurn) continue;
         found.seenThisTurn = 0;
-        await nextTurn(clock);
+        await yieldToEventLoop(clock);
       }
     }
   }

@@ -10,7 +10,7 @@ import type { EntryRun } from '../../core/record/entry-run.ts';
 import { possibleRecords } from '../../core/record/write-intent.ts';
 import type { StoredRecord } from '../../core/record/record.ts';
 import type { Token } from '../../core/ring/token.ts';
-import { nextTurn, type Clock } from '../../ports/clock.ts';
+import { yieldToEventLoop, type Clock } from '../../ports/clock.ts';
 import type { KeySpace, LogIndex } from '../index/log-index.ts';
 import type { LogReader } from '../read/log-reader.ts';
 import type { MerkleReader } from '../read/merkle-reader.ts';
@@ -22,7 +22,7 @@ export interface LogPagesOptions {
   readonly index: LogIndex;
   readonly reader: LogReader;
   readonly merkle: Pick<MerkleReader, 'readTokens'>;
-  readonly clock: Pick<Clock, 'nextTurn'>;
+  readonly clock: Pick<Clock, 'setImmediate'>;
   /** Returns the log appender. Throws if the store no longer accepts writes. */
   readonly appender: () => Pick<Appender, 'addPages'>;
 }
@@ -118,7 +118,7 @@ export class LogPages implements PageStore {
       const found = this.#scanUnreferenced(space, from, liveTokens);
       for (const token of found.tokens) deleted += this.#deletePage(space, token, until);
       from = found.next;
-      await nextTurn(clock);
+      await yieldToEventLoop(clock);
     }
     index.forgetEmptyTree(space);
     return deleted;

@@ -6,7 +6,7 @@
 
 import type { KeyFilter } from '../../core/keys/key-branch.ts';
 import { compareTokens, isInRange, type Token, type TokenRange } from '../../core/ring/token.ts';
-import { nextTurn, type Clock } from '../../ports/clock.ts';
+import { yieldToEventLoop, type Clock } from '../../ports/clock.ts';
 import { findSelected, type SlotFilter } from '../index/index-slot.ts';
 import type { LogIndex } from '../index/log-index.ts';
 import type { PartitionIndex } from '../index/partition-index.ts';
@@ -16,7 +16,7 @@ import { versionAt } from './merkle-reader.ts';
 
 /** See `Store.listFiltered`. */
 export async function listFiltered(
-  { index, clock }: { readonly index: LogIndex; readonly clock: Pick<Clock, 'nextTurn'> },
+  { index, clock }: { readonly index: LogIndex; readonly clock: Pick<Clock, 'setImmediate'> },
   ranges: readonly TokenRange[],
   { filter, limit }: { readonly filter: KeyFilter; readonly limit: number },
 ): Promise<VersionPage> {
@@ -32,7 +32,7 @@ export async function listFiltered(
     for (let from: Token | undefined = first; from !== undefined;) {
       if (versions.length >= limit || seen >= filteredSlotsMax) return { versions, next: from };
       if (seen - seenBeforeTurn >= filteredSlotsPerTurn) {
-        await nextTurn(clock);
+        await yieldToEventLoop(clock);
         seenBeforeTurn = seen;
         selected = slotFilter();
       }

@@ -13,7 +13,7 @@ import { errorCodeOf, outOfRange } from '../../core/errors.ts';
 import type { SiblingKeys } from '../../core/siblings/sibling-keys.ts';
 import { mergeHeld } from '../../core/siblings/sibling-record.ts';
 import { storageLimits } from '../storage-limits.ts';
-import { rejection, type MaybePromise } from '../../core/async/maybe-promise.ts';
+import { rejectWith, type MaybePromise } from '../../core/async/maybe-promise.ts';
 import type { StoredRecord, VersionDigest } from '../../core/record/record.ts';
 import { allTokens, compareTokens, partitionOf, type Token, type TokenRange } from '../../core/ring/token.ts';
 import type { EntryPlace, EntryReader } from '../log/entry-reader.ts';
@@ -58,7 +58,7 @@ export class LogReader {
     try {
       return this.#get(space, key, token);
     } catch (error) {
-      return rejection(error);
+      return rejectWith(error);
     }
   }
 
@@ -137,7 +137,7 @@ export class LogReader {
       if (table.isDamagedAt(slot)) return this.#getAgain(space, key, token).then((record) => record?.version);
       return this.#index.digestOf(space, table, slot);
     } catch (error) {
-      return rejection(error);
+      return rejectWith(error);
     }
   }
 

@@ -13,7 +13,7 @@ import type { StoredRecord } from '../../core/record/record.ts';
 import { merkleRange, merkleRoot } from '../../core/merkle/merkle-tree.ts';
 import { compareTokens, partitionOf, type Token, type TokenRange } from '../../core/ring/token.ts';
 import { RunningHash, type RangeHash } from '../../core/merkle/range-hash.ts';
-import { nextTurn, type Clock } from '../../ports/clock.ts';
+import { yieldToEventLoop, type Clock } from '../../ports/clock.ts';
 import type { EntryReader } from '../log/entry-reader.ts';
 import { entryHeaderBytes } from '../log/segment-format.ts';
 import type { LogIndex } from '../index/log-index.ts';
@@ -50,10 +50,10 @@ export class MerkleReader {
 
   async hashRanges(ranges: readonly TokenRange[], upToMs: number): Promise<readonly RangeHash[]> {
     const hashes: RangeHash[] = [];
-    const budget = { slots: limits.treeSlotsPerTurn };
+    const budget = { slots: limits.merkleSlotsPerSlice };
     const yieldAndRefill = async (): Promise<void> => {
-      await nextTurn(this.#clock);
-      budget.slots = limits.treeSlotsPerTurn;
+      await yieldToEventLoop(this.#clock);
+      budget.slots = limits.merkleSlotsPerSlice;
     };
     for (const range of ranges) {
       const tableHash = this.#exactTable(range)?.sumUpTo(upToMs, storageLimits.recentSlotsMax);
@@ -80,7 +80,7 @@ export class MerkleReader {
   }
 
   listVersions(range: TokenRange, limit: number): VersionPage {
-    const countMax = Math.max(1, Math.min(limit, limits.treeVersionsMax));
+    const countMax = Math.max(1, Math.min(limit, limits.merkleVersionsMax));
     const versions: ListedVersion[] = [];
     const next = this.#walk(range, (table, first, token) => {
       const tokenEntries: ListedVersion[] = [];

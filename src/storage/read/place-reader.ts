@@ -10,7 +10,7 @@ import { errorCodeOf } from '../../core/errors.ts';
 import { storageLimits } from '../storage-limits.ts';
 import type { StoredRecord } from '../../core/record/record.ts';
 import type { Token } from '../../core/ring/token.ts';
-import { nextTurn, type Clock } from '../../ports/clock.ts';
+import { yieldToEventLoop, type Clock } from '../../ports/clock.ts';
 import type { EntryPlace, EntryReader } from '../log/entry-reader.ts';
 import type { LogReader } from './log-reader.ts';
 import { isLater } from '../log/segment.ts';
@@ -57,7 +57,7 @@ export class PlaceReader {
       let readInTurn = 0;
       for (const run of runsOf(places)) {
         if (readInTurn >= storageLimits.treeRecordsPerTurn) {
-          await nextTurn(this.#clock);
+          await yieldToEventLoop(this.#clock);
           readInTurn = 0;
         }
         readInTurn += run.length;

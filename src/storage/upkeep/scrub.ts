@@ -9,7 +9,7 @@
 
 import { StoreError } from '../../core/errors.ts';
 import { storageLimits } from '../storage-limits.ts';
-import { nextTurn, sleep, type Clock } from '../../ports/clock.ts';
+import { yieldToEventLoop, sleep, type Clock } from '../../ports/clock.ts';
 import type { Observer } from '../../ports/observer.ts';
 import type { KeySpace, LogIndex } from '../index/log-index.ts';
 import type { PartitionIndex } from '../index/partition-index.ts';
@@ -164,7 +164,7 @@ class ScrubProgress {
     this.#options.onProgress?.(this.report());
     const dueMs = this.#startedMs + (this.bytes / this.#options.bytesPerSecond) * 1_000;
     const delayMs = dueMs - this.#clock.monotonicNow();
-    if (delayMs < 1) return await nextTurn(this.#clock);
+    if (delayMs < 1) return await yieldToEventLoop(this.#clock);
     const { signal } = this.#options;
     const until = signal === undefined ? this.#stopping : AbortSignal.any([signal, this.#stopping]);
     await sleep(this.#clock, delayMs, until);

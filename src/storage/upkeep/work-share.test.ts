@@ -24,7 +24,7 @@ class WorkClock implements Clock {
     return () => undefined;
   }
 
-  nextTurn(callback: () => void): void {
+  setImmediate(callback: () => void): void {
     queueMicrotask(callback);
   }
 }

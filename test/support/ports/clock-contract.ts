@@ -91,8 +91,8 @@ export function testClockContract(name: string, withClock: WithClock): void {
       async (clock) => {
         const order: string[] = [];
         const done = createDeferred<void>();
-        clock.nextTurn(() => order.push('first turn'));
-        clock.nextTurn(() => {
+        clock.setImmediate(() => order.push('first turn'));
+        clock.setImmediate(() => {
           order.push('second turn');
           done.resolve();
         });

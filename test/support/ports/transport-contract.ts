@@ -159,8 +159,8 @@ export function testTransportContract(name: string, withTransports: WithTranspor
           16_384,
           16_385,
           65_536,
-          limits.peerPieceBytes,
-          limits.peerPieceBytes + 1,
+          limits.peerFragmentBytes,
+          limits.peerFragmentBytes + 1,
           contractFrameBytesMax,
           7,
         ];
@@ -172,7 +172,7 @@ export function testTransportContract(name: string, withTransports: WithTranspor
         for (const handler of [fromRight, fromLeft]) {
           await handler.untilCount('frame', frames.length);
           for (const isLong of [false, true]) {
-            const these = (frame: Uint8Array): boolean => frame.length > limits.peerPieceBytes === isLong;
+            const these = (frame: Uint8Array): boolean => frame.length > limits.peerFragmentBytes === isLong;
             assertSameFrames(handler.frames().filter(these), frames.filter(these));
           }
         }
@@ -181,10 +181,10 @@ export function testTransportContract(name: string, withTransports: WithTranspor
 
     pairContract('a frame whose end lies elsewhere arrives as one', async (left, right) => {
       const [, fromLeft] = await startPair(left, right);
-      const { peerPieceBytes } = limits;
+      const { peerFragmentBytes } = limits;
       const { peerCopiedFrameBytesMax } = networkLimits;
-      const heads = [1, 40, peerCopiedFrameBytesMax + 1, peerPieceBytes + 7];
-      const tails = [1, 40, peerCopiedFrameBytesMax + 1, peerPieceBytes - 40, peerPieceBytes + 9];
+      const heads = [1, 40, peerCopiedFrameBytesMax + 1, peerFragmentBytes + 7];
+      const tails = [1, 40, peerCopiedFrameBytesMax + 1, peerFragmentBytes - 40, peerFragmentBytes + 9];
       for (const head of heads) {
         for (const tail of tails) {
           const frame = patterned(head + tail, head);

@@ -39,7 +39,7 @@ export class ManualClock implements Clock {
     return () => this.#timers.delete(timer);
   }
 
-  nextTurn(callback: () => void): void {
+  setImmediate(callback: () => void): void {
     this.startTimer(0, callback);
   }
 

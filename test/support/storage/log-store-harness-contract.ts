@@ -23,7 +23,7 @@ export const testClock: Clock = {
     const timer = setTimeout(callback, delayMs);
     return () => clearTimeout(timer);
   },
-  nextTurn: (callback) => void setImmediate(callback),
+  setImmediate: (callback) => void setImmediate(callback),
 };
 
 /** Overrides for the store's default test options. `level` is the compatibility level (format version), by default the latest. */

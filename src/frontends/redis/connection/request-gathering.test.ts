@@ -48,10 +48,10 @@ test('requests of one key keep their order within a batch', async (t) => {
 test('a batch has at most as many keys as one RPC can carry', async (t) => {
   const { connect, node } = await startRedisHarness(t, { limits: { pipelineMax: 1_000 } });
   const client = await connect();
-  const count = limits.keysAtOnceMax + 10;
+  const count = limits.keysPerMessageMax + 10;
   client.send(Buffer.concat(Array.from({ length: count }, (_, index) => multibulk('GET', `key-${index}`))));
   await client.replies(count);
-  assert.ok(Math.max(...node.gathered) <= limits.keysAtOnceMax);
+  assert.ok(Math.max(...node.gathered) <= limits.keysPerMessageMax);
   assert.equal(
     node.gathered.reduce((sum, gathered) => sum + gathered, 0),
     count,

@@ -88,7 +88,7 @@ test("MGET holds at most one reply's worth of values, wherever the large values 
     assert.match(await harness.ask('MGET', ...names), refusal);
     const asked = node.gets.length - shortOnes;
     assert.ok(
-      asked <= clientLimits.clientOutputBytesMax / long.length + limits.keysAtOnceMax,
+      asked <= clientLimits.clientOutputBytesMax / long.length + limits.keysPerMessageMax,
       `${asked} MiB were read`,
     );
   }

@@ -11,7 +11,7 @@ const { redisKeysAtOnceMax } = clientLimits;
  */
 export function keysAtOnce(done: number, bytes: number): number {
   const areShort = done > 0 && bytes <= done * limits.sampledReplyBytesMax;
-  return areShort ? limits.keysAtOnceMax : redisKeysAtOnceMax;
+  return areShort ? limits.keysPerMessageMax : redisKeysAtOnceMax;
 }
 
 /**

@@ -155,12 +155,14 @@ test('after a clock steps back, a TTL counts from the earlier time while other n
   const { peerDownAfterMs, heartbeatMs } = defaultTiming;
   const clock = new MajorityClock(defaultTiming);
   const peers = [id(2), id(3)];
-  clock.setOwners({ peers, hasSelf: true }, 0);
-  const latestOffsetMs = (atMs: number, offsetMs: number): number => {
+  clock.setVoters({ peers, hasSelf: true }, 0);
+  const latestOffsetMs = (receivedAtMs: number, offsetMs: number): number => {
     for (const peer of peers)
-      clock.told(peer, { leastMs: offsetMs, mostMs: offsetMs, askedAtMs: atMs, atMs });
-    const machineMs = atMs + offsetMs;
-    return clock.bounds({ machineMs, agreedMs: machineMs, monotonicMs: atMs }).latestMs - atMs;
+      clock.recordReading(peer, { minMs: offsetMs, maxMs: offsetMs, sentAtMs: receivedAtMs, receivedAtMs });
+    const machineMs = receivedAtMs + offsetMs;
+    return (
+      clock.bounds({ machineMs, clusterMs: machineMs, monotonicMs: receivedAtMs }).latestMs - receivedAtMs
+    );
   };
   assert.equal(latestOffsetMs(0, 9_000), 9_000);
   // The clocks are set back just before the next heartbeat.

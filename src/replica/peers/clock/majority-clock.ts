@@ -16,21 +16,21 @@
 
 import type { NodeId, Timing } from '../../../core/config.ts';
 import { majorityBounds, type ClockReading, type TimeBounds } from '../../../core/clock/time-bounds.ts';
-import { driftMax, type ClockDifference } from './member-clocks.ts';
+import { driftMax, type ClockOffset } from './member-clocks.ts';
 
 /** How long the previous owners still count after a rebalance. Leases with a TTL up to this value are safe across any rebalance. */
-export const formerOwnersMs = 60_000;
+export const previousVotersGraceMs = 60_000;
 
 /** A snapshot of this node's clocks. */
-export interface OwnClocks {
+export interface LocalClocks {
   readonly machineMs: number;
   /** The cluster time (member-clocks.ts), which this node uses for reads. */
-  readonly agreedMs: number;
+  readonly clusterMs: number;
   readonly monotonicMs: number;
 }
 
 /** The members that own partitions. */
-export interface Owners {
+export interface ClockVoters {
   /** The owners other than this node, sorted by id. */
   readonly peers: readonly NodeId[];
   readonly hasSelf: boolean;
@@ -40,105 +40,107 @@ type ClockTiming = Pick<Timing, 'clockSkewMsMax' | 'peerDownAfterMs' | 'heartbea
 
 export class MajorityClock {
   /** The number of heartbeats between successive readings of the same peer's clock. */
-  beatsPerReading = 1;
+  heartbeatsPerReading = 1;
   readonly #timing: ClockTiming;
-  readonly #differences = new Map<NodeId, ClockDifference>();
-  #owners: Owners = { peers: [], hasSelf: true };
-  #former: { readonly owners: Owners; readonly untilMs: number }[] = [];
+  readonly #offsets = new Map<NodeId, ClockOffset>();
+  #voters: ClockVoters = { peers: [], hasSelf: true };
+  #previousVoters: { readonly voters: ClockVoters; readonly untilMs: number }[] = [];
   /**
    * A sliding-window maximum of recent upper bounds, stored as offsets from the monotonic time. The first entry is the oldest and highest.
    */
   readonly #recent: { readonly offsetMs: number; readonly untilMs: number }[] = [];
   /** The bounds for the current millisecond. */
-  #cached: { readonly own: OwnClocks; readonly bounds: TimeBounds } | undefined;
+  #cached: { readonly local: LocalClocks; readonly bounds: TimeBounds } | undefined;
 
   constructor(timing: ClockTiming) {
     this.#timing = timing;
   }
 
   /** Applies the partition owners of a new cluster record. Must also be called once before the first reading. */
-  setOwners(owners: Owners, monotonicMs: number): void {
-    if (owners.hasSelf === this.#owners.hasSelf && owners.peers.join() === this.#owners.peers.join()) return;
-    this.#former = this.#former.filter(({ untilMs }) => untilMs > monotonicMs);
-    if (this.#differences.size > 0)
-      this.#former.push({ owners: this.#owners, untilMs: monotonicMs + formerOwnersMs });
-    this.#owners = owners;
+  setVoters(voters: ClockVoters, monotonicMs: number): void {
+    if (voters.hasSelf === this.#voters.hasSelf && voters.peers.join() === this.#voters.peers.join()) return;
+    this.#previousVoters = this.#previousVoters.filter(({ untilMs }) => untilMs > monotonicMs);
+    if (this.#offsets.size > 0)
+      this.#previousVoters.push({ voters: this.#voters, untilMs: monotonicMs + previousVotersGraceMs });
+    this.#voters = voters;
     this.#cached = undefined;
   }
 
   /** True if this node owns partitions, or has a clock reading from a node that does. */
-  get hasHeardOwner(): boolean {
-    return this.#owners.hasSelf || this.#owners.peers.some((peer) => this.#differences.has(peer));
+  get hasVoterReading(): boolean {
+    return this.#voters.hasSelf || this.#voters.peers.some((peer) => this.#offsets.has(peer));
   }
 
   /** Records the latest reading of a peer's clock. */
-  told(peer: NodeId, difference: ClockDifference): void {
+  recordReading(peer: NodeId, offset: ClockOffset): void {
     // Discard the earlier upper bounds. They were computed without this peer's clock, so they may be far too high.
-    if (!this.#differences.has(peer)) this.#recent.length = 0;
-    this.#differences.set(peer, difference);
+    if (!this.#offsets.has(peer)) this.#recent.length = 0;
+    this.#offsets.set(peer, offset);
     this.#cached = undefined;
   }
 
   /** The current bounds. Must also be called at each heartbeat, to detect clocks that are set back. */
-  bounds(own: OwnClocks): TimeBounds {
+  bounds(local: LocalClocks): TimeBounds {
     const cached = this.#cached;
-    if (cached?.own.machineMs === own.machineMs && own.monotonicMs - cached.own.monotonicMs < 1)
+    if (cached?.local.machineMs === local.machineMs && local.monotonicMs - cached.local.monotonicMs < 1)
       return cached.bounds;
-    const nowMs = own.agreedMs;
-    const { leastMs, mostMs } = this.#boundsOf(this.#owners, own);
-    let earliestMs = Math.min(nowMs, leastMs);
-    for (const { owners, untilMs } of this.#former) {
-      const formerMs = untilMs > own.monotonicMs ? this.#boundsOf(owners, own).leastMs : -Infinity;
-      if (formerMs > -Infinity) earliestMs = Math.min(earliestMs, formerMs);
+    const nowMs = local.clusterMs;
+    const { minMs, maxMs } = this.#computeBounds(this.#voters, local);
+    let earliestMs = Math.min(nowMs, minMs);
+    for (const { voters, untilMs } of this.#previousVoters) {
+      const previousMs = untilMs > local.monotonicMs ? this.#computeBounds(voters, local).minMs : -Infinity;
+      if (previousMs > -Infinity) earliestMs = Math.min(earliestMs, previousMs);
     }
-    const isOnlyClock = this.#owners.peers.length === 0 && this.#differences.size === 0;
-    const latestMs = isOnlyClock || mostMs === Infinity ? mostMs : this.#greatestRecent(mostMs, own);
+    const isOnlyClock = this.#voters.peers.length === 0 && this.#offsets.size === 0;
+    const latestMs = isOnlyClock || maxMs === Infinity ? maxMs : this.#recentMax(maxMs, local);
     const bounds = {
       nowMs,
       earliestMs: Math.max(0, Math.floor(earliestMs)),
       latestMs: Math.max(nowMs, Math.floor(latestMs)),
       skewMsMax: this.#timing.clockSkewMsMax,
     };
-    this.#cached = { own, bounds };
+    this.#cached = { local, bounds };
     return bounds;
   }
 
-  #boundsOf({ peers, hasSelf }: Owners, { machineMs, monotonicMs }: OwnClocks): ClockReading {
-    const all: ClockReading[] = hasSelf ? [{ leastMs: machineMs, mostMs: machineMs }] : [];
+  #computeBounds({ peers, hasSelf }: ClockVoters, { machineMs, monotonicMs }: LocalClocks): ClockReading {
+    const all: ClockReading[] = hasSelf ? [{ minMs: machineMs, maxMs: machineMs }] : [];
     const fresh = [...all];
     for (const peer of peers) {
-      const difference = this.#differences.get(peer);
-      if (difference === undefined) continue;
-      const driftMs = driftMax * (monotonicMs - difference.atMs);
+      const offset = this.#offsets.get(peer);
+      if (offset === undefined) continue;
+      const driftMs = driftMax * (monotonicMs - offset.receivedAtMs);
       const reading = {
-        leastMs: monotonicMs + difference.leastMs - driftMs,
-        mostMs: monotonicMs + difference.mostMs + driftMs,
+        minMs: monotonicMs + offset.minMs - driftMs,
+        maxMs: monotonicMs + offset.maxMs + driftMs,
       };
       all.push(reading);
-      if (monotonicMs - difference.askedAtMs <= this.#freshMs) fresh.push(reading);
+      if (monotonicMs - offset.sentAtMs <= this.#freshMs) fresh.push(reading);
     }
     const clocks = peers.length + Number(hasSelf);
-    const byAll = majorityBounds(all, clocks);
-    if (fresh.length === all.length) return byAll;
-    const byFresh = majorityBounds(fresh, clocks).leastMs;
-    const leastMs =
-      byFresh > -Infinity ? byFresh : Math.min(byAll.leastMs, ...fresh.map((reading) => reading.leastMs));
-    return { leastMs, mostMs: byAll.mostMs };
+    const allBounds = majorityBounds(all, clocks);
+    if (fresh.length === all.length) return allBounds;
+    const freshMinMs = majorityBounds(fresh, clocks).minMs;
+    const minMs =
+      freshMinMs > -Infinity
+        ? freshMinMs
+        : Math.min(allBounds.minMs, ...fresh.map((reading) => reading.minMs));
+    return { minMs, maxMs: allBounds.maxMs };
   }
 
   /** How long a reading stays fresh: the time until the next probe, plus the wait after which an unresponsive peer is considered down. */
   get #freshMs(): number {
-    return this.#timing.peerDownAfterMs + (this.beatsPerReading - 1) * this.#timing.heartbeatMs;
+    return this.#timing.peerDownAfterMs + (this.heartbeatsPerReading - 1) * this.#timing.heartbeatMs;
   }
 
-  /** Records `mostMs`, and returns the highest upper bound seen within the last `#freshMs` plus one heartbeat. */
-  #greatestRecent(mostMs: number, { monotonicMs }: OwnClocks): number {
+  /** Records `maxMs`, and returns the highest upper bound seen within the last `#freshMs` plus one heartbeat. */
+  #recentMax(maxMs: number, { monotonicMs }: LocalClocks): number {
     const recent = this.#recent;
-    const offsetMs = mostMs - monotonicMs;
+    const offsetMs = maxMs - monotonicMs;
     while ((recent[0]?.untilMs ?? Infinity) < monotonicMs) recent.shift();
     while ((recent.at(-1)?.offsetMs ?? Infinity) <= offsetMs) recent.pop();
     recent.push({ offsetMs, untilMs: monotonicMs + this.#freshMs + this.#timing.heartbeatMs });
-    const greatestMs = recent[0]?.offsetMs ?? offsetMs;
-    return greatestMs === offsetMs ? mostMs : monotonicMs + greatestMs;
+    const maxOffsetMs = recent[0]?.offsetMs ?? offsetMs;
+    return maxOffsetMs === offsetMs ? maxMs : monotonicMs + maxOffsetMs;
   }
 }

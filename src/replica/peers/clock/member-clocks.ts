@@ -17,12 +17,12 @@ import type { Clock } from '../../../ports/clock.ts';
 import type { NodeId } from '../../../core/config.ts';
 
 /** How far a peer's wall clock is ahead of this node's monotonic time, in milliseconds. */
-export interface ClockDifference {
-  readonly leastMs: number;
-  readonly mostMs: number;
-  /** When the last heartbeat was sent (`askedAtMs`) and when its reply arrived (`atMs`), in monotonic time. */
-  readonly askedAtMs: number;
-  readonly atMs: number;
+export interface ClockOffset {
+  readonly minMs: number;
+  readonly maxMs: number;
+  /** When the last heartbeat was sent (`sentAtMs`) and when its reply arrived (`receivedAtMs`), in monotonic time. */
+  readonly sentAtMs: number;
+  readonly receivedAtMs: number;
 }
 
 /** The assumed maximum drift between two clocks, as a fraction of elapsed time. */
@@ -31,17 +31,17 @@ export const driftMax = 0.002;
 export class MemberClocks {
   #majority = 1;
   readonly #toleranceMs: number;
-  readonly #differences = new Map<NodeId, ClockDifference>();
-  readonly #reached = new Map<NodeId, number>();
+  readonly #offsets = new Map<NodeId, ClockOffset>();
+  readonly #peakReadings = new Map<NodeId, number>();
   /**
    * The range that the other clocks allow for this node's wall clock, as offsets from the monotonic time. A clock outside this range is
    * outvoted.
    */
   #lowMs = Number.NEGATIVE_INFINITY;
   #highMs = Number.POSITIVE_INFINITY;
-  readonly #stamped = new Map<NodeId, number>();
-  #reachedLowMs = 0;
-  #reachedHighMs = 0;
+  readonly #peakTimestamps = new Map<NodeId, number>();
+  #peakLowMs = 0;
+  #peakHighMs = 0;
 
   /** `toleranceMs` is how far this node's clock may lie outside the range that the other clocks allow before it is outvoted. */
   constructor(options: { readonly members: number; readonly toleranceMs: number }) {
@@ -51,65 +51,65 @@ export class MemberClocks {
 
   /** Sets the members other than this node. Timestamps of former members still count, because their versions may be stored here. */
   setPeers(peers: readonly NodeId[]): void {
-    for (const known of [this.#differences, this.#reached]) {
-      for (const id of [...known.keys()]) if (!peers.includes(id)) known.delete(id);
+    for (const byPeer of [this.#offsets, this.#peakReadings]) {
+      for (const id of [...byPeer.keys()]) if (!peers.includes(id)) byPeer.delete(id);
     }
     this.#setSize(peers.length + 1);
   }
 
   #setSize(members: number): void {
     this.#majority = Math.floor(members / 2) + 1;
-    this.#judge();
+    this.#recomputeBounds();
   }
 
   /** Records a peer's reading of its wall clock. Both `times` are from this node's monotonic clock. */
-  told(
+  recordReading(
     peer: NodeId,
     wallMs: number,
-    times: { readonly askedAtMs: number; readonly nowMs: number },
-  ): ClockDifference {
-    const { askedAtMs, nowMs } = times;
+    times: { readonly sentAtMs: number; readonly nowMs: number },
+  ): ClockOffset {
+    const { sentAtMs, nowMs } = times;
     // A wall clock reading is truncated to whole milliseconds.
-    let leastMs = wallMs - nowMs;
-    let mostMs = wallMs + 1 - askedAtMs;
-    const before = this.#differences.get(peer);
-    if (before !== undefined) {
-      const driftMs = driftMax * (nowMs - before.atMs);
-      const narrowedLeastMs = Math.max(leastMs, before.leastMs - driftMs);
-      const narrowedMostMs = Math.min(mostMs, before.mostMs + driftMs);
+    let minMs = wallMs - nowMs;
+    let maxMs = wallMs + 1 - sentAtMs;
+    const previous = this.#offsets.get(peer);
+    if (previous !== undefined) {
+      const driftMs = driftMax * (nowMs - previous.receivedAtMs);
+      const narrowedMinMs = Math.max(minMs, previous.minMs - driftMs);
+      const narrowedMaxMs = Math.min(maxMs, previous.maxMs + driftMs);
       // Disjoint intervals mean that the peer's clock was adjusted since the previous reading, so only the new interval is kept.
-      if (narrowedLeastMs <= narrowedMostMs) [leastMs, mostMs] = [narrowedLeastMs, narrowedMostMs];
+      if (narrowedMinMs <= narrowedMaxMs) [minMs, maxMs] = [narrowedMinMs, narrowedMaxMs];
     }
-    const difference = { leastMs, mostMs, askedAtMs, atMs: nowMs };
-    this.#differences.set(peer, difference);
-    this.#judge();
-    return difference;
+    const offset = { minMs, maxMs, sentAtMs, receivedAtMs: nowMs };
+    this.#offsets.set(peer, offset);
+    this.#recomputeBounds();
+    return offset;
   }
 
-  #judge(): void {
-    const differences = [...this.#differences.values()];
-    const most = latestFirst(differences.map((each) => each.mostMs));
-    const least = latestFirst(differences.map((each) => each.leastMs));
-    this.#highMs = most[Math.min(this.#majority - 2, most.length - 1)] ?? Number.POSITIVE_INFINITY;
-    this.#lowMs = least[this.#majority - 1] ?? Number.NEGATIVE_INFINITY;
-    const reached = latestFirst([...this.#reached.values()]);
-    this.#reachedHighMs =
-      this.#majority === 1 ? Number.POSITIVE_INFINITY : (reached[this.#majority - 2] ?? 0);
-    this.#reachedLowMs = reached[this.#majority - 1] ?? 0;
+  #recomputeBounds(): void {
+    const offsets = [...this.#offsets.values()];
+    const upperBounds = sortDescending(offsets.map((offset) => offset.maxMs));
+    const lowerBounds = sortDescending(offsets.map((offset) => offset.minMs));
+    this.#highMs =
+      upperBounds[Math.min(this.#majority - 2, upperBounds.length - 1)] ?? Number.POSITIVE_INFINITY;
+    this.#lowMs = lowerBounds[this.#majority - 1] ?? Number.NEGATIVE_INFINITY;
+    const peaks = sortDescending([...this.#peakReadings.values()]);
+    this.#peakHighMs = this.#majority === 1 ? Number.POSITIVE_INFINITY : (peaks[this.#majority - 2] ?? 0);
+    this.#peakLowMs = peaks[this.#majority - 1] ?? 0;
   }
 
   /** True once a majority of the clocks is known, this node's included. */
   get hasMajority(): boolean {
-    return this.#differences.size + 1 >= this.#majority;
+    return this.#offsets.size + 1 >= this.#majority;
   }
 
   /** True once a peer has reported its clock, or if this node is the only member. */
-  get hasHeardPeer(): boolean {
-    return this.#differences.size > 0 || this.#majority === 1;
+  get hasPeerReading(): boolean {
+    return this.#offsets.size > 0 || this.#majority === 1;
   }
 
   /** The cluster time in whole milliseconds, given the readings of this node's own clocks. */
-  agreedMs(wallMs: number, monotonicMs: number): number {
+  clusterTimeMs(wallMs: number, monotonicMs: number): number {
     const highMs = monotonicMs + this.#highMs;
     if (wallMs > highMs + this.#toleranceMs) return Math.floor(highMs);
     const lowMs = monotonicMs + this.#lowMs;
@@ -118,39 +118,39 @@ export class MemberClocks {
   }
 
   /** Records that a peer's clock has shown a time ahead of the cluster time. */
-  hasReached(peer: NodeId, wallMs: number): void {
-    if (wallMs <= (this.#reached.get(peer) ?? 0)) return;
-    this.#reached.set(peer, wallMs);
-    this.#judge();
+  recordFutureReading(peer: NodeId, wallMs: number): void {
+    if (wallMs <= (this.#peakReadings.get(peer) ?? 0)) return;
+    this.#peakReadings.set(peer, wallMs);
+    this.#recomputeBounds();
   }
 
   /** Records that a peer has issued or accepted a timestamp ahead of the cluster time. */
-  hasStamped(peer: NodeId, wallMs: number): void {
-    this.hasReached(peer, wallMs);
-    if (wallMs > (this.#stamped.get(peer) ?? 0)) this.#stamped.set(peer, wallMs);
+  recordFutureTimestamp(peer: NodeId, wallMs: number): void {
+    this.recordFutureReading(peer, wallMs);
+    if (wallMs > (this.#peakTimestamps.get(peer) ?? 0)) this.#peakTimestamps.set(peer, wallMs);
   }
 
   /**
-   * The highest future time that this node accepts. `ownMs` is the highest reading of its own clock, and `stampedMs` is its highest
+   * The highest future time that this node accepts. `localPeakMs` is the highest reading of its own clock, and `lastTimestampMs` is its highest
    * timestamp.
    */
-  reachedMs(ownMs: number, stampedMs = 0): number {
-    const byClocks = Math.max(this.#reachedLowMs, Math.min(ownMs, this.#reachedHighMs));
-    if (this.#stamped.size === 0) return byClocks;
-    return Math.max(byClocks, latestFirst([stampedMs, ...this.#stamped.values()])[1] ?? 0);
+  acceptedFutureMs(localPeakMs: number, lastTimestampMs = 0): number {
+    const clockPeakMs = Math.max(this.#peakLowMs, Math.min(localPeakMs, this.#peakHighMs));
+    if (this.#peakTimestamps.size === 0) return clockPeakMs;
+    return Math.max(clockPeakMs, sortDescending([lastTimestampMs, ...this.#peakTimestamps.values()])[1] ?? 0);
   }
 }
 
-function latestFirst(times: number[]): number[] {
+function sortDescending(times: number[]): number[] {
   return times.sort((left, right) => right - left);
 }
 
 /** The `Clock` that a node's components use: its wall time is the cluster time. */
-export function agreedClock(clock: Clock, agreed: { readonly wallNow: number }): Clock {
+export function createClusterClock(clock: Clock, clusterTime: { readonly wallNow: number }): Clock {
   return {
-    wallNow: () => agreed.wallNow,
+    wallNow: () => clusterTime.wallNow,
     monotonicNow: () => clock.monotonicNow(),
     startTimer: (delayMs, callback) => clock.startTimer(delayMs, callback),
-    nextTurn: (callback) => clock.nextTurn(callback),
+    setImmediate: (callback) => clock.setImmediate(callback),
   };
 }

@@ -49,7 +49,7 @@ test('a ballot is promised in memory only below a bound on disk, which does not 
   const mint = async (isPromised: boolean): Promise<boolean> => {
     await node.reserve(isPromised);
     const reading = node.mint();
-    return reading !== undefined && node.mayPromise(reading);
+    return reading !== undefined && node.canPromise(reading);
   };
   assert.equal(await mint(false), false);
   assert.equal(await mint(true), true);
@@ -92,7 +92,7 @@ test('a future time that no clock shows any more blocks a lone member, and none 
   const clock = new ManualClock(10_000_000);
   const { node } = nodeClock(clock, 13_600_000, 3);
   await node.start();
-  for (const peer of [n2, n3]) node.told(peer, 10_000_000, 0);
+  for (const peer of [n2, n3]) node.recordPeerTime(peer, 10_000_000, 0);
   assert.equal(node.mint(), undefined);
   assert.equal(node.problem?.code, 'CLOCK_AHEAD');
   assert.equal(node.observe({ wallMs: 13_600_000, counter: 0 }), false);
@@ -107,7 +107,7 @@ test('a future time that no clock shows any more blocks a lone member, and none 
 test('a clock that was ahead leaves no trace once it is right again', async () => {
   const clock = new ManualClock(10_000_000);
   const { node, saved } = nodeClock(clock, 0, 3);
-  for (const peer of ['n2', 'n3']) node.told(peer as NodeId, 10_000_000, 0);
+  for (const peer of ['n2', 'n3']) node.recordPeerTime(peer as NodeId, 10_000_000, 0);
   clock.setWall(38_800_000);
   assert.equal(node.problem?.code, 'CLOCK_AHEAD');
   await node.reserve();
@@ -147,12 +147,12 @@ test('a write waits for a slow disk only once, even after a pause', async () => 
   await run(3_000, () => undefined);
   assert.equal(isWaiting, false);
   await run(60_000, () => assert.equal(node.reserve(), undefined));
-  await run(60_000, () => node.retryBound());
+  await run(60_000, () => node.onHeartbeat());
   assert.equal(node.reserve(), undefined);
   saveMs = 0;
-  await run(300_000, () => node.retryBound());
+  await run(300_000, () => node.onHeartbeat());
   const before = saves;
-  await run(60_000, () => node.retryBound());
+  await run(60_000, () => node.onHeartbeat());
   assert.equal(saves, before, 'a quick disk has no such work');
 });
 

@@ -34,22 +34,22 @@ import { beatsPerRotation } from '../liveness/probe-schedule.ts';
 /** The minimum lead of the persisted bound over the clock. A restart after a crash may have to wait this long. */
 const boundAheadMs = 1_000;
 /** The bound's lead, as a multiple of the duration of the last save. The next save starts when half of the lead is left. */
-const savesAhead = 4;
+const leadPerSaveFactor = 4;
 /** The maximum lead of the persisted bound over the clock. */
 const boundAheadMsMax = 30_000;
 /** Each save keeps at least this fraction of the previous lead, so that the lead shrinks only gradually after a slow save. */
-const slownessKept = 0.8;
+const leadDecayFactor = 0.8;
 /**
  * How far members' timestamps may differ while they are in the future. They can differ because each member persists its own bound, and
  * because a member may have been cut off from the others for a while.
  */
-const reachedSpreadMs = 60_000;
+const futureSpreadMs = 60_000;
 
 /** While timestamps are in the future, they advance at this fraction of the speed of real time. */
-export const aheadRate = 0.5;
+export const futureRate = 0.5;
 
 /** The parts of the cluster record that the clock depends on. */
-export interface ClockTerms {
+export interface ClockConfig {
   readonly config: Pick<NodeConfig, 'id' | 'members'>;
   readonly placement: PlacementTable;
   /** Removed members. Heartbeats probe them too, which lengthens the interval between clock readings. */
@@ -83,10 +83,10 @@ export class NodeClock {
   readonly #majority: MajorityClock;
   readonly #clockSkewMsMax: number;
   /** True in a single-node cluster, where there are no other clocks to compare with. */
-  #isAlone: boolean;
+  #isSingleNode: boolean;
   readonly #saveBound: NodeClockOptions['saveBound'];
   #boundMs: number;
-  #aheadMs = boundAheadMs;
+  #leadMs = boundAheadMs;
   /**
    * The reference point from which the clock advances while it is in the future: a timestamp, and the monotonic time at which the clock had
    * that value.
@@ -95,7 +95,7 @@ export class NodeClock {
   #confirmedMs: number;
   /** Whether the compatibility level allows saving and sending `#confirmedMs`. */
   #sharesConfirmed = false;
-  #isFollowing = false;
+  #isConfigured = false;
   #promisedUntilMs: number;
   /** True if a ballot has been promised in memory since the bound was last extended. */
   #isPromising = false;
@@ -103,7 +103,7 @@ export class NodeClock {
   #extending: Promise<void> | undefined;
   #boundError: unknown;
   /** The highest wall time that this machine has reported to peers. They may have derived timestamps from that time. */
-  #toldMs = 0;
+  #reportedMs = 0;
 
   constructor(options: NodeClockOptions) {
     this.#clock = options.clock;
@@ -114,7 +114,7 @@ export class NodeClock {
     this.#confirmedMs = options.confirmedMs ?? 0;
     this.#hybrid = new HybridLogicalClock({ wallMs: options.boundAtStartMs, counter: 0 });
     const { members = 1 } = options;
-    this.#isAlone = members === 1;
+    this.#isSingleNode = members === 1;
     // Half of the allowed skew is for this clock and half for a peer's, so two members never differ by more than the allowed skew.
     const toleranceMs = options.clockSkewMsMax / 2;
     this.#members = new MemberClocks({ members, toleranceMs });
@@ -122,52 +122,52 @@ export class NodeClock {
   }
 
   /** Applies the members, partition owners and compatibility level of a new cluster record. */
-  follow({ config, placement, removed = [] }: ClockTerms): void {
+  applyConfig({ config, placement, removed = [] }: ClockConfig): void {
     // Confirm the current timestamp before the membership changes. The timestamp has been checked against the previous members' clocks, but
     // the new members do not know it yet.
-    if (this.#isFollowing) this.#confirm();
-    this.#isFollowing = true;
+    if (this.#isConfigured) this.#confirm();
+    this.#isConfigured = true;
     const peers = config.members.map(({ id }) => id).filter((id) => id !== config.id);
-    this.#isAlone = peers.length === 0;
+    this.#isSingleNode = peers.length === 0;
     this.#members.setPeers(peers);
-    this.#majority.beatsPerReading = beatsPerRotation({
+    this.#majority.heartbeatsPerReading = beatsPerRotation({
       peers: peers.length + removed.length,
       level: placement.level,
     });
-    const owners = owningMembers(placement);
-    const owningPeers = owners.filter((owner) => owner !== config.id).sort();
-    this.#majority.setOwners({ peers: owningPeers, hasSelf: owners.includes(config.id) }, this.monotonicNow);
+    const voters = owningMembers(placement);
+    const votingPeers = voters.filter((id) => id !== config.id).sort();
+    this.#majority.setVoters({ peers: votingPeers, hasSelf: voters.includes(config.id) }, this.monotonicNow);
     this.#sharesConfirmed = placement.level >= levelFor.confirmedTimestamps;
   }
 
   /** True once the clocks of a majority of the members are known, including this node's. */
-  get hasHeardMajority(): boolean {
+  get hasMajorityReadings(): boolean {
     return this.#members.hasMajority;
   }
 
   /** True once a peer has reported its time, or if this node is the only member. */
-  get hasHeardPeer(): boolean {
-    return this.#members.hasHeardPeer;
+  get hasPeerReading(): boolean {
+    return this.#members.hasPeerReading;
   }
 
   /**
    * True if this node owns partitions, or has heard from a node that does. Until then, a new member may not know the cluster's latest
    * timestamp.
    */
-  get hasHeardOwner(): boolean {
-    return this.#majority.hasHeardOwner;
+  get hasVoterReading(): boolean {
+    return this.#majority.hasVoterReading;
   }
 
   /** The bounds on the current time that atomic updates use to set expiries and to decide whether a key has expired. */
   timeBounds(): TimeBounds {
     const [machineMs, monotonicMs] = [this.#clock.wallNow(), this.#clock.monotonicNow()];
-    const agreedMs = this.#members.agreedMs(machineMs, monotonicMs);
-    return this.#majority.bounds({ machineMs, agreedMs, monotonicMs });
+    const clusterMs = this.#members.clusterTimeMs(machineMs, monotonicMs);
+    return this.#majority.bounds({ machineMs, clusterMs, monotonicMs });
   }
 
   /** The cluster time. It is this machine's own clock, unless most other members show a different time. */
   get wallNow(): number {
-    return this.#members.agreedMs(this.#clock.wallNow(), this.#clock.monotonicNow());
+    return this.#members.clusterTimeMs(this.#clock.wallNow(), this.#clock.monotonicNow());
   }
 
   get monotonicNow(): number {
@@ -204,11 +204,11 @@ export class NodeClock {
   /** Like `mintProblem`, but also reports a wrong machine clock that the other members have outvoted. */
   get problem(): ClockProblem | undefined {
     const wallMs = this.#clock.wallNow();
-    const wrongByMs = wallMs - this.#members.agreedMs(wallMs, this.#clock.monotonicNow());
-    if (wrongByMs === 0) return this.mintProblem;
-    const difference = `${durationText(Math.abs(wrongByMs))} ${wrongByMs > 0 ? 'ahead of' : 'behind'}`;
+    const skewMs = wallMs - this.#members.clusterTimeMs(wallMs, this.#clock.monotonicNow());
+    if (skewMs === 0) return this.mintProblem;
+    const difference = `${durationText(Math.abs(skewMs))} ${skewMs > 0 ? 'ahead of' : 'behind'}`;
     const message = `the clock of this machine is ${difference} the clocks of most members, so the node uses their time instead; check NTP`;
-    return this.mintProblem ?? { ok: false, code: wrongByMs > 0 ? 'CLOCK_AHEAD' : 'CLOCK_BEHIND', message };
+    return this.mintProblem ?? { ok: false, code: skewMs > 0 ? 'CLOCK_AHEAD' : 'CLOCK_BEHIND', message };
   }
 
   /**
@@ -219,7 +219,7 @@ export class NodeClock {
   async start(): Promise<void> {
     const behindMs = this.#boundMs - this.#clock.wallNow();
     if (behindMs > 0 && behindMs <= 2 * boundAheadMs) await sleep(this.#clock, behindMs);
-    if (this.#isAlone) await this.#extend();
+    if (this.#isSingleNode) await this.#extend();
   }
 
   /**
@@ -231,17 +231,17 @@ export class NodeClock {
     this.#isPromising ||= forPromises;
     this.#hasPromised ||= forPromises;
     const untilMs = forPromises ? Math.min(this.#boundMs, this.#promisedUntilMs) : this.#boundMs;
-    const leftMs = untilMs - Math.max(this.#hybrid.lastMs, this.wallNow);
-    if (leftMs > this.#aheadMs / 2) return undefined;
+    const remainingMs = untilMs - Math.max(this.#hybrid.lastMs, this.wallNow);
+    if (remainingMs > this.#leadMs / 2) return undefined;
     const extending = this.#extend();
-    if (leftMs <= 1) return extending;
+    if (remainingMs <= 1) return extending;
     // Ignore a failure for now: a later call reports it, once the clock reaches the bound.
     extending.catch(() => undefined);
     return undefined;
   }
 
   /** True if this ballot may be promised in memory. */
-  mayPromise({ wallMs }: HlcTime): boolean {
+  canPromise({ wallMs }: HlcTime): boolean {
     return wallMs <= this.#promisedUntilMs;
   }
 
@@ -249,10 +249,10 @@ export class NodeClock {
    * Called at each heartbeat. Retries a failed save of the bound, so that the problem clears once its cause is gone. On a slow disk it also
    * keeps the bound ahead while no client writes; otherwise each write after a pause would wait for a save.
    */
-  retryBound(): void {
+  onHeartbeat(): void {
     if (this.#boundError !== undefined) this.#extend().catch(() => undefined);
-    else if (this.#aheadMs > boundAheadMs) this.reserve(this.#hasPromised)?.catch(() => undefined);
-    this.#followTime();
+    else if (this.#leadMs > boundAheadMs) this.reserve(this.#hasPromised)?.catch(() => undefined);
+    this.#advanceFutureTime();
     this.timeBounds();
   }
 
@@ -262,10 +262,10 @@ export class NodeClock {
    * timestamp. A peer's timestamp replaces `#anchor` only if it is ahead of the value extrapolated from `#anchor`, so that members don't
    * speed each other up.
    */
-  #followTime(): void {
+  #advanceFutureTime(): void {
     const { lastMs } = this.#hybrid;
     const nowMs = this.monotonicNow;
-    const dueMs = this.#anchor.readingMs + Math.floor((nowMs - this.#anchor.sinceMs) * aheadRate);
+    const dueMs = this.#anchor.readingMs + Math.floor((nowMs - this.#anchor.sinceMs) * futureRate);
     const wallMs = this.wallNow;
     if (lastMs > dueMs || !this.#isAhead(lastMs, wallMs) || this.isAheadOfMembers) {
       this.#anchor = { readingMs: lastMs, sinceMs: nowMs };
@@ -282,53 +282,56 @@ export class NodeClock {
    */
   mint(count = 1): HlcTime | undefined {
     const wallMs = this.wallNow;
-    return this.#hybrid.mint(wallMs, this.#limitMs(wallMs), count);
+    return this.#hybrid.issue(wallMs, this.#limitMs(wallMs), count);
   }
 
   /**
    * Advances the clock past a received timestamp. Returns false if the timestamp is too far ahead. To observe many timestamps, read
    * `wallNow` once and pass it as `wallMs`.
    */
-  observe(seen: HlcTime, wallMs = this.wallNow): boolean {
-    if (!this.#hybrid.observe(seen, this.#limitMs(wallMs))) return false;
+  observe(timestamp: HlcTime, wallMs = this.wallNow): boolean {
+    if (!this.#hybrid.observe(timestamp, this.#limitMs(wallMs))) return false;
     // Persist a future timestamp immediately, because it could not be recovered from any wall clock after a restart.
-    if (seen.wallMs > this.#boundMs && this.#isAhead(seen.wallMs, wallMs)) {
+    if (timestamp.wallMs > this.#boundMs && this.#isAhead(timestamp.wallMs, wallMs)) {
       this.#extend().catch(() => undefined);
     }
     return true;
   }
 
   /** Like `observe`, for a peer's highest timestamp. */
-  observePeer(peer: NodeId, seen: HlcTime): boolean {
+  observePeer(peer: NodeId, timestamp: HlcTime): boolean {
     const wallMs = this.wallNow;
-    if (this.#isAhead(seen.wallMs, wallMs)) this.#members.hasStamped(peer, seen.wallMs);
-    return this.observe(seen, wallMs);
+    if (this.#isAhead(timestamp.wallMs, wallMs)) this.#members.recordFutureTimestamp(peer, timestamp.wallMs);
+    return this.observe(timestamp, wallMs);
   }
 
   /** Returns this machine's uncorrected wall time for a reply to a peer, and records that it was reported. */
-  tell(): number {
+  reportWallTime(): number {
     const wallMs = this.#clock.wallNow();
-    this.#toldMs = Math.max(this.#toldMs, wallMs);
+    this.#reportedMs = Math.max(this.#reportedMs, wallMs);
     return wallMs;
   }
 
   /** The latest confirmed timestamp, for a reply to a member. Returns an empty object unless the timestamp is in the future. */
-  tellConfirmed(): { readonly confirmedMs?: number } {
+  reportConfirmed(): { readonly confirmedMs?: number } {
     const confirmedMs = this.#confirm();
     return this.#sharesConfirmed && this.#isAhead(confirmedMs, this.wallNow) ? { confirmedMs } : {};
   }
 
-  /** Records a peer's machine time, and its confirmed timestamp if it sent one. The request was sent at `askedAtMs`, in monotonic time. */
-  told(peer: NodeId, wallMs: number, askedAtMs: number, confirmedMs = 0): void {
-    const isNews = this.isTooFarAhead({ wallMs: confirmedMs });
+  /** Records a peer's machine time, and its confirmed timestamp if it sent one. The request was sent at `sentAtMs`, in monotonic time. */
+  recordPeerTime(peer: NodeId, wallMs: number, sentAtMs: number, confirmedMs = 0): void {
+    const isNewer = this.isTooFarAhead({ wallMs: confirmedMs });
     this.#confirmedMs = Math.max(this.#confirmedMs, confirmedMs);
     // Use the next millisecond, which exceeds every timestamp in the confirmed millisecond, whatever its counter.
-    if (isNews) this.observe({ wallMs: confirmedMs + 1, counter: 0 });
-    if (this.#isAhead(wallMs, this.wallNow)) this.#members.hasReached(peer, wallMs);
-    this.#majority.told(peer, this.#members.told(peer, wallMs, { askedAtMs, nowMs: this.monotonicNow }));
+    if (isNewer) this.observe({ wallMs: confirmedMs + 1, counter: 0 });
+    if (this.#isAhead(wallMs, this.wallNow)) this.#members.recordFutureReading(peer, wallMs);
+    this.#majority.recordReading(
+      peer,
+      this.#members.recordReading(peer, wallMs, { sentAtMs, nowMs: this.monotonicNow }),
+    );
   }
 
-  /** True if this node's clock is too far ahead of the other members, so `mint` would fail. */
+  /** True if this node's clock is too far ahead of the other members, so `issue` would fail. */
   get isAheadOfMembers(): boolean {
     return this.isTooFarAhead({ wallMs: this.#hybrid.lastMs });
   }
@@ -338,8 +341,8 @@ export class NodeClock {
     return fresh.wallMs < wallMs - this.#clockSkewMsMax - ageMsMax;
   }
 
-  isTooFarAhead(seen: Pick<HlcTime, 'wallMs'>): boolean {
-    return seen.wallMs > this.#limitMs(this.wallNow);
+  isTooFarAhead(timestamp: Pick<HlcTime, 'wallMs'>): boolean {
+    return timestamp.wallMs > this.#limitMs(this.wallNow);
   }
 
   /** Saves an exact bound on a clean stop, so that the next start need not wait. */
@@ -379,20 +382,20 @@ export class NodeClock {
   /** The highest timestamp that most members currently accept. */
   #limitMs(wallMs: number): number {
     const { lastMs } = this.#hybrid;
-    const reachedMs = Math.max(
-      this.#members.reachedMs(Math.max(lastMs, this.#toldMs), lastMs),
+    const acceptedFutureMs = Math.max(
+      this.#members.acceptedFutureMs(Math.max(lastMs, this.#reportedMs), lastMs),
       this.#confirmedMs,
     );
     // Even with correct clocks, members' timestamps can get ahead of the cluster time by up to twice the allowed skew.
-    const spreadMs = reachedMs > wallMs + 2 * this.#clockSkewMsMax ? reachedSpreadMs : 0;
-    return Math.max(wallMs + this.#clockSkewMsMax, reachedMs + spreadMs);
+    const spreadMs = acceptedFutureMs > wallMs + 2 * this.#clockSkewMsMax ? futureSpreadMs : 0;
+    return Math.max(wallMs + this.#clockSkewMsMax, acceptedFutureMs + spreadMs);
   }
 
   #extend(): Promise<void> {
     this.#extending ??= this.#extendOnce().then(
-      () => this.#extended(undefined),
+      () => this.#onExtended(undefined),
       (error: unknown) => {
-        this.#extended(error);
+        this.#onExtended(error);
         throw error;
       },
     );
@@ -403,22 +406,22 @@ export class NodeClock {
     const nextMs = (): number => Math.max(this.#hybrid.lastMs, this.wallNow);
     do {
       const startedAtMs = this.monotonicNow;
-      const bound = nextMs() + this.#aheadMs;
+      const bound = nextMs() + this.#leadMs;
       const promisedUntilMs = this.#isPromising ? bound : this.#promisedUntilMs;
       this.#isPromising = false;
       await this.#saveBound(bound, promisedUntilMs, this.#confirmedToSave());
       this.#boundMs = Math.max(this.#boundMs, bound);
       this.#promisedUntilMs = promisedUntilMs;
-      const wantedMs = Math.max(
-        savesAhead * (this.monotonicNow - startedAtMs),
-        slownessKept * this.#aheadMs,
+      const targetLeadMs = Math.max(
+        leadPerSaveFactor * (this.monotonicNow - startedAtMs),
+        leadDecayFactor * this.#leadMs,
         boundAheadMs,
       );
-      this.#aheadMs = Math.min(Math.ceil(wantedMs), boundAheadMsMax);
+      this.#leadMs = Math.min(Math.ceil(targetLeadMs), boundAheadMsMax);
     } while (this.#boundMs <= nextMs());
   }
 
-  #extended(error: unknown): void {
+  #onExtended(error: unknown): void {
     this.#extending = undefined;
     this.#boundError = error;
   }

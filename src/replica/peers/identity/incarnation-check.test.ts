@@ -130,9 +130,9 @@ describe('this node', () => {
   test('has no duplicate if its id was in use only until its former process was seen to be dead', () => {
     const stage = new Stage();
     stage.refused(n2, 'ID_IN_USE');
-    stage.nowMs += limits.peerPresentMs;
+    stage.nowMs += limits.peerSilenceMsMax;
     stage.refused(n2, 'ROLLED_BACK');
     assert.deepEqual(stage.told, ['rolled back: n2 knows 9']);
-    assert.ok(replicaLimits.idInUseGraceMs > 2 * limits.peerPresentMs);
+    assert.ok(replicaLimits.idInUseGraceMs > 2 * limits.peerSilenceMsMax);
   });
 });

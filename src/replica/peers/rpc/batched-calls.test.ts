@@ -125,7 +125,7 @@ test('each caller gets the reply that its own message would have got, in time or
 
 test('a call that shares no message is encoded once for all its peers', () => {
   const { calls, sent } = callsAt(latestLevel);
-  const keys = Array.from({ length: limits.keysAtOnceMax }, () => records[0] ?? assert.fail());
+  const keys = Array.from({ length: limits.keysPerMessageMax }, () => records[0] ?? assert.fail());
   const [first, second] = [requestFor('write', keys), requestFor('write', keys)];
   calls.together(() => {
     for (const request of [first, second]) calls.ask(peers, request, timeoutMs, () => undefined);

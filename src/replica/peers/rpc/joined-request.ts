@@ -79,7 +79,7 @@ export class JoinedRequest {
   add(request: JoinableRequest): boolean {
     const keys = this.#keys + countKeys(request);
     const bytes = this.#bytes + countBytes(request);
-    if (keys > limits.keysAtOnceMax || bytes > replicaLimits.batchedCallBytesMax) return false;
+    if (keys > limits.keysPerMessageMax || bytes > replicaLimits.batchedCallBytesMax) return false;
     this.#parts.push(request);
     this.#keys = keys;
     this.#bytes = bytes;

@@ -67,7 +67,7 @@ test('a reply from the incarnation that was asked finishes the call and cancels 
 test('a large record is sent to each peer without a copy', () => {
   const { remote, tails } = calls();
   const fields = { key: Uint8Array.of(1), dot: { wallMs: 1, counter: 0, actor: 'n1.abc123' } };
-  const long = encodeRecord({ ...fields, value: new Uint8Array(limits.peerPieceBytes) }, crc32, murmur3);
+  const long = encodeRecord({ ...fields, value: new Uint8Array(limits.peerFragmentBytes) }, crc32, murmur3);
   const short = encodeRecord(fields, crc32, murmur3);
   for (const record of [long, short]) {
     const run = runOf([record]);

@@ -57,7 +57,7 @@ test('a connection that is accepted some time after a stall is read up to its EO
   await pass(1_000);
   const late = { isGone: false };
   void write('late', late);
-  clock.nextTurn(() => (late.isGone = true));
+  clock.setImmediate(() => (late.isGone = true));
   await pass(10);
   await pass(5_000);
   void write('half closed', { isGone: true });

@@ -10,7 +10,7 @@
  * frontend knows that a request was sent after the stall, the request runs even if its client has disconnected.
  */
 
-import { nextTurn, sleep, type CancelTimer, type Clock } from '../../../ports/clock.ts';
+import { yieldToEventLoop, sleep, type CancelTimer, type Clock } from '../../../ports/clock.ts';
 import type { Observer } from '../../../ports/observer.ts';
 import type { WaitingClient } from './admission-gate.ts';
 
@@ -100,7 +100,7 @@ export class Standstill {
       endedAtMs = this.#endedAtMs;
       const leftMs = endedAtMs + readWithinMs - this.#seenMs;
       if (leftMs > 0) await sleep(this.#clock, leftMs);
-      for (let turn = 0; turn < readWithinTurns; turn++) await nextTurn(this.#clock);
+      for (let turn = 0; turn < readWithinTurns; turn++) await yieldToEventLoop(this.#clock);
       // The process may have stalled again.
       this.#look();
     } while (endedAtMs !== this.#endedAtMs);

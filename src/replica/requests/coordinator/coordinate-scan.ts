@@ -99,7 +99,7 @@ export async function coordinateScan(
   // partitions.
   let partitions = Math.min(
     Math.max(request.limit, replicaLimits.scanPartitionsMin),
-    limits.treeRangesPerRequest,
+    limits.merkleRangesPerRequest,
   );
   for (let passes = 0; passes < replicaLimits.scanPassesPerPage; passes++) {
     if (from === undefined || entries.length >= request.limit) break;
@@ -109,7 +109,7 @@ export async function coordinateScan(
       return entries.length === 0 ? page : { kind: 'page', entries, next: from };
     entries.push(...page.entries);
     from = page.next;
-    partitions = limits.treeRangesPerRequest;
+    partitions = limits.merkleRangesPerRequest;
   }
   return { kind: 'page', entries, next: from };
 }
@@ -141,7 +141,7 @@ class PageScan {
     const { placement } = this.#nodeContext;
     const first = partitionOf(from, placement.partitions);
     const end = Math.min(first + request.partitions, placement.partitions);
-    const limit = Math.min(request.limit, limits.treeTokensPerRequest);
+    const limit = Math.min(request.limit, limits.merkleTokensPerRequest);
     const states = await this.#fetchStates(first, end);
     const answered: QuoratePartition[] = [];
     let next = tokenAfter(this.#rangeOf(end - 1).last);

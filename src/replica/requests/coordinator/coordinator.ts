@@ -331,7 +331,7 @@ export class Coordinator implements ClientRequests {
       waiting.waitedMs = Math.max(waiting.waitedMs, admission.waitedMs);
       if (this.#isBeginDue) return;
       this.#isBeginDue = true;
-      this.#nodeContext.clock.nextTurn(() => {
+      this.#nodeContext.clock.setImmediate(() => {
         this.#isBeginDue = false;
         this.#beginAdmitted();
       });

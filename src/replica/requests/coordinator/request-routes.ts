@@ -16,7 +16,7 @@ import type { PeerRank } from '../../peers/liveness/peer-suspicion.ts';
 import { planRead } from './routing.ts';
 
 /** Destructured once, because these limits are checked for every key. */
-const { keysAtOnceMax } = limits;
+const { keysPerMessageMax } = limits;
 const { batchedCallBytesMax } = replicaLimits;
 /**
  * Routes are cached for at most this many views. A view holds the state of every member: either "down" or a rank that says how responsive
@@ -219,7 +219,7 @@ export class RouteBatches<Target, Item> {
     const batch = this.#latest;
     if (batch === undefined) {
       this.#latest = { target, items: [item], bytes };
-    } else if (batch.items.length >= keysAtOnceMax || batch.bytes + bytes > batchedCallBytesMax) {
+    } else if (batch.items.length >= keysPerMessageMax || batch.bytes + bytes > batchedCallBytesMax) {
       this.#latest = { target, items: [item], bytes };
       this.#onBatch(target, batch.items);
     } else {
