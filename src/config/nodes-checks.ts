@@ -3,7 +3,7 @@
  * defaults are also applied here, because the checks depend on them.
  */
 
-import { problemWithCaches } from '../core/caches/cache-limits.ts';
+import { validateCaches } from '../core/caches/cache-limits.ts';
 import {
   defaultQuorum,
   defaultTiming,
@@ -37,7 +37,7 @@ export function contradictionsOf(file: NodesFile): string[] {
   problems.push(...workers, ...(workers.length === 0 ? duplicates(file) : []));
   problems.push(...partitionProblems(file), ...timingProblems(file));
   const { caches = [], siblings, groups } = file;
-  const ofCaches = problemWithCaches(caches, { ...(siblings && { siblings }), ...(groups && { groups }) });
+  const ofCaches = validateCaches(caches, { ...(siblings && { siblings }), ...(groups && { groups }) });
   if (ofCaches !== undefined) problems.push(`caches is invalid: ${ofCaches}`);
   if (file.tls?.clientCertificates === true && file.tls.ca === undefined) {
     problems.push(

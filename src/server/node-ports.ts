@@ -46,7 +46,7 @@ import type { Clock } from '../ports/clock.ts';
 import type { Observer } from '../ports/observer.ts';
 import type { Random } from '../ports/random.ts';
 import type { Tracing } from '../ports/tracing.ts';
-import { serveCaches } from '../replica/caches/serve-caches.ts';
+import { startCaches } from '../replica/caches/start-caches.ts';
 import type { DynamoNode } from '../replica/node.ts';
 import type { CloserStack, IncarnationPorts, NodeEnvironment } from '../replica/node-process.ts';
 import { Counters } from '../replica/operator/counters.ts';
@@ -188,7 +188,7 @@ export class NodePorts {
     const meter = new ProcessMeter({ clock, directory: dataDirectory });
     opened.add(() => Promise.resolve(meter.stop()));
     this.#watchUsers(opened);
-    await serveCaches({ node, caches: this.#options.caches, config, clock, observer: counters }, opened);
+    await startCaches({ node, caches: this.#options.caches, config, clock, observer: counters }, opened);
     const openPorts: SharedPort[] = [];
     const version = packageVersion();
     const memory = requestMemoryOf(node);

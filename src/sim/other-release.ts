@@ -5,7 +5,7 @@
  */
 
 import { firstLevel, latestLevel } from '../core/ring/cluster-level.ts';
-import { serveCaches } from '../replica/caches/serve-caches.ts';
+import { startCaches } from '../replica/caches/start-caches.ts';
 import { NodeProcess } from '../replica/node-process.ts';
 import { StoreCaches } from '../storage/caches/store-caches.ts';
 import { openLogStore } from '../storage/log-store.ts';
@@ -17,7 +17,7 @@ export interface OtherRelease {
   readonly NodeProcess: Pick<typeof NodeProcess, 'start'>;
   readonly openLogStore: typeof openLogStore;
   readonly StoreCaches: typeof StoreCaches;
-  readonly serveCaches: typeof serveCaches;
+  readonly serveCaches: typeof startCaches;
 }
 
 /** The compatibility levels of the two previous releases, which are guaranteed to interoperate with this release. */
@@ -35,5 +35,5 @@ export const drawnEarlierLevels: readonly number[] = [
 
 /** Emulates an earlier release: runs the current code, but advertises compatibility levels only up to `level`. */
 export function presentProgramAt(level: number): OtherRelease {
-  return { level, NodeProcess, openLogStore, StoreCaches, serveCaches };
+  return { level, NodeProcess, openLogStore, StoreCaches, serveCaches: startCaches };
 }

@@ -4,14 +4,14 @@ import type { Mutation } from './mutation.ts';
 
 const ofStore = ['src/storage/caches/store-caches.test.ts'];
 const ofTrimmer = ['src/replica/caches/cache-trimmer.test.ts'];
-const ofUsedKeys = ['src/replica/caches/used-keys.test.ts'];
+const ofUsedKeys = ['src/replica/caches/lru-renewer.test.ts'];
 
 export const cacheMutations: readonly Mutation[] = [
   {
     name: 'cache-after-read-error',
     guarantee: 'a key that was unreadable for a while is evicted like the others',
     file: 'src/storage/caches/store-caches.ts',
-    find: '    this.#nameReadableAgain();\n',
+    find: '    this.#retryUnlabelled();\n',
     replace: '',
     tests: ofStore,
   },
@@ -34,10 +34,10 @@ export const cacheMutations: readonly Mutation[] = [
   {
     name: 'emptied-cache-is-confirmed',
     guarantee: 'a size without its unit does not empty a cache',
-    file: 'src/replica/caches/confirmed-caches.ts',
-    find: 'if (bytes * leastShare >= usedBytes) continue;',
+    file: 'src/replica/caches/cache-limit-guard.ts',
+    find: 'if (bytes * shrinkFactorMax >= usedBytes) continue;',
     replace: 'if (usedBytes >= 0) continue;',
-    tests: ['src/replica/caches/confirmed-caches.test.ts'],
+    tests: ['src/replica/caches/cache-limit-guard.test.ts'],
   },
   {
     name: 'steps-use-what-they-read',
@@ -83,7 +83,7 @@ export const cacheMutations: readonly Mutation[] = [
     name: 'latest-writes-stay-cached',
     guarantee: 'no eviction cutoff reaches writes that may still be in flight',
     file: 'src/replica/caches/cache-trimmer.ts',
-    find: 'Math.max(ageMs, this.#youngestMs)',
+    find: 'Math.max(ageMs, this.#evictionAgeMsMin)',
     replace: 'ageMs',
     tests: ofTrimmer,
   },
@@ -91,7 +91,7 @@ export const cacheMutations: readonly Mutation[] = [
     name: 'reads-meet-a-cut',
     guarantee: 'an eviction cutoff rises only while every read is sure to reach a member that knows it',
     file: 'src/replica/caches/cache-trimmer.ts',
-    find: 'if (reports === undefined || !isEnough) return false;',
+    find: 'if (reports === undefined || !coversReadQuorums) return false;',
     replace: 'if (reports === undefined) return false;',
     tests: ofTrimmer,
   },

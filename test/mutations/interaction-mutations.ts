@@ -108,7 +108,7 @@ export const interactionMutations: readonly Mutation[] = [
     name: 'merge-respects-cutoffs',
     guarantee: 'merging a backup revives no cache key whose delete was evicted',
     file: 'src/replica/backup/backup-records.ts',
-    find: 'return this.#cutoffs.some((cutoffs) => cutoffs.isGone(record));',
+    find: 'return this.#cutoffs.some((cutoffs) => cutoffs.isEvicted(record));',
     replace: 'return record.wallMs < 0;',
     tests: ['src/tools/backup/merge-backup.test.ts'],
   },

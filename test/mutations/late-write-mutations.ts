@@ -272,9 +272,9 @@ export const lateWriteMutations: readonly Mutation[] = [
   {
     name: 'replay-renewal-is-a-rewrite',
     guarantee: 'a renewal is no write of a client',
-    file: 'src/replica/caches/used-keys.ts',
-    find: 'isUsed && isInGroup ? toPutMutation(held, writtenTime(held.dot))',
-    replace: 'isUsed ? toPutMutation(held)',
+    file: 'src/replica/caches/lru-renewer.ts',
+    find: 'isSameVersion && isInGroup ? toPutMutation(current, writtenTime(current.dot))',
+    replace: 'isSameVersion ? toPutMutation(current)',
     tests: ofDeletes,
   },
   {

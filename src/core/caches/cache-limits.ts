@@ -20,12 +20,12 @@ export interface CacheSettings {
 
 /** Orders settings for last write wins: positive if `left` wins, negative if `right` wins. */
 export function compareSettings(left: CacheSettings, right: CacheSettings): number {
-  const [one, other] = [JSON.stringify(left.caches), JSON.stringify(right.caches)];
-  return left.setAtMs - right.setAtMs || (one < other ? -1 : Number(one > other));
+  const [leftJson, rightJson] = [JSON.stringify(left.caches), JSON.stringify(right.caches)];
+  return left.setAtMs - right.setAtMs || (leftJson < rightJson ? -1 : Number(leftJson > rightJson));
 }
 
 /** The eviction cutoff of a cache. A key whose version has a timestamp at or before the cutoff reads as absent. */
-export interface CacheCut {
+export interface CacheCutoff {
   readonly prefix: string;
   /** The cutoff in wall-clock milliseconds; 0 if no key has been evicted. */
   readonly cutMs: number;
@@ -37,11 +37,11 @@ const cachesMax = 16;
 const prefixLengthMax = 256;
 
 /** Returns the reason why the cache settings are invalid; undefined if they are valid. */
-export function problemWithCaches(
+export function validateCaches(
   caches: readonly CacheLimit[],
-  others: { readonly siblings?: readonly SiblingPrefix[]; readonly groups?: readonly string[] } = {},
+  settings: { readonly siblings?: readonly SiblingPrefix[]; readonly groups?: readonly string[] } = {},
 ): string | undefined {
-  const { siblings = [], groups = [] } = others;
+  const { siblings = [], groups = [] } = settings;
   if (caches.length > cachesMax) return `there are ${caches.length} caches; at most ${cachesMax} are allowed`;
   for (const [index, { prefix, bytes }] of caches.entries()) {
     const name = JSON.stringify(prefix);
@@ -50,7 +50,7 @@ export function problemWithCaches(
     if (!Number.isSafeInteger(bytes) || bytes < 1) return `${name} must have a size above 0`;
     const other = caches.find((each, at) => at !== index && prefix.startsWith(each.prefix));
     if (other !== undefined) return `${name} overlaps ${JSON.stringify(other.prefix)}: remove one of them`;
-    const sibling = siblings.find((each) => overlap(prefix, each.prefix));
+    const sibling = siblings.find((each) => prefixesOverlap(prefix, each.prefix));
     if (sibling !== undefined)
       return `${name} has keys under ${JSON.stringify(sibling.prefix)}, which keep siblings and must not be evicted`;
     const group = groups.find((each) => each !== '{}' && prefix.startsWith(each));
@@ -60,6 +60,6 @@ export function problemWithCaches(
   return undefined;
 }
 
-function overlap(left: string, right: string): boolean {
+function prefixesOverlap(left: string, right: string): boolean {
   return left.startsWith(right) || right.startsWith(left);
 }

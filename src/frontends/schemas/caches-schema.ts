@@ -7,7 +7,7 @@
 import * as z from 'zod';
 
 import { ambiguousNumber, fractionWarning, unambiguousForm } from '../../core/text/ambiguous-number.ts';
-import { problemWithCaches, type CacheLimit } from '../../core/caches/cache-limits.ts';
+import { validateCaches, type CacheLimit } from '../../core/caches/cache-limits.ts';
 import { parseSize, sizeForm } from '../../core/text/format-size.ts';
 
 const error = `must be an object that maps each key prefix to ${sizeForm}; for example, {"cache:":"2 GB"}`;
@@ -30,7 +30,7 @@ export const cachesSchema = z
   .record(z.string(), sizeSchema, { error })
   .transform((sizes, context): readonly CacheLimit[] => {
     const caches = Object.entries(sizes).map(([prefix, bytes]) => ({ prefix, bytes }));
-    const problem = problemWithCaches(caches);
+    const problem = validateCaches(caches);
     if (problem !== undefined) context.addIssue({ code: 'custom', message: `are invalid: ${problem}` });
     return caches;
   });

@@ -21,7 +21,7 @@ import type { Clock } from '../../ports/clock.ts';
 import type { Disk } from '../../ports/disk.ts';
 import { silentObserver } from '../../ports/observer.ts';
 import type { Random } from '../../ports/random.ts';
-import type { CacheCuts } from '../../storage/caches/cache-cuts.ts';
+import type { CacheCutoffs } from '../../storage/caches/cache-cutoffs.ts';
 import { StoreCaches } from '../../storage/caches/store-caches.ts';
 import { openLogStore } from '../../storage/log-store.ts';
 import { StoreError } from '../../core/errors.ts';
@@ -51,11 +51,11 @@ export class BackupRecords implements AsyncDisposable {
   readonly #stores: readonly Store[];
   readonly #pages: OfflinePages;
   /** The eviction cutoffs of each node. */
-  readonly #cutoffs: readonly CacheCuts[];
+  readonly #cutoffs: readonly CacheCutoffs[];
   readonly #checksum: Checksum;
   readonly #partitioner: Partitioner;
 
-  private constructor(stores: readonly Store[], cutoffs: readonly CacheCuts[], options: BackupOptions) {
+  private constructor(stores: readonly Store[], cutoffs: readonly CacheCutoffs[], options: BackupOptions) {
     this.#stores = stores;
     this.#pages = new OfflinePages(stores.map(({ pages }) => pages));
     this.#cutoffs = cutoffs;
@@ -66,7 +66,7 @@ export class BackupRecords implements AsyncDisposable {
 
   /** Opens the store of each node. Recovery may write to `disks`, so pass copies or read-only views. */
   static async open(disks: readonly Disk[], options: BackupOptions): Promise<BackupRecords> {
-    const [stores, cutoffs]: [Store[], CacheCuts[]] = [[], []];
+    const [stores, cutoffs]: [Store[], CacheCutoffs[]] = [[], []];
     const partitioner = disks[0] && (await readPartitioner(disks[0]));
     for (const disk of disks) {
       await refuseNewerFormats(disk);
@@ -158,7 +158,7 @@ export class BackupRecords implements AsyncDisposable {
   }
 
   #isEvicted(record: StoredRecord): boolean {
-    return this.#cutoffs.some((cutoffs) => cutoffs.isGone(record));
+    return this.#cutoffs.some((cutoffs) => cutoffs.isEvicted(record));
   }
 
   /** The keys stored in a record: normally only its own key, but the record of a key group holds all of the group's keys. */

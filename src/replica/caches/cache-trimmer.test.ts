@@ -145,7 +145,7 @@ test('nothing is evicted while so few members are up that a read could miss the 
       stage.nodes.slice(0, 2).map(({ id }) => id),
       others.map(({ id }) => id),
     );
-    const cutAt = (number: number): number => stage.machine(number).caches?.status().caches[0]?.cutMs ?? 0;
+    const cutAt = (number: number): number => stage.machine(number).caches?.status().caches[0]?.cutoffMs ?? 0;
     await world.sleep(3 * second);
     const before = cutAt(1);
     await world.sleep(20 * second);

@@ -12,10 +12,10 @@
  * Ages and cutoffs are measured on the hybrid logical clock. That clock runs ahead of the wall clock if all wall clocks have been set back.
  */
 
-import { ageToKeep, bytesOfPieces, joinedPieces, type AgePiece } from '../../core/caches/age-bytes.ts';
+import { findCutoffAge, totalBytes, mergeBins, type AgeBin } from '../../core/caches/age-histogram.ts';
 import {
-  problemWithCaches,
-  type CacheCut,
+  validateCaches,
+  type CacheCutoff,
   type CacheLimit,
   type CacheSettings,
 } from '../../core/caches/cache-limits.ts';
@@ -26,7 +26,7 @@ import { levelFor } from '../../core/ring/cluster-level.ts';
 import type { ClusterRecord } from '../../core/ring/cluster-record.ts';
 import type { Clock } from '../../ports/clock.ts';
 import type { Observer } from '../../ports/observer.ts';
-import type { CacheMeasure, StoreCaches } from '../../storage/caches/store-caches.ts';
+import type { CacheMeasurement, StoreCaches } from '../../storage/caches/store-caches.ts';
 import { BackgroundTask } from '../background-task.ts';
 import type { NodeApi } from '../node-api.ts';
 import { futureRate } from '../peers/clock/node-clock.ts';
@@ -58,17 +58,17 @@ interface Report {
   readonly reportsTo?: string | undefined;
   readonly totals?: Totals | undefined;
   readonly settings: CacheSettings;
-  readonly cuts: readonly CacheCut[];
-  readonly measured?: Omit<CacheMeasure, 'atMs' | 'ages'> & {
+  readonly cuts: readonly CacheCutoff[];
+  readonly measured?: Omit<CacheMeasurement, 'atMs' | 'ages'> & {
     /** Version of the cluster record (the membership) that determined which partitions the node counted. */
     readonly version: number;
     readonly agoMs: number;
     /** Each cache's histogram of bytes by age; null while the node is still identifying the existing keys of that cache. */
-    readonly ages: readonly (readonly AgePiece[] | null)[];
+    readonly ages: readonly (readonly AgeBin[] | null)[];
   };
 }
 
-interface Heard extends Report {
+interface ReceivedReport extends Report {
   /** When the report arrived, on the monotonic clock and on the hybrid logical clock. */
   readonly atMs: number;
   readonly atTimestampMs: number;
@@ -80,35 +80,35 @@ const intervalMs = { min: 1_000, max: 5_000 };
 /**
  * An upper bound on the bytes that clients write per millisecond. It is used to estimate the earliest time at which a cache can fill up.
  */
-const grownBytesPerMs = 200_000;
+const growthBytesPerMsMax = 200_000;
 /** The maximum fraction of a node's time that is spent measuring caches. */
-const measuringShare = 0.05;
+const measureTimeFraction = 0.05;
 /** The maximum fraction of a cache that is kept free as headroom for growth until the next check. */
-const growthShareMax = 0.1;
+const headroomFractionMax = 0.1;
 /**
  * If timestamps are more than this far ahead of the wall clock, the clocks must have been set back. Timestamps then advance at `futureRate`.
  */
 const aheadMsMin = 60_000;
 /** Reports older than this are ignored. */
-const reportMsMax = 15_000;
+const reportAgeMsMax = 15_000;
 
 export class CacheTrimmer implements CachesApi {
   readonly #options: CacheTrimmerOptions;
   readonly #task: BackgroundTask;
-  readonly #reports = new Map<string, Heard>();
+  readonly #reports = new Map<string, ReceivedReport>();
   readonly #subscriber = {
     receive: ({ content }: { readonly content: Uint8Array }): void => {
-      this.#hear(JSON.parse(new TextDecoder().decode(content)) as Report);
+      this.#onReport(JSON.parse(new TextDecoder().decode(content)) as Report);
     },
   };
   /** The size in bytes of each cache after its last check, by prefix. */
-  readonly #left = new Map<string, number>();
+  readonly #lastSizes = new Map<string, number>();
   #trimmedAtMs = Number.NEGATIVE_INFINITY;
   /**
    * For each cache, the timestamp that separates its older half from its newer half. Keyed by the internal name of each prefix in the cache
-   * (see `CacheCuts.nameOf`).
+   * (see `CacheCutoffs.labelOf`).
    */
-  #oldMs: ReadonlyMap<string, number> = new Map();
+  #midpointsMs: ReadonlyMap<string, number> = new Map();
 
   constructor(options: CacheTrimmerOptions) {
     this.#options = options;
@@ -117,10 +117,10 @@ export class CacheTrimmer implements CachesApi {
     this.#task = new BackgroundTask({ name: 'caches', clock, observer, iterate, errorBackoffMs: idleMs });
   }
 
-  /** Starts eviction. `founding` lists the caches in the nodes file, which apply until an operator changes the cache settings. */
-  async start(founding: readonly CacheLimit[] = []): Promise<void> {
+  /** Starts eviction. `initialLimits` lists the caches in the nodes file, which apply until an operator changes the cache settings. */
+  async start(initialLimits: readonly CacheLimit[] = []): Promise<void> {
     const { node, caches } = this.#options;
-    await caches.follow({ caches: founding, setAtMs: 0 });
+    await caches.applySettings({ caches: initialLimits, setAtMs: 0 });
     node.messages.subscribe('nodes', channel, this.#subscriber);
     this.#task.start();
   }
@@ -135,14 +135,14 @@ export class CacheTrimmer implements CachesApi {
   }
 
   /** The eviction cutoff of the key's cache; undefined if the key is in no cache. */
-  cutFor(key: KeyBytes): number | undefined {
-    return this.#options.caches.cutFor(key);
+  cutoffFor(key: KeyBytes): number | undefined {
+    return this.#options.caches.cutoffFor(key);
   }
 
   /** Replaces the cluster-wide cache settings. Throws `BAD_REQUEST` if they are invalid. */
   async set(limits: readonly CacheLimit[]): Promise<void> {
     const { node, caches } = this.#options;
-    const problem = problemWithCaches(limits, node.members.settings);
+    const problem = validateCaches(limits, node.members.settings);
     if (problem !== undefined) throw badRequest(`invalid cache settings: ${problem}`);
     if (node.members.record.regions !== undefined) {
       throw badRequest(
@@ -156,7 +156,7 @@ export class CacheTrimmer implements CachesApi {
       throw new StoreError('BAD_REQUEST', message, { retryable: true });
     }
     const setAtMs = Math.max(Math.ceil(node.timestampNow()), caches.settings.setAtMs + 1);
-    await caches.follow({ caches: limits, setAtMs });
+    await caches.applySettings({ caches: limits, setAtMs });
     await this.#publish({});
     this.#task.wake();
   }
@@ -165,27 +165,29 @@ export class CacheTrimmer implements CachesApi {
     const { node, caches } = this.#options;
     const limits = caches.settings.caches;
     const totals = this.#totals(node.members.record);
-    const { goneKeys, goneBytes } = totals ?? this.#gone();
+    const { goneKeys, goneBytes: evictedBytes } = totals ?? this.#sumEvictions();
     return {
       caches: limits.map((limit, index) => ({
         ...limit,
         usedBytes: totals?.usedBytes[index] ?? undefined,
-        cutMs: caches.cutFor(keyBytes(new TextEncoder().encode(limit.prefix))) ?? 0,
+        cutoffMs: caches.cutoffFor(keyBytes(new TextEncoder().encode(limit.prefix))) ?? 0,
       })),
       goneKeys,
-      goneBytes,
-      ownGoneKeys: this.#reports.get(node.id)?.measured?.goneKeys ?? 0,
+      evictedBytes,
+      localEvictedKeys: this.#reports.get(node.id)?.measured?.goneKeys ?? 0,
     };
   }
 
   /** Returns the time before which values belong to the older half of the key's cache; 0 if that cache is less than half full. */
-  oldBefore(key: KeyBytes): number {
-    return this.#oldMs.size === 0 ? 0 : (this.#oldMs.get(this.#options.caches.cuts.nameOf(key)) ?? 0);
+  midpointFor(key: KeyBytes): number {
+    return this.#midpointsMs.size === 0
+      ? 0
+      : (this.#midpointsMs.get(this.#options.caches.cuts.labelOf(key)) ?? 0);
   }
 
   /** Whether some cache is more than half full. */
   get hasOldValues(): boolean {
-    return this.#oldMs.size > 0;
+    return this.#midpointsMs.size > 0;
   }
 
   /**
@@ -193,41 +195,41 @@ export class CacheTrimmer implements CachesApi {
    * it reports to.
    */
   #totals(record: ClusterRecord): Totals | undefined {
-    const [first = ''] = this.#up(record);
+    const [first = ''] = this.#liveMembers(record);
     const isCollecting = first === this.#options.node.id || record.level < levelFor.cacheTotals;
     if (!isCollecting) {
       const report = this.#reports.get(first);
-      return this.#isCurrent(record, Number.NEGATIVE_INFINITY)(report) ? report.totals : undefined;
+      return this.#createFreshnessCheck(record, Number.NEGATIVE_INFINITY)(report) ? report.totals : undefined;
     }
-    const reports = this.#reportsOf(record, Number.NEGATIVE_INFINITY);
+    const reports = this.#currentReports(record, Number.NEGATIVE_INFINITY);
     if (reports === undefined) return undefined;
     const limits = this.#options.caches.settings.caches;
-    const ages = limits.map((_, index) => this.#agesOf(reports, index));
+    const ages = limits.map((_, index) => this.#mergeHistograms(reports, index));
     return {
-      usedBytes: ages.map((pieces) => (pieces === undefined ? null : bytesOfPieces(pieces))),
-      halfAgeMs: limits.map(({ bytes }, index) => ageToKeep(ages[index] ?? [], bytes / 2) ?? null),
-      ...this.#gone(),
+      usedBytes: ages.map((buckets) => (buckets === undefined ? null : totalBytes(buckets))),
+      halfAgeMs: limits.map(({ bytes }, index) => findCutoffAge(ages[index] ?? [], bytes / 2) ?? null),
+      ...this.#sumEvictions(),
     };
   }
 
-  #gone(): Pick<Totals, 'goneKeys' | 'goneBytes'> {
-    const gone = [...this.#reports.values()].flatMap(({ measured }) => measured ?? []);
+  #sumEvictions(): Pick<Totals, 'goneKeys' | 'goneBytes'> {
+    const measurements = [...this.#reports.values()].flatMap(({ measured }) => measured ?? []);
     return {
-      goneKeys: gone.reduce((sum, { goneKeys }) => sum + goneKeys, 0),
-      goneBytes: gone.reduce((sum, { goneBytes }) => sum + goneBytes, 0),
+      goneKeys: measurements.reduce((sum, { goneKeys }) => sum + goneKeys, 0),
+      goneBytes: measurements.reduce((sum, { goneBytes }) => sum + goneBytes, 0),
     };
   }
 
-  #noteOld(record: ClusterRecord): void {
+  #updateMidpoints(record: ClusterRecord): void {
     const { node, caches } = this.#options;
     const totals = this.#totals(record);
     if (totals === undefined) return;
-    this.#oldMs = new Map(
+    this.#midpointsMs = new Map(
       caches.settings.caches.flatMap(({ prefix }, index) => {
         const ageMs = totals.halfAgeMs[index] ?? undefined;
         if (ageMs === undefined) return [];
         return caches.cuts
-          .namesIn(prefix)
+          .labelsUnder(prefix)
           .map((name): [string, number] => [name, node.timestampNow() - ageMs]);
       }),
     );
@@ -238,54 +240,56 @@ export class CacheTrimmer implements CachesApi {
     const limits = caches.settings.caches;
     const isUsed = limits.length > 0 || caches.settings.setAtMs > 0 || caches.cuts.all.length > 0;
     if (!node.supportsTransactions || !isUsed) return idleMs;
-    await caches.raise([...this.#cutsOfGroups(), ...limits.map(({ prefix }) => ({ prefix, cutMs: 0 }))]);
+    await caches.raise([...this.#groupExemptions(), ...limits.map(({ prefix }) => ({ prefix, cutMs: 0 }))]);
     const { record } = node.members;
     const measure = await caches.measure(
       limits.map(({ prefix }) => prefix),
-      this.#counted(record),
+      this.#measuredPartitions(record),
       node.timestampNow(),
     );
-    const { atMs, ages, ...others } = measure;
+    const { atMs, ages, ...rest } = measure;
     const measured = {
-      ...others,
+      ...rest,
       version: record.version,
       agoMs: Math.max(0, node.timestampNow() - atMs),
-      ages: ages.map((each) => each ?? null),
+      ages: ages.map((entry) => entry ?? null),
     };
     await this.#report(record, measured);
-    this.#noteOld(record);
-    const isAlone = record.regions === undefined;
-    if (isAlone && this.#up(record)[0] === node.id && (await this.#trim(record))) return 0;
-    return Math.max(this.#restMs(), measure.tookMs / measuringShare);
+    this.#updateMidpoints(record);
+    const isSingleRegion = record.regions === undefined;
+    if (isSingleRegion && this.#liveMembers(record)[0] === node.id && (await this.#trim(record))) return 0;
+    return Math.max(this.#nextDelayMs(), measure.tookMs / measureTimeFraction);
   }
 
   /** The members that this node considers up, in the order of the cluster record. */
-  #up({ members }: ClusterRecord): readonly string[] {
+  #liveMembers({ members }: ClusterRecord): readonly string[] {
     const { node } = this.#options;
     const up = new Set<string>(node.peers().flatMap((peer) => (peer.up ? [peer.id] : [])));
     return members.map(({ id }) => id).filter((id) => id === node.id || up.has(id));
   }
 
   /** The partitions that this node measures: those for which it is the first live replica. */
-  #counted(record: ClusterRecord): ReadonlySet<number> {
-    const up = new Set(this.#up(record));
-    const isOwn = (owners: readonly string[]): boolean =>
-      owners.find((owner) => up.has(owner)) === this.#options.node.id;
-    return new Set(record.owners.flatMap((owners, partition) => (isOwn(owners) ? [partition] : [])));
+  #measuredPartitions(record: ClusterRecord): ReadonlySet<number> {
+    const up = new Set(this.#liveMembers(record));
+    const isFirstLiveReplica = (replicaIds: readonly string[]): boolean =>
+      replicaIds.find((replicaId) => up.has(replicaId)) === this.#options.node.id;
+    return new Set(
+      record.owners.flatMap((replicaIds, partition) => (isFirstLiveReplica(replicaIds) ? [partition] : [])),
+    );
   }
 
   /**
    * Returns cutoffs that exempt key groups from eviction. A key group stores all keys under its prefix as one value, which belongs to no
    * cache.
    */
-  #cutsOfGroups(): readonly CacheCut[] {
+  #groupExemptions(): readonly CacheCutoff[] {
     const { node, caches } = this.#options;
     const { settings } = caches;
     return node.members.settings.groups
       .filter((group) => group !== '{}' && settings.caches.some(({ prefix }) => group.startsWith(prefix)))
       .map((prefix) => {
-        const known = caches.cuts.all.find((cut) => cut.prefix === prefix);
-        const cutMs = known?.cutMs ?? caches.cutFor(keyBytes(new TextEncoder().encode(prefix))) ?? 0;
+        const existing = caches.cuts.all.find((cut) => cut.prefix === prefix);
+        const cutMs = existing?.cutMs ?? caches.cutoffFor(keyBytes(new TextEncoder().encode(prefix))) ?? 0;
         return { prefix, cutMs, isApart: true };
       });
   }
@@ -296,40 +300,42 @@ export class CacheTrimmer implements CachesApi {
    */
   async #report(record: ClusterRecord, measured: NonNullable<Report['measured']>): Promise<void> {
     const { node, caches, clock } = this.#options;
-    const [reportsTo = node.id] = this.#up(record);
+    const [reportsTo = node.id] = this.#liveMembers(record);
     // Record this node's own measurement first, so that the totals include it.
-    this.#hear({ node: node.id, settings: caches.settings, cuts: [], measured });
-    const sinceMs = clock.monotonicNow() - reportMsMax;
+    this.#onReport({ node: node.id, settings: caches.settings, cuts: [], measured });
+    const sinceMs = clock.monotonicNow() - reportAgeMsMax;
     const reporters = [...this.#reports.values()].filter(
-      (each) => each.reportsTo === node.id && each.atMs > sinceMs,
+      (entry) => entry.reportsTo === node.id && entry.atMs > sinceMs,
     );
     // compat(level 4): each node computes the totals itself, so reports are broadcast.
-    const isToAll = reportsTo === node.id || record.level < levelFor.cacheTotals;
-    const to = isToAll ? undefined : new Set([reportsTo, ...reporters.map((each) => each.node)]);
-    await this.#publish({ measured, reportsTo, totals: this.#totals(record) }, to);
+    const isBroadcast = reportsTo === node.id || record.level < levelFor.cacheTotals;
+    const recipients = isBroadcast
+      ? undefined
+      : new Set([reportsTo, ...reporters.map((entry) => entry.node)]);
+    await this.#publish({ measured, reportsTo, totals: this.#totals(record) }, recipients);
   }
 
-  async #publish(news: Partial<Report>, to?: ReadonlySet<string>): Promise<void> {
+  async #publish(fields: Partial<Report>, recipients?: ReadonlySet<string>): Promise<void> {
     const { node, caches } = this.#options;
-    const report: Report = { node: node.id, settings: caches.settings, cuts: caches.cuts.all, ...news };
+    const report: Report = { node: node.id, settings: caches.settings, cuts: caches.cuts.all, ...fields };
     const content = new TextEncoder().encode(JSON.stringify(report));
     // This node receives its own report too.
-    await node.messages.publish({ channel, content, isSharded: false, isForNodes: true }, to);
+    await node.messages.publish({ channel, content, isSharded: false, isForNodes: true }, recipients);
   }
 
-  #hear(report: Report): void {
+  #onReport(report: Report): void {
     const { node, caches, clock, observer } = this.#options;
     const atMs = clock.monotonicNow();
     if (report.measured !== undefined)
       this.#reports.set(report.node, { ...report, atMs, atTimestampMs: node.timestampNow() });
     if (report.node === node.id || !node.supportsTransactions) return;
-    const latestMs = node.timestampNow() - this.#youngestMs / 2;
+    const latestMs = node.timestampNow() - this.#evictionAgeMsMin / 2;
     const cuts = report.cuts.filter(({ cutMs }) => cutMs <= latestMs);
     if (cuts.length < report.cuts.length) observer.count('caches.cuts-refused');
-    const isNews = caches.cuts.higher(cuts).some(({ cutMs }) => cutMs > 0);
-    Promise.all([caches.follow(report.settings), caches.raise(cuts)]).then(
+    const hasHigherCutoff = caches.cuts.filterNewer(cuts).some(({ cutMs }) => cutMs > 0);
+    Promise.all([caches.applySettings(report.settings), caches.raise(cuts)]).then(
       // Run the next iteration immediately, so that all replicas evict the keys at the same time.
-      () => isNews && this.#task.wake(),
+      () => hasHigherCutoff && this.#task.wake(),
       (error: unknown) => {
         const message = `the cache settings and eviction cutoffs can't be saved: ${errorMessageOf(error)}`;
         observer.log('warn', 'caches.not-saved', message);
@@ -338,7 +344,7 @@ export class CacheTrimmer implements CachesApi {
   }
 
   /** The minimum age for eviction. Younger values may still be in flight, or a running consensus round may depend on them. */
-  get #youngestMs(): number {
+  get #evictionAgeMsMin(): number {
     const { requestTimeoutMs, clockSkewMsMax } = this.#options.timing;
     return 3 * requestTimeoutMs * this.#timestampRate + 2 * clockSkewMsMax;
   }
@@ -350,17 +356,20 @@ export class CacheTrimmer implements CachesApi {
   }
 
   /** Returns one report per live member; undefined unless every such member has sent a report that arrived after `afterMs`. */
-  #reportsOf(record: ClusterRecord, afterMs: number): readonly Heard[] | undefined {
-    const reports = this.#up(record).map((id) => this.#reports.get(id));
-    return reports.every(this.#isCurrent(record, afterMs)) ? reports : undefined;
+  #currentReports(record: ClusterRecord, afterMs: number): readonly ReceivedReport[] | undefined {
+    const reports = this.#liveMembers(record).map((id) => this.#reports.get(id));
+    return reports.every(this.#createFreshnessCheck(record, afterMs)) ? reports : undefined;
   }
 
   /** Returns a predicate that accepts a report if it arrived after `afterMs` and matches the current cluster record and settings. */
-  #isCurrent(record: ClusterRecord, afterMs: number): (report: Heard | undefined) => report is Heard {
+  #createFreshnessCheck(
+    record: ClusterRecord,
+    afterMs: number,
+  ): (report: ReceivedReport | undefined) => report is ReceivedReport {
     const { caches, clock } = this.#options;
     const settings = JSON.stringify(caches.settings);
-    const sinceMs = Math.max(afterMs, clock.monotonicNow() - reportMsMax);
-    return (report): report is Heard =>
+    const sinceMs = Math.max(afterMs, clock.monotonicNow() - reportAgeMsMax);
+    return (report): report is ReceivedReport =>
       report !== undefined &&
       report.atMs > sinceMs &&
       report.measured?.version === record.version &&
@@ -368,45 +377,45 @@ export class CacheTrimmer implements CachesApi {
   }
 
   /** The cluster-wide histogram of a cache's bytes by age; undefined until all nodes have identified the cache's keys. */
-  #agesOf(reports: readonly Heard[], index: number): readonly AgePiece[] | undefined {
+  #mergeHistograms(reports: readonly ReceivedReport[], index: number): readonly AgeBin[] | undefined {
     const [nowMs, timestampMs] = [this.#options.clock.monotonicNow(), this.#options.node.timestampNow()];
-    const told = reports.flatMap(({ measured, atMs, atTimestampMs }) => {
-      const pieces = measured?.ages[index] ?? undefined;
-      if (measured === undefined || pieces === undefined) return [];
+    const histograms = reports.flatMap(({ measured, atMs, atTimestampMs }) => {
+      const buckets = measured?.ages[index] ?? undefined;
+      if (measured === undefined || buckets === undefined) return [];
       // While timestamps are ahead of the wall clock, they advance more slowly than real time.
       const agoMs = measured.agoMs + Math.min(nowMs - atMs, Math.max(0, timestampMs - atTimestampMs));
-      return [pieces.map(([ageMs, bytes]): AgePiece => [ageMs + agoMs, bytes])];
+      return [buckets.map(([ageMs, bytes]): AgeBin => [ageMs + agoMs, bytes])];
     });
-    return told.length === reports.length ? joinedPieces(told) : undefined;
+    return histograms.length === reports.length ? mergeBins(histograms) : undefined;
   }
 
   /** Raises the cutoffs of caches that are too large. Resolves to true if any cutoff was raised. */
   async #trim(record: ClusterRecord): Promise<boolean> {
     const { node, caches, clock, observer } = this.#options;
-    const reports = this.#reportsOf(record, this.#trimmedAtMs);
-    const up = new Set(this.#up(record));
+    const reports = this.#currentReports(record, this.#trimmedAtMs);
+    const up = new Set(this.#liveMembers(record));
     const { r } = node.ring().quorum;
     // Every read quorum must include a replica that knows the cutoff.
-    const isEnough = record.owners.every(
-      (owners) => owners.filter((owner) => up.has(owner)).length > owners.length - r,
+    const coversReadQuorums = record.owners.every(
+      (replicaIds) => replicaIds.filter((replicaId) => up.has(replicaId)).length > replicaIds.length - r,
     );
-    if (reports === undefined || !isEnough) return false;
+    if (reports === undefined || !coversReadQuorums) return false;
     const cuts = caches.settings.caches.flatMap(({ prefix, bytes }, index) => {
-      const ages = this.#agesOf(reports, index);
+      const ages = this.#mergeHistograms(reports, index);
       if (ages === undefined) return [];
-      const total = bytesOfPieces(ages);
-      const grown = total - (this.#left.get(prefix) ?? total);
-      const room = bytes - Math.min(Math.max(0, grown), bytes * growthShareMax);
-      const ageMs = ageToKeep(ages, room);
+      const total = totalBytes(ages);
+      const growth = total - (this.#lastSizes.get(prefix) ?? total);
+      const capacity = bytes - Math.min(Math.max(0, growth), bytes * headroomFractionMax);
+      const ageMs = findCutoffAge(ages, capacity);
       if (ageMs === undefined) {
-        this.#left.set(prefix, total);
+        this.#lastSizes.set(prefix, total);
         return [];
       }
-      const keptMs = Math.max(ageMs, this.#youngestMs);
-      this.#left.set(prefix, bytesOfPieces(ages.filter(([each]) => each < keptMs)));
-      return [{ prefix, cutMs: Math.floor(node.timestampNow() - keptMs) }];
+      const retentionMs = Math.max(ageMs, this.#evictionAgeMsMin);
+      this.#lastSizes.set(prefix, totalBytes(ages.filter(([entry]) => entry < retentionMs)));
+      return [{ prefix, cutMs: Math.floor(node.timestampNow() - retentionMs) }];
     });
-    const higher = caches.cuts.higher(cuts);
+    const higher = caches.cuts.filterNewer(cuts);
     if (higher.length === 0) return false;
     // Publish and apply the new cutoffs concurrently, because reads of the evicted keys wait while only some replicas know the cutoff.
     await Promise.all([this.#publish({ cuts: [...caches.cuts.all, ...higher] }), caches.raise(higher)]);
@@ -416,8 +425,11 @@ export class CacheTrimmer implements CachesApi {
   }
 
   /** The delay before the next check. A cache that is nearly full is checked every second. */
-  #restMs(): number {
-    const room = this.status().caches.map(({ bytes, usedBytes = bytes }) => bytes - usedBytes);
-    return Math.min(intervalMs.max, Math.max(intervalMs.min, Math.min(...room, Infinity) / grownBytesPerMs));
+  #nextDelayMs(): number {
+    const capacity = this.status().caches.map(({ bytes, usedBytes = bytes }) => bytes - usedBytes);
+    return Math.min(
+      intervalMs.max,
+      Math.max(intervalMs.min, Math.min(...capacity, Infinity) / growthBytesPerMsMax),
+    );
   }
 }

@@ -6,16 +6,16 @@ export interface CacheStatus extends CacheLimit {
   /** The total size of the cache's keys and values, counting one replica of each; undefined until all nodes have reported. */
   readonly usedBytes: number | undefined;
   /** The eviction cutoff, in wall-clock milliseconds: keys last used before this time are evicted. 0 if there is no cutoff yet. */
-  readonly cutMs: number;
+  readonly cutoffMs: number;
 }
 
 export interface CachesStatus {
   readonly caches: readonly CacheStatus[];
   /** The number of keys evicted since the nodes started, and the disk space that they took on one replica. */
   readonly goneKeys: number;
-  readonly goneBytes: number;
+  readonly evictedBytes: number;
   /** This node's contribution to `goneKeys`. */
-  readonly ownGoneKeys: number;
+  readonly localEvictedKeys: number;
 }
 
 export interface CachesApi {
@@ -23,7 +23,7 @@ export interface CachesApi {
   status(): CachesStatus;
   /**
    * Replaces the cluster-wide cache settings. Rejects with `BAD_REQUEST` if a limit is invalid, or if it would evict nearly all keys of its
-   * cache and has not been confirmed (confirmed-caches.ts).
+   * cache and has not been confirmed (cache-limit-guard.ts).
    */
   set(limits: readonly CacheLimit[], options?: { readonly isConfirmed?: boolean }): Promise<void>;
 }

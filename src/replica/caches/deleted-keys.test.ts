@@ -20,7 +20,7 @@ import { silentObserver } from '../../ports/observer.ts';
 import type { SimNode } from '../../sim/sim-node.ts';
 import type { StoreCaches } from '../../storage/caches/store-caches.ts';
 import type { Store } from '../../storage/store.ts';
-import { UsedKeys } from './used-keys.ts';
+import { LruRenewer } from './lru-renewer.ts';
 
 const cachesOf = new Map<Store | undefined, StoreCaches | undefined>();
 const withCache: StageOptions = {
@@ -36,9 +36,9 @@ async function used(machine: SimNode, key: Uint8Array): Promise<() => void> {
   const node = apiOf(machine);
   const read = await node.get({ key });
   assert.ok(read.kind === 'found');
-  const trimmer = { hasOldValues: true, oldBefore: () => Infinity };
+  const trimmer = { hasOldValues: true, midpointFor: () => Infinity };
   return () =>
-    new UsedKeys({ node, trimmer, observer: silentObserver }).onUse(keyBytes(key), read.version.dot);
+    new LruRenewer({ node, trimmer, observer: silentObserver }).onUse(keyBytes(key), read.version.dot);
 }
 
 /** Informs only these nodes that everything written until then is evicted. */

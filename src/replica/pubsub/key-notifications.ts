@@ -29,7 +29,7 @@ import {
 } from '../requests/api/client-request.ts';
 import type { StoredRecord } from '../../core/record/record.ts';
 import type { ChannelMessage } from '../../protocol/channel-messages.ts';
-import type { GoneKeysListener } from '../../storage/caches/store-caches.ts';
+import type { EvictionListener } from '../../storage/caches/store-caches.ts';
 import type { Subscriber } from './subscriptions.ts';
 
 /** The pub/sub transport between nodes. */
@@ -83,7 +83,7 @@ const wantedMs = 5_000;
 
 export class KeyNews {
   usedKeys: UsedKeysListener | undefined;
-  goneKeys: GoneKeysListener | undefined;
+  goneKeys: EvictionListener | undefined;
   readonly #id: NodeId;
   readonly #incarnation: number;
   readonly #clock: Clock;
@@ -148,11 +148,11 @@ export class KeyNews {
   }
 
   /** A listener that forwards cache evictions to the interested nodes and to `goneKeys`. */
-  get ofGoneKeys(): GoneKeysListener {
-    const isEventWanted = (): boolean => this.goneKeys?.isWanted === true;
+  get ofGoneKeys(): EvictionListener {
+    const isEventWanted = (): boolean => this.goneKeys?.isActive === true;
     const isNewsWanted = (): boolean => this.isWanted;
     return {
-      get isWanted() {
+      get isActive() {
         return isNewsWanted() || isEventWanted();
       },
       onGone: (key) => {

@@ -202,7 +202,7 @@ class CutWatch {
     const key = keyBytes(new TextEncoder().encode(prefix));
     while (!this.isStopped) {
       for (const { id, caches: kept } of this.#cluster.nodes) {
-        const cutMs = kept?.cutFor(key) ?? 0;
+        const cutMs = kept?.cutoffFor(key) ?? 0;
         this.#known.set(id, Math.max(cutMs, this.#known.get(id) ?? 0));
       }
       const known = [...this.#known.values()].toSorted((left, right) => right - left);

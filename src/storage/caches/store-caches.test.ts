@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
 
-import { bytesOfPieces } from '../../core/caches/age-bytes.ts';
+import { totalBytes } from '../../core/caches/age-histogram.ts';
 import { crc32 } from '../../core/bytes/crc32.ts';
 import { errorCodeOf } from '../../core/errors.ts';
 import { runOf } from '../../core/record/entry-run.ts';
@@ -43,7 +43,7 @@ class CachingStore {
   }
 
   async #close(): Promise<void> {
-    await this.caches.rest();
+    await this.caches.stop();
     await this.store.close();
   }
 
@@ -64,7 +64,7 @@ class CachingStore {
 
   async bytesIn(prefix: string): Promise<number | undefined> {
     const { ages } = await this.caches.measure([prefix], everywhere);
-    return ages[0] && bytesOfPieces(ages[0]);
+    return ages[0] && totalBytes(ages[0]);
   }
 
   /** The bytes of a cache, once all of its keys are known. */
@@ -180,7 +180,7 @@ test('a listener is notified of evicted keys, and the node counts them', async (
   const opened = await CachingStore.open(t);
   for (const record of [old, late]) await opened.store.merge(record);
   const gone: string[] = [];
-  opened.caches.listener = { isWanted: true, onGone: (key) => void gone.push(decoder.decode(key)) };
+  opened.caches.listener = { isActive: true, onGone: (key) => void gone.push(decoder.decode(key)) };
   await opened.caches.raise([{ prefix: '', cutMs: 2_000 }]);
   assert.equal((await opened.caches.measure([], everywhere)).goneKeys, 1);
   assert.deepEqual(gone, ['cache:old']);
@@ -195,7 +195,7 @@ test('a key is evicted by the latest cutoff among its prefixes, unless its prefi
     { prefix: 'bull:', cutMs: 0, isApart: true },
     { prefix: '', cutMs: 700 },
   ]);
-  const cutFor = (key: string): number | undefined => caches.cutFor(recordOf({ key }));
+  const cutFor = (key: string): number | undefined => caches.cutoffFor(recordOf({ key }));
   assert.deepEqual(['cache:x', 'cache:a', 'cart', 'bull:mail', '@db0/steps/n1'].map(cutFor), [
     2_000,
     2_000,
@@ -208,12 +208,12 @@ test('a key is evicted by the latest cutoff among its prefixes, unless its prefi
 test('the latest setting is kept, even across restarts', async (t) => {
   const opened = await CachingStore.open(t);
   const later = { caches: [{ prefix: 'cache:', bytes: 1_000 }], setAtMs: 2 };
-  await opened.caches.follow(later);
-  await opened.caches.follow({ caches: [], setAtMs: 1 });
+  await opened.caches.applySettings(later);
+  await opened.caches.applySettings({ caches: [], setAtMs: 1 });
   await opened.caches.raise([{ prefix: 'cache:', cutMs: 5 }]);
   await opened.crash();
   assert.deepEqual(opened.caches.settings, later);
-  await opened.caches.follow({ caches: [], setAtMs: 3 });
+  await opened.caches.applySettings({ caches: [], setAtMs: 3 });
   assert.deepEqual(opened.caches.settings.caches, []);
   assert.deepEqual(opened.caches.cuts.all, [{ prefix: 'cache:', cutMs: 5 }]);
 });

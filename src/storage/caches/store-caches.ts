@@ -17,8 +17,8 @@
  * slots. A marker entry with an empty writer is then added to `ActorTable`. In a checkpoint, this marker shows that labelling is complete.
  */
 
-import { AgeBytes, type AgePiece } from '../../core/caches/age-bytes.ts';
-import { compareSettings, type CacheCut, type CacheSettings } from '../../core/caches/cache-limits.ts';
+import { AgeHistogram, type AgeBin } from '../../core/caches/age-histogram.ts';
+import { compareSettings, type CacheCutoff, type CacheSettings } from '../../core/caches/cache-limits.ts';
 import { equalBytes } from '../../core/bytes/bytes.ts';
 import { errorMessageOf } from '../../core/errors.ts';
 import { parseTreeToken } from '../../core/btree/tree-name.ts';
@@ -36,23 +36,23 @@ import { entryHeaderBytes } from '../log/segment-format.ts';
 import { readSealed, writeSealed, type SealedFile } from '../node-files/sealed-file.ts';
 import { storageLimits } from '../storage-limits.ts';
 import type { Store } from '../store.ts';
-import { CacheCuts } from './cache-cuts.ts';
+import { CacheCutoffs } from './cache-cutoffs.ts';
 
 /** The measured sizes of the caches, within a set of partitions. */
-export interface CacheMeasure {
+export interface CacheMeasurement {
   /** The wall-clock time at which the measurement started, and its duration. */
   readonly atMs: number;
   readonly tookMs: number;
   /** For each cache, a histogram of its bytes by age; undefined while that cache's keys are still being labelled. */
-  readonly ages: readonly (readonly AgePiece[] | undefined)[];
+  readonly ages: readonly (readonly AgeBin[] | undefined)[];
   /** The number of keys and bytes evicted from the measured partitions since start-up. */
   readonly goneKeys: number;
   readonly goneBytes: number;
 }
 
 /** A listener for the keys that this node evicts from a cache. The other replicas evict the same keys. */
-export interface GoneKeysListener {
-  readonly isWanted: boolean;
+export interface EvictionListener {
+  readonly isActive: boolean;
   onGone(key: Uint8Array): void;
 }
 
@@ -64,12 +64,12 @@ export interface RecoveredIndex {
   readonly isReplayed: boolean;
 }
 
-type ServedStore = Pick<Store, 'sync' | 'checkpoint' | 'status'> & {
+type CacheHostStore = Pick<Store, 'sync' | 'checkpoint' | 'status'> & {
   readonly pages: Pick<Store['pages'], 'deleteUnreferenced'>;
 };
 
 interface CacheState {
-  readonly cuts: readonly CacheCut[];
+  readonly cuts: readonly CacheCutoff[];
   readonly settings: CacheSettings;
 }
 
@@ -87,9 +87,9 @@ const sampledKeys = 1_000;
 const recordOverheadBytes = 12 + 28;
 
 export class StoreCaches {
-  readonly cuts = new CacheCuts();
+  readonly cuts = new CacheCutoffs();
   /** The listener for evicted keys; undefined while no client is listening. Only one replica of each partition reports an eviction. */
-  listener: GoneKeysListener | undefined;
+  listener: EvictionListener | undefined;
   readonly #disk: Disk;
   readonly #clock: Clock;
   readonly #observer: Observer;
@@ -97,18 +97,18 @@ export class StoreCaches {
   #stop = new AbortController();
   #settings: CacheSettings = { caches: [], setAtMs: 0 };
   #recovered: RecoveredIndex | undefined;
-  #store: ServedStore | undefined;
+  #store: CacheHostStore | undefined;
   /** The most recently queued write of `caches.json`, and the most recently queued measurement. Neither `Promise` rejects. */
-  #changing: Promise<unknown> = Promise.resolve();
-  #measuring: Promise<unknown> = Promise.resolve();
-  #naming: Promise<void> | undefined;
+  #saveQueue: Promise<unknown> = Promise.resolve();
+  #measureQueue: Promise<unknown> = Promise.resolve();
+  #labelling: Promise<void> | undefined;
   /** The names of the prefixes whose keys have all been labelled in the index. */
-  #whole: ReadonlySet<string> = new Set();
+  #labelled: ReadonlySet<string> = new Set();
   /** The tokens (hashes) of keys that could not be labelled because they were unreadable. */
-  #unnamed: Token[] = [];
-  #last: { readonly of: string; readonly measure: CacheMeasure } | undefined;
-  #goneKeys = 0;
-  #goneBytes = 0;
+  #unlabelled: Token[] = [];
+  #lastMeasurement: { readonly stateKey: string; readonly measure: CacheMeasurement } | undefined;
+  #evictedKeys = 0;
+  #evictedBytes = 0;
 
   constructor(options: { readonly disk: Disk; readonly clock: Clock; readonly observer: Observer }) {
     this.#disk = options.disk;
@@ -122,8 +122,8 @@ export class StoreCaches {
     try {
       const text = await readSealed(this.#disk, cacheFile);
       if (text === undefined) return undefined;
-      const { cuts, settings } = JSON.parse(text) as CacheState;
-      this.cuts.raise(cuts);
+      const { cuts: cutoffs, settings } = JSON.parse(text) as CacheState;
+      this.cuts.raise(cutoffs);
       this.#settings = settings;
       return undefined;
     } catch (error) {
@@ -131,17 +131,19 @@ export class StoreCaches {
     }
   }
 
-  recovered(recovered: RecoveredIndex): void {
+  onRecovered(recovered: RecoveredIndex): void {
     const { actors } = recovered.index;
     this.#recovered = recovered;
-    this.#whole = new Set(this.cuts.names.filter((name) => recovered.isReplayed || actors.has('', name)));
-    for (const name of this.#whole) actors.intern('', name);
+    this.#labelled = new Set(
+      this.cuts.labels.filter((label) => recovered.isReplayed || actors.has('', label)),
+    );
+    for (const label of this.#labelled) actors.intern('', label);
   }
 
   /**
    * Attaches to the store once it is open. The log replay may have restored evicted versions, so they are removed before the call resolves.
    */
-  async open<Opened extends ServedStore>(opening: Promise<Opened>): Promise<Opened> {
+  async open<StoreType extends CacheHostStore>(opening: Promise<StoreType>): Promise<StoreType> {
     const store = await opening;
     this.#store = store;
     if (this.cuts.latestMs > 0) await this.measure([], new Set());
@@ -149,9 +151,9 @@ export class StoreCaches {
   }
 
   /** Stops the work in flight. Called before the store closes or the node restarts. */
-  async rest(): Promise<void> {
+  async stop(): Promise<void> {
     this.#stop.abort();
-    await Promise.all([this.#changing, this.#naming, this.#measuring]);
+    await Promise.all([this.#saveQueue, this.#labelling, this.#measureQueue]);
     this.#stop = new AbortController();
   }
 
@@ -160,7 +162,7 @@ export class StoreCaches {
   }
 
   /** Applies `settings` if they are newer than the current settings. They are durable when the call resolves. */
-  async follow(settings: CacheSettings): Promise<void> {
+  async applySettings(settings: CacheSettings): Promise<void> {
     await this.#serially(async () => {
       if (compareSettings(settings, this.#settings) <= 0) return;
       await this.#save({ cuts: this.cuts.all, settings });
@@ -169,32 +171,32 @@ export class StoreCaches {
   }
 
   /** The eviction cutoff of the cache that contains a key; undefined if the key is not in a cache. */
-  cutFor(key: KeyBytes): number | undefined {
-    const name = this.cuts.nameOf(key);
-    return name === '' ? undefined : Math.max(0, this.cuts.cutOf(name));
+  cutoffFor(key: KeyBytes): number | undefined {
+    const label = this.cuts.labelOf(key);
+    return label === '' ? undefined : Math.max(0, this.cuts.cutoffOfLabel(label));
   }
 
   /**
    * Raises cutoffs, ignoring any that are lower than the current value. When the call resolves, the cutoffs are durable, and evicted
    * versions are neither returned nor accepted. If a prefix is new, the labelling of its keys starts too, even if its cutoff is 0.
    */
-  async raise(raised: readonly CacheCut[]): Promise<void> {
-    if (this.cuts.higher(raised).length === 0) return;
+  async raise(raised: readonly CacheCutoff[]): Promise<void> {
+    if (this.cuts.filterNewer(raised).length === 0) return;
     await this.#serially(async () => {
-      const higher = this.cuts.higher(raised);
-      const next = new CacheCuts();
+      const higher = this.cuts.filterNewer(raised);
+      const next = new CacheCutoffs();
       next.raise([...this.cuts.all, ...higher]);
       await this.#save({ cuts: next.all, settings: this.#settings });
       this.cuts.raise(higher);
     });
-    const naming = this.#nameKeys();
-    if (raised.some(({ cutMs }) => cutMs > 0)) await naming;
+    const labelling = this.#labelKeys();
+    if (raised.some(({ cutMs }) => cutMs > 0)) await labelling;
   }
 
   /** Runs an update of `caches.json` after all previously queued updates have finished. */
-  #serially(change: () => Promise<void>): Promise<void> {
-    const result = this.#changing.then(() => (this.#stop.signal.aborted ? undefined : change()));
-    this.#changing = result.catch(() => undefined);
+  #serially(update: () => Promise<void>): Promise<void> {
+    const result = this.#saveQueue.then(() => (this.#stop.signal.aborted ? undefined : update()));
+    this.#saveQueue = result.catch(() => undefined);
     return result;
   }
 
@@ -203,58 +205,58 @@ export class StoreCaches {
   }
 
   /** Labels the existing keys of new prefixes. Never rejects. */
-  #nameKeys(): Promise<void> {
-    this.#naming ??= this.#nameMissing()
+  #labelKeys(): Promise<void> {
+    this.#labelling ??= this.#labelMissing()
       .catch((error: unknown) => {
         const message = `failed to scan for the existing keys of a new cache; the scan will be retried: ${errorMessageOf(error)}`;
         this.#observer.log('warn', 'caches.not-known', message);
       })
-      .finally(() => (this.#naming = undefined));
-    return this.#naming;
+      .finally(() => (this.#labelling = undefined));
+    return this.#labelling;
   }
 
-  async #nameMissing(): Promise<void> {
-    const missing = (): readonly string[] => this.cuts.names.filter((name) => !this.#whole.has(name));
-    for (let names = missing(); names.length > 0 && !this.#stop.signal.aborted; names = missing()) {
-      await this.#name(names);
+  async #labelMissing(): Promise<void> {
+    const missing = (): readonly string[] => this.cuts.labels.filter((label) => !this.#labelled.has(label));
+    for (let labels = missing(); labels.length > 0 && !this.#stop.signal.aborted; labels = missing()) {
+      await this.#labelPrefixes(labels);
     }
   }
 
-  async #name(missing: readonly string[]): Promise<void> {
-    const { index } = this.#open;
+  async #labelPrefixes(missing: readonly string[]): Promise<void> {
+    const { index } = this.#openIndex;
     const { actors } = index;
     // New keys are labelled as they are written. Wait for the writes in flight, so that the walk below finds all other keys.
     await this.#store?.sync();
-    await this.#visitUnder(this.cuts.prefixesOf(missing), (table, slot) => {
-      if (!this.#nameSlot(table, slot)) this.#unnamed.push(table.tokenAt(slot));
+    await this.#visitPrefixes(this.cuts.prefixesOf(missing), (table, slot) => {
+      if (!this.#labelSlot(table, slot)) this.#unlabelled.push(table.tokenAt(slot));
     });
     // Take a new checkpoint before marking the labelling complete, since a checkpoint that started earlier may lack some labels.
     if (index.own.keys > 0) await this.#store?.checkpoint();
     if (this.#stop.signal.aborted) return;
     // If any key was unreadable, omit the completion marker, so that labelling is repeated at the next start-up.
-    if (this.#unnamed.length === 0) for (const name of missing) actors.intern('', name);
-    this.#whole = new Set([...this.#whole, ...missing]);
+    if (this.#unlabelled.length === 0) for (const label of missing) actors.intern('', label);
+    this.#labelled = new Set([...this.#labelled, ...missing]);
   }
 
   /** Labels a slot with the cache of its key. Returns false if the key is unreadable. */
-  #nameSlot(table: PartitionIndex, slot: number): boolean {
-    const { actors } = this.#open.index;
+  #labelSlot(table: PartitionIndex, slot: number): boolean {
+    const { actors } = this.#openIndex.index;
     const key = this.#keyAt(table, slot);
     if (key === undefined) return false;
-    const name = this.cuts.nameOf(keyBytes(key));
+    const label = this.cuts.labelOf(keyBytes(key));
     const ordinal = table.actorAt(slot);
-    if (name !== actors.cacheAt(ordinal)) table.setActor(slot, actors.intern(actors.at(ordinal), name));
+    if (label !== actors.cacheAt(ordinal)) table.setActor(slot, actors.intern(actors.at(ordinal), label));
     return true;
   }
 
   /** Retries labelling the unreadable keys, since a read error may be transient. This node would never evict an unlabelled key. */
-  #nameReadableAgain(): void {
-    this.#unnamed = this.#unnamed.filter((token) => {
-      const table = this.#open.index.own.table(token);
+  #retryUnlabelled(): void {
+    this.#unlabelled = this.#unlabelled.filter((token) => {
+      const table = this.#openIndex.index.own.table(token);
       for (let slot = table.find(token); slot >= 0; slot = table.findNext(slot)) {
-        if (table.isDamagedAt(slot) || !this.#nameSlot(table, slot)) return true;
+        if (table.isDamagedAt(slot) || !this.#labelSlot(table, slot)) return true;
       }
-      this.#last = undefined;
+      this.#lastMeasurement = undefined;
       return false;
     });
   }
@@ -267,10 +269,10 @@ export class StoreCaches {
     prefixes: readonly string[],
     partitions: ReadonlySet<number>,
     atMs = this.#clock.wallNow(),
-  ): Promise<CacheMeasure> {
-    void this.#nameKeys();
-    const result = this.#measuring.then(() => this.#measure(prefixes, partitions, atMs));
-    this.#measuring = result.catch(() => undefined);
+  ): Promise<CacheMeasurement> {
+    void this.#labelKeys();
+    const result = this.#measureQueue.then(() => this.#measure(prefixes, partitions, atMs));
+    this.#measureQueue = result.catch(() => undefined);
     return result;
   }
 
@@ -278,80 +280,87 @@ export class StoreCaches {
     prefixes: readonly string[],
     partitions: ReadonlySet<number>,
     atMs: number,
-  ): Promise<CacheMeasure> {
-    const { cuts } = this;
-    this.#nameReadableAgain();
+  ): Promise<CacheMeasurement> {
+    const { cuts: cutoffs } = this;
+    this.#retryUnlabelled();
     const operations = this.#store?.status().operations;
-    const of = [operations, this.#whole.size, JSON.stringify([cuts.all, prefixes]), ...partitions].join();
-    if (this.#last?.of === of) return this.#last.measure;
-    const beganAtMs = this.#clock.monotonicNow();
-    const byName = new Map<string, AgeBytes>();
-    const counts = prefixes.map((prefix) => {
-      const names = cuts.namesIn(prefix);
-      const ofCache = new AgeBytes();
-      for (const name of names) byName.set(name, ofCache);
-      return names.length > 0 && names.every((name) => this.#whole.has(name)) ? ofCache : undefined;
+    const stateKey = [
+      operations,
+      this.#labelled.size,
+      JSON.stringify([cutoffs.all, prefixes]),
+      ...partitions,
+    ].join();
+    if (this.#lastMeasurement?.stateKey === stateKey) return this.#lastMeasurement.measure;
+    const startMs = this.#clock.monotonicNow();
+    const byLabel = new Map<string, AgeHistogram>();
+    const histograms = prefixes.map((prefix) => {
+      const labels = cutoffs.labelsUnder(prefix);
+      const histogram = new AgeHistogram();
+      for (const label of labels) byLabel.set(label, histogram);
+      return labels.length > 0 && labels.every((label) => this.#labelled.has(label)) ? histogram : undefined;
     });
-    await this.#forgetGone(partitions);
-    const visitAll = async (add: (ages: AgeBytes, ageMs: number, bytes: number) => void): Promise<void> => {
+    await this.#removeEvicted(partitions);
+    const visitAll = async (
+      add: (ages: AgeHistogram, ageMs: number, bytes: number) => void,
+    ): Promise<void> => {
       await this.#visitCached(partitions, (cache, wallMs, bytes) => {
-        const ages = byName.get(cache);
+        const ages = byLabel.get(cache);
         if (ages === undefined) return;
         add(ages, atMs - wallMs, bytes);
       });
     };
-    if (byName.size > 0) await visitAll((ages, ageMs, bytes) => ages.add(ageMs, bytes));
-    if (counts.filter((ages) => ages?.hasFullSteps()).length > 0) {
-      await visitAll((ages, ageMs, bytes) => ages.addPart(ageMs, bytes));
+    if (byLabel.size > 0) await visitAll((ages, ageMs, bytes) => ages.add(ageMs, bytes));
+    if (histograms.filter((ages) => ages?.splitOverfullBuckets()).length > 0) {
+      await visitAll((ages, ageMs, bytes) => ages.addToSubBucket(ageMs, bytes));
     }
     const measure = {
       atMs,
-      tookMs: this.#clock.monotonicNow() - beganAtMs,
-      ages: counts.map((ages) => ages?.pieces()),
-      goneKeys: this.#goneKeys,
-      goneBytes: this.#goneBytes,
+      tookMs: this.#clock.monotonicNow() - startMs,
+      ages: histograms.map((ages) => ages?.bins()),
+      goneKeys: this.#evictedKeys,
+      goneBytes: this.#evictedBytes,
     };
-    this.#last = { of, measure };
+    this.#lastMeasurement = { stateKey, measure };
     return measure;
   }
 
   /** Estimates the total size of the keys with a prefix by sampling. The prefix need not be a cache yet. */
   async estimate(prefix: string): Promise<number> {
-    const { index } = this.#open;
-    const beginning = new TextEncoder().encode(prefix);
+    const { index } = this.#openIndex;
+    const prefixBytes = new TextEncoder().encode(prefix);
     const values = new Sample(sampledKeys);
     const trees = new Sample(sampledKeys);
-    const isUnder = (table: PartitionIndex, slot: number) => (): boolean => {
+    const hasPrefix = (table: PartitionIndex, slot: number) => (): boolean => {
       const key = this.#keyAt(table, slot);
-      return key !== undefined && equalBytes(key.subarray(0, beginning.length), beginning);
+      return key !== undefined && equalBytes(key.subarray(0, prefixBytes.length), prefixBytes);
     };
     await this.#visitAll((table, slot) => {
-      if (!table.isTombstoneAt(slot)) values.add(this.#contentBytesAt(table, slot), isUnder(table, slot));
+      if (!table.isTombstoneAt(slot)) values.add(this.#contentBytesAt(table, slot), hasPrefix(table, slot));
       return false;
     });
     for (const [tree, { bytes }] of index.trees) {
       const token = parseTreeToken(tree);
       const table = index.own.table(token);
       const slot = table.find(token);
-      if (slot >= 0) trees.add(bytes, isUnder(table, slot));
+      if (slot >= 0) trees.add(bytes, hasPrefix(table, slot));
     }
     return values.estimate + trees.estimate;
   }
 
   #contentBytesAt(table: PartitionIndex, slot: number): number {
-    const actor = this.#open.index.actors.at(table.actorAt(slot));
+    const actor = this.#openIndex.index.actors.at(table.actorAt(slot));
     return table.lengthAt(slot) - (entryHeaderBytes + recordOverheadBytes + actor.length);
   }
 
-  async #forgetGone(counted: ReadonlySet<number>): Promise<void> {
-    const { index } = this.#open;
+  async #removeEvicted(reportedPartitions: ReadonlySet<number>): Promise<void> {
+    const { index } = this.#openIndex;
     if (index.cuts.latestMs < 0) return;
     /** The timestamps of evicted versions that may be large values, by token. The B+tree pages of those values are removed below. */
     const trees = new Map<string, number>();
     await this.#visitAll((table, slot, partition) => {
       if (!index.isGoneAt(table, slot)) return false;
       if (table.isAgreedAt(slot)) trees.set(textOfToken(table.tokenAt(slot)), table.wallMsAt(slot));
-      if (counted.has(partition) && !table.isTombstoneAt(slot)) this.#tellOf(table, slot);
+      if (reportedPartitions.has(partition) && !table.isTombstoneAt(slot)) this.#reportEviction(table, slot);
       index.removeSlot(index.own, table, slot);
       return true;
     });
@@ -374,7 +383,7 @@ export class StoreCaches {
     partitions: ReadonlySet<number>,
     visit: (cache: string, wallMs: number, bytes: number) => void,
   ): Promise<void> {
-    const { index } = this.#open;
+    const { index } = this.#openIndex;
     const { actors, own } = index;
     for (const [partition, table] of own.tables.entries()) {
       if (!partitions.has(partition)) continue;
@@ -394,34 +403,34 @@ export class StoreCaches {
     }
   }
 
-  #tellOf(table: PartitionIndex, slot: number): void {
-    this.#goneKeys++;
-    this.#goneBytes += table.lengthAt(slot);
-    if (this.listener?.isWanted !== true) return;
+  #reportEviction(table: PartitionIndex, slot: number): void {
+    this.#evictedKeys++;
+    this.#evictedBytes += table.lengthAt(slot);
+    if (this.listener?.isActive !== true) return;
     const key = this.#keyAt(table, slot);
     if (key !== undefined) this.listener.onGone(key);
   }
 
   /** Reads a key from the log; undefined if its entry is unreadable. */
   #keyAt(table: PartitionIndex, slot: number): Uint8Array | undefined {
-    const { index, entries } = this.#open;
+    const { index, entries } = this.#openIndex;
     this.#walk.countRead();
     return entries.keySync(index.placeOf(table, slot), 0, table.tokenAt(slot));
   }
 
   /** Visits the index slots of all records that this node stores as a replica. `visit` returns whether it has removed the slot. */
   async #visitAll(visit: (table: PartitionIndex, slot: number, partition: number) => boolean): Promise<void> {
-    for (const [partition, table] of this.#open.index.own.tables.entries()) {
+    for (const [partition, table] of this.#openIndex.index.own.tables.entries()) {
       await this.#walk.visit(table, this.#stop.signal, (slot) => visit(table, slot, partition));
     }
   }
 
   /** Visits the index slots whose keys may have one of these prefixes. The index knows only each key's top-level prefix. */
-  async #visitUnder(
+  async #visitPrefixes(
     prefixes: readonly Uint8Array[],
     visit: (table: PartitionIndex, slot: number) => void,
   ): Promise<void> {
-    const { own, branches, partitioner } = this.#open.index;
+    const { own, branches, partitioner } = this.#openIndex.index;
     const filter = { branches: branches.selectedBy({ prefixes, hasTags: false }) };
     // A slot whose top-level prefix is unknown may be assigned an ordinal during the walk. Select all ordinals, so that it is not missed.
     if (branches.unknownSlots > 0) filter.branches.fill(1);
@@ -430,18 +439,18 @@ export class StoreCaches {
       for (let slot = table.find(token); slot >= 0; slot = table.findNext(slot)) visit(table, slot);
     }
     for (const table of own.tables) {
-      const keep = (slot: number): boolean => {
+      const visitSlot = (slot: number): boolean => {
         visit(table, slot);
         return false;
       };
-      await this.#walk.visit(table, this.#stop.signal, keep, (from, to) => {
+      await this.#walk.visit(table, this.#stop.signal, visitSlot, (from, to) => {
         const slot = findSelected(table.words, { from, to }, filter);
         return slot < 0 ? to : slot;
       });
     }
   }
 
-  get #open(): RecoveredIndex {
+  get #openIndex(): RecoveredIndex {
     if (this.#recovered === undefined)
       throw new TypeError('the store must be opened before its caches are used');
     return this.#recovered;
@@ -451,23 +460,23 @@ export class StoreCaches {
 /** Estimates the total size of the matching keys by sampling. Keys are added in hash order, so the first keys form a random sample. */
 class Sample {
   readonly #size: number;
-  #seen = 0;
-  #seenBytes = 0;
-  #foundBytes = 0;
-  #allBytes = 0;
+  #sampled = 0;
+  #sampledBytes = 0;
+  #matchedBytes = 0;
+  #totalBytes = 0;
 
   constructor(size: number) {
     this.#size = size;
   }
 
-  add(bytes: number, isFound: () => boolean): void {
-    this.#allBytes += bytes;
-    if (this.#seen++ >= this.#size) return;
-    this.#seenBytes += bytes;
-    if (isFound()) this.#foundBytes += bytes;
+  add(bytes: number, isMatch: () => boolean): void {
+    this.#totalBytes += bytes;
+    if (this.#sampled++ >= this.#size) return;
+    this.#sampledBytes += bytes;
+    if (isMatch()) this.#matchedBytes += bytes;
   }
 
   get estimate(): number {
-    return this.#seenBytes === 0 ? 0 : this.#allBytes * (this.#foundBytes / this.#seenBytes);
+    return this.#sampledBytes === 0 ? 0 : this.#totalBytes * (this.#matchedBytes / this.#sampledBytes);
   }
 }

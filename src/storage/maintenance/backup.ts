@@ -19,7 +19,7 @@ import { writeSealed } from '../node-files/sealed-file.ts';
 import { quarantineDirectory } from '../recovery/quarantine.ts';
 import { logDirectory } from '../log/segment-name.ts';
 import type { Segment } from '../log/segment.ts';
-import type { CacheCuts } from '../caches/cache-cuts.ts';
+import type { CacheCutoffs } from '../caches/cache-cutoffs.ts';
 import { cacheFile } from '../caches/store-caches.ts';
 import { floorFileName, type TombstoneFloors } from '../floor/tombstone-floors.ts';
 
@@ -32,7 +32,7 @@ export interface BackupOptions {
   readonly beforeEnd: Parameters<Store['backup']>[1];
   readonly checkpointNumber: number;
   readonly floors: TombstoneFloors;
-  readonly cuts: CacheCuts;
+  readonly cuts: CacheCutoffs;
   readonly checksum: Checksum;
   readonly partitioner: PartitionerName;
 }

@@ -272,7 +272,7 @@ class Compaction {
     const record = decodeRecord(payloadOf(entry, bytes), index.partitioner);
     const { key, token, version } = record;
     // If this version was evicted from a cache, so were all versions that it superseded.
-    if (index.cuts.isGone(record)) return false;
+    if (index.cuts.isEvicted(record)) return false;
     if (!isCollectable(version, floors.floorFor(token))) return false;
     // The entry is not needed if the key has a newer, intact version, which supersedes everything that this entry superseded.
     const slot = index.find(index.own, key, token);

@@ -191,7 +191,7 @@ function replayEntry(
     segment.note(recordKind, space, entry.length);
     index.applyRecord(space, record, place);
     // Cache the key, since its next version often follows soon. B+tree pages are skipped, because each has only one version.
-    if (!space.isTree && !index.cuts.isGone(record)) index.rememberKey(space, record);
+    if (!space.isTree && !index.cuts.isEvicted(record)) index.rememberKey(space, record);
     return;
   }
   const drop = entry.kind === dropKind ? decodeDrop(payload) : undefined;

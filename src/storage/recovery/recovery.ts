@@ -225,7 +225,7 @@ class Recovery {
     for (const name of plan.remove) await disk.remove(segmentPath(name));
     await disk.syncDirectory(logDirectory);
     if (checkpoint?.hasLost === true) await quarantine.tryRecordLoss('damaged');
-    this.#options.caches?.recovered({ index, entries: reader, isReplayed: checkpoint === undefined });
+    this.#options.caches?.onRecovered({ index, entries: reader, isReplayed: checkpoint === undefined });
     return {
       index,
       reader,

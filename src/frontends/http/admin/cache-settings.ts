@@ -17,15 +17,15 @@ export async function changeCaches(node: NodeApi, limits: readonly CacheLimit[])
  * replication.
  */
 export function cachesJson(node: NodeApi): object {
-  const { caches = [], goneKeys = 0, goneBytes = 0 } = node.caches?.status() ?? {};
+  const { caches = [], goneKeys = 0, evictedBytes = 0 } = node.caches?.status() ?? {};
   return {
-    caches: caches.map(({ prefix, bytes, usedBytes, cutMs }) => ({
+    caches: caches.map(({ prefix, bytes, usedBytes, cutoffMs }) => ({
       prefix,
       bytes,
       used_bytes: usedBytes ?? null,
-      gone_before_ms: cutMs === 0 ? null : cutMs,
+      gone_before_ms: cutoffMs === 0 ? null : cutoffMs,
     })),
     evicted_keys: goneKeys,
-    evicted_bytes: goneBytes,
+    evicted_bytes: evictedBytes,
   };
 }

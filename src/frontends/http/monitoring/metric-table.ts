@@ -313,7 +313,7 @@ const machine: readonly Metric[] = [
     name: 'mini_dynamo_evicted_keys_total',
     type: 'counter',
     help: 'Keys evicted from caches; each eviction is counted on only one node.',
-    read: ({ node }) => node.caches?.status().ownGoneKeys ?? 0,
+    read: ({ node }) => node.caches?.status().localEvictedKeys ?? 0,
   },
   {
     name: 'mini_dynamo_disk_free_bytes',

@@ -5,19 +5,19 @@
  * version, so it first confirms with a read that the key is missing.
  */
 
-import type { GoneKeysListener } from '../../../storage/caches/store-caches.ts';
+import type { EvictionListener } from '../../../storage/caches/store-caches.ts';
 import type { NodeApi } from '../../../replica/node-api.ts';
 
 export function evictedKeys(
   node: NodeApi,
   { isWanted, tell }: { readonly isWanted: () => boolean; readonly tell: (key: Uint8Array) => void },
-): GoneKeysListener {
+): EvictionListener {
   const look = async (key: Uint8Array): Promise<void> => {
     const { kind } = await node.get({ key });
     if (kind === 'missing') tell(key);
   };
   return {
-    get isWanted() {
+    get isActive() {
       return isWanted();
     },
     onGone: (key) => {

@@ -3,18 +3,18 @@ import { test } from 'node:test';
 
 import fc from 'fast-check';
 
-import { AgeBytes, ageToKeep, bytesOfPieces, joinedPieces, type AgePiece } from './age-bytes.ts';
+import { AgeHistogram, findCutoffAge, totalBytes, mergeBins, type AgeBin } from './age-histogram.ts';
 
 interface Entry {
   readonly ageMs: number;
   readonly bytes: number;
 }
 
-function piecesOf(entries: readonly Entry[]): AgePiece[] {
-  const ages = new AgeBytes();
+function piecesOf(entries: readonly Entry[]): AgeBin[] {
+  const ages = new AgeHistogram();
   for (const { ageMs, bytes } of entries) ages.add(ageMs, bytes);
-  if (ages.hasFullSteps()) for (const { ageMs, bytes } of entries) ages.addPart(ageMs, bytes);
-  return ages.pieces();
+  if (ages.splitOverfullBuckets()) for (const { ageMs, bytes } of entries) ages.addToSubBucket(ageMs, bytes);
+  return ages.bins();
 }
 
 function bytesWithin(entries: readonly Entry[], ageMs: number): number {
@@ -27,9 +27,9 @@ test('the bytes kept are at most the limit, and close to it', () => {
   fc.assert(
     fc.property(entries, entries, fc.nat(10_000), (one, other, bytesMax) => {
       const all = [...one, ...other];
-      const pieces = joinedPieces([piecesOf(one), piecesOf(other)]);
-      assert.equal(bytesOfPieces(pieces), bytesWithin(all, Infinity));
-      const from = ageToKeep(pieces, bytesMax);
+      const pieces = mergeBins([piecesOf(one), piecesOf(other)]);
+      assert.equal(totalBytes(pieces), bytesWithin(all, Infinity));
+      const from = findCutoffAge(pieces, bytesMax);
       if (from === undefined) assert.ok(bytesWithin(all, Infinity) <= bytesMax);
       else assert.ok(bytesWithin(all, from) <= bytesMax);
     }),
@@ -51,7 +51,7 @@ test('the bytes kept are at most the limit, and close to it', () => {
 test('a cache that was filled in one burst long ago is not evicted all at once', () => {
   const day = 86_400_000;
   const entries = Array.from({ length: 10_000 }, (_, index) => ({ ageMs: day + 30 * index, bytes: 1 }));
-  const from = ageToKeep(piecesOf(entries), 9_000) ?? 0;
+  const from = findCutoffAge(piecesOf(entries), 9_000) ?? 0;
   const kept = bytesWithin(entries, from);
   assert.ok(kept > 8_800 && kept <= 9_000, `${kept} stay`);
 });

@@ -12,60 +12,61 @@ import type { NodeApi } from '../node-api.ts';
 import type { CachesApi, CachesStatus } from './caches-api.ts';
 
 /** A size limit must be confirmed if the current usage exceeds it by more than this factor. */
-const leastShare = 10;
+const shrinkFactorMax = 10;
 const confirmWithinMs = 60_000;
 
-interface Parts {
+interface CacheDependencies {
   readonly node: Pick<NodeApi, 'id' | 'members'>;
   readonly caches: Pick<StoreCaches, 'estimate'>;
 }
 
 /** Returns a warning if one of the limits would evict nearly all keys of its cache; otherwise undefined. */
-export async function lossBy(
+export async function warnOfMassEviction(
   limits: readonly CacheLimit[],
-  { node, caches }: Parts,
+  { node, caches }: CacheDependencies,
 ): Promise<string | undefined> {
   const { owners } = node.members.record;
-  const own = owners.filter((owning) => owning.includes(node.id)).length;
+  const ownedCount = owners.filter((replicaIds) => replicaIds.includes(node.id)).length;
   for (const { prefix, bytes } of limits) {
-    const usedBytes = own === 0 ? 0 : (await caches.estimate(prefix)) * (owners.length / own);
-    if (bytes * leastShare >= usedBytes) continue;
+    const usedBytes = ownedCount === 0 ? 0 : (await caches.estimate(prefix)) * (owners.length / ownedCount);
+    if (bytes * shrinkFactorMax >= usedBytes) continue;
     const keys = prefix === '' ? 'all keys' : `the keys under ${JSON.stringify(prefix)}`;
     return `${keys} take about ${roundedSize(usedBytes)}, and nearly all would be evicted with a size limit of ${roundedSize(bytes)}`;
   }
   return undefined;
 }
 
-export class ConfirmedCaches implements CachesApi {
-  readonly #kept: CachesApi;
-  readonly #parts: Parts & { readonly clock: Clock };
-  #refused: { readonly limits: string; readonly atMs: number } | undefined;
+export class CacheLimitGuard implements CachesApi {
+  readonly #inner: CachesApi;
+  readonly #dependencies: CacheDependencies & { readonly clock: Clock };
+  #unconfirmed: { readonly limits: string; readonly atMs: number } | undefined;
 
-  constructor(kept: CachesApi, parts: Parts & { readonly clock: Clock }) {
-    this.#kept = kept;
-    this.#parts = parts;
+  constructor(inner: CachesApi, dependencies: CacheDependencies & { readonly clock: Clock }) {
+    this.#inner = inner;
+    this.#dependencies = dependencies;
   }
 
   get settings(): CacheSettings {
-    return this.#kept.settings;
+    return this.#inner.settings;
   }
 
   status(): CachesStatus {
-    return this.#kept.status();
+    return this.#inner.status();
   }
 
   async set(limits: readonly CacheLimit[], { isConfirmed = false } = {}): Promise<void> {
-    const asked = { limits: JSON.stringify(limits), atMs: this.#parts.clock.monotonicNow() };
-    const before = this.#refused;
-    this.#refused = undefined;
-    const isRepeated = before?.limits === asked.limits && asked.atMs - before.atMs < confirmWithinMs;
-    const loss = isConfirmed || isRepeated ? undefined : await lossBy(limits, this.#parts);
-    if (loss !== undefined) {
-      this.#refused = asked;
+    const request = { limits: JSON.stringify(limits), atMs: this.#dependencies.clock.monotonicNow() };
+    const previous = this.#unconfirmed;
+    this.#unconfirmed = undefined;
+    const isRepeated = previous?.limits === request.limits && request.atMs - previous.atMs < confirmWithinMs;
+    const warning =
+      isConfirmed || isRepeated ? undefined : await warnOfMassEviction(limits, this.#dependencies);
+    if (warning !== undefined) {
+      this.#unconfirmed = request;
       throw badRequest(
-        `${loss}. Check that the limit has a unit, as in 2GB. To confirm the limit, repeat the request within a minute`,
+        `${warning}. Check that the limit has a unit, as in 2GB. To confirm the limit, repeat the request within a minute`,
       );
     }
-    await this.#kept.set(limits);
+    await this.#inner.set(limits);
   }
 }

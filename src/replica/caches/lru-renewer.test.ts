@@ -4,7 +4,7 @@ import { test } from 'node:test';
 import { keyBytes } from '../../core/record/key-bytes.ts';
 import { silentObserver } from '../../ports/observer.ts';
 import { bytes, playOnStage, second, textOf } from '../../../test/support/replica/stage-harness-contract.ts';
-import { UsedKeys } from './used-keys.ts';
+import { LruRenewer } from './lru-renewer.ts';
 
 const key = bytes('cache:a');
 
@@ -14,7 +14,7 @@ test('a renewal loses to a write that its reader did not see', () =>
     const first = await node.put({ key, value: bytes('old') });
     assert.equal(first.kind, 'stored');
     await stage.world.sleep(60 * second);
-    const used = new UsedKeys({
+    const used = new LruRenewer({
       node: {
         isSaturated: false,
         groupOf: () => undefined,
@@ -24,7 +24,7 @@ test('a renewal loses to a write that its reader did not see', () =>
           return await node.update(request);
         },
       },
-      trimmer: { hasOldValues: true, oldBefore: () => node.wallNow() },
+      trimmer: { hasOldValues: true, midpointFor: () => node.wallNow() },
       observer: silentObserver,
     });
     used.onUse(keyBytes(key), first.dot);

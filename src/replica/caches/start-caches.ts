@@ -8,37 +8,40 @@ import type { StoreCaches } from '../../storage/caches/store-caches.ts';
 import type { NodeApi } from '../node-api.ts';
 import type { CloserStack } from '../node-process.ts';
 import { CacheTrimmer } from './cache-trimmer.ts';
-import { ConfirmedCaches, lossBy } from './confirmed-caches.ts';
-import { UsedKeys } from './used-keys.ts';
+import { CacheLimitGuard, warnOfMassEviction } from './cache-limit-guard.ts';
+import { LruRenewer } from './lru-renewer.ts';
 
-/** Starts cache eviction for one incarnation of a node, and registers its shutdown with `opened`. */
-export async function serveCaches(
-  parts: {
+/** Starts cache eviction for one incarnation of a node, and registers its shutdown with `closers`. */
+export async function startCaches(
+  dependencies: {
     readonly node: NodeApi;
     readonly caches: StoreCaches;
     readonly config: Pick<NodeConfig, 'caches' | 'timing'>;
     readonly clock: Clock;
     readonly observer: Observer;
   },
-  opened: CloserStack,
+  closers: CloserStack,
 ): Promise<CacheTrimmer> {
-  const { node, caches, config } = parts;
+  const { node, caches, config } = dependencies;
   const { keyNews } = node.messages;
-  const founding = config.caches ?? [];
-  if (caches.settings.setAtMs === 0 && JSON.stringify(founding) !== JSON.stringify(caches.settings.caches)) {
-    const loss = await lossBy(founding, parts);
+  const initialLimits = config.caches ?? [];
+  if (
+    caches.settings.setAtMs === 0 &&
+    JSON.stringify(initialLimits) !== JSON.stringify(caches.settings.caches)
+  ) {
+    const warning = await warnOfMassEviction(initialLimits, dependencies);
     const remedy =
       'Check the unit of the size limit. If the limit is intended, set it with "mini-dynamo settings --caches"';
-    if (loss !== undefined) throw new StoreError('CONFIG_INVALID', `${loss}. ${remedy}`);
+    if (warning !== undefined) throw new StoreError('CONFIG_INVALID', `${warning}. ${remedy}`);
   }
-  const trimmer = new CacheTrimmer({ ...parts, timing: config.timing });
-  keyNews.usedKeys = new UsedKeys({ ...parts, trimmer });
+  const trimmer = new CacheTrimmer({ ...dependencies, timing: config.timing });
+  keyNews.usedKeys = new LruRenewer({ ...dependencies, trimmer });
   caches.listener = keyNews.ofGoneKeys;
-  opened.add(async () => {
+  closers.add(async () => {
     await trimmer.stop();
-    await caches.rest();
+    await caches.stop();
   });
-  await trimmer.start(founding);
-  node.caches = new ConfirmedCaches(trimmer, parts);
+  await trimmer.start(initialLimits);
+  node.caches = new CacheLimitGuard(trimmer, dependencies);
   return trimmer;
 }

@@ -19,20 +19,20 @@ import type { NodeApi } from '../node-api.ts';
 import { toPutMutation } from '../requests/api/update-request.ts';
 import type { CacheTrimmer } from './cache-trimmer.ts';
 
-export interface UsedKeysOptions {
+export interface LruRenewerOptions {
   readonly node: Pick<NodeApi, 'update' | 'groupOf' | 'isSaturated'>;
-  readonly trimmer: Pick<CacheTrimmer, 'oldBefore' | 'hasOldValues'>;
+  readonly trimmer: Pick<CacheTrimmer, 'midpointFor' | 'hasOldValues'>;
   readonly observer: Observer;
 }
 
 /** The maximum number of renewals in flight. Beyond this limit, a value is not renewed until its next use. */
-const underWayMax = 64;
+const inFlightMax = 64;
 
-export class UsedKeys implements UsedKeysListener {
-  readonly #options: UsedKeysOptions;
-  readonly #underWay = new Set<string>();
+export class LruRenewer implements UsedKeysListener {
+  readonly #options: LruRenewerOptions;
+  readonly #inFlight = new Set<string>();
 
-  constructor(options: UsedKeysOptions) {
+  constructor(options: LruRenewerOptions) {
     this.#options = options;
   }
 
@@ -41,18 +41,18 @@ export class UsedKeys implements UsedKeysListener {
   }
 
   wants(key: KeyBytes): boolean {
-    return this.#options.trimmer.oldBefore(key) > 0;
+    return this.#options.trimmer.midpointFor(key) > 0;
   }
 
   onUse(key: KeyBytes, dot: Dot): void {
     const { node, trimmer } = this.#options;
-    if (dot.wallMs >= trimmer.oldBefore(key)) return;
-    if (node.isSaturated || this.#underWay.size >= underWayMax) return;
+    if (dot.wallMs >= trimmer.midpointFor(key)) return;
+    if (node.isSaturated || this.#inFlight.size >= inFlightMax) return;
     const name = keyText(key);
-    if (this.#underWay.has(name)) return;
-    this.#underWay.add(name);
+    if (this.#inFlight.has(name)) return;
+    this.#inFlight.add(name);
     // Copies the key, since its bytes may be in a request buffer that will be reused.
-    void this.#renew(copyOf(keyOf(key)), dot).finally(() => this.#underWay.delete(name));
+    void this.#renew(copyOf(keyOf(key)), dot).finally(() => this.#inFlight.delete(name));
   }
 
   /** Renews a value. If the renewal fails, it is retried at the value's next use. */
@@ -64,11 +64,12 @@ export class UsedKeys implements UsedKeysListener {
     const outcome = await node.update({
       key,
       isRewrite: !isInGroup,
-      decide: (held) => {
-        const isUsed = held?.isVersion(dot) === true;
+      decide: (current) => {
+        const isSameVersion = current?.isVersion(dot) === true;
         return {
-          mutation: isUsed && isInGroup ? toPutMutation(held, writtenTime(held.dot)) : { kind: 'keep' },
-          result: isUsed,
+          mutation:
+            isSameVersion && isInGroup ? toPutMutation(current, writtenTime(current.dot)) : { kind: 'keep' },
+          result: isSameVersion,
         };
       },
     });
