@@ -1,5 +1,5 @@
 /**
- * RPCs that forward a client's request to the home region of its keys (replica/regions/home-requests.ts), or to another worker of the same
+ * RPCs that forward a client's request to the home region of its keys (replica/regions/home-forwarder.ts), or to another worker of the same
  * node (replica/workers/worker-requests.ts). They are independent of the configuration epoch.
  *
  *   48 forward      u32 timeout ms · u32 number · u8 length of the service · service · content

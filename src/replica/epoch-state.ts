@@ -46,10 +46,10 @@ import type { PeerHealth } from './peers/liveness/peer-health.ts';
 import { RemoteCalls } from './peers/rpc/remote-calls.ts';
 import type { RequestAge } from './peers/rpc/request-age.ts';
 import { RequestHandler, type CrossEpochHandler } from './request-handler.ts';
-import { RegionArrivals } from './regions/region-arrivals.ts';
-import { RegionHealing } from './regions/region-anti-entropy.ts';
+import { RegionReceiver } from './regions/region-receiver.ts';
+import { RegionAntiEntropy } from './regions/region-anti-entropy.ts';
 import type { RegionPeers, RegionRequest } from './regions/region-peers.ts';
-import { RegionSending } from './regions/region-sending.ts';
+import { RegionSender } from './regions/region-sender.ts';
 import { Replica } from './replica.ts';
 import type { ServingGate } from './serving-gate.ts';
 import { PartitionAuthority } from './partition-authority.ts';
@@ -75,10 +75,10 @@ export interface NodeServices extends Omit<
   /** Undefined if this member is the only worker of its node. */
   readonly workers: WorkerRequests | undefined;
   readonly groupKeys: GroupKeys;
-  readonly arrivals: ArrivalLog;
+  readonly receiver: ArrivalLog;
   readonly requestAge: RequestAge;
   readonly serving: ServingGate;
-  readonly condition: () => NodeCondition;
+  readonly status: () => NodeCondition;
   readonly onSuspectGossip: (from: NodeId, suspects: readonly NodeId[]) => void;
   readonly onPeerLog: OnPeerLog;
   readonly crossEpoch: CrossEpochHandler;
@@ -144,9 +144,9 @@ export class EpochState {
   readonly #pageSweep: PageSweep;
   readonly #pages: PageExchange;
   /** Anti-entropy with other regions; undefined if there are none. */
-  readonly regionAntiEntropy: RegionHealing | undefined;
-  readonly regionSender: RegionSending | undefined;
-  readonly #regionReceiver: RegionArrivals;
+  readonly regionAntiEntropy: RegionAntiEntropy | undefined;
+  readonly regionSender: RegionSender | undefined;
+  readonly #regionReceiver: RegionReceiver;
 
   constructor(services: NodeServices, epochConfig: EpochConfig, previous?: EpochState) {
     const { config, placement, removed, isRemoved, hasRegions } = epochConfig;
@@ -164,7 +164,8 @@ export class EpochState {
       placement,
       previous: previous?.authority,
       isRemoved,
-      remoteReplicas: regions && ((partition) => regions.all?.map(({ replicasOf }) => replicasOf(partition))),
+      remoteReplicas:
+        regions && ((partition) => regions.allIfActive?.map(({ replicasOf }) => replicasOf(partition))),
       fetchForeignPartitions: (member) => this.#fetchForeignPartitions(member),
     }));
     const isAuthoritative = (partition: number): boolean => authority.isAuthoritative(partition);
@@ -198,7 +199,7 @@ export class EpochState {
       isAuthoritative,
     });
     const senderContext = { ...services, config, placement };
-    this.regionSender = regions && new RegionSending({ nodeContext: senderContext, regions });
+    this.regionSender = regions && new RegionSender({ nodeContext: senderContext, regions });
     const nodeContext = (this.nodeContext = {
       ...services,
       config,
@@ -249,14 +250,8 @@ export class EpochState {
       epoch: placement.epoch,
       isReturning: (peer) => removed.includes(peer) && health.conditionOf(peer)?.vouches === true,
     });
-    const regionOptions = {
-      ...services,
-      nodeContext,
-      vouching: authority,
-      wholeTrees: treeCompleteness,
-      arrivals: receiver,
-    };
-    this.regionAntiEntropy = regions && new RegionHealing(regionOptions);
+    const regionOptions = { ...services, nodeContext, authority, treeCompleteness, receiver };
+    this.regionAntiEntropy = regions && new RegionAntiEntropy(regionOptions);
     this.handoff = new HintedHandoff({ nodeContext, store });
     this.#promiseSweep = new PromiseSweep({ nodeContext, store });
     this.#pageSweep = new PageSweep({ nodeContext, store, completeness: treeCompleteness, isAuthoritative });
@@ -282,7 +277,7 @@ export class EpochState {
   /** Serves a request from a node in another region. Never rejects. */
   async handleRegionRequest(request: RegionRequest, from: NodeId): Promise<Reply> {
     try {
-      if (request.kind === 'put') return await this.#regionReceiver.answer(request, from);
+      if (request.kind === 'put') return await this.#regionReceiver.handlePut(request, from);
       if (request.kind === 'get-pages') return await this.#pages.handle(request);
       if (request.kind === 'floor-report') return await this.floor.handle(request);
       return await this.merkle.handle(request);
@@ -323,8 +318,8 @@ export class EpochState {
 function createRegionReceiver(
   nodeContext: NodeContext,
   { messages, groupKeys }: Pick<NodeServices, 'messages' | 'groupKeys'>,
-): RegionArrivals {
-  return new RegionArrivals(nodeContext, (records) =>
+): RegionReceiver {
+  return new RegionReceiver(nodeContext, (records) =>
     messages.keyNews.onArrival(records, (record) => groupKeys.has(record)),
   );
 }

@@ -17,7 +17,7 @@ import type { NodeClock } from './peers/clock/node-clock.ts';
 import type { PeerLiveness } from './peers/peer-liveness.ts';
 import { RequestAge } from './peers/rpc/request-age.ts';
 import { createMessaging } from './pubsub/node-messaging.ts';
-import { refusalReply, regionsOf } from './regions/node-regions.ts';
+import { toRefusalReply, createRegionPeers } from './regions/node-regions.ts';
 import { RequestPipeline } from './request-pipeline.ts';
 import { ServingGate } from './serving-gate.ts';
 import { listPeers, type NodeServices, type EpochState, type EpochConfig } from './epoch-state.ts';
@@ -51,10 +51,10 @@ export function createLastingParts(
     peers: () => listPeers(epoch().config),
     replicasOf: (token) => pipeline().coordinator.holdersOf(token).replicaIds,
   });
-  const regions = regionsOf(options, {
+  const regions = createRegionPeers(options, {
     ...{ clock, observer, nodeClock, heartbeat },
-    condition: () => ({ ...status(), ...master.report() }),
-    present: () => ({ membership: membership(), tenure: epoch() }),
+    status: () => ({ ...status(), ...master.report() }),
+    current: () => ({ membership: membership(), epoch: epoch() }),
   });
   return {
     incarnation: identity.incarnation,
@@ -82,7 +82,7 @@ export function createLastingParts(
     keyWatch,
     workers: createWorkerRequests(options, config, dependencies),
     groupKeys: new GroupKeys(store.siblingKeys),
-    arrivals: new ArrivalLog(config.members.map(({ id }) => id)),
+    receiver: new ArrivalLog(config.members.map(({ id }) => id)),
     requestAge: new RequestAge(),
     serving,
     consensus: RequestPipeline.agreementOf(pipeline),
@@ -90,13 +90,13 @@ export function createLastingParts(
     silentMs: (peer) => heartbeat.stalledMs(peer),
     onSuspectGossip: (...suspects) =>
       [heartbeat, regions].forEach((listener) => listener.onSuspectGossip(...suspects)),
-    condition: () => ({ ...status(), ...nodeClock.reportConfirmed(), ...master.report() }),
+    status: () => ({ ...status(), ...nodeClock.reportConfirmed(), ...master.report() }),
     onPeerLog: options.onPeerLog,
     tracing: options.tracing,
     crossEpoch: {
       onNewerEpoch: (peer) => membership().onNewerEpoch(peer),
       defer: (from, frame) => serving.deferRequest(from, frame),
-      handleRecordRequest: (request) => membership().handle(request).catch(refusalReply),
+      handleRecordRequest: (request) => membership().handle(request).catch(toRefusalReply),
     },
   };
 }

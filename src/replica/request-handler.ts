@@ -77,7 +77,7 @@ interface RequestHandlerOptions {
   readonly epoch: number;
   readonly clock: Clock;
   /** Returns this node's state, for heartbeat replies. */
-  readonly condition?: () => NodeCondition;
+  readonly status?: () => NodeCondition;
   /** Called with the gossip in a peer's probe: a list of nodes that this node should probe too. */
   readonly onSuspectGossip?: (from: NodeId, suspects: readonly NodeId[]) => void;
   readonly requestAge: RequestAge;
@@ -195,11 +195,11 @@ export class RequestHandler {
     request: Request,
     ageMs: number,
   ): Reply | Promise<Reply> {
-    const { replica, antiEntropy, leases, epoch, condition } = this.#options;
+    const { replica, antiEntropy, leases, epoch, status } = this.#options;
     if (request.kind === 'ping') {
       if (request.rumours !== undefined) this.#options.onSuspectGossip?.(from.id, request.rumours);
       const pong = antiEntropy.onPing(from, request, header.epoch === epoch);
-      return condition === undefined ? pong : { ...pong, condition: condition() };
+      return status === undefined ? pong : { ...pong, condition: status() };
     }
     if (request.kind === 'record') return this.#options.crossEpoch.handleRecordRequest(request);
     if (request.kind === 'publish' || request.kind === 'subscriptions') {

@@ -44,6 +44,6 @@ export async function meet(
     { name: one, ...there.offer() },
     { name: other, ...here.offer() },
   ];
-  await here.meet({ here: other, home: one, other: ofHome, isEmpty: true });
-  await there.meet({ here: one, home: one, other: ofFollower, isEmpty: false });
+  await here.connect({ here: other, home: one, other: ofHome, isEmpty: true });
+  await there.connect({ here: one, home: one, other: ofFollower, isEmpty: false });
 }

@@ -58,7 +58,7 @@ export const clusterIdMutations: readonly Mutation[] = [
     name: 'cluster-id-of-regions',
     guarantee: 'regions that met before they had ids learn each other’s',
     file: 'src/replica/regions/region-peers.ts',
-    find: 'return hasGotId || JSON',
+    find: 'return hasNewId || JSON',
     replace: 'return JSON',
     tests: stories,
   },

@@ -43,7 +43,7 @@ export const interactionMutations: readonly Mutation[] = [
   {
     name: 'former-home-waits-for-reconciliation',
     guarantee: 'a forwarded write does not hide the unreplicated writes of the former home region',
-    file: 'src/core/ring/homes.ts',
+    file: 'src/core/ring/home-regions.ts',
     find: 'if (entry.isReconciling === true && entry.home !== regions.here) return moving;',
     replace: '',
     tests: failover,
@@ -60,8 +60,8 @@ export const interactionMutations: readonly Mutation[] = [
     name: 'follower-avoids-unfit-home-nodes',
     guarantee: 'writes are not forwarded to a node that has no quorum',
     file: 'src/replica/regions/region-peers.ts',
-    find: 'if (unfit.length === 0) return nodes;',
-    replace: 'if (unfit.length >= 0) return nodes;',
+    find: 'if (unhealthy.length === 0) return nodes;',
+    replace: 'if (unhealthy.length >= 0) return nodes;',
     tests: failover,
   },
   {

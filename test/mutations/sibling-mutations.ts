@@ -91,8 +91,8 @@ export const siblingMutations: readonly Mutation[] = [
     name: 'siblings-are-not-agreed-on',
     guarantee: 'no earlier promise blocks the writes of a key that began to keep siblings',
     file: 'src/storage/write/appender.ts',
-    find: 'const isAgreedHere = homes.isAgreedHere(record) && !siblingKeys.has(record);',
-    replace: 'const isAgreedHere = homes.isAgreedHere(record);',
+    find: 'const isAgreedHere = homes.runsConsensusFor(record) && !siblingKeys.has(record);',
+    replace: 'const isAgreedHere = homes.runsConsensusFor(record);',
     tests: mergerTests,
   },
   {

@@ -66,7 +66,7 @@ test('requests are forwarded to the home region, once each, when their numbers w
       const expected = served + count;
       while (served < expected) {
         const request = { service: 'count', key: bytes('key'), content: bytes('x') };
-        const answer = await home.send(home.usual ?? '', request);
+        const answer = await home.send(home.defaultRemoteHome ?? '', request);
         assert.deepEqual(answer.kind === 'answered' && [...answer.content], [...bytes(String(served))]);
       }
     };

@@ -1,6 +1,6 @@
 /**
  * Decides what becomes of a version that the former home region wrote, but had not replicated when this region took over the key
- * (`LateVersion` in core/ring/homes.ts). The version is adopted unless a client has changed the key in this region since the takeover.
+ * (`LateVersion` in core/ring/home-regions.ts). The version is adopted unless a client has changed the key in this region since the takeover.
  *
  * Ballots cannot decide this, because a round may rewrite an unchanged value under a new ballot, and because an adoption is itself a round.
  * So the rule compares write times. An adopted value keeps its original write time, which marks it as a copy.
@@ -9,7 +9,7 @@
 import { compareTimes } from '../clock/hybrid-logical-clock.ts';
 import { compareDots } from '../record/dot.ts';
 import { valueTime, lastWriteTime, type VersionWithHistory } from '../record/history.ts';
-import type { LateVersion } from '../ring/homes.ts';
+import type { LateVersion } from '../ring/home-regions.ts';
 
 /**
  * - `adopt`: its value becomes the key's value.

@@ -6,7 +6,7 @@
  * members that have the data.
  */
 
-import type { OtherRegion } from './regions.ts';
+import type { RemoteRegion } from './regions.ts';
 
 /**
  * The fixed id of a cluster whose initial compatibility level (`NodeConfig.foundingLevel`) already supports ids. Only the simulator creates
@@ -30,7 +30,7 @@ export function isClusterId(text: string): boolean {
  */
 export function isExpectedCluster(
   presented: string | undefined,
-  { ownId, region }: { readonly ownId: string | undefined; readonly region: OtherRegion | undefined },
+  { ownId, region }: { readonly ownId: string | undefined; readonly region: RemoteRegion | undefined },
 ): boolean {
   return region === undefined ? presented === ownId : region.id === undefined || region.id === presented;
 }

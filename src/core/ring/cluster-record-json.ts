@@ -24,8 +24,8 @@ import {
   type ClusterRecord,
   type StagedChange,
 } from './cluster-record.ts';
-import { isHomeState } from './prefix-homes.ts';
-import type { FormerRegion, OtherRegion, PrefixHome, RegionNode, Regions } from './regions.ts';
+import { isHomeState } from './home-transfer.ts';
+import type { RemovedRegion, RemoteRegion, PrefixHome, RegionNode, Regions } from './regions.ts';
 
 type Fields = ReadonlyMap<string, unknown>;
 type ReplicaTable = ClusterRecord['owners'];
@@ -92,7 +92,7 @@ function regionsToJson(regions: Regions): object {
     return { prefix, home: to, from, state, sinceMs, hadUpToMs, isReconciling, term };
   };
   const nodeToJson = ({ id, address }: RegionNode): object => ({ id, address });
-  const regionToJson = ({ name, id, founding, nodes, metAt }: OtherRegion): object => {
+  const regionToJson = ({ name, id, founding, nodes, metAt }: RemoteRegion): object => {
     return { name, id, founding, nodes: nodes.map(nodeToJson), metAt };
   };
   return {
@@ -179,7 +179,7 @@ function parseSettings(fields: Fields): SharedSettings {
 function parseRegions(fields: Fields): Regions {
   const others = readArray(fields, 'others')
     .map(toFieldMap)
-    .map((other): OtherRegion => {
+    .map((other): RemoteRegion => {
       const nodes = readArray(other, 'nodes')
         .map(toFieldMap)
         .map((node): RegionNode => {
@@ -191,7 +191,7 @@ function parseRegions(fields: Fields): Regions {
     });
   const isNew = fields.get('beganEmpty') === true;
   const has = (name: string): boolean => fields.get(name) !== undefined;
-  const parseFormerRegion = (region: Fields): FormerRegion => {
+  const parseFormerRegion = (region: Fields): RemovedRegion => {
     return { founding: readUint32(region, 'founding'), since: readUint32(region, 'since') };
   };
   return {

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { problemBetween, type RegionOffer } from './regions.ts';
+import { findLinkProblem, type RegionOffer } from './regions.ts';
 
 test('clusters with different partitioners cannot be linked as regions', () => {
   const plain: RegionOffer = {
@@ -13,9 +13,9 @@ test('clusters with different partitioners cannot be linked as regions', () => {
     settings: { siblings: [], groups: [], wholeGroups: [] },
   };
   const slots: RegionOffer = { ...plain, partitioner: 'redis-slots' };
-  assert.equal(problemBetween(slots, slots), undefined);
+  assert.equal(findLinkProblem(slots, slots), undefined);
   assert.match(
-    problemBetween(plain, slots) ?? '',
+    findLinkProblem(plain, slots) ?? '',
     /different partitioners: "murmur3" in this cluster, "redis-slots"/,
   );
 });

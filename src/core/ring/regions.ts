@@ -4,10 +4,10 @@
  *
  * Each key has a home region, which orders the key's updates; the other regions replicate those updates. Initially, all keys have the same
  * home region. A key prefix may move to another home region, or become active-active, so that every region accepts writes to it
- * (prefix-homes.ts).
+ * (home-transfer.ts).
  *
  * Regions exchange data only while they agree on the settings and on each key's home region. So each request carries a checksum
- * (`exchangeMark`) of the receiving region's cluster record, as the sender knows it. The receiver replies only if its own cluster record
+ * (`regionConfigChecksum`) of the receiving region's cluster record, as the sender knows it. The receiver replies only if its own cluster record
  * has the same checksum.
  */
 
@@ -22,7 +22,7 @@ export interface RegionNode {
   readonly address: string;
 }
 
-export interface OtherRegion {
+export interface RemoteRegion {
   readonly name: string;
   /** The id of the region's cluster; absent until both regions are at a compatibility level that supports cluster ids. */
   readonly id?: string;
@@ -35,13 +35,13 @@ export interface OtherRegion {
 }
 
 /** A region that was removed from the configuration. Its nodes may reconnect, and must then be told about the removal. */
-export interface FormerRegion {
+export interface RemovedRegion {
   readonly founding: number;
   /** The version of the local cluster record in which that region was removed. */
   readonly since: number;
 }
 
-/** A key prefix with its own home region. See prefix-homes.ts for its states. */
+/** A key prefix with its own home region. See home-transfer.ts for its states. */
 export interface PrefixHome {
   readonly prefix: string;
   /** The name of the home region, or `any` for active-active keys. */
@@ -78,8 +78,8 @@ export interface Regions {
   readonly homes?: readonly PrefixHome[];
   /** Whether this region was empty when it was linked to the other regions, and copied their data. */
   readonly beganEmpty?: boolean;
-  readonly others: readonly OtherRegion[];
-  readonly former?: readonly FormerRegion[];
+  readonly others: readonly RemoteRegion[];
+  readonly former?: readonly RemovedRegion[];
   /**
    * Former members that left this region after it became the home region of some keys, for example through a forced failover. Data that
    * they wrote is still treated as written by this region.
@@ -90,15 +90,15 @@ export interface Regions {
 }
 
 /** The reply to a connecting node that the cluster record does not list as a peer. */
-export interface StrangerTerms {
+export interface UnknownPeerInfo {
   /** The node's region, if the node is a new member of a known region. */
-  readonly region?: OtherRegion;
+  readonly region?: RemoteRegion;
   /** The version of the local cluster record in which the node, or its region, was removed. */
   readonly since?: number;
 }
 
 /** Builds the reply to a node that the cluster record does not list. `founding` identifies that node's cluster. */
-export function strangerTerms(regions: Regions | undefined, founding: number): StrangerTerms {
+export function classifyUnknownPeer(regions: Regions | undefined, founding: number): UnknownPeerInfo {
   const region = regions?.others.find((other) => other.founding === founding);
   if (region !== undefined) return { region };
   const former = regions?.former?.find((other) => other.founding === founding);
@@ -121,27 +121,31 @@ export interface RegionOffer {
 }
 
 /** Why two clusters cannot be linked as regions; undefined if they can. */
-export function problemBetween(here: RegionOffer, other: RegionOffer): string | undefined {
-  const same = here.nodes.filter(({ id }) => other.nodes.some((node) => node.id === id));
-  if (same.length > 0) {
-    const ids = same.map(({ id }) => id).join(', ');
+export function findLinkProblem(local: RegionOffer, remote: RegionOffer): string | undefined {
+  const duplicates = local.nodes.filter(({ id }) => remote.nodes.some((node) => node.id === id));
+  if (duplicates.length > 0) {
+    const ids = duplicates.map(({ id }) => id).join(', ');
     return `both clusters have nodes named ${ids}: node ids must be unique across all regions`;
   }
-  const differs = (what: string, one: unknown, two: unknown): string | undefined =>
-    JSON.stringify(one) === JSON.stringify(two)
+  const describeMismatch = (setting: string, left: unknown, right: unknown): string | undefined =>
+    JSON.stringify(left) === JSON.stringify(right)
       ? undefined
-      : `the clusters have different ${what}: ${JSON.stringify(one)} in this cluster, ${JSON.stringify(two)} in the other`;
-  const { n, r, w } = here.quorum;
+      : `the clusters have different ${setting}: ${JSON.stringify(left)} in this cluster, ${JSON.stringify(right)} in the other`;
+  const { n, r, w } = local.quorum;
   return (
-    differs('numbers of partitions', here.partitions, other.partitions) ??
-    differs('partitioners', here.partitioner ?? 'murmur3', other.partitioner ?? 'murmur3') ??
-    differs('quorums', { n, r, w }, { n: other.quorum.n, r: other.quorum.r, w: other.quorum.w }) ??
-    differs('compatibility levels', here.level, other.level)
+    describeMismatch('numbers of partitions', local.partitions, remote.partitions) ??
+    describeMismatch('partitioners', local.partitioner ?? 'murmur3', remote.partitioner ?? 'murmur3') ??
+    describeMismatch(
+      'quorums',
+      { n, r, w },
+      { n: remote.quorum.n, r: remote.quorum.r, w: remote.quorum.w },
+    ) ??
+    describeMismatch('compatibility levels', local.level, remote.level)
   );
 }
 
 /** The parts of a cluster record that other regions must know or share. */
-export interface RegionTerms {
+export interface RegionConfig {
   readonly version: number;
   readonly settings?: SharedSettings;
   readonly regions?: Regions;
@@ -154,13 +158,13 @@ export interface RegionTerms {
 export const regionsMax = 2;
 
 /** Serialises the settings that regions must share. Two regions may exchange records only if they produce the same string. */
-export function sharedTerms({ settings = {}, regions }: Omit<RegionTerms, 'version'>): string {
+export function serializeSharedConfig({ settings = {}, regions }: Omit<RegionConfig, 'version'>): string {
   const { siblings = [], groups = [], wholeGroups = [] } = settings;
   const names = regions && [regions.here, ...regions.others.map(({ name }) => name)].toSorted();
   return JSON.stringify([names, regions?.home, siblings, groups, wholeGroups, regions?.homes ?? []]);
 }
 
 /** Returns the checksum that requests between regions carry in their epoch field; never 0. */
-export function exchangeMark(terms: RegionTerms): number {
-  return crc32(new TextEncoder().encode(`${terms.version} ${sharedTerms(terms)}`)) || 1;
+export function regionConfigChecksum(config: RegionConfig): number {
+  return crc32(new TextEncoder().encode(`${config.version} ${serializeSharedConfig(config)}`)) || 1;
 }

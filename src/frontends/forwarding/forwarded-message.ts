@@ -1,6 +1,6 @@
 /**
  * The encoding of requests and replies that frontends forward between regions and workers (replica/peers/forwarded-requests.ts): a JSON
- * header (`head`), followed by binary parts.
+ * header (`header`), followed by binary parts.
  *
  *   u32 length · head (JSON) · for each part: u32 length · bytes
  */
@@ -9,43 +9,46 @@ import { FieldReader, FieldWriter } from '../../core/bytes/field-io.ts';
 import { StoreError } from '../../core/errors.ts';
 import type { NodeApi } from '../../replica/node-api.ts';
 
-export interface ForwardedContent<Head> {
-  readonly head: Head;
+export interface ForwardedMessage<Header> {
+  readonly header: Header;
   readonly parts: readonly Uint8Array[];
 }
 
 const encoder = new TextEncoder();
 const decoder = new TextDecoder();
 
-export function packed<Head extends object>({ head, parts }: ForwardedContent<Head>): Uint8Array {
-  const pieces = [encoder.encode(JSON.stringify(head)), ...parts];
-  const length = pieces.reduce((sum, piece) => sum + 4 + piece.length, 0);
+export function encodeForwarded<Header extends object>({
+  header,
+  parts,
+}: ForwardedMessage<Header>): Uint8Array {
+  const chunks = [encoder.encode(JSON.stringify(header)), ...parts];
+  const length = chunks.reduce((sum, chunk) => sum + 4 + chunk.length, 0);
   const writer = new FieldWriter(new Uint8Array(length));
-  for (const piece of pieces) writer.uint32(piece.length).bytes(piece);
+  for (const chunk of chunks) writer.uint32(chunk.length).bytes(chunk);
   return writer.frame;
 }
 
-/** Decodes the output of `packed`. The parts are views into `content`, not copies. Throws `FRAME_INVALID` if the bytes are truncated. */
-export function unpacked<Head extends object>(content: Uint8Array): ForwardedContent<Head> {
+/** Decodes the output of `encodeForwarded`. The parts are views into `content`, not copies. Throws `FRAME_INVALID` if the bytes are truncated. */
+export function decodeForwarded<Header extends object>(content: Uint8Array): ForwardedMessage<Header> {
   const reader = new FieldReader(
     content,
     0,
     (fault) => new StoreError('FRAME_INVALID', `a forwarded message ${fault}`),
   );
-  const head = JSON.parse(decoder.decode(reader.bytes(reader.uint32()))) as Head;
+  const header = JSON.parse(decoder.decode(reader.bytes(reader.uint32()))) as Header;
   const parts: Uint8Array[] = [];
   while (reader.restBytes > 0) parts.push(reader.bytes(reader.uint32()));
-  return { head, parts };
+  return { header, parts };
 }
 
 /**
  * Returns the home region of these keys: the region that executes their writes. Returns undefined if that is the local region. `keys` must
  * be in their stored form. Throws `BAD_REQUEST` if the keys have different home regions.
  */
-export function homeAwayOf(node: NodeApi, keys: readonly Uint8Array[]): string | undefined {
+export function findRemoteHome(node: NodeApi, keys: readonly Uint8Array[]): string | undefined {
   const { home } = node.members.regions;
-  if (!home.isAway) return undefined;
-  const homes = new Set(keys.map((key) => home.awayOf(node.groupOf(key) ?? key)));
+  if (!home.isRemote) return undefined;
+  const homes = new Set(keys.map((key) => home.remoteHomeOf(node.groupOf(key) ?? key)));
   const [region] = homes;
   if (homes.size < 2) return region;
   throw new StoreError(

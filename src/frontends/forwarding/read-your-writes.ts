@@ -20,45 +20,47 @@ export interface ChangedKey {
    * leaves no tombstone.
    */
   readonly dot: Dot | undefined;
-  readonly isGone: boolean;
+  readonly isDeleted: boolean;
 }
 
 /** Resolves once local reads return these versions or later ones, or after the timeout. */
-export async function untilShownHere(
+export async function waitUntilVisible(
   { node, after }: Pick<NodeAccess, 'node' | 'after'>,
   changes: readonly ChangedKey[],
 ): Promise<void> {
   /** Waiting for one key per record is enough, since all keys of a key group arrive in one record. */
-  const awaited = new Map<string, ChangedKey>();
+  const changesByRecord = new Map<string, ChangedKey>();
   for (const change of changes) {
     const record = keyText(keyBytes(node.groupOf(change.key) ?? change.key));
-    if (awaited.get(record)?.isGone !== false) awaited.set(record, change);
+    if (changesByRecord.get(record)?.isDeleted !== false) changesByRecord.set(record, change);
   }
-  if (awaited.size === 0) return;
-  let isOver = false;
-  const ends: (() => void)[] = [];
+  if (changesByRecord.size === 0) return;
+  let isDone = false;
+  const cleanups: (() => void)[] = [];
   await new Promise<void>((resolve) => {
-    const missing = new Set(awaited.values());
-    ends.push(after(clientLimits.shownHereMsMax, resolve));
-    for (const change of awaited.values()) {
+    const missing = new Set(changesByRecord.values());
+    cleanups.push(after(clientLimits.shownHereMsMax, resolve));
+    for (const change of changesByRecord.values()) {
       let isWatched = false;
-      const look = async (): Promise<void> => {
+      const check = async (): Promise<void> => {
         const read = await node.get({ key: change.key });
-        if (read.kind === 'unavailable' || isShown(read, change)) missing.delete(change);
+        if (read.kind === 'unavailable' || isVisible(read, change)) missing.delete(change);
         if (missing.size === 0) resolve();
-        if (isOver || isWatched || !missing.has(change)) return;
+        if (isDone || isWatched || !missing.has(change)) return;
         isWatched = true;
-        ends.push(node.watch(change.key, newestVersionOf(read), () => void look().catch(() => resolve())));
+        cleanups.push(
+          node.watch(change.key, newestVersionOf(read), () => void check().catch(() => resolve())),
+        );
       };
-      look().catch(() => resolve());
+      check().catch(() => resolve());
     }
   });
-  isOver = true;
-  for (const end of ends) end();
+  isDone = true;
+  for (const cleanup of cleanups) cleanup();
 }
 
-function isShown(read: ReadOutcome, { dot, isGone }: ChangedKey): boolean {
-  if (isGone && read.kind === 'missing') return true;
-  const shown = newestVersionOf(read)?.dot;
-  return shown !== undefined && dot !== undefined && compareDots(shown, dot) >= 0;
+function isVisible(read: ReadOutcome, { dot, isDeleted }: ChangedKey): boolean {
+  if (isDeleted && read.kind === 'missing') return true;
+  const localDot = newestVersionOf(read)?.dot;
+  return localDot !== undefined && dot !== undefined && compareDots(localDot, dot) >= 0;
 }

@@ -64,7 +64,7 @@ export type AccessMode =
    */
   | 'plain delete'
   /**
-   * Reads a value and rewrites it with a new expiry. Used for active-active keys, which every region may write (core/ring/homes.ts). The
+   * Reads a value and rewrites it with a new expiry. Used for active-active keys, which every region may write (core/ring/home-regions.ts). The
    * write is backdated by a few seconds, so that it does not overwrite a concurrent write.
    */
   | 'touch'

@@ -11,7 +11,7 @@
 
 import type { NodeId } from '../../core/config.ts';
 import { isExpectedCluster } from '../../core/ring/cluster-id.ts';
-import type { StrangerTerms } from '../../core/ring/regions.ts';
+import type { UnknownPeerInfo } from '../../core/ring/regions.ts';
 import { describeKnownIncarnation, describeIncarnation } from '../../core/ring/incarnation.ts';
 import type { ClusterAdmission, PeerInfo, IncarnationRefusal, PeerIdentity } from '../../ports/transport.ts';
 import { agreedSiblings } from './siblings-setting.ts';
@@ -40,7 +40,7 @@ export interface HandshakeContext {
   /** The version of the current cluster record. */
   readonly recordVersion: () => number;
   /** How to treat a node that the cluster record does not list, given its cluster's fingerprint; see `strangerTerms`. */
-  readonly strangerTerms?: (founding: number) => StrangerTerms;
+  readonly strangerTerms?: (founding: number) => UnknownPeerInfo;
   /**
    * Returns a refusal if the peer may not claim node id `id` on this connection, for example because of its TLS certificate; see
    * `PeerChannel`.

@@ -3,7 +3,7 @@ import { describe, test } from 'node:test';
 import fc from 'fast-check';
 import type { NodeId } from '../../core/config.ts';
 import { levelFor } from '../../core/ring/cluster-level.ts';
-import type { StrangerTerms } from '../../core/ring/regions.ts';
+import type { UnknownPeerInfo } from '../../core/ring/regions.ts';
 import type { SiblingPrefix } from '../../core/siblings/sibling-keys.ts';
 import { Handshake, type HandshakeOutcome, type Remembering } from './handshake.ts';
 import {
@@ -324,7 +324,7 @@ describe('a node that does not belong here is refused, and both ends report why'
     const far = hello('n3' as NodeId, { fingerprint: 9 });
     const knowing = { isMember: () => true, dialled: n1, otherCluster: () => hello(n1).fingerprint };
     const region = { name: 'us', founding: 9, nodes: [] };
-    const ends = (terms: StrangerTerms): readonly [End, End] =>
+    const ends = (terms: UnknownPeerInfo): readonly [End, End] =>
       talk(
         context(far, knowing),
         context(hello(n1), { dialled: undefined, isMember: () => false, strangerTerms: () => terms }),

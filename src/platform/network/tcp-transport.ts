@@ -14,7 +14,7 @@ import { isSameIncarnation, type IncarnationId } from '../../core/ring/incarnati
 import { isExpectedCluster } from '../../core/ring/cluster-id.ts';
 import { firstLevel } from '../../core/ring/cluster-level.ts';
 import { knownRegions } from '../../core/ring/cluster-record.ts';
-import { strangerTerms } from '../../core/ring/regions.ts';
+import { classifyUnknownPeer } from '../../core/ring/regions.ts';
 import type { PartitionerName } from '../../core/ring/partitioner.ts';
 import type { CancelTimer, Clock } from '../../ports/clock.ts';
 import type { LogLevel, Observer } from '../../ports/observer.ts';
@@ -391,7 +391,7 @@ export class TcpTransport implements Transport {
       isMember: (id) => this.#peers.has(id),
       otherCluster: (id) => this.#peers.get(id)?.founding,
       recordVersion: () => this.#record.version,
-      strangerTerms: (founding) => strangerTerms(knownRegions(this.#record), founding),
+      strangerTerms: (founding) => classifyUnknownPeer(knownRegions(this.#record), founding),
       judgeLife: (peer) => this.#admission.check(peer, (known) => this.#isPresent(peer.id, known)),
       remember: (peer) => this.#admission.persist(peer),
     };

@@ -69,7 +69,7 @@ interface MasterTrackerDependencies {
     readonly clock: Clock;
     readonly health: PeerHealth;
     readonly nodeClock: NodeClock;
-    readonly regions: Pick<RegionPeers, 'homeRequests' | 'missingHome' | 'status'>;
+    readonly regions: Pick<RegionPeers, 'forwarder' | 'unreachableHome' | 'status'>;
   };
   readonly epoch: { readonly config: NodeConfig; readonly placement: PlacementTable };
   readonly heartbeat: Pick<Heartbeat, 'announce'>;
@@ -291,15 +291,15 @@ export class MasterTracker implements MasterApi {
   #checkHomeLinks(nowMs: number): void {
     const { services, record } = this.#dependencies();
     const { regions } = services;
-    const { isAway } = regions.homeRequests;
+    const { isRemote } = regions.forwarder;
     const isHome = (name: string): boolean =>
       record.regions?.homes?.some(({ home }) => home === name) === true;
     this.#reachesHome =
-      isAway &&
-      regions.missingHome === undefined &&
+      isRemote &&
+      regions.unreachableHome === undefined &&
       regions.status().every(({ name, up }) => up.length > 0 || !isHome(name));
     const isIsolated =
-      isAway &&
+      isRemote &&
       !this.#reachesHome &&
       this.#view.peerChoices.some(({ isEligible, reachesHome }) => isEligible && reachesHome === true);
     this.#isolatedSinceMs = isIsolated ? Math.min(this.#isolatedSinceMs, nowMs) : Infinity;

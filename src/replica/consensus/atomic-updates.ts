@@ -16,7 +16,7 @@ import { compareTimes } from '../../core/clock/hybrid-logical-clock.ts';
 import { lastWriteTime } from '../../core/record/history.ts';
 import { copyOf, keyBytes, keyOf, type TokenKey } from '../../core/record/key-bytes.ts';
 import type { StoredRecord } from '../../core/record/record.ts';
-import type { Homes, LateVersion } from '../../core/ring/homes.ts';
+import type { HomeRegions, LateVersion } from '../../core/ring/home-regions.ts';
 import type { Token } from '../../core/ring/token.ts';
 import { decodeSiblings, siblingsType } from '../../core/siblings/sibling-bytes.ts';
 import { sleep } from '../../ports/clock.ts';
@@ -66,7 +66,7 @@ const none: readonly never[] = [];
 
 export class AtomicUpdates implements Consensus {
   readonly #coordinator: Coordinator;
-  readonly #homes: Pick<Homes, 'of' | 'isAgreedHere'>;
+  readonly #homes: Pick<HomeRegions, 'homeOf' | 'runsConsensusFor'>;
   #phases: PaxosPhases;
   readonly #queues: KeyQueues<PendingUpdate>;
   readonly #updateContext: UpdateContext;
@@ -83,7 +83,7 @@ export class AtomicUpdates implements Consensus {
   constructor(options: {
     readonly nodeContext: NodeContext;
     readonly coordinator: Coordinator;
-    readonly homes: Pick<Homes, 'of' | 'isAgreedHere'>;
+    readonly homes: Pick<HomeRegions, 'homeOf' | 'runsConsensusFor'>;
     readonly actor: string;
   }) {
     const { nodeContext, coordinator, homes, actor } = options;
@@ -105,7 +105,7 @@ export class AtomicUpdates implements Consensus {
       ledgers: this.#ledgers,
       leases: new KeyLeases(() => this.#nodeContext, this.#replicaSetOf),
       read: (key) => this.#read(key),
-      validateHome: (key) => validateUpdateHome(homes.of(key)),
+      validateHome: (key) => validateUpdateHome(homes.homeOf(key)),
     };
     this.#queues = new KeyQueues(nodeContext.clock, (batch) => new BatchRounds(batch, roundOptions).start());
   }
@@ -184,7 +184,7 @@ export class AtomicUpdates implements Consensus {
     const bytes = keyBytes(key);
     if (siblingKeys.has(bytes)) return siblingsRefusal;
     const quorum = Math.min(config.quorum.n, this.#phases.quorums.prepare);
-    const problem = validateUpdateHome(this.#homes.of(bytes));
+    const problem = validateUpdateHome(this.#homes.homeOf(bytes));
     return problem ?? this.#coordinator.problemWith(bytes, quorum) ?? validateKey(bytes);
   }
 
@@ -250,7 +250,7 @@ export class AtomicUpdates implements Consensus {
       lateWrite,
     }: Pick<UpdateOptions, 'timeoutMs' | 'lateWrite'> & { readonly signal: AbortSignal | undefined },
   ): Promise<StoredRecord | undefined> {
-    if (!this.#homes.isAgreedHere(key)) return undefined;
+    if (!this.#homes.runsConsensusFor(key)) return undefined;
     const chosen = new Promise<StoredRecord | undefined>((resolve) => {
       const onOutcome = ({ kind }: UpdateOutcome<unknown>, written?: StoredRecord): void =>
         resolve(kind === 'done' ? written : undefined);

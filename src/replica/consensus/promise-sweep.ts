@@ -57,7 +57,7 @@ export class PromiseSweep {
     const { requestTimeoutMs, heartbeatMs } = config.timing;
     const found = await this.#store.storedPromises(replicaLimits.promisesPerSweep);
     const isBinding = (promise: StoredRecord): boolean =>
-      homes?.isAgreedHere(promise) !== false && replica.owns(promise.token) && !siblingKeys.has(promise);
+      homes?.runsConsensusFor(promise) !== false && replica.owns(promise.token) && !siblingKeys.has(promise);
     const promises = found.filter(isBinding);
     const obsolete = found.filter((promise) => !promises.includes(promise));
     await Promise.all(obsolete.map((promise) => this.#store.removePromise(promise)));
@@ -75,8 +75,12 @@ export class PromiseSweep {
     // With a sloppy quorum, a write may exist only on one replica and in a hint. So before keys are handed over to another region, all
     // hints must have been delivered.
     const hasNoPendingHints =
-      !homes.isGivingKeys || config.quorumMode === 'strict' || this.#store.hints().length === 0;
-    if (isComplete && hasNoPendingHints && !promises.some((promise) => homes.of(promise).kind === 'moving'))
+      !homes.isHandingOff || config.quorumMode === 'strict' || this.#store.hints().length === 0;
+    if (
+      isComplete &&
+      hasNoPendingHints &&
+      !promises.some((promise) => homes.homeOf(promise).kind === 'moving')
+    )
       homes.onPromisesCleared();
     return heartbeatMs;
   }
@@ -90,7 +94,7 @@ export class PromiseSweep {
     const replicaIds = placement.replicaIds(partitionOf(promise.token, placement.partitions)).filter(isUp);
     const rank = replicaIds.indexOf(config.id);
     // No node starts updates of a key that is moving to another home region, so the first replica need not wait.
-    const waitCount = homes?.of(promise).kind === 'moving' ? rank : rank + 1;
+    const waitCount = homes?.homeOf(promise).kind === 'moving' ? rank : rank + 1;
     return rank >= 0 && ageMs >= 2 * waitCount * config.timing.requestTimeoutMs;
   }
 }

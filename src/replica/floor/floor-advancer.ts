@@ -42,7 +42,7 @@ import type { FloorStatus } from '../node-api.ts';
 import { ownedPartitions } from '../../core/ring/owned-partitions.ts';
 import { askUntilAborted, type CallResult } from '../peers/rpc/remote-calls.ts';
 import type { MerkleResponder } from '../repair/merkle-responder.ts';
-import type { HeardRegion, RegionPeers } from '../regions/region-peers.ts';
+import type { ActiveRegion, RegionPeers } from '../regions/region-peers.ts';
 import type { ClosedTimestamp } from './closed-timestamp.ts';
 
 export interface FloorAdvancerOptions {
@@ -55,7 +55,7 @@ export interface FloorAdvancerOptions {
   /** Returns the milliseconds since this node last heard from a peer; undefined if it never has. */
   readonly silentMs: (peer: NodeId) => number | undefined;
   /** The nodes of the other regions; undefined if there is only one region. */
-  readonly remoteRegions?: Pick<RegionPeers, 'all' | 'isUp' | 'silentMs' | 'status'> | undefined;
+  readonly remoteRegions?: Pick<RegionPeers, 'allIfActive' | 'isUp' | 'silentMs' | 'status'> | undefined;
 }
 
 type PartitionStates = ReadonlyMap<number, PartitionState>;
@@ -75,7 +75,7 @@ export class FloorAdvancer {
    * The other regions, as known when the current attempt to raise the floors began. If a region becomes unreachable during the attempt, its
    * replies are still required.
    */
-  #regions: readonly HeardRegion[] = [];
+  #regions: readonly ActiveRegion[] = [];
 
   constructor(options: FloorAdvancerOptions) {
     this.#options = options;
@@ -168,7 +168,7 @@ export class FloorAdvancer {
   #describeUnreachable(): string | undefined {
     const { nodeContext, remoteRegions } = this.#options;
     const { config, isUp } = nodeContext;
-    const regions = remoteRegions === undefined ? [] : remoteRegions.all;
+    const regions = remoteRegions === undefined ? [] : remoteRegions.allIfActive;
     if (regions === undefined) {
       const region = remoteRegions?.status().find(({ problem }) => problem !== '');
       return `blocked by region ${region?.name}: ${region?.problem}`;

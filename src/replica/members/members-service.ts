@@ -22,11 +22,11 @@ import {
   type StagedChange,
   type RebalancePlan,
 } from '../../core/ring/cluster-record.ts';
-import { freeKeysIn } from '../../core/ring/prefix-homes.ts';
+import { findActiveActiveOverlap } from '../../core/ring/home-transfer.ts';
 import { beginningAt, type SiblingPrefix } from '../../core/siblings/sibling-keys.ts';
 import type { NodeCondition } from '../../protocol/messages.ts';
 import type { MembersApi, MemberStatus, RemovedMember } from '../node-api.ts';
-import { RegionRequests, type RegionRequestsOptions } from '../regions/region-requests.ts';
+import { RegionsService, type RegionsServiceOptions } from '../regions/regions-service.ts';
 import type { Membership } from './membership.ts';
 
 export interface MembersServiceOptions {
@@ -41,16 +41,16 @@ export interface MembersServiceOptions {
   readonly statusOf: (node: NodeId) => NodeCondition | undefined;
   /** The highest timestamp that this node has seen, in wall-clock milliseconds. */
   readonly lastTimestampMs: () => number;
-  readonly regions: Pick<RegionRequestsOptions, 'peers' | 'scan'>;
+  readonly regions: Pick<RegionsServiceOptions, 'peers' | 'scan'>;
 }
 
 export class MembersService implements MembersApi {
-  readonly regions: RegionRequests;
+  readonly regions: RegionsService;
   readonly #options: MembersServiceOptions;
 
   constructor(options: MembersServiceOptions) {
     this.#options = options;
-    this.regions = new RegionRequests({ ...options, ...options.regions, members: this });
+    this.regions = new RegionsService({ ...options, ...options.regions, members: this });
   }
 
   get record(): ClusterRecord {
@@ -203,7 +203,7 @@ export class MembersService implements MembersApi {
       const before = this.#effectiveSettings(record);
       const problem = groups && (problemWithNames(groups) ?? problemWithChange(before.groups, groups));
       if (problem !== undefined) throw badRequest(`invalid list of key groups: ${problem}`);
-      const activeActivePrefix = groups && freeKeysIn(knownRegions(record), groups);
+      const activeActivePrefix = groups && findActiveActiveOverlap(knownRegions(record), groups);
       if (activeActivePrefix !== undefined) {
         throw badRequest(
           `keys under ${JSON.stringify(activeActivePrefix)} are permanently active-active, so they can't be in a key group`,

@@ -44,7 +44,7 @@ export function createMembership(
     },
     calls: () => epoch().nodeContext.calls,
     switchTo,
-    findRegionEdit: (record) => moves.dueEdit(record),
+    findRegionEdit: (record) => moves.findDueEdit(record),
     resetFloors: () => store.forgetFloors(),
   });
   const requests = new MembersService({

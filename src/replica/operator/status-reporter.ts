@@ -75,7 +75,7 @@ export class StatusReporter implements StatusApi {
           : health.conditionOf(node)?.takesRecords !== false,
       refusal: this.refusal,
       writeRefusal: nodeClock.mintProblem?.message,
-      unreachableHome: regions.missingHome,
+      unreachableHome: regions.unreachableHome,
     });
   }
 
@@ -141,7 +141,7 @@ export class StatusReporter implements StatusApi {
       takesMessages: true,
       ...(this.#parts.liveness.isClusterNew ? { isNew: true } : {}),
       ...conditionOfStore(store),
-      ...regions.condition,
+      ...regions.statusFields,
     };
   }
 }

@@ -31,7 +31,7 @@ export interface PageExchangeOptions extends Pick<
   /** Former members. One of them may come back online with pages that no other node has. */
   readonly removed: readonly NodeId[];
   /** The peers in other regions. A region that replicates a record to this region also has that record's pages. */
-  readonly remoteRegions?: Pick<RegionPeers, 'heard' | 'isUp'> | undefined;
+  readonly remoteRegions?: Pick<RegionPeers, 'activeRegions' | 'isUp'> | undefined;
 }
 
 /** A node that may have the missing pages, and the RPC client for it. */
@@ -114,7 +114,7 @@ export class PageExchange implements PageSources {
       (id) => !replicaIds.includes(id),
     );
     const localPeers = [...replicaIds, ...others].filter((id) => id !== config.id && isUp(id));
-    const remoteSources = (remoteRegions?.heard ?? []).flatMap((region) =>
+    const remoteSources = (remoteRegions?.activeRegions ?? []).flatMap((region) =>
       region
         .replicasOf(partition)
         .filter((id) => remoteRegions?.isUp(id) === true)

@@ -180,7 +180,7 @@ export class PageSweep {
     const { config, homes } = this.#nodeContext;
     const horizonMs = expiryHorizonMs(this.#nodeContext);
     const isFloorLate = this.#store.floorOf(partition) < horizonMs - 2 * config.timing.floorMs;
-    return isFloorLate && isExpiredBy(root, horizonMs) && homes?.isAgreedHere(root) !== false;
+    return isFloorLate && isExpiredBy(root, horizonMs) && homes?.runsConsensusFor(root) !== false;
   }
 
   /**
@@ -191,7 +191,7 @@ export class PageSweep {
     const { consensus, config, clock, homes } = this.#nodeContext;
     // This region does not run consensus for the key. Later versions are blind writes or come from the key's home region, and bring their
     // own pages.
-    if (homes?.isAgreedHere(key) === false) return key;
+    if (homes?.runsConsensusFor(key) === false) return key;
     const written = await consensus.settle(key, config.timing.requestTimeoutMs, signal);
     if (written === undefined) return undefined;
     if (!(await this.#hasLocally(written))) await sleep(clock, localWriteWaitMs, signal);

@@ -1,5 +1,5 @@
 /**
- * Carries client requests between two processes: to another region (regions/home-requests.ts), or to another worker of this node
+ * Carries client requests between two processes: to another region (regions/home-forwarder.ts), or to another worker of this node
  * (workers/worker-requests.ts). A request is opaque here. It is sent at most once, and the receiver ignores duplicates.
  */
 
@@ -16,13 +16,13 @@ import type { Refusal } from '../requests/api/write-validation.ts';
 import type { CallResult, OnResult } from './rpc/remote-calls.ts';
 
 /** The client of a request that a peer has forwarded to this node. */
-export interface DistantClient extends WaitingClient {
+export interface RemoteClient extends WaitingClient {
   /** Called once, when the client disconnects or its node becomes unreachable. */
   onGone: () => void;
 }
 
 /** A frontend's handler for forwarded requests. Resolves to the reply, in the frontend's own encoding. */
-export type ForwardService = (content: Uint8Array, client: DistantClient) => Promise<Uint8Array>;
+export type ForwardService = (content: Uint8Array, client: RemoteClient) => Promise<Uint8Array>;
 
 export interface ForwardedRequest {
   readonly service: string;
@@ -42,12 +42,12 @@ export type ForwardAnswer =
   /** The request may have run, or may still run. */
   | { readonly kind: 'unknown'; readonly message: string };
 
-export type LifeOfPeer = Pick<PeerIdentity, 'id' | 'incarnation'>;
+export type PeerIncarnation = Pick<PeerIdentity, 'id' | 'incarnation'>;
 
 export interface ForwardedRequestsOptions {
   /** The prefix of the names of counters and log events. */
   readonly name: 'home' | 'workers';
-  readonly ask: (
+  readonly call: (
     peer: NodeId,
     request: ForwardRequest | ForwardEnd,
     timeoutMs: number,
@@ -62,135 +62,135 @@ export class ForwardedRequests {
   readonly #options: ForwardedRequestsOptions;
   readonly #services = new Map<string, ForwardService>();
   /** The number of the latest request sent to each peer since this node started. Only its low 32 bits are sent. */
-  readonly #sent = new Map<NodeId, number>();
-  readonly #arrivals = new Map<NodeId, Arrivals>();
-  #bytesHere = 0;
+  readonly #lastSentNumbers = new Map<NodeId, number>();
+  readonly #inbound = new Map<NodeId, InboundRequests>();
+  #bytesInFlight = 0;
 
   constructor(options: ForwardedRequestsOptions) {
     this.#options = options;
   }
 
-  serve(service: string, carryOut: ForwardService): void {
-    this.#services.set(service, carryOut);
+  serve(service: string, handler: ForwardService): void {
+    this.#services.set(service, handler);
   }
 
   /** Never rejects. */
   sendTo(
     peer: NodeId,
-    { service, content, signal, timeoutMs = regionLimits.homeAnswerMsMax }: ForwardedRequest,
+    { service, content, signal, timeoutMs = regionLimits.forwardTimeoutMs }: ForwardedRequest,
   ): Promise<ForwardAnswer | 'not sent'> {
-    const number = (this.#sent.get(peer) ?? this.#options.serialStart) + 1;
-    const end = (): void => {
-      const { homeAnswerMsMax } = regionLimits;
-      this.#options.ask(peer, { kind: 'forward-end', number }, homeAnswerMsMax, () => undefined);
+    const number = (this.#lastSentNumbers.get(peer) ?? this.#options.serialStart) + 1;
+    const cancel = (): void => {
+      const { forwardTimeoutMs } = regionLimits;
+      this.#options.call(peer, { kind: 'forward-end', number }, forwardTimeoutMs, () => undefined);
     };
     return new Promise((resolve) => {
-      // If the request can't be sent, `ask` calls the callback synchronously.
-      let isLeaving = true;
-      let hasLeft = true;
+      // If the request can't be sent, `call` calls the callback synchronously.
+      let isSending = true;
+      let wasSent = true;
       const request = { kind: 'forward', timeoutMs, number, service, content } as const;
-      this.#options.ask(peer, request, timeoutMs, (_, result) => {
-        signal?.removeEventListener('abort', end);
-        if (isLeaving) {
-          hasLeft = false;
+      this.#options.call(peer, request, timeoutMs, (_, result) => {
+        signal?.removeEventListener('abort', cancel);
+        if (isSending) {
+          wasSent = false;
           return;
         }
-        const answer = answerOf(peer, result);
+        const outcome = toForwardOutcome(peer, result);
         // The peer may only have stalled, so tell it to cancel the request unless execution has started.
-        if (answer.kind === 'unknown') end();
-        resolve(answer);
+        if (outcome.kind === 'unknown') cancel();
+        resolve(outcome);
       });
-      isLeaving = false;
-      if (!hasLeft) return resolve('not sent');
-      this.#sent.set(peer, number);
-      signal?.addEventListener('abort', end, { once: true });
+      isSending = false;
+      if (!wasSent) return resolve('not sent');
+      this.#lastSentNumbers.set(peer, number);
+      signal?.addEventListener('abort', cancel, { once: true });
     });
   }
 
   /** Serves a request from a peer, or answers it with `refusal`. Returns undefined for a duplicate request. Never rejects. */
-  answer(
+  outcome(
     from: PeerIdentity,
     request: ForwardRequest | ForwardEnd,
     refusal?: Reply,
   ): Promise<Reply> | undefined {
-    const arrivals = this.#arrivalsFrom(from);
+    const inbound = this.#getInbound(from);
     if (request.kind === 'forward-end') {
-      arrivals?.clients.get(request.number)?.leave();
-      return Promise.resolve(nothing);
+      inbound?.clients.get(request.number)?.disconnect();
+      return Promise.resolve(emptyReply);
     }
-    if (arrivals?.isNew(request.number) !== true) {
+    if (inbound?.tryAccept(request.number) !== true) {
       this.#options.observer.count(`${this.#options.name}.came-again`);
       return undefined;
     }
     if (refusal !== undefined) return Promise.resolve(refusal);
-    const carryOut = this.#services.get(request.service);
-    if (carryOut === undefined) {
+    const handler = this.#services.get(request.service);
+    if (handler === undefined) {
       return Promise.resolve(
-        refused('NOT_READY', `this node is not ready to serve forwarded ${request.service} requests`),
+        createRefusal('NOT_READY', `this node is not ready to serve forwarded ${request.service} requests`),
       );
     }
     const { length } = request.content;
-    if (this.#bytesHere > 0 && this.#bytesHere + length > regionLimits.homeRequestBytesMax) {
+    if (this.#bytesInFlight > 0 && this.#bytesInFlight + length > regionLimits.forwardBufferBytesMax) {
       return Promise.resolve(
-        refused('OVERLOADED', 'the memory limit for forwarded requests has been reached'),
+        createRefusal('OVERLOADED', 'the memory limit for forwarded requests has been reached'),
       );
     }
-    return this.#carryOut(request, { carryOut, arrivals });
+    return this.#execute(request, { handler, inbound });
   }
 
-  async #carryOut(
+  async #execute(
     { number, content }: ForwardRequest,
-    { carryOut, arrivals }: { readonly carryOut: ForwardService; readonly arrivals: Arrivals },
+    { handler, inbound }: { readonly handler: ForwardService; readonly inbound: InboundRequests },
   ): Promise<Reply> {
-    const client = new ClientFarAway();
-    arrivals.clients.set(number, client);
-    this.#bytesHere += content.length;
+    const client = new ForwardedClient();
+    inbound.clients.set(number, client);
+    this.#bytesInFlight += content.length;
     this.#options.observer.count(`${this.#options.name}.served`);
     try {
-      const answer = await carryOut(content, client);
+      const outcome = await handler(content, client);
       assert(
-        answer.length <= regionLimits.homeContentBytesMax,
+        outcome.length <= regionLimits.forwardContentBytesMax,
         'the reply to a forwarded request must fit in one frame',
       );
-      return { kind: 'forwarded', content: answer };
+      return { kind: 'forwarded', content: outcome };
     } catch (error) {
       this.#options.observer.log(
         'error',
         `${this.#options.name}.failed`,
         `a forwarded request failed: ${errorMessageOf(error)}`,
       );
-      return nothing;
+      return emptyReply;
     } finally {
-      this.#bytesHere -= content.length;
-      arrivals.clients.delete(number);
+      this.#bytesInFlight -= content.length;
+      inbound.clients.delete(number);
     }
   }
 
   /** Called when a peer becomes unreachable. Treats the clients of its forwarded requests as disconnected. */
-  lost({ id, incarnation }: LifeOfPeer): void {
-    const arrivals = this.#arrivals.get(id);
-    if (arrivals?.incarnation !== incarnation) return;
-    for (const client of arrivals.clients.values()) client.leave();
+  onPeerLost({ id, incarnation }: PeerIncarnation): void {
+    const inbound = this.#inbound.get(id);
+    if (inbound?.incarnation !== incarnation) return;
+    for (const client of inbound.clients.values()) client.disconnect();
   }
 
   /** Returns the tracker for requests from this incarnation of a peer; undefined if a newer incarnation is known. */
-  #arrivalsFrom({ id, incarnation }: PeerIdentity): Arrivals | undefined {
-    const known = this.#arrivals.get(id);
-    if (known !== undefined && known.incarnation >= incarnation) {
-      return known.incarnation === incarnation ? known : undefined;
+  #getInbound({ id, incarnation }: PeerIdentity): InboundRequests | undefined {
+    const existing = this.#inbound.get(id);
+    if (existing !== undefined && existing.incarnation >= incarnation) {
+      return existing.incarnation === incarnation ? existing : undefined;
     }
-    if (known !== undefined) this.lost({ id, incarnation: known.incarnation });
-    const arrivals = new Arrivals(incarnation);
-    this.#arrivals.set(id, arrivals);
-    return arrivals;
+    if (existing !== undefined) this.onPeerLost({ id, incarnation: existing.incarnation });
+    const inbound = new InboundRequests(incarnation);
+    this.#inbound.set(id, inbound);
+    return inbound;
   }
 }
 
-class ClientFarAway implements DistantClient {
+class ForwardedClient implements RemoteClient {
   isGone = false;
   onGone = (): void => undefined;
 
-  leave(): void {
+  disconnect(): void {
     if (this.isGone) return;
     this.isGone = true;
     this.onGone();
@@ -198,38 +198,39 @@ class ClientFarAway implements DistantClient {
 }
 
 /** Tracks the requests received from one incarnation of a peer, to detect duplicates and to cancel requests. */
-class Arrivals {
+class InboundRequests {
   readonly incarnation: number;
   /** The clients of the requests in flight, by request number. */
-  readonly clients = new Map<number, ClientFarAway>();
+  readonly clients = new Map<number, ForwardedClient>();
   /** Every request up to this number has either arrived or is considered lost. */
-  #upTo = 0;
+  #contiguousUpTo = 0;
   /** The highest number so far, restored to its full value. */
   #highest: number | undefined;
-  readonly #ahead = new Set<number>();
+  readonly #outOfOrder = new Set<number>();
 
   constructor(incarnation: number) {
     this.incarnation = incarnation;
   }
 
   /** Records the arrival of a request. Returns false if it is a duplicate, or was already considered lost. */
-  isNew(lowBits: number): boolean {
+  tryAccept(lowBits: number): boolean {
     // The sender's count may have wrapped before its first request arrived here, so the low bits can be anything, even 0.
     const number =
       this.#highest === undefined ? serialValues + lowBits : unwrapSerial(lowBits, this.#highest);
     this.#highest = Math.max(this.#highest ?? 0, number);
-    if (number <= this.#upTo || this.#ahead.has(number)) return false;
-    this.#ahead.add(number);
-    // Skip the gap once too many later requests have arrived. Otherwise a lost request would make `#ahead` grow without bound.
-    if (this.#ahead.size > regionLimits.homeRequestsAhead) this.#upTo = Math.min(...this.#ahead) - 1;
-    while (this.#ahead.delete(this.#upTo + 1)) this.#upTo++;
+    if (number <= this.#contiguousUpTo || this.#outOfOrder.has(number)) return false;
+    this.#outOfOrder.add(number);
+    // Skip the gap once too many later requests have arrived. Otherwise a lost request would make `#outOfOrder` grow without bound.
+    if (this.#outOfOrder.size > regionLimits.forwardReorderMax)
+      this.#contiguousUpTo = Math.min(...this.#outOfOrder) - 1;
+    while (this.#outOfOrder.delete(this.#contiguousUpTo + 1)) this.#contiguousUpTo++;
     return true;
   }
 }
 
-const nothing: Reply = { kind: 'forwarded', content: new Uint8Array(0) };
+const emptyReply: Reply = { kind: 'forwarded', content: new Uint8Array(0) };
 
-function answerOf(peer: NodeId, result: CallResult): ForwardAnswer {
+function toForwardOutcome(peer: NodeId, result: CallResult): ForwardAnswer {
   if (result.kind === 'refused') return { kind: 'refused', code: result.code, message: result.message };
   if (result.kind === 'forwarded' && result.content.length > 0) {
     return { kind: 'answered', content: result.content };
@@ -237,6 +238,6 @@ function answerOf(peer: NodeId, result: CallResult): ForwardAnswer {
   return { kind: 'unknown', message: `the request was forwarded to ${peer}, but its reply was lost` };
 }
 
-function refused(code: ErrorCode, message: string): Reply {
+function createRefusal(code: ErrorCode, message: string): Reply {
   return { kind: 'refused', code, message };
 }

@@ -120,7 +120,7 @@ export class PeerLiveness {
           ? regions.unansweredMs(peer.id)
           : this.health.unansweredMs(peer.id, clock.monotonicNow()),
       onRefusedAsUnknown: (by, recordVersion) => {
-        if (!regions.unknownTo(by, recordVersion)) membership().onRejectedBy(by, recordVersion);
+        if (!regions.onRejectedBy(by, recordVersion)) membership().onRejectedBy(by, recordVersion);
       },
     });
   }

@@ -15,7 +15,7 @@ async function freeSessions(
   until: (condition: () => boolean) => Promise<void>,
   prefix = 'session:',
 ): Promise<void> {
-  await first(eu).members.regions.giveKeys(new Map([[prefix, 'any']]));
+  await first(eu).members.regions.moveKeys(new Map([[prefix, 'any']]));
   const areFree = ({ nodes }: SimCluster): boolean =>
     nodes.every(({ api }) => api?.members.regions.regions?.homes?.[0]?.state === 'open');
   await until(() => areFree(eu) && areFree(us));

@@ -20,7 +20,7 @@ import {
 async function takeOver({ eu, us, until }: TwoRegions): Promise<void> {
   const { regions } = first(us).members;
   await until(() => regions.status()[0]?.up.length === 0);
-  await regions.part({ name: 'eu', acceptLoss: true });
+  await regions.remove({ name: 'eu', acceptLoss: true });
   for (const { id } of eu.nodes)
     assert.equal(
       first(us).members.record.members.some((node) => node.id === id),
@@ -80,7 +80,7 @@ describe('a region that another region has removed', () => {
       const { eu, us, until } = regions;
       await regions.join();
       await until(() => areInSync(regions));
-      await first(eu).members.regions.giveKeys(new Map([['cart:', 'any']]));
+      await first(eu).members.regions.moveKeys(new Map([['cart:', 'any']]));
       const isFree = ({ nodes }: SimCluster): boolean =>
         nodes.every(({ api }) => api?.isActiveActive(bytes('cart:1')) === true);
       await until(() => isFree(eu) && isFree(us));

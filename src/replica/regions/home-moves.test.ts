@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 
 import { defaultTiming, type NodeId } from '../../core/config.ts';
-import { Homes } from '../../core/ring/homes.ts';
+import { HomeRegions } from '../../core/ring/home-regions.ts';
 import { latestLevel } from '../../core/ring/cluster-level.ts';
 import {
   createInitialRecord,
@@ -10,12 +10,12 @@ import {
   withRegions,
   type ClusterRecord,
 } from '../../core/ring/cluster-record.ts';
-import { anyRegion, givenAway } from '../../core/ring/prefix-homes.ts';
+import { anyRegion, startTransfers } from '../../core/ring/home-transfer.ts';
 import type { PrefixHome } from '../../core/ring/regions.ts';
 import type { NodeCondition } from '../../protocol/messages.ts';
 import { ManualClock } from '../../../test/support/sim/manual-clock.ts';
 import { NodeClock } from '../peers/clock/node-clock.ts';
-import { followHomes, HomeMoves } from './home-moves.ts';
+import { applyHomes, HomeMoves } from './home-moves.ts';
 
 const ids = ['e1', 'e2', 'e3'] as NodeId[];
 const members = ids.map((id) => ({ id, weight: 1, zone: '', address: '', clients: '' }));
@@ -23,7 +23,7 @@ const other = { name: 'us', founding: 7, nodes: [{ id: 'u1' as NodeId, address: 
 const regions = { here: 'eu', home: 'eu', others: [other] };
 const founded = createInitialRecord(members, { partitions: 4, replicas: 3, level: latestLevel });
 const met = withRegions(founded, regions);
-const giving = withHomes(met, givenAway(regions, new Map([['session:', anyRegion]]), []));
+const giving = withHomes(met, startTransfers(regions, new Map([['session:', anyRegion]]), []));
 
 interface Told {
   readonly conditions?: Partial<Record<string, Partial<NodeCondition>>>;
@@ -39,12 +39,12 @@ function nextHomes(
 ): readonly PrefixHome[] | undefined {
   const moves = new HomeMoves({
     config: { quorum: { n: 3, r: 2, w: 2 }, timing: defaultTiming },
-    peers: { records, dueEdit: () => undefined },
+    peers: { records, findDueEdit: () => undefined },
     isUp: (id) => !down.includes(id),
     statusOf: (id) => ({ epoch: record.version, ...conditions[id] }) as NodeCondition,
     nodeClock: { last: { wallMs: nowMs + 300, counter: 0 }, wallNow: nowMs },
   });
-  return moves.dueEdit(record)?.(record).regions?.homes;
+  return moves.findDueEdit(record)?.(record).regions?.homes;
 }
 
 test('a home region releases its keys only once enough replicas have finished their updates and stopped', () => {
@@ -80,6 +80,6 @@ test('writes after a move get later timestamps than all earlier writes', () => {
     boundAtStartMs: 0,
     saveBound: () => Promise.resolve(),
   });
-  followHomes(withHomes(met, [{ ...entry, sinceMs: 1_400 }]), new Homes(), clock);
+  applyHomes(withHomes(met, [{ ...entry, sinceMs: 1_400 }]), new HomeRegions(), clock);
   assert.equal(clock.mint()?.wallMs, 1_400);
 });

@@ -1,5 +1,5 @@
 /**
- * Moves keys to another home region (core/ring/prefix-homes.ts). A key's home region is the region that runs its consensus and executes its
+ * Moves keys to another home region (core/ring/home-transfer.ts). A key's home region is the region that runs its consensus and executes its
  * writes. A region starts each stage of a move by writing a new version of its cluster record, and the other region then copies the change.
  * Until the change is copied, the regions' settings differ, so replication between them pauses.
  *
@@ -17,14 +17,14 @@ import type { NodeConfig, NodeId } from '../../core/config.ts';
 import type { ClusterRecord } from '../../core/ring/cluster-record.ts';
 import { knownNodeIds, knownRegions, withHomes } from '../../core/ring/cluster-record.ts';
 import {
-  isBeingGiven,
-  isDueIn,
+  isHandingOff,
+  canAdvanceIn,
   isReconcilingIn,
-  laterOf,
-  movedOn,
-  reconciled,
-} from '../../core/ring/prefix-homes.ts';
-import type { Homes } from '../../core/ring/homes.ts';
+  mergeHomeEntries,
+  advanceTransfers,
+  finishReconciliation,
+} from '../../core/ring/home-transfer.ts';
+import type { HomeRegions } from '../../core/ring/home-regions.ts';
 import type { NodeCondition } from '../../protocol/messages.ts';
 import { quorumSizes } from '../consensus/quorum-sizes.ts';
 import type { RecordEdit } from '../members/membership.ts';
@@ -33,7 +33,7 @@ import type { RegionPeers } from './region-peers.ts';
 
 export interface HomeMovesOptions {
   readonly config: Pick<NodeConfig, 'quorum' | 'timing'>;
-  readonly peers: Pick<RegionPeers, 'records' | 'dueEdit'>;
+  readonly peers: Pick<RegionPeers, 'records' | 'findDueEdit'>;
   readonly isUp: (node: NodeId) => boolean;
   readonly statusOf: (node: NodeId) => NodeCondition | undefined;
   readonly nodeClock: Pick<NodeClock, 'last' | 'wallNow'>;
@@ -50,52 +50,53 @@ export class HomeMoves {
    * Returns the next edit that the cluster record needs, either to advance a move or to copy a change from another region; undefined if
    * there is none.
    */
-  dueEdit(record: ClusterRecord): RecordEdit | undefined {
+  findDueEdit(record: ClusterRecord): RecordEdit | undefined {
     // Moves of keys between regions continue even during a membership change.
-    return this.#nextMove(record) ?? this.#options.peers.dueEdit(record);
+    return this.#findNextMove(record) ?? this.#options.peers.findDueEdit(record);
   }
 
-  #nextMove(record: ClusterRecord): RecordEdit | undefined {
+  #findNextMove(record: ClusterRecord): RecordEdit | undefined {
     const { regions } = record;
     if (regions === undefined) return undefined;
-    const { homes = [], here } = regions;
+    const { homes = [], here: localRegion } = regions;
     const { peers, nodeClock, config } = this.#options;
-    const told = peers.records.flatMap((other) => other.regions?.homes ?? []);
+    const remoteHomes = peers.records.flatMap((other) => other.regions?.homes ?? []);
     // Adopting another region's entry advances this node's clock to the entry's `sinceMs`. So skip entries whose `sinceMs` is ahead by more
     // than the allowed clock skew.
     const latestMs = nodeClock.wallNow + config.timing.clockSkewMsMax;
-    const known = told.filter((entry) => !isBeingGiven(entry) && entry.sinceMs <= latestMs);
-    const later = laterOf(homes, known);
-    if (JSON.stringify(later) !== JSON.stringify(homes)) return (present) => withHomes(present, later);
-    const due = homes.filter((entry) => isDueIn(entry, here));
+    const adoptable = remoteHomes.filter((entry) => !isHandingOff(entry) && entry.sinceMs <= latestMs);
+    const merged = mergeHomeEntries(homes, adoptable);
+    if (JSON.stringify(merged) !== JSON.stringify(homes)) return (current) => withHomes(current, merged);
+    const due = homes.filter((entry) => canAdvanceIn(entry, localRegion));
     if (due.length === 0) {
       const isReconciled =
-        homes.some((entry) => isReconcilingIn(entry, here)) && this.#isKnown(record, 'done');
-      return isReconciled ? (present) => withHomes(present, reconciled(regions)) : undefined;
+        homes.some((entry) => isReconcilingIn(entry, localRegion)) && this.#hasReachedStage(record, 'done');
+      return isReconciled ? (current) => withHomes(current, finishReconciliation(regions)) : undefined;
     }
     // A forced failover has nothing to fetch, so it must not wait for the reconciliation of an earlier one.
     const isForced = due.every(({ from, home }) => from === home);
-    if (!this.#isKnown(record, isForced ? 'applied' : 'done')) return undefined;
+    if (!this.#hasReachedStage(record, isForced ? 'applied' : 'done')) return undefined;
     // The time passed as `sinceMs` is later than every timestamp that this node has seen.
-    const next = movedOn(regions, nodeClock.last.wallMs + 1);
-    return (present) => withHomes(present, next);
+    const next = advanceTransfers(regions, nodeClock.last.wallMs + 1);
+    return (current) => withHomes(current, next);
   }
 
   /**
    * Whether all live members have applied this cluster record and, if `stage` is `done`, finished the current stage of the move. The live
    * members must include a quorum of every partition's replicas.
    */
-  #isKnown({ version, members, owners }: ClusterRecord, stage: 'applied' | 'done'): boolean {
+  #hasReachedStage({ version, members, owners }: ClusterRecord, stage: 'applied' | 'done'): boolean {
     const { isUp, statusOf, config } = this.#options;
     const up = new Set(members.map(({ id }) => id).filter(isUp));
     const isDone = (id: NodeId): boolean => {
-      const condition = statusOf(id);
-      return condition?.epoch === version && (stage === 'applied' || condition.isMovingHomes !== true);
+      const status = statusOf(id);
+      return status?.epoch === version && (stage === 'applied' || status.isMovingHomes !== true);
     };
     const { prepare, accept } = quorumSizes(config.quorum);
-    const needed = Math.max(prepare, accept);
+    const quorumSize = Math.max(prepare, accept);
     return (
-      [...up].every(isDone) && owners.every((owning) => owning.filter((id) => up.has(id)).length >= needed)
+      [...up].every(isDone) &&
+      owners.every((replicaIds) => replicaIds.filter((id) => up.has(id)).length >= quorumSize)
     );
   }
 }
@@ -104,12 +105,12 @@ export class HomeMoves {
  * Updates `homes` with the home regions that a cluster record lists. Also advances the clock, so that new local writes get later timestamps
  * than all updates in the former home regions.
  */
-export function followHomes(
+export function applyHomes(
   record: ClusterRecord,
-  homes: Pick<Homes, 'follow'>,
+  homes: Pick<HomeRegions, 'configure'>,
   clock: Pick<NodeClock, 'observe'>,
 ): void {
   const regions = knownRegions(record);
-  homes.follow(regions, knownNodeIds(record));
+  homes.configure(regions, knownNodeIds(record));
   for (const { sinceMs: wallMs } of regions?.homes ?? []) clock.observe({ wallMs, counter: 0 });
 }

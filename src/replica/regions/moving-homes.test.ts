@@ -62,7 +62,7 @@ describe('a home region', () => {
       await until(() => areInSync(regions));
       assert.equal(await sumIn(eu), 1);
       const { regions: api } = first(eu).members;
-      await api.giveKeys(new Map([['order:', 'us']]));
+      await api.moveKeys(new Map([['order:', 'us']]));
       assert.equal(await sumIn(eu), 'HOME_AWAY');
       await until(() => homeIn(us, 'order:') === 'us' && homeIn(eu, 'order:') === 'us', 15);
       assert.equal(await sumIn(eu), 'HOME_AWAY');
@@ -70,12 +70,12 @@ describe('a home region', () => {
       assert.equal(await sumIn(us, bytes('others')), 'HOME_AWAY');
       assert.equal(await sumIn(eu, bytes('others')), 1);
       await assert.rejects(
-        api.giveKeys(new Map([['order:', 'eu']])),
+        api.moveKeys(new Map([['order:', 'eu']])),
         /us is the home region of keys under "order:"/,
       );
       // It first checks that the other region lacks nothing.
       await world.sleep(5 * second);
-      await first(us).members.regions.giveKeys(new Map([['order:', 'eu']]));
+      await first(us).members.regions.moveKeys(new Map([['order:', 'eu']]));
       await until(() => homeIn(us, 'order:') === 'eu' && homeIn(eu, 'order:') === 'eu', 15);
       assert.equal(await sumIn(eu), 3);
       await until(() => areInSync(regions));
@@ -90,10 +90,10 @@ describe('a home region', () => {
       await until(() => areInSync(regions));
       const { regions: api } = first(us).members;
       const taken = new Map([['order:', 'us']]);
-      await assert.rejects(api.giveKeys(taken, { acceptLoss: true }), /eu is reachable/);
+      await assert.rejects(api.moveKeys(taken, { acceptLoss: true }), /eu is reachable/);
       regions.cut();
       await until(() => api.status()[0]?.up.length === 0);
-      await api.giveKeys(taken, { acceptLoss: true });
+      await api.moveKeys(taken, { acceptLoss: true });
       await until(() => homeIn(us, 'order:') === 'us');
       // The former home region has not learned of the failover, and continues.
       for (const key of [changed, unchanged]) assert.equal(await sumIn(eu, key), 2);
@@ -130,7 +130,7 @@ describe('a home region', () => {
       assert.equal(await sumIn(eu, to), 12);
       const { regions: api } = first(us).members;
       await until(() => api.status()[0]?.up.length === 0);
-      await api.giveKeys(new Map([['order:', 'us']]), { acceptLoss: true });
+      await api.moveKeys(new Map([['order:', 'us']]), { acceptLoss: true });
       await until(() => homeIn(us, 'order:') === 'us');
       assert.equal(await sumIn(us, from), 12);
       for (const key of [lone, late]) assert.equal(await sumIn(eu, key), key === lone ? 2 : 12);
@@ -156,7 +156,7 @@ describe('a home region', () => {
       regions.cut();
       const { regions: ofUs } = first(us).members;
       await until(() => ofUs.status()[0]?.up.length === 0);
-      await ofUs.giveKeys(new Map([['order:', 'us']]), { acceptLoss: true });
+      await ofUs.moveKeys(new Map([['order:', 'us']]), { acceptLoss: true });
       await until(() => homeIn(us, 'order:') === 'us');
       assert.equal(await sumIn(us), 2);
       assert.equal(await sumIn(us), 3);

@@ -15,19 +15,19 @@ import { RegionPeers } from './region-peers.ts';
  * Components that are created after `RegionPeers`, and so are looked up on each use. A `EpochState` holds the components of one configuration
  * epoch, and is replaced whenever the cluster record (membership and settings) changes.
  */
-export interface PresentParts {
+export interface CurrentComponents {
   readonly membership: Pick<Membership, 'handle' | 'onRegionRemoved'>;
-  readonly tenure: Pick<EpochState, 'handleRegionRequest'>;
+  readonly epoch: Pick<EpochState, 'handleRegionRequest'>;
 }
 
-export function regionsOf(
+export function createRegionPeers(
   { config, identity, transport, store, onPeerLog, serialStart }: NodeOptions,
   node: {
     readonly clock: Clock;
     readonly observer: Observer;
     readonly nodeClock: NodeClock;
-    readonly condition: () => NodeCondition;
-    readonly present: () => PresentParts;
+    readonly status: () => NodeCondition;
+    readonly current: () => CurrentComponents;
     /** The heartbeat that probes the members of this node's own region. */
     readonly heartbeat: Pick<Heartbeat, 'announce'>;
   },
@@ -43,12 +43,12 @@ export function regionsOf(
     logEntries: () => store.status().logEntries,
     onPeerLog,
     onSuspects: (suspects) => node.heartbeat.announce(suspects),
-    answerRecord: (request) => node.present().membership.handle(request).catch(refusalReply),
-    answer: (request, from) => node.present().tenure.handleRegionRequest(request, from),
-    onGivenUp: (by) => node.present().membership.onRegionRemoved(by),
+    handleRecordRequest: (request) => node.current().membership.handle(request).catch(toRefusalReply),
+    handle: (request, from) => node.current().epoch.handleRegionRequest(request, from),
+    onRegionRemoved: (by) => node.current().membership.onRegionRemoved(by),
   });
 }
 
-export function refusalReply(error: unknown): Reply {
+export function toRefusalReply(error: unknown): Reply {
   return { kind: 'refused', code: errorCodeOf(error), message: errorMessageOf(error) };
 }

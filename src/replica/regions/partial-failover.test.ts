@@ -33,7 +33,7 @@ async function linked(regions: TwoRegions): Promise<Ask> {
 async function takeOver({ us, until }: TwoRegions, prefix: string): Promise<void> {
   const { members } = first(us);
   await until(() => members.regions.status()[0]?.up.length === 0);
-  await members.regions.giveKeys(new Map([[prefix, 'us']]), { acceptLoss: true });
+  await members.regions.moveKeys(new Map([[prefix, 'us']]), { acceptLoss: true });
   await until(() =>
     us.nodes.every(({ api }) =>
       api?.members.record.regions?.homes?.some((entry) => entry.prefix === prefix && entry.state === 'open'),
@@ -148,7 +148,7 @@ test('EXPIRE on an active-active key succeeds at any age of the value, and loses
   playInRegions({}, async (regions) => {
     const { eu, us, until, world } = regions;
     const ask = await linked(regions);
-    await first(eu).members.regions.giveKeys(new Map([['session:', 'any']]));
+    await first(eu).members.regions.moveKeys(new Map([['session:', 'any']]));
     await until(() => [...eu.nodes, ...us.nodes].every(({ api }) => api?.isActiveActive(bytes('session:1'))));
     const sessions = Array.from({ length: 60 }, async (_, at) => {
       const [key, later] = [`session:${at}`, at % 3 === 0 ? 'again' : null];

@@ -26,30 +26,30 @@ import type { NodeContext } from '../node-context.ts';
 import type { TreeCompleteness } from '../pages/tree-completeness.ts';
 import type { PeerHealth } from '../peers/liveness/peer-health.ts';
 import type { PartitionAuthority } from '../partition-authority.ts';
-import type { RegionArrivals } from './region-arrivals.ts';
-import { FormerOwners } from './former-owners.ts';
+import type { RegionReceiver } from './region-receiver.ts';
+import { HomeSyncProgress } from './home-sync-progress.ts';
 import { regionLimits } from './region-limits.ts';
-import type { HeardRegion, RegionPeers } from './region-peers.ts';
+import type { ActiveRegion, RegionPeers } from './region-peers.ts';
 
-export interface RegionHealingOptions {
+export interface RegionAntiEntropyOptions {
   readonly nodeContext: NodeContext;
   readonly store: Store;
-  readonly vouching: PartitionAuthority;
-  readonly wholeTrees: Pick<TreeCompleteness, 'fillPartition'>;
-  readonly regions: Pick<RegionPeers, 'heard' | 'isUp' | 'incarnationOf' | 'clockAheadMs'>;
+  readonly authority: PartitionAuthority;
+  readonly treeCompleteness: Pick<TreeCompleteness, 'fillPartition'>;
+  readonly regions: Pick<RegionPeers, 'activeRegions' | 'isUp' | 'incarnationOf' | 'clockAheadMs'>;
   readonly health: Pick<PeerHealth, 'conditionOf'>;
   /** The status that this node reports in heartbeats. */
-  readonly condition: () => NodeCondition;
-  readonly arrivals: Pick<RegionArrivals, 'keep' | 'unsettled'>;
+  readonly status: () => NodeCondition;
+  readonly receiver: Pick<RegionReceiver, 'storeFetched' | 'unresolvedCount'>;
 }
 
 /** This node's partitions, grouped by the remote replica with which they are compared. */
 type PartitionsByPeer = Map<NodeId, number[]>;
 
-export class RegionHealing {
+export class RegionAntiEntropy {
   readonly task: BackgroundTask;
-  readonly #options: RegionHealingOptions;
-  readonly #owned: readonly number[];
+  readonly #options: RegionAntiEntropyOptions;
+  readonly #ownedPartitions: readonly number[];
   readonly #pace: AntiEntropyThrottle;
   /**
    * For each partition, the monotonic time up to which this node has all of the other region's records. There is at most one other region
@@ -57,14 +57,14 @@ export class RegionHealing {
    */
   readonly #comparedAtMs = new Map<number, number>();
   /** Tracks which replicas of the former home region this node has synced with, while keys move to this region. */
-  readonly #formerOwners: FormerOwners;
+  readonly #homeSync: HomeSyncProgress;
 
-  constructor(options: RegionHealingOptions) {
+  constructor(options: RegionAntiEntropyOptions) {
     const { nodeContext } = options;
     const { clock, observer, config, placement } = nodeContext;
     this.#options = options;
-    this.#owned = ownedPartitions(placement, config.id).map(({ partition }) => partition);
-    this.#formerOwners = new FormerOwners(this.#owned, config.quorum);
+    this.#ownedPartitions = ownedPartitions(placement, config.id).map(({ partition }) => partition);
+    this.#homeSync = new HomeSyncProgress(this.#ownedPartitions, config.quorum);
     this.#pace = new AntiEntropyThrottle(clock);
     const pauseMs = config.timing.antiEntropyMs;
     this.task = new BackgroundTask({
@@ -72,8 +72,8 @@ export class RegionHealing {
       clock,
       observer,
       iterate: async (signal) => {
-        for (const region of options.regions.heard) await this.#follow(region, signal);
-        return this.#homes?.hasToFetch === true ? Math.min(pauseMs, regionLimits.homePauseMs) : pauseMs;
+        for (const region of options.regions.activeRegions) await this.#syncWith(region, signal);
+        return this.#homes?.needsFetch === true ? Math.min(pauseMs, regionLimits.homeMovePauseMs) : pauseMs;
       },
       errorBackoffMs: pauseMs,
     });
@@ -88,7 +88,7 @@ export class RegionHealing {
     const { nodeContext, regions } = this.#options;
     // Records with timestamps ahead of the local clock are not fetched yet, so add the other region's clock offset to the lag.
     const nowMs = nodeContext.clock.monotonicNow() + Math.max(0, regions.clockAheadMs);
-    const ages = [...this.#lookedFor()].map(
+    const ages = [...this.#assignedPartitions()].map(
       (partition) => nowMs - (this.#comparedAtMs.get(partition) ?? -Infinity),
     );
     if (ages.length === 0) return undefined;
@@ -99,12 +99,12 @@ export class RegionHealing {
    * An upper bound on the timestamps of the writes that must be fetched from a former home region; `Infinity` if the region is none. After
    * a forced failover there is no such bound, so comparisons are exhaustive instead.
    */
-  #lastWriteMsOf({ name }: HeardRegion): number {
-    return this.#homes?.formerHomes.get(name) ?? (this.#homes?.isReconciling === true ? 0 : Infinity);
+  #lastWriteBoundMs({ name }: ActiveRegion): number {
+    return this.#homes?.previousHomes.get(name) ?? (this.#homes?.isReconciling === true ? 0 : Infinity);
   }
 
-  async #follow(region: HeardRegion, signal: AbortSignal): Promise<void> {
-    for (const [peer, partitions] of this.#partitionsByPeer(region)) {
+  async #syncWith(region: ActiveRegion, signal: AbortSignal): Promise<void> {
+    for (const [peer, partitions] of this.#groupByPeer(region)) {
       if (signal.aborted) return;
       try {
         await this.#compare(region, peer, partitions, signal);
@@ -113,78 +113,82 @@ export class RegionHealing {
         observer.count('regions.interrupted');
         observer.log('info', 'regions.interrupted', errorMessageOf(error), { peer });
       }
-      await this.#options.vouching.promoteSynced(this.#options.nodeContext.isUp);
+      await this.#options.authority.promoteSynced(this.#options.nodeContext.isUp);
     }
-    if (this.#homes?.hasToFetch === true && this.#formerOwners.areEnough) this.#homes.hasFetched();
+    if (this.#homes?.needsFetch === true && this.#homeSync.isComplete) this.#homes.markFetched();
   }
 
   /** Chooses a remote replica for each partition that needs a comparison. */
-  #partitionsByPeer(region: HeardRegion): PartitionsByPeer {
-    const { vouching, regions } = this.#options;
+  #groupByPeer(region: ActiveRegion): PartitionsByPeer {
+    const { authority, regions } = this.#options;
     const byPeer: PartitionsByPeer = new Map();
-    const lookedFor = this.#lookedFor();
-    const comesHere = this.#homes?.hasToFetch === true && this.#lastWriteMsOf(region) < Infinity;
-    for (const partition of this.#owned) {
+    const assigned = this.#assignedPartitions();
+    const isMovingHere = this.#homes?.needsFetch === true && this.#lastWriteBoundMs(region) < Infinity;
+    for (const partition of this.#ownedPartitions) {
       const up = region.replicasOf(partition).filter((replicaId) => regions.isUp(replicaId));
-      const former = comesHere ? this.#formerOwners.next(partition, up) : undefined;
-      if (former === undefined && !lookedFor.has(partition)) continue;
+      const formerHomeReplica = isMovingHere ? this.#homeSync.nextReplica(partition, up) : undefined;
+      if (formerHomeReplica === undefined && !assigned.has(partition)) continue;
       // To become authoritative again, this node must sync with several replicas. So prefer one of those that it has not yet synced with.
-      const peer = former ?? up.find((replicaId) => vouching.needsComparison(partition, replicaId)) ?? up[0];
+      const peer =
+        formerHomeReplica ?? up.find((replicaId) => authority.needsComparison(partition, replicaId)) ?? up[0];
       if (peer !== undefined) byPeer.set(peer, [...(byPeer.get(peer) ?? []), partition]);
     }
     return byPeer;
   }
 
   /** The partitions that this node compares with the other region on behalf of all local replicas. */
-  #lookedFor(): ReadonlySet<number> {
-    const { nodeContext, vouching, health, condition } = this.#options;
+  #assignedPartitions(): ReadonlySet<number> {
+    const { nodeContext, authority, health, status } = this.#options;
     const { config, placement, isUp } = nodeContext;
-    const own = condition();
-    const conditionOf = (replicaId: NodeId): NodeCondition | undefined =>
-      replicaId === config.id ? own : health.conditionOf(replicaId);
-    const takesRecords = (replicaId: NodeId): boolean =>
-      isUp(replicaId) && conditionOf(replicaId)?.takesRecords !== false;
-    const reachesRegion = (replicaId: NodeId): boolean => conditionOf(replicaId)?.lacksRegion !== true;
-    const looksFor = (partition: number): boolean => {
-      const isWhole = (replicaId: NodeId): boolean =>
+    const localStatus = status();
+    const statusOf = (replicaId: NodeId): NodeCondition | undefined =>
+      replicaId === config.id ? localStatus : health.conditionOf(replicaId);
+    const isWritable = (replicaId: NodeId): boolean =>
+      isUp(replicaId) && statusOf(replicaId)?.takesRecords !== false;
+    const reachesRegion = (replicaId: NodeId): boolean => statusOf(replicaId)?.lacksRegion !== true;
+    const isAssigned = (partition: number): boolean => {
+      const isAuthoritative = (replicaId: NodeId): boolean =>
         replicaId === config.id
-          ? vouching.isAuthoritative(partition)
+          ? authority.isAuthoritative(partition)
           : health.conditionOf(replicaId)?.vouches !== false;
-      const takers = currentReplicas(placement, partition).filter(takesRecords);
+      const writable = currentReplicas(placement, partition).filter(isWritable);
       // If no replica can reach the other region, choose a replica anyway, so that the lag is still reported.
-      const able = takers.some(reachesRegion) ? takers.filter(reachesRegion) : takers;
-      const order = [...able.filter(isWhole), ...able.filter((replicaId) => !isWhole(replicaId))];
-      const place = order.indexOf(config.id);
+      const eligible = writable.some(reachesRegion) ? writable.filter(reachesRegion) : writable;
+      const order = [
+        ...eligible.filter(isAuthoritative),
+        ...eligible.filter((replicaId) => !isAuthoritative(replicaId)),
+      ];
+      const rank = order.indexOf(config.id);
       const isNext =
-        !isWhole(config.id) &&
-        order.slice(0, place).every((replicaId) => !vouching.needsComparison(partition, replicaId));
-      return place === 0 || (place > 0 && isNext);
+        !isAuthoritative(config.id) &&
+        order.slice(0, rank).every((replicaId) => !authority.needsComparison(partition, replicaId));
+      return rank === 0 || (rank > 0 && isNext);
     };
-    return new Set(this.#owned.filter(looksFor));
+    return new Set(this.#ownedPartitions.filter(isAssigned));
   }
 
   async #compare(
-    region: HeardRegion,
+    region: ActiveRegion,
     peer: NodeId,
     partitions: readonly number[],
     signal: AbortSignal,
   ): Promise<void> {
-    const { nodeContext, regions, arrivals } = this.#options;
+    const { nodeContext, regions, receiver } = this.#options;
     const { config, clock, nodeClock, observer } = nodeContext;
     const incarnation = regions.incarnationOf(peer);
     const startedAtMs = clock.monotonicNow();
     // A comparison skips versions younger than `settleMs`. So it counts towards moving keys here only if the former home region's last
     // versions are at least that old.
     const latestMs = Math.max(clock.wallNow(), nodeClock.last.wallMs) - settleMs;
-    const isForHome = latestMs >= this.#lastWriteMsOf(region);
-    const isExhaustive = this.#homes?.isReconciling === true && this.#homes.hasToFetch;
-    const { unsettled } = arrivals;
+    const countsForMove = latestMs >= this.#lastWriteBoundMs(region);
+    const isExhaustive = this.#homes?.isReconciling === true && this.#homes.needsFetch;
+    const { unresolvedCount } = receiver;
     const session = new AntiEntropySession({
       dependencies: {
         ...this.#options,
         throttle: this.#pace,
         isExhaustive,
-        storeRecords: (records) => arrivals.keep(records, peer),
+        storeRecords: (records) => receiver.storeFetched(records, peer),
       },
       client: new AntiEntropyClient({
         peer,
@@ -197,8 +201,8 @@ export class RegionHealing {
       progress: {
         onPartition: ({ partition, kind, peerAuthority }) => {
           if (kind === 'failed') return;
-          if (isForHome && peerAuthority === 'yes' && arrivals.unsettled === unsettled)
-            this.#formerOwners.compared(partition, peer);
+          if (countsForMove && peerAuthority === 'yes' && receiver.unresolvedCount === unresolvedCount)
+            this.#homeSync.markSynced(partition, peer);
           // The comparison excluded versions younger than `settleMs`.
           this.#comparedAtMs.set(partition, startedAtMs - settleMs);
         },

@@ -57,8 +57,8 @@ describe('a region that follows, while things change', () => {
       await until(() => areInSync(regions));
       for (const node of eu.nodes) node.replaceDisk();
       const { regions: api } = first(us).members;
-      await assert.rejects(api.part({ name: 'eu', acceptLoss: false }), /accept the loss/);
-      await api.part({ name: 'eu', acceptLoss: true });
+      await assert.rejects(api.remove({ name: 'eu', acceptLoss: false }), /accept the loss/);
+      await api.remove({ name: 'eu', acceptLoss: true });
       assert.equal((await first(us).put({ key: keyOf(3), value: bytes('new') })).kind, 'stored');
       assert.equal((await first(us).delete({ key: keyOf(4) })).kind, 'stored');
       assert.ok(await eu.startAll(10 * second));

@@ -4,9 +4,9 @@ import { describe, test } from 'node:test';
 import { bytes, keyOf, someValue } from '../../../test/support/replica/stage-harness-contract.ts';
 import { areInSync, first, playInRegions, second } from '../../../test/support/sim/two-regions.ts';
 import type { SimCluster } from '../../sim/sim-cluster.ts';
-import type { FollowedRegion } from './regions-api.ts';
+import type { RegionReport } from './regions-api.ts';
 
-function told({ nodes }: SimCluster): readonly FollowedRegion[] {
+function told({ nodes }: SimCluster): readonly RegionReport[] {
   return nodes.flatMap(({ api }) => api?.members.regions.status() ?? []);
 }
 
@@ -20,17 +20,17 @@ describe('the replication lag of a region', () => {
         void first(eu).put({ key: keyOf(index % 1_000), value: bytes(`${index}`) });
         await world.sleep(second / 1_000);
         if (index < 3_000 || index % 500 !== 0) continue;
-        for (const { lag, ownLag } of told(eu)) {
+        for (const { lag, localLag } of told(eu)) {
           assert.ok(lag !== undefined && lag.ms < 4_000 && lag.partitions === 0, JSON.stringify(lag));
-          assert.ok(ownLag !== undefined && ownLag.ms < 4_000, JSON.stringify(ownLag));
+          assert.ok(localLag !== undefined && localLag.ms < 4_000, JSON.stringify(localLag));
         }
       }
       regions.cut();
       await world.sleep(60 * second);
       const { partitions } = eu.placement;
-      for (const { lag, ownLag, up } of [...told(eu), ...told(us)]) {
+      for (const { lag, localLag, up } of [...told(eu), ...told(us)]) {
         assert.deepEqual(up, []);
-        for (const each of [lag, ownLag]) {
+        for (const each of [lag, localLag]) {
           assert.ok(each !== undefined && each.ms > 55_000 && each.ms < 70_000, JSON.stringify(each));
           assert.equal(each.partitions, partitions);
         }
@@ -53,7 +53,7 @@ describe('the replication lag of a region', () => {
       assert.ok(lag !== undefined && lag.ms > 7_190_000 && lag.ms < 7_210_000, JSON.stringify(lag));
       assert.equal(us.nodes[0]?.store?.status().keys, 0);
       await assert.rejects(
-        first(eu).members.regions.giveKeys(new Map([['order:', 'us']])),
+        first(eu).members.regions.moveKeys(new Map([['order:', 'us']])),
         /us can't take over keys from this region yet: its clocks are [12] h behind this region's/,
       );
     }));

@@ -9,11 +9,11 @@
 import type { NodeCondition, RegionLag } from '../../protocol/messages.ts';
 
 /** The lag of a region, from the heartbeats of its nodes; undefined if none has reported a lag. */
-export function lagOf(conditions: readonly (NodeCondition | undefined)[]): RegionLag | undefined {
-  const told = conditions.flatMap((condition) => condition?.regionLag ?? []);
-  if (told.length === 0) return undefined;
+export function combineLag(statuses: readonly (NodeCondition | undefined)[]): RegionLag | undefined {
+  const lags = statuses.flatMap((status) => status?.regionLag ?? []);
+  if (lags.length === 0) return undefined;
   return {
-    ms: Math.max(...told.map(({ ms }) => ms)),
-    partitions: told.reduce((sum, { partitions }) => sum + partitions, 0),
+    ms: Math.max(...lags.map(({ ms }) => ms)),
+    partitions: lags.reduce((sum, { partitions }) => sum + partitions, 0),
   };
 }

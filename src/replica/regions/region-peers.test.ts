@@ -4,7 +4,7 @@ import { test } from 'node:test';
 import { defaultTiming, type NodeId } from '../../core/config.ts';
 import { latestLevel } from '../../core/ring/cluster-level.ts';
 import { createInitialRecord, withRegions } from '../../core/ring/cluster-record.ts';
-import { exchangeMark } from '../../core/ring/regions.ts';
+import { regionConfigChecksum } from '../../core/ring/regions.ts';
 import { murmur3 } from '../../core/ring/partitioner.ts';
 import { silentObserver } from '../../ports/observer.ts';
 import type { Transport } from '../../ports/transport.ts';
@@ -25,7 +25,7 @@ const peer = { id: u1, incarnation: 1, life: 1 };
 /** The other regions of e1, which sends its messages to a function. */
 function peersOf(
   onMessage: (message: Message) => void,
-  onGivenUp: (by: string) => void = () => undefined,
+  onRegionRemoved: (by: string) => void = () => undefined,
 ): RegionPeers {
   const peers = new RegionPeers({
     partitioner: murmur3,
@@ -42,13 +42,13 @@ function peersOf(
     clockReading: () => ({ wallMs: 1, counter: 0 }),
     logEntries: () => 0,
     onPeerLog: () => undefined,
-    condition: () => assert.fail('no node asks'),
-    answerRecord: () => Promise.resolve({ kind: 'refused', code: 'INTERNAL', message: 'the record' }),
-    answer: () => Promise.resolve({ kind: 'range-sums', hashes: [] }),
-    onGivenUp,
+    status: () => assert.fail('no node asks'),
+    handleRecordRequest: () => Promise.resolve({ kind: 'refused', code: 'INTERNAL', message: 'the record' }),
+    handle: () => Promise.resolve({ kind: 'range-sums', hashes: [] }),
+    onRegionRemoved,
     onSuspects: () => undefined,
   });
-  peers.follow(record);
+  peers.applyRecord(record);
   return peers;
 }
 
@@ -68,13 +68,16 @@ async function answerTo(request: Request, epoch: number): Promise<Reply | undefi
 const question = { kind: 'range-sums', timeoutMs: 9, upToMs: undefined, ranges: [] } as const;
 
 test('a request under another cluster record of this region is refused', async () => {
-  assert.equal((await answerTo(question, exchangeMark(record)))?.kind, 'range-sums');
-  const stale = await answerTo(question, exchangeMark({ ...record, version: record.version - 1 }));
+  assert.equal((await answerTo(question, regionConfigChecksum(record)))?.kind, 'range-sums');
+  const stale = await answerTo(question, regionConfigChecksum({ ...record, version: record.version - 1 }));
   assert.equal(stale?.kind === 'refused' && stale.code, 'PLACEMENT_MISMATCH');
   const settings = { siblings: [{ prefix: 'cart/', redis: 'refuse' as const }] };
-  assert.notEqual(exchangeMark({ ...record, settings }), exchangeMark(record));
+  assert.notEqual(regionConfigChecksum({ ...record, settings }), regionConfigChecksum(record));
   const homes = [{ prefix: 'a', home: 'us', from: 'eu', state: 'open', sinceMs: 5, term: 1 }] as const;
-  assert.notEqual(exchangeMark({ ...record, regions: { ...regions, homes } }), exchangeMark(record));
+  assert.notEqual(
+    regionConfigChecksum({ ...record, regions: { ...regions, homes } }),
+    regionConfigChecksum(record),
+  );
 });
 
 test('another region changes no record here, and has no vote', async () => {
@@ -83,7 +86,7 @@ test('another region changes no record here, and has no vote', async () => {
     { kind: 'raise-floors', timeoutMs: 9, floors: [{ partition: 0, floorMs: 9 }] },
     { kind: 'record', step: 'prepare', timeoutMs: 9, version: 3, ballot },
   ] as const) {
-    const reply = await answerTo(request, exchangeMark(record));
+    const reply = await answerTo(request, regionConfigChecksum(record));
     assert.equal(reply?.kind === 'refused' && reply.code, 'BAD_REQUEST', request.kind);
   }
 });
@@ -96,7 +99,7 @@ test('a node asks for the record of another region again if its own has changed 
   peers.onConnected(peer);
   peers.onConnected(peer);
   assert.deepEqual(asked, ['record']);
-  peers.follow({ ...record, version: record.version + 1 });
+  peers.applyRecord({ ...record, version: record.version + 1 });
   peers.onConnected(peer);
   assert.deepEqual(asked, ['record', 'record']);
 });
@@ -108,11 +111,11 @@ test('a region that another region has removed since they connected shuts down b
     (by) => told.push(by),
   );
   // A removal from before the regions connected does not count.
-  peers.unknownTo(u1, 3);
-  peers.beat();
-  assert.equal(peers.dueEdit(record), undefined);
-  peers.unknownTo(u1, 4);
-  peers.beat();
+  peers.onRejectedBy(u1, 3);
+  peers.onHeartbeat();
+  assert.equal(peers.findDueEdit(record), undefined);
+  peers.onRejectedBy(u1, 4);
+  peers.onHeartbeat();
   assert.deepEqual(told, ['us']);
-  assert.equal(peers.dueEdit(record)?.(record).regions?.givenUpBy, 'us');
+  assert.equal(peers.findDueEdit(record)?.(record).regions?.givenUpBy, 'us');
 });

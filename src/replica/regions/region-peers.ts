@@ -23,7 +23,12 @@ import { levelFor } from '../../core/ring/cluster-level.ts';
 import { serializeClusterRecord } from '../../core/ring/cluster-record-json.ts';
 import type { PlacementTable } from '../../core/ring/placement.ts';
 import { partitionOf } from '../../core/ring/token.ts';
-import { exchangeMark, sharedTerms, type OtherRegion, type RegionNode } from '../../core/ring/regions.ts';
+import {
+  regionConfigChecksum,
+  serializeSharedConfig,
+  type RemoteRegion,
+  type RegionNode,
+} from '../../core/ring/regions.ts';
 import type { Partitioner } from '../../core/ring/partitioner.ts';
 import { sleep, type Clock } from '../../ports/clock.ts';
 import type { Observer } from '../../ports/observer.ts';
@@ -44,9 +49,9 @@ import { Heartbeat, type Pong } from '../peers/liveness/heartbeat.ts';
 import { PeerHealth } from '../peers/liveness/peer-health.ts';
 import { RemoteCalls, type OnResult } from '../peers/rpc/remote-calls.ts';
 import { replicaLimits } from '../replica-limits.ts';
-import type { LifeOfPeer } from '../peers/forwarded-requests.ts';
-import { HomeRequests } from './home-requests.ts';
-import { lagOf } from './region-lag.ts';
+import type { PeerIncarnation } from '../peers/forwarded-requests.ts';
+import { HomeForwarder } from './home-forwarder.ts';
+import { combineLag } from './region-lag.ts';
 import { regionLimits } from './region-limits.ts';
 import type { RegionStatus } from './regions-api.ts';
 
@@ -73,18 +78,18 @@ export interface RegionPeersOptions {
   readonly clockReading: () => HlcTime;
   readonly logEntries: () => number;
   readonly onPeerLog: OnPeerLog;
-  readonly condition: () => NodeCondition;
-  readonly answerRecord: (request: ClusterRecordRequest) => Promise<Reply>;
+  readonly status: () => NodeCondition;
+  readonly handleRecordRequest: (request: ClusterRecordRequest) => Promise<Reply>;
   /** Serves a request under the current placement. Never rejects. */
-  readonly answer: (request: RegionRequest, from: NodeId) => Promise<Reply>;
-  /** Called at each heartbeat once this node knows that the region `by` has removed this node's region from the cluster. */
-  readonly onGivenUp: (by: string) => void;
+  readonly handle: (request: RegionRequest, from: NodeId) => Promise<Reply>;
+  /** Called at each heartbeat once this node knows that the region `remover` has removed this node's region from the cluster. */
+  readonly onRegionRemoved: (remover: string) => void;
   /** Asks the members of this node's region to probe `peers`, which are unresponsive nodes of another region. */
   readonly onSuspects: (peers: readonly NodeId[]) => void;
 }
 
 /** A region with which replication is currently active. */
-export interface HeardRegion {
+export interface ActiveRegion {
   readonly name: string;
   /** All nodes that may write records in that region: its current and removed members. */
   readonly nodes: readonly NodeId[];
@@ -93,76 +98,76 @@ export interface HeardRegion {
 }
 
 interface KnownRegion {
-  readonly region: OtherRegion;
+  readonly region: RemoteRegion;
   record?: ClusterRecord;
-  heard?: HeardRegion;
-  isAsked?: boolean;
+  active?: ActiveRegion;
+  isFetchingRecord?: boolean;
   /**
    * The version of the other region's cluster record that removed this node's region. Set once the other region has rejected this node as
    * unknown.
    */
-  strangerSince?: number;
+  removedInVersion?: number;
 }
 
 export class RegionPeers {
   readonly #options: RegionPeersOptions;
   readonly #startedAtMs: number;
   /** Forwards client requests to a key's home region, and serves the requests that other regions forward. */
-  readonly homeRequests: HomeRequests;
+  readonly forwarder: HomeForwarder;
   readonly #health: PeerHealth;
   readonly #heartbeat: Heartbeat;
   /** Each peer's wall clock minus this node's monotonic clock, as of the peer's last reply to a probe. */
   readonly #clockOffsetsMs = new Map<NodeId, number>();
   /** The RPC client for requests without an epoch: heartbeats, requests for the cluster record, and forwarded client requests. */
-  readonly #talk: RemoteCalls;
-  readonly #regionOf = new Map<NodeId, KnownRegion>();
+  readonly #controlCalls: RemoteCalls;
+  readonly #regionByNode = new Map<NodeId, KnownRegion>();
   /**
    * The connected nodes of other regions, each with the fingerprint that identifies its region (`founding`). The local cluster record may
    * not list these nodes yet.
    */
-  readonly #unnamed = new Map<NodeId, number>();
-  #known: readonly KnownRegion[] = [];
-  #own: ClusterRecord | undefined;
-  #ownLag: RegionLag | undefined;
+  readonly #unlisted = new Map<NodeId, number>();
+  #regions: readonly KnownRegion[] = [];
+  #localRecord: ClusterRecord | undefined;
+  #localLag: RegionLag | undefined;
   /**
    * The fingerprint that requests from other regions must carry as their epoch; undefined while this node switches to a new cluster record.
    */
-  #mark: number | undefined;
+  #fingerprint: number | undefined;
 
   constructor(options: RegionPeersOptions) {
     this.#options = options;
     this.#startedAtMs = options.clock.monotonicNow();
     this.#health = new PeerHealth({ peers: [], ...options.config.timing });
-    this.#talk = this.#callsWith(everyEpoch);
+    this.#controlCalls = this.#createCalls(everyEpoch);
     this.#heartbeat = new Heartbeat({
       self: options.config.id,
       timing: options.config.timing,
       clock: options.clock,
       health: this.#health,
-      calls: () => this.#talk,
+      calls: () => this.#controlCalls,
       pingFor: () => ({ kind: 'ping', logEntries: options.logEntries() }),
-      condition: options.condition,
+      condition: options.status,
       onPong: (peer, pong) => this.#onPong(peer, pong),
       onSuspects: options.onSuspects,
     });
-    const ways = {
+    const regionTransport = {
       nodesFor: async (region: string, key: Uint8Array) => {
-        const endMs = this.#startedAtMs + replicaLimits.firstContactMsMax;
+        const deadlineMs = this.#startedAtMs + replicaLimits.firstContactMsMax;
         for (;;) {
           const nodes = this.#nodesFor(region, key);
-          if (nodes.length > 0 || options.clock.monotonicNow() > endMs) return nodes;
-          await sleep(options.clock, regionLimits.firstContactLookMs);
+          if (nodes.length > 0 || options.clock.monotonicNow() > deadlineMs) return nodes;
+          await sleep(options.clock, regionLimits.firstContactPollMs);
         }
       },
-      ask: (peer: NodeId, request: ForwardRequest | ForwardEnd, timeoutMs: number, onResult: OnResult) =>
-        this.#talk.ask([peer], request, timeoutMs, onResult),
+      call: (peer: NodeId, request: ForwardRequest | ForwardEnd, timeoutMs: number, onResult: OnResult) =>
+        this.#controlCalls.ask([peer], request, timeoutMs, onResult),
     };
-    this.homeRequests = new HomeRequests(ways, options.observer, options.serialStart);
+    this.forwarder = new HomeForwarder(regionTransport, options.observer, options.serialStart);
   }
 
   /** Whether a peer is a node of another region. Called for every frame. */
   has({ id, founding }: Pick<PeerIdentity, 'id' | 'founding'>): boolean {
-    return founding !== undefined || (this.#known.length > 0 && this.#regionOf.has(id));
+    return founding !== undefined || (this.#regions.length > 0 && this.#regionByNode.has(id));
   }
 
   isUp(peer: NodeId): boolean {
@@ -173,7 +178,7 @@ export class RegionPeers {
     return this.#health.incarnationOf(peer);
   }
 
-  conditionOf(peer: NodeId): NodeCondition | undefined {
+  statusOf(peer: NodeId): NodeCondition | undefined {
     return this.#health.conditionOf(peer);
   }
 
@@ -183,7 +188,7 @@ export class RegionPeers {
 
   /** See `TransportHandler.unansweredMs`. Returns `Infinity` for a node that is in no known region, because such a node is never probed. */
   unansweredMs(peer: NodeId): number {
-    if (!this.#regionOf.has(peer)) return Infinity;
+    if (!this.#regionByNode.has(peer)) return Infinity;
     return this.#health.unansweredMs(peer, this.#options.clock.monotonicNow());
   }
 
@@ -193,47 +198,47 @@ export class RegionPeers {
   }
 
   /** All other regions, if replication is active with every one of them; otherwise undefined. */
-  get all(): readonly HeardRegion[] | undefined {
-    const heard = this.heard;
-    return heard.length === this.#known.length ? heard : undefined;
+  get allIfActive(): readonly ActiveRegion[] | undefined {
+    const activeRegions = this.activeRegions;
+    return activeRegions.length === this.#regions.length ? activeRegions : undefined;
   }
 
   /** The fields of this node's heartbeat replies that concern other regions. */
-  get condition(): Pick<NodeCondition, 'lacksRegion' | 'regionLag'> {
-    const lacksRegion = this.#known.some(({ region }) => !region.nodes.some(({ id }) => this.isUp(id)));
+  get statusFields(): Pick<NodeCondition, 'lacksRegion' | 'regionLag'> {
+    const lacksRegion = this.#regions.some(({ region }) => !region.nodes.some(({ id }) => this.isUp(id)));
     return {
       ...(lacksRegion ? { lacksRegion } : {}),
-      ...(this.#ownLag === undefined ? {} : { regionLag: this.#ownLag }),
+      ...(this.#localLag === undefined ? {} : { regionLag: this.#localLag }),
     };
   }
 
-  get heard(): readonly HeardRegion[] {
-    return this.#known.flatMap(({ heard }) => heard ?? []);
+  get activeRegions(): readonly ActiveRegion[] {
+    return this.#regions.flatMap(({ active }) => active ?? []);
   }
 
   /** The cluster records of the other regions. A record is omitted if it does not list this node's region. */
   get records(): readonly ClusterRecord[] {
-    return this.#known.flatMap(({ record }) =>
-      record !== undefined && this.#isKnownTo(record) ? record : [],
+    return this.#regions.flatMap(({ record }) =>
+      record !== undefined && this.#isListedIn(record) ? record : [],
     );
   }
 
   /** The region to which a peer belongs; undefined unless replication with that region is active. */
-  heardWith(peer: NodeId): HeardRegion | undefined {
-    return this.#regionOf.get(peer)?.heard;
+  activeRegionOf(peer: NodeId): ActiveRegion | undefined {
+    return this.#regionByNode.get(peer)?.active;
   }
 
   status(): readonly RegionStatus[] {
-    return this.#known.map((known) => {
-      const ids = known.region.nodes.map(({ id }) => id);
-      const silent = ids.flatMap((id) => this.silentMs(id) ?? []);
+    return this.#regions.map((regionState) => {
+      const ids = regionState.region.nodes.map(({ id }) => id);
+      const silences = ids.flatMap((id) => this.silentMs(id) ?? []);
       return {
-        ...known.region,
+        ...regionState.region,
         up: ids.filter((id) => this.isUp(id)),
-        silentMs: silent.length === 0 ? undefined : Math.min(...silent),
-        problem: this.#problemWith(known) ?? '',
-        isWhole: ids.every((id) => !this.isUp(id) || this.conditionOf(id)?.vouches !== false),
-        lag: this.#lagOf(known),
+        silentMs: silences.length === 0 ? undefined : Math.min(...silences),
+        problem: this.#findBlocker(regionState) ?? '',
+        isAuthoritative: ids.every((id) => !this.isUp(id) || this.statusOf(id)?.vouches !== false),
+        lag: this.#computeLag(regionState),
         clockAheadMs: this.clockAheadMs,
       };
     });
@@ -243,14 +248,14 @@ export class RegionPeers {
    * The replication lag that a region's nodes have reported. If all those nodes are down, the time since the last contact is added to the
    * lag.
    */
-  #lagOf({ region, record }: KnownRegion): RegionLag | undefined {
+  #computeLag({ region, record }: KnownRegion): RegionLag | undefined {
     const ids = (record?.members ?? region.nodes).map(({ id }) => id);
     const up = ids.filter((id) => this.isUp(id));
-    if (up.length > 0) return lagOf(up.map((id) => this.conditionOf(id)));
+    if (up.length > 0) return combineLag(up.map((id) => this.statusOf(id)));
     const sinceStartMs = this.#options.clock.monotonicNow() - this.#startedAtMs;
     const silentMs = Math.min(...ids.map((id) => this.silentMs(id) ?? sinceStartMs));
-    const toldMs = lagOf(ids.map((id) => this.conditionOf(id)))?.ms ?? 0;
-    return { ms: toldMs + silentMs, partitions: this.#own?.owners.length ?? 0 };
+    const reportedMs = combineLag(ids.map((id) => this.statusOf(id)))?.ms ?? 0;
+    return { ms: reportedMs + silentMs, partitions: this.#localRecord?.owners.length ?? 0 };
   }
 
   /**
@@ -259,67 +264,67 @@ export class RegionPeers {
    */
   get clockAheadMs(): number {
     const { clock } = this.#options;
-    const ownOffsetMs = clock.wallNow() - clock.monotonicNow();
-    const differences = [...this.#regionOf.keys()].flatMap((id) => {
-      const offsetMs = this.conditionOf(id) && this.#clockOffsetsMs.get(id);
-      return offsetMs === undefined ? [] : offsetMs - ownOffsetMs;
+    const localOffsetMs = clock.wallNow() - clock.monotonicNow();
+    const differences = [...this.#regionByNode.keys()].flatMap((id) => {
+      const offsetMs = this.statusOf(id) && this.#clockOffsetsMs.get(id);
+      return offsetMs === undefined ? [] : offsetMs - localOffsetMs;
     });
-    const [least = 0] = differences.toSorted((left, right) => Math.abs(left) - Math.abs(right));
-    return Math.abs(least) > regionLimits.clocksApartMsMin ? least : 0;
+    const [smallest = 0] = differences.toSorted((left, right) => Math.abs(left) - Math.abs(right));
+    return Math.abs(smallest) > regionLimits.clockOffsetMsMin ? smallest : 0;
   }
 
   /** Stops serving other regions, and cancels requests to them, while this node switches to a new cluster record. */
   pause(): void {
-    this.#mark = undefined;
-    this.#own = undefined;
-    for (const known of this.#known) this.#listen(known);
+    this.#fingerprint = undefined;
+    this.#localRecord = undefined;
+    for (const regionState of this.#regions) this.#updateReplication(regionState);
   }
 
   /** Switches to a new cluster record of this node's own region. */
-  follow(record: ClusterRecord): void {
+  applyRecord(record: ClusterRecord): void {
     const { regions } = record;
-    this.#own = record;
-    this.#mark = regions && exchangeMark(record);
-    const before = this.#known;
-    this.#known = (regions?.others ?? []).map((region) => {
+    this.#localRecord = record;
+    this.#fingerprint = regions && regionConfigChecksum(record);
+    const previous = this.#regions;
+    this.#regions = (regions?.others ?? []).map((region) => {
       // A re-created region has a different id. Discard the state that was kept for the old region.
-      const known = before.find(({ region: { id = region.id, founding } }) => {
+      const regionState = previous.find(({ region: { id = region.id, founding } }) => {
         return founding === region.founding && id === region.id;
       });
-      // If a request for the region's cluster record is in flight, its reply clears `isAsked` only in the old object. So clear it in the
+      // If a request for the region's cluster record is in flight, its reply clears `isFetchingRecord` only in the old object. So clear it in the
       // copy.
-      return { ...known, region, isAsked: false };
+      return { ...regionState, region, isFetchingRecord: false };
     });
-    this.#regionOf.clear();
-    for (const known of this.#known) {
-      for (const { id } of known.region.nodes) this.#regionOf.set(id, known);
-      this.#listen(known);
+    this.#regionByNode.clear();
+    for (const regionState of this.#regions) {
+      for (const { id } of regionState.region.nodes) this.#regionByNode.set(id, regionState);
+      this.#updateReplication(regionState);
     }
-    this.#lookUnnamed();
-    this.homeRequests.follow(regions);
+    this.#resolveUnlisted();
+    this.forwarder.applyRegions(regions);
   }
 
   /**
    * Finds the region of each connected node that the local cluster record does not list. This node can then fetch that region's newer
    * cluster record from such a node.
    */
-  #lookUnnamed(): void {
-    for (const [id, founding] of this.#unnamed) {
-      const known = this.#known.find(({ region }) => region.founding === founding);
-      if (known !== undefined && !this.#regionOf.has(id)) this.#regionOf.set(id, known);
+  #resolveUnlisted(): void {
+    for (const [id, founding] of this.#unlisted) {
+      const regionState = this.#regions.find(({ region }) => region.founding === founding);
+      if (regionState !== undefined && !this.#regionByNode.has(id)) this.#regionByNode.set(id, regionState);
     }
-    this.#followPeers();
+    this.#updateProbeTargets();
   }
 
   /** Updates the set of peers to probe. Round-robin probing is used only if the compatibility levels of all regions support it. */
-  #followPeers(): void {
-    const peers = [...this.#regionOf.keys()];
-    const levels = [this.#own, ...this.#known.map(({ record }) => record)].map(
+  #updateProbeTargets(): void {
+    const peers = [...this.#regionByNode.keys()];
+    const levels = [this.#localRecord, ...this.#regions.map(({ record }) => record)].map(
       (record) => record?.level ?? 0,
     );
     this.#health.setPeers(peers);
     // Each member starts at a different offset in the probe order, so that at every heartbeat each peer is probed by some member.
-    const members = this.#own?.members ?? [];
+    const members = this.#localRecord?.members ?? [];
     const rank = members.findIndex(({ id }) => id === this.#options.config.id);
     this.#heartbeat.setPeers(peers, Math.min(...levels), rank < 0 ? 0 : rank / members.length);
   }
@@ -329,83 +334,85 @@ export class RegionPeers {
    * last. The exception is a key with most of its replicas among those nodes: they may still form its quorum.
    */
   #nodesFor(name: string, key: Uint8Array): readonly NodeId[] {
-    const known = this.#known.find(({ region }) => region.name === name);
-    const { record, heard } = known ?? {};
+    const regionState = this.#regions.find(({ region }) => region.name === name);
+    const { record, active } = regionState ?? {};
     const up = (record?.members ?? []).map(({ id }) => id).filter((id) => this.isUp(id));
     const replicaIds =
-      heard?.replicasOf(partitionOf(this.#options.partitioner.tokenOf(key), record?.owners.length ?? 1)) ??
+      active?.replicasOf(partitionOf(this.#options.partitioner.tokenOf(key), record?.owners.length ?? 1)) ??
       [];
     const nodes = [
       ...replicaIds.filter((id) => up.includes(id)),
       ...up.filter((id) => !replicaIds.includes(id)),
     ];
-    const unfit = nodes.filter((id) => this.conditionOf(id)?.naming?.isEligible === false);
-    if (unfit.length === 0) return nodes;
-    const fit = nodes.filter((id) => !unfit.includes(id));
-    const areMostUnfit = 2 * replicaIds.filter((id) => unfit.includes(id)).length > replicaIds.length;
-    return areMostUnfit ? [...unfit, ...fit] : [...fit, ...unfit];
+    const unhealthy = nodes.filter((id) => this.statusOf(id)?.naming?.isEligible === false);
+    if (unhealthy.length === 0) return nodes;
+    const healthy = nodes.filter((id) => !unhealthy.includes(id));
+    const areMostUnhealthy = 2 * replicaIds.filter((id) => unhealthy.includes(id)).length > replicaIds.length;
+    return areMostUnhealthy ? [...unhealthy, ...healthy] : [...healthy, ...unhealthy];
   }
 
   /** The name of the default home region, if that is another region and all its nodes are down; otherwise undefined. */
-  get missingHome(): string | undefined {
-    const { usual } = this.homeRequests;
-    return usual === undefined || this.#nodesFor(usual, new Uint8Array(0)).length > 0 ? undefined : usual;
+  get unreachableHome(): string | undefined {
+    const { defaultRemoteHome } = this.forwarder;
+    return defaultRemoteHome === undefined || this.#nodesFor(defaultRemoteHome, new Uint8Array(0)).length > 0
+      ? undefined
+      : defaultRemoteHome;
   }
 
   /**
    * The next edit to apply to this region's cluster record, if any. An edit is needed if another region has removed this region, has
    * changed its own node list, or has been assigned an id.
    */
-  dueEdit(record: ClusterRecord): RecordEdit | undefined {
-    const by = this.#givenUpBy;
-    if (by !== undefined) return (present) => markRegionRemoved(present, by);
+  findDueEdit(record: ClusterRecord): RecordEdit | undefined {
+    const remover = this.#removedBy;
+    if (remover !== undefined) return (current) => markRegionRemoved(current, remover);
     if (record.next !== undefined) return undefined;
     const { regions } = record;
-    const changed = this.#known.find(({ region, record: theirs }) => {
-      if (theirs === undefined) return false;
-      const hasGotId = region.id === undefined && idOfRegion(record, theirs).id !== undefined;
-      return hasGotId || JSON.stringify(nodesOf(theirs)) !== JSON.stringify(region.nodes);
+    const changed = this.#regions.find(({ region, record: remoteRecord }) => {
+      if (remoteRecord === undefined) return false;
+      const hasNewId = region.id === undefined && regionIdField(record, remoteRecord).id !== undefined;
+      return hasNewId || JSON.stringify(listRegionNodes(remoteRecord)) !== JSON.stringify(region.nodes);
     });
-    const theirs = changed?.record;
-    if (regions === undefined || theirs === undefined) return undefined;
+    const remoteRecord = changed?.record;
+    if (regions === undefined || remoteRecord === undefined) return undefined;
     const others = regions.others.map((region) =>
-      region.founding === theirs.founding
-        ? { ...idOfRegion(record, theirs), ...region, nodes: nodesOf(theirs) }
+      region.founding === remoteRecord.founding
+        ? { ...regionIdField(record, remoteRecord), ...region, nodes: listRegionNodes(remoteRecord) }
         : region,
     );
-    return (present) => withRegions(present, { ...regions, others });
+    return (current) => withRegions(current, { ...regions, others });
   }
 
   /** Called at each heartbeat, with this node's replication lag. */
-  beat(ownLag?: RegionLag): void {
-    this.#ownLag = ownLag;
-    if (this.#known.length === 0) return;
-    const { clock, onGivenUp } = this.#options;
-    if (this.#givenUpBy !== undefined) onGivenUp(this.#givenUpBy);
+  onHeartbeat(localLag?: RegionLag): void {
+    this.#localLag = localLag;
+    if (this.#regions.length === 0) return;
+    const { clock, onRegionRemoved } = this.#options;
+    if (this.#removedBy !== undefined) onRegionRemoved(this.#removedBy);
     this.#health.tick(clock.monotonicNow());
-    for (const peer of this.#regionOf.keys()) {
+    for (const peer of this.#regionByNode.keys()) {
       const incarnation = this.incarnationOf(peer);
-      if (incarnation !== undefined && !this.isUp(peer)) this.#endRequests({ id: peer, incarnation });
+      if (incarnation !== undefined && !this.isUp(peer)) this.#cancelRequests({ id: peer, incarnation });
     }
     this.#heartbeat.beat();
   }
 
   #onPong(peer: NodeId, { condition }: Pong): void {
-    const known = this.#regionOf.get(peer);
-    if (known === undefined || condition === undefined) return;
+    const regionState = this.#regionByNode.get(peer);
+    if (regionState === undefined || condition === undefined) return;
     this.#health.told(peer, condition);
     this.#clockOffsetsMs.set(peer, condition.wallMs - this.#options.clock.monotonicNow());
-    if (condition.epoch !== known.record?.version) void this.#askRecord(peer, known);
+    if (condition.epoch !== regionState.record?.version) void this.#fetchRecord(peer, regionState);
   }
 
   /**
    * Notes that a peer has rejected this node as unknown. `since` is the version of the peer's cluster record in which this node's region
    * was removed. Returns false unless the peer belongs to another region that this node knows.
    */
-  unknownTo(peer: NodeId, since: number): boolean {
-    const known = this.#regionOf.get(peer);
-    if (known !== undefined) known.strangerSince = since;
-    return known !== undefined;
+  onRejectedBy(peer: NodeId, since: number): boolean {
+    const regionState = this.#regionByNode.get(peer);
+    if (regionState !== undefined) regionState.removedInVersion = since;
+    return regionState !== undefined;
   }
 
   get wallNow(): number {
@@ -413,37 +420,39 @@ export class RegionPeers {
   }
 
   /** The name of a region that has removed this region since the two were linked; undefined if there is none. */
-  get #givenUpBy(): string | undefined {
-    const by = this.#known.find(({ region: { metAt = 0 }, record, strangerSince = 0 }) => {
-      const former = record?.regions?.former?.find(({ founding }) => founding === this.#own?.founding);
-      return Math.max(strangerSince, former?.since ?? 0) > metAt;
+  get #removedBy(): string | undefined {
+    const remover = this.#regions.find(({ region: { metAt = 0 }, record, removedInVersion = 0 }) => {
+      const former = record?.regions?.former?.find(
+        ({ founding }) => founding === this.#localRecord?.founding,
+      );
+      return Math.max(removedInVersion, former?.since ?? 0) > metAt;
     });
-    return by?.region.name;
+    return remover?.region.name;
   }
 
   onConnected(peer: PeerIdentity): void {
     if (peer.founding !== undefined) {
-      this.#unnamed.set(peer.id, peer.founding);
-      this.#lookUnnamed();
+      this.#unlisted.set(peer.id, peer.founding);
+      this.#resolveUnlisted();
     }
     this.#health.connected(peer, this.#options.clock.monotonicNow());
-    const known = this.#regionOf.get(peer.id);
-    if (known === undefined) return;
+    const regionState = this.#regionByNode.get(peer.id);
+    if (regionState === undefined) return;
     this.#heartbeat.probeNext(peer.id);
-    void this.#askRecord(peer.id, known);
+    void this.#fetchRecord(peer.id, regionState);
   }
 
   onDisconnected(peer: PeerIdentity): void {
-    this.#unnamed.delete(peer.id);
+    this.#unlisted.delete(peer.id);
     this.#health.disconnected(peer);
-    this.#endRequests(peer);
-    this.heardWith(peer.id)?.calls.onDisconnected(peer);
+    this.#cancelRequests(peer);
+    this.activeRegionOf(peer.id)?.calls.onDisconnected(peer);
   }
 
   /** Cancels all requests to and from a node that has become unreachable. */
-  #endRequests(peer: LifeOfPeer): void {
-    this.#talk.onDisconnected(peer);
-    this.homeRequests.lost(peer);
+  #cancelRequests(peer: PeerIncarnation): void {
+    this.#controlCalls.onDisconnected(peer);
+    this.forwarder.onPeerLost(peer);
   }
 
   /** Handles a frame from a node of another region. Never throws. */
@@ -453,9 +462,9 @@ export class RegionPeers {
     try {
       const message = decodeMessage(frame, this.#options.partitioner);
       const { header } = message;
-      if (message.type === 'request') void this.#answer(from, header, message.request);
-      else if (header.epoch === everyEpoch) this.#talk.onReply(from, header, message.reply);
-      else this.heardWith(from.id)?.calls.onReply(from, header, message.reply);
+      if (message.type === 'request') void this.#respond(from, header, message.request);
+      else if (header.epoch === everyEpoch) this.#controlCalls.onReply(from, header, message.reply);
+      else this.activeRegionOf(from.id)?.calls.onReply(from, header, message.reply);
     } catch (error) {
       observer.count('frames.refused');
       const fields = { peer: from.id, code: errorCodeOf(error) };
@@ -465,102 +474,119 @@ export class RegionPeers {
 
   stop(): void {
     this.pause();
-    this.#talk.stop();
+    this.#controlCalls.stop();
   }
 
-  async #answer(from: PeerIdentity, header: MessageHeader, request: Request): Promise<void> {
+  async #respond(from: PeerIdentity, header: MessageHeader, request: Request): Promise<void> {
     const { transport, clock, clockReading, observer } = this.#options;
-    const reply = await this.#replyTo(from, header, request);
+    const reply = await this.#dispatch(from, header, request);
     if (reply === undefined) return;
     const { epoch, incarnation, sequence, sentTick } = header;
     const frame = encodeReply({ epoch, incarnation, sequence, sentTick, clock: clockReading() }, reply);
-    for (let tries = 1; !transport.send(from.id, frame, longTailOf(reply)); tries++) {
+    for (let attempt = 1; !transport.send(from.id, frame, longTailOf(reply)); attempt++) {
       observer.count('replies.dropped');
       // A forwarded client request is never resent, so retry sending its reply. Other replies can be dropped, because the peer repeats the
       // request.
-      if (reply.kind !== 'forwarded' || tries === regionLimits.homeAnswerTries) return;
-      await sleep(clock, regionLimits.homeAnswerPauseMs);
+      if (reply.kind !== 'forwarded' || attempt === regionLimits.forwardReplyAttemptsMax) return;
+      await sleep(clock, regionLimits.forwardReplyRetryMs);
     }
   }
 
-  async #replyTo(from: PeerIdentity, { epoch }: MessageHeader, request: Request): Promise<Reply | undefined> {
-    const { condition, onPeerLog, answerRecord, answer } = this.#options;
+  async #dispatch(
+    from: PeerIdentity,
+    { epoch }: MessageHeader,
+    request: Request,
+  ): Promise<Reply | undefined> {
+    const { status, onPeerLog, handleRecordRequest, handle } = this.#options;
     if (request.kind === 'ping') {
       onPeerLog(from, request.logEntries);
       if (request.rumours !== undefined) this.onSuspectGossip(from.id, request.rumours);
-      return { kind: 'pong', condition: condition() };
+      return { kind: 'pong', condition: status() };
     }
     if (request.kind === 'forward' || request.kind === 'forward-end') {
-      return await this.homeRequests.answer(from, request);
+      return await this.forwarder.handle(from, request);
     }
     // Only members may vote on the cluster record. Other regions have read-only access.
-    if (request.kind === 'record' && request.step === 'ask') return await answerRecord(request);
-    if (!isForRegions(request))
-      return refused('BAD_REQUEST', `this ${request.kind} request is not accepted from another region`);
-    if (epoch !== this.#mark)
-      return refused(
+    if (request.kind === 'record' && request.step === 'ask') return await handleRecordRequest(request);
+    if (!isRegionRequest(request))
+      return createRefusal('BAD_REQUEST', `this ${request.kind} request is not accepted from another region`);
+    if (epoch !== this.#fingerprint)
+      return createRefusal(
         'PLACEMENT_MISMATCH',
         "the request's fingerprint does not match this node's cluster record",
       );
-    return await answer(request, from.id);
+    return await handle(request, from.id);
   }
 
-  async #askRecord(peer: NodeId, known: KnownRegion): Promise<void> {
-    if (known.isAsked === true) return;
-    known.isAsked = true;
+  async #fetchRecord(peer: NodeId, regionState: KnownRegion): Promise<void> {
+    if (regionState.isFetchingRecord === true) return;
+    regionState.isFetchingRecord = true;
     const { requestTimeoutMs: timeoutMs } = this.#options.config.timing;
-    const reply = await this.#talk.askOne(peer, { kind: 'record', step: 'ask', timeoutMs }, timeoutMs);
-    known.isAsked = false;
-    const theirs = reply.kind === 'record' ? reply.record : undefined;
-    if (theirs?.founding !== known.region.founding || !this.#isNews(theirs, known)) return;
+    const reply = await this.#controlCalls.askOne(
+      peer,
+      { kind: 'record', step: 'ask', timeoutMs },
+      timeoutMs,
+    );
+    regionState.isFetchingRecord = false;
+    const remoteRecord = reply.kind === 'record' ? reply.record : undefined;
+    if (
+      remoteRecord?.founding !== regionState.region.founding ||
+      !this.#isNewerRecord(remoteRecord, regionState)
+    )
+      return;
     // Look up the region again, since the local cluster record may have changed during the request.
-    const present = this.#regionOf.get(peer);
-    if (present === undefined) return;
-    present.record = theirs;
-    this.#listen(present);
-    this.#followPeers();
+    const current = this.#regionByNode.get(peer);
+    if (current === undefined) return;
+    current.record = remoteRecord;
+    this.#updateReplication(current);
+    this.#updateProbeTargets();
   }
 
-  #isKnownTo({ regions }: ClusterRecord): boolean {
-    return regions?.others.some(({ founding }) => founding === this.#own?.founding) === true;
+  #isListedIn({ regions }: ClusterRecord): boolean {
+    return regions?.others.some(({ founding }) => founding === this.#localRecord?.founding) === true;
   }
 
-  /** Whether `theirs` is the region's current cluster record, and differs from the cached record. */
-  #isNews(theirs: ClusterRecord, { region, record }: KnownRegion): boolean {
-    if (record === undefined || theirs.version > record.version) return true;
+  /** Whether `remoteRecord` is the region's current cluster record, and differs from the cached record. */
+  #isNewerRecord(remoteRecord: ClusterRecord, { region, record }: KnownRegion): boolean {
+    if (record === undefined || remoteRecord.version > record.version) return true;
     // A lost region may have been re-created, so a record with a lower version can be current. But the record may also come from a lagging
     // node. In that case other nodes of the region report a higher version, and the record is ignored.
     const up = region.nodes.map(({ id }) => id).filter((id) => this.isUp(id));
-    const isLatest = up.every((id) => (this.conditionOf(id)?.epoch ?? 0) <= theirs.version);
-    return isLatest && serializeClusterRecord(theirs) !== serializeClusterRecord(record);
+    const isLatest = up.every((id) => (this.statusOf(id)?.epoch ?? 0) <= remoteRecord.version);
+    return isLatest && serializeClusterRecord(remoteRecord) !== serializeClusterRecord(record);
   }
 
   /** The reason why replication with a region is blocked; undefined if it is not blocked. */
-  #problemWith({ region, record }: KnownRegion): string | undefined {
-    const own = this.#own;
-    if (own === undefined) return 'this region is applying a cluster change';
+  #findBlocker({ region, record }: KnownRegion): string | undefined {
+    const localRecord = this.#localRecord;
+    if (localRecord === undefined) return 'this region is applying a cluster change';
     if (record === undefined) return "the remote region's cluster record has not been fetched yet";
-    if (!this.#isKnownTo(record)) return `region ${region.name} does not list this region as a peer`;
-    const isSame = record.owners.length === own.owners.length && sharedTerms(record) === sharedTerms(own);
+    if (!this.#isListedIn(record)) return `region ${region.name} does not list this region as a peer`;
+    const isSame =
+      record.owners.length === localRecord.owners.length &&
+      serializeSharedConfig(record) === serializeSharedConfig(localRecord);
     return isSame ? undefined : "the two regions' settings differ";
   }
 
   /** Starts or stops replication with a region, depending on both regions' current cluster records. */
-  #listen(known: KnownRegion): void {
-    known.heard?.calls.stop();
-    delete known.heard;
-    const { record, region } = known;
-    if (record === undefined || this.#problemWith(known) !== undefined) return;
+  #updateReplication(regionState: KnownRegion): void {
+    regionState.active?.calls.stop();
+    delete regionState.active;
+    const { record, region } = regionState;
+    if (record === undefined || this.#findBlocker(regionState) !== undefined) return;
     const placement: PlacementTable = toPlacement(record, this.#options.config.quorum.n);
-    known.heard = {
+    regionState.active = {
       name: region.name,
-      nodes: nodesOf(record).map(({ id }) => id),
+      nodes: listRegionNodes(record).map(({ id }) => id),
       replicasOf: (partition) => placement.replicaIds(partition),
-      calls: this.#callsWith(exchangeMark(record), (peer) => void this.#askRecord(peer, known)),
+      calls: this.#createCalls(
+        regionConfigChecksum(record),
+        (peer) => void this.#fetchRecord(peer, regionState),
+      ),
     };
   }
 
-  #callsWith(epoch: number, onBehind?: (peer: NodeId) => void): RemoteCalls {
+  #createCalls(epoch: number, onStaleEpoch?: (peer: NodeId) => void): RemoteCalls {
     const { transport, clock, incarnation, clockReading } = this.#options;
     return new RemoteCalls({
       transport,
@@ -569,25 +595,25 @@ export class RegionPeers {
       incarnation,
       clockReading,
       peerIncarnation: (peer) => this.#health.incarnationOf(peer),
-      ...(onBehind === undefined ? {} : { onBehind }),
+      ...(onStaleEpoch === undefined ? {} : { onBehind: onStaleEpoch }),
     });
   }
 }
 
 /** The current and removed members of a region, in the form in which other regions' cluster records list them. */
-export function nodesOf({ members, removed = [] }: ClusterRecord): readonly RegionNode[] {
+export function listRegionNodes({ members, removed = [] }: ClusterRecord): readonly RegionNode[] {
   return [...members, ...removed].map(({ id, address }) => ({ id, address }));
 }
 
 /** Returns `{ id }` for another region, or `{}` if it has no id or this region's compatibility level does not support ids. */
-export function idOfRegion(
+export function regionIdField(
   { level }: ClusterRecord,
-  { id }: Pick<OtherRegion, 'id'>,
-): Pick<OtherRegion, 'id'> {
+  { id }: Pick<RemoteRegion, 'id'>,
+): Pick<RemoteRegion, 'id'> {
   return id === undefined || level < levelFor.clusterIds ? {} : { id };
 }
 
-function isForRegions(request: Request): request is RegionRequest {
+function isRegionRequest(request: Request): request is RegionRequest {
   switch (request.kind) {
     case 'put':
       return request.hintFor === undefined && request.path === 'handoff';
@@ -605,6 +631,6 @@ function isForRegions(request: Request): request is RegionRequest {
   }
 }
 
-function refused(code: ErrorCode, message: string): Reply {
+function createRefusal(code: ErrorCode, message: string): Reply {
   return { kind: 'refused', code, message };
 }

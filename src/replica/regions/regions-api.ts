@@ -2,19 +2,19 @@
 
 import type { NodeId } from '../../core/config.ts';
 import type { ClusterRecord } from '../../core/ring/cluster-record.ts';
-import type { OtherRegion, RegionOffer, Regions } from '../../core/ring/regions.ts';
+import type { RemoteRegion, RegionOffer, Regions } from '../../core/ring/regions.ts';
 import type { RegionLag } from '../../protocol/messages.ts';
-import type { HomeApi } from './home-requests.ts';
+import type { HomeApi } from './home-forwarder.ts';
 
 /** The state of another region, for operators. */
-export interface RegionStatus extends OtherRegion {
+export interface RegionStatus extends RemoteRegion {
   readonly up: readonly NodeId[];
   /** Milliseconds since the last contact with any of the region's nodes; undefined if there has been no contact. */
   readonly silentMs: number | undefined;
   /** The reason why replication with this region is stopped; empty if replication is running. */
   readonly problem: string;
   /** Whether all of the region's live nodes are in sync, meaning that they are known to have lost no acknowledged writes. */
-  readonly isWhole: boolean;
+  readonly isAuthoritative: boolean;
   /** How far the other region lags behind the local region; undefined until it has reported its lag. */
   readonly lag: RegionLag | undefined;
   /**
@@ -24,13 +24,13 @@ export interface RegionStatus extends OtherRegion {
   readonly clockAheadMs: number;
 }
 
-export interface FollowedRegion extends RegionStatus {
+export interface RegionReport extends RegionStatus {
   /** How far the local region lags behind the other region. */
-  readonly ownLag: RegionLag | undefined;
+  readonly localLag: RegionLag | undefined;
 }
 
 /** A request to connect two clusters as regions. */
-export interface Meeting {
+export interface ConnectRegionRequest {
   readonly here: string;
   readonly home: string;
   readonly other: { readonly name: string } & RegionOffer;
@@ -44,15 +44,15 @@ export interface RegionsApi {
   readonly home: HomeApi;
   /** Returns the description of this cluster that another cluster needs in order to connect to it as a region. */
   offer(): RegionOffer;
-  status(): readonly FollowedRegion[];
+  status(): readonly RegionReport[];
   /** Adds another region to the cluster record. Repeating the call is safe. */
-  meet(meeting: Meeting): Promise<ClusterRecord>;
+  connect(request: ConnectRegionRequest): Promise<ClusterRecord>;
   /**
    * Moves keys to another home region. `homes` maps key prefixes to a region, or to `any` for active-active keys. Resolves once this region
    * has begun draining the in-flight updates of those keys. With `acceptLoss`, this is a forced failover: this region takes over keys from
    * an unreachable region, and any writes that were not yet replicated are lost.
    */
-  giveKeys(
+  moveKeys(
     homes: ReadonlyMap<string, string>,
     options?: { readonly acceptLoss: boolean },
   ): Promise<ClusterRecord>;
@@ -60,5 +60,5 @@ export interface RegionsApi {
    * Removes another region, whose nodes then exit. This region becomes the home of the removed region's keys. Writes that were not yet
    * replicated from the removed region are lost.
    */
-  part(options: { readonly name: string; readonly acceptLoss: boolean }): Promise<ClusterRecord>;
+  remove(options: { readonly name: string; readonly acceptLoss: boolean }): Promise<ClusterRecord>;
 }

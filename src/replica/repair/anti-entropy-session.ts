@@ -70,9 +70,9 @@ export interface SessionProgress {
 export interface SessionDependencies {
   readonly nodeContext: NodeContext;
   readonly store: Store;
-  readonly vouching: PartitionAuthority;
+  readonly authority: PartitionAuthority;
   readonly throttle: AntiEntropyThrottle;
-  readonly wholeTrees: Pick<TreeCompleteness, 'fillPartition'>;
+  readonly treeCompleteness: Pick<TreeCompleteness, 'fillPartition'>;
   /** Whether to fetch every version in which the peer differs, even a recent one, or one that is older than the local version. */
   readonly isExhaustive?: boolean;
   /** Stores fetched records, and resolves to the records that were refused. By default, records are stored on this node only. */
@@ -165,8 +165,9 @@ export class AntiEntropySession {
    * the partition again.
    */
   async #dropStrays(partition: number, peerAuthority: AuthorityState): Promise<void> {
-    const { nodeContext, vouching, store } = this.#dependencies;
-    if (vouching.isAuthoritative(partition) || peerAuthority !== 'yes' || this.#failed.has(partition)) return;
+    const { nodeContext, authority, store } = this.#dependencies;
+    if (authority.isAuthoritative(partition) || peerAuthority !== 'yes' || this.#failed.has(partition))
+      return;
     const { partitions } = nodeContext.placement;
     const dropped = await dropStrays({ store, client: this.#client, partition, partitions });
     if (dropped > 0) nodeContext.observer.count('floor.strays-dropped', dropped);
@@ -181,18 +182,18 @@ export class AntiEntropySession {
     },
   ): Promise<void> {
     const { peerAuthority, startedAtMs, isPeerBehind = false } = comparison;
-    const { vouching, wholeTrees, nodeContext } = this.#dependencies;
+    const { authority, treeCompleteness, nodeContext } = this.#dependencies;
     const flushAccepted = (): Promise<void> => nodeContext.replica.flushIncomingTrees();
     // Large values are stored as B+tree pages. A node may vouch for a partition only if it has every page of every value in that partition.
     const isComplete =
-      vouching.isAuthoritative(partition) ||
-      (await wholeTrees.fillPartition(partition, this.#signal, flushAccepted));
+      authority.isAuthoritative(partition) ||
+      (await treeCompleteness.fillPartition(partition, this.#signal, flushAccepted));
     if (!isComplete) this.#failed.add(partition);
     if (this.#failed.has(partition)) {
       this.#progress.onPartition({ partition, kind: 'failed', peerAuthority, isPeerBehind: false });
       return;
     }
-    vouching.recordComparison(partition, { peer: this.#client.peer, peerAuthority, startedAtMs });
+    authority.recordComparison(partition, { peer: this.#client.peer, peerAuthority, startedAtMs });
     const kind = isPeerBehind ? 'pulled' : 'equal';
     this.#progress.onPartition({ partition, kind, peerAuthority, isPeerBehind });
   }
@@ -202,8 +203,8 @@ export class AntiEntropySession {
    * in which the peer lacks versions; undefined if the walk was aborted.
    */
   async #walk(roots: readonly number[]): Promise<readonly number[] | undefined> {
-    const { nodeContext, vouching, throttle } = this.#dependencies;
-    const isUrgent = roots.some((partition) => !vouching.isAuthoritative(partition));
+    const { nodeContext, authority, throttle } = this.#dependencies;
+    const isUrgent = roots.some((partition) => !authority.isAuthoritative(partition));
     const upToMs = isUrgent || this.#dependencies.isExhaustive === true ? undefined : this.#cutoffMs();
     const { partitions } = nodeContext.placement;
     const walk = new MerkleWalk({ roots, partitions, upToMs: upToMs ?? wallMsMax });
@@ -311,7 +312,7 @@ export class AntiEntropySession {
   async #merge(records: readonly StoredRecord[], fetchedPartitions: Set<number>): Promise<void> {
     const { replica, checksum, placement, blockingKeys } = this.#dependencies.nodeContext;
     const transfer = { kind: 'repair', peer: this.#client.peer } as const;
-    const { vouching } = this.#dependencies;
+    const { authority } = this.#dependencies;
     const origin = replica.arrivals.encodeOrigin('anti-entropy', this.#client.peer);
     const merges: Promise<void>[] = [];
     let fetched = 0;
@@ -326,7 +327,7 @@ export class AntiEntropySession {
         const { token } = record;
         const refusal = refusalsByIndex.get(index);
         const partition = partitionOf(token, placement.partitions);
-        if (!vouching.isAuthoritative(partition) && this.#conflictsWithGroup(record, refusal)) {
+        if (!authority.isAuthoritative(partition) && this.#conflictsWithGroup(record, refusal)) {
           this.#resolveByRound(record, partition);
           continue;
         }
@@ -338,7 +339,7 @@ export class AntiEntropySession {
         if (refusal.code !== 'CLAIMED') blockingKeys?.onRefused(transfer, record, refusal.code);
         // A pending Paxos promise blocks this record. Marking the partition as unfinished could deadlock, because the round that would
         // clear the promise may need this node to vouch for the partition first.
-        if (refusal.code === 'CLAIMED' && vouching.wasCompleteAtPromises(partition)) continue;
+        if (refusal.code === 'CLAIMED' && authority.wasCompleteAtPromises(partition)) continue;
         this.#fail(token);
         if (!localFailureCodes.has(refusal.code)) continue;
         localError = new StoreError(

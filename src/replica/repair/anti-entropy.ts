@@ -308,9 +308,9 @@ export class AntiEntropy {
       dependencies: {
         nodeContext,
         store: this.#store,
-        vouching: this.#authority,
+        authority: this.#authority,
         throttle: this.#throttle,
-        wholeTrees: this.#treeCompleteness,
+        treeCompleteness: this.#treeCompleteness,
       },
       client,
       signal,

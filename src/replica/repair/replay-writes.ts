@@ -37,7 +37,7 @@ export function needsQuorum(
     !record.agreed &&
     !siblingKeys.has(record) &&
     !holdsSiblings(record) &&
-    homes?.isAgreedHere(record) !== false
+    homes?.runsConsensusFor(record) !== false
   );
 }
 

@@ -22,7 +22,7 @@ import {
   type ForwardAnswer,
   type ForwardedRequest,
   type ForwardService,
-  type LifeOfPeer,
+  type PeerIncarnation,
 } from '../peers/forwarded-requests.ts';
 import type { PeerHealth } from '../peers/liveness/peer-health.ts';
 import type { PeerSuspicion } from '../peers/liveness/peer-suspicion.ts';
@@ -98,7 +98,7 @@ export class WorkerRequests implements WorkersApi {
     this.#requests = new ForwardedRequests({
       ...options,
       name: 'workers',
-      ask: (peer, request, timeoutMs, onResult) => this.#calls.ask([peer], request, timeoutMs, onResult),
+      call: (peer, request, timeoutMs, onResult) => this.#calls.ask([peer], request, timeoutMs, onResult),
     });
   }
 
@@ -140,7 +140,7 @@ export class WorkerRequests implements WorkersApi {
   ): void {
     const isCurrent = this.#options.terms().placement.level >= levelFor.workerForwarding;
     const isWelcome = isCurrent && !this.#isStopping && ageMs <= transitMsMax && this.#workers.has(from.id);
-    const replying = this.#requests.answer(from, request, isWelcome ? undefined : refusal);
+    const replying = this.#requests.outcome(from, request, isWelcome ? undefined : refusal);
     if (replying !== undefined) void this.#reply(from, replying, send);
   }
 
@@ -149,8 +149,8 @@ export class WorkerRequests implements WorkersApi {
     this.#serving++;
     const reply = await replying;
     for (let tries = 1; !send(reply.kind === 'refused' ? declined : reply); tries++) {
-      if (tries === regionLimits.homeAnswerTries || !this.#isUp(to.id)) break;
-      await sleep(this.#options.clock, regionLimits.homeAnswerPauseMs);
+      if (tries === regionLimits.forwardReplyAttemptsMax || !this.#isUp(to.id)) break;
+      await sleep(this.#options.clock, regionLimits.forwardReplyRetryMs);
     }
     if (--this.#serving === 0) this.#onIdle?.();
   }
@@ -159,9 +159,9 @@ export class WorkerRequests implements WorkersApi {
     this.#calls.onReply(from, header, reply.kind === 'declined' ? refusal : reply);
   }
 
-  onDisconnected(peer: LifeOfPeer): void {
+  onDisconnected(peer: PeerIncarnation): void {
     this.#calls.onDisconnected(peer);
-    this.#requests.lost(peer);
+    this.#requests.onPeerLost(peer);
   }
 
   /** Stops waiting for workers that count as down. A frozen process keeps its connections open. */

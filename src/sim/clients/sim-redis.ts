@@ -4,7 +4,7 @@ import { Access } from '../../frontends/access/access.ts';
 import { keysOf } from '../../frontends/redis/command/command.ts';
 import { commandOf } from '../../frontends/redis/command/command-table.ts';
 import { ClientPause } from '../../frontends/redis/connection/client-pause.ts';
-import { serveDistantCalls } from '../../frontends/redis/home/served-calls.ts';
+import { serveForwardedCalls } from '../../frontends/redis/home/served-calls.ts';
 import { jsonOfReply } from '../../frontends/redis/protocol/reply-json.ts';
 import { figuresFromZero, serverOf } from '../../frontends/redis/redis-server.ts';
 import type { Reply } from '../../frontends/redis/protocol/reply.ts';
@@ -82,7 +82,7 @@ export class SimRedis {
       pause: new ClientPause({ after, wallNow }, () => {}),
     });
     void server.keyEvents.follow();
-    serveDistantCalls(server);
+    serveForwardedCalls(server);
     serveWorkerUpdates(server, { isSimulated: true });
     return server;
   }

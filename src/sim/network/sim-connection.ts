@@ -10,7 +10,7 @@
 import type { NodeId } from '../../core/config.ts';
 import { limits } from '../../core/limits.ts';
 import type { ClusterRecord } from '../../core/ring/cluster-record.ts';
-import type { StrangerTerms } from '../../core/ring/regions.ts';
+import type { UnknownPeerInfo } from '../../core/ring/regions.ts';
 import type { ClusterOffer, PeerInfo, IncarnationRefusal, TransportConfig } from '../../ports/transport.ts';
 import type { ProcessScope } from '../kernel/process-scope.ts';
 import type { Scheduler } from '../kernel/scheduler.ts';
@@ -44,7 +44,7 @@ export interface ConnectedLife {
   readonly scope: Pick<ProcessScope, 'enter'>;
   readonly isListening: boolean;
   isMember(id: NodeId): boolean;
-  termsFor(stranger: ConnectedLife): StrangerTerms;
+  termsFor(stranger: ConnectedLife): UnknownPeerInfo;
   canSpeakWith(peer: ConnectedLife): boolean;
   offerTo(peer: ConnectedLife): ClusterOffer | undefined;
   consider(peer: ConnectedLife, offer: ClusterOffer | undefined, direction: 'inbound' | 'outbound'): void;

@@ -8,7 +8,7 @@ import { limits } from '../../core/limits.ts';
 import { isExpectedCluster } from '../../core/ring/cluster-id.ts';
 import { firstLevel, latestLevel } from '../../core/ring/cluster-level.ts';
 import { initialVersion, knownRegions, type ClusterRecord } from '../../core/ring/cluster-record.ts';
-import { strangerTerms, type StrangerTerms } from '../../core/ring/regions.ts';
+import { classifyUnknownPeer, type UnknownPeerInfo } from '../../core/ring/regions.ts';
 import { isSameIncarnation } from '../../core/ring/incarnation.ts';
 import type {
   PeerAdmission,
@@ -190,7 +190,7 @@ export class SimTransport implements Transport, ConnectedLife {
     return isExpectedCluster(peer.offerTo(this)?.clusterId, { ownId: this.#admission.cluster?.id, region });
   }
 
-  #regionOf({ record }: ConnectedLife): StrangerTerms['region'] {
+  #regionOf({ record }: ConnectedLife): UnknownPeerInfo['region'] {
     return this.record.regions?.others.find(({ founding }) => founding === record.founding);
   }
 
@@ -219,10 +219,10 @@ export class SimTransport implements Transport, ConnectedLife {
   }
 
   /** Decides how the handshake treats a non-member, such as a removed node or a node from another region. */
-  termsFor({ record: { founding } }: ConnectedLife): StrangerTerms {
+  termsFor({ record: { founding } }: ConnectedLife): UnknownPeerInfo {
     // Test transports without a cluster record all belong to one cluster.
     if (founding === this.record.founding) return { since: this.record.version };
-    return strangerTerms(knownRegions(this.record), founding ?? 0);
+    return classifyUnknownPeer(knownRegions(this.record), founding ?? 0);
   }
 
   /** Called when a peer has refused the connection because this node is not in the peer's member list. */

@@ -120,7 +120,7 @@ class DistantLists {
       await world.sleep(random.skewed(0, 3_000_000));
       const [from, to] = random.below(2) === 0 ? [eu, 'us'] : [us, 'eu'];
       const moved = await client.call(random.pick(from.nodes), (api) =>
-        api.members.regions.giveKeys(new Map([[keys[1], to]])).then(
+        api.members.regions.moveKeys(new Map([[keys[1], to]])).then(
           () => ({ kind: 'moved' }),
           () => ({ kind: 'refused' }),
         ),
@@ -177,7 +177,7 @@ class DistantLists {
     this.#serveAll();
     const { home, regions } = api.members.regions;
     const key = encoder.encode(request.key);
-    const believed = home.awayOf(key);
+    const believed = home.remoteHomeOf(key);
     const isAstray = random.below(20) === 0;
     if (isAstray) this.#run.world.sometimes.count('home-requests.sent-astray');
     const elsewhere = believed === undefined ? regions?.others[0]?.name : undefined;

@@ -94,7 +94,7 @@ async function changeHome(
   const client = new SimClient({ world, history: new History(), random });
   for (let tries = 0; tries < triesMax; tries++) {
     const { kind } = await client.call(random.pick(cluster.nodes), (api) =>
-      api.members.regions.giveKeys(new Map([[prefix, home]]), { acceptLoss: home === 'us' }).then(
+      api.members.regions.moveKeys(new Map([[prefix, home]]), { acceptLoss: home === 'us' }).then(
         () => ({ kind: 'changed' }),
         () => ({ kind: 'refused' }),
       ),

@@ -137,7 +137,7 @@ class RegionStory extends TwoRegions {
     });
     for (let tries = 0; tries < 40; tries++) {
       const freed = await client.call(random.pick(this.eu.nodes), async (api) => {
-        const wanted = api.members.regions.giveKeys(new Map([[prefix, 'any']]));
+        const wanted = api.members.regions.moveKeys(new Map([[prefix, 'any']]));
         return await wanted.then(
           () => ({ kind: 'done' }),
           () => ({ kind: 'failed' }),
@@ -182,7 +182,7 @@ class RegionStory extends TwoRegions {
     this.eu.powerLoss('lose');
     const regions = this.us.nodes[0]?.api?.members.regions;
     try {
-      await regions?.part({ name: 'eu', acceptLoss: true });
+      await regions?.remove({ name: 'eu', acceptLoss: true });
       return [];
     } catch (error) {
       return [`could not remove the home region: ${errorMessageOf(error)}`];

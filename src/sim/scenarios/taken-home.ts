@@ -44,7 +44,7 @@ export class TakenHome {
     const { eu, us } = this.#stage;
     const isFilled = ({ api }: SimNode): boolean => {
       const [status] = api?.members.regions.status() ?? [];
-      return status?.isWhole === true && status.up.length === us.nodes.length;
+      return status?.isAuthoritative === true && status.up.length === us.nodes.length;
     };
     // Wait until all nodes of `us` have told each other that they have no data yet.
     await this.#run.world.sleep(3_000_000);
@@ -103,7 +103,7 @@ export class TakenHome {
     const restsFromMicros = world.scheduler.nowMicros;
     const hasSteps = ({ api }: SimNode): boolean => {
       const [status] = api?.members.regions.status() ?? [];
-      return (status?.ownLag?.ms ?? Infinity) * 1_000 < world.scheduler.nowMicros - restsFromMicros;
+      return (status?.localLag?.ms ?? Infinity) * 1_000 < world.scheduler.nowMicros - restsFromMicros;
     };
     const haveArrived = await us.waitUntil(() => us.nodes.every(hasSteps), filledWithinMicros);
     this.#stage.cut();
@@ -112,7 +112,7 @@ export class TakenHome {
     for (let tries = 0; tries < triesMax && !this.#isTaken; tries++) {
       await world.sleep(triedAgainMicros);
       const taken = await this.#client.call(random.pick(us.nodes), (api) =>
-        api.members.regions.giveKeys(new Map([[prefix, 'us']]), { acceptLoss: true }).then(
+        api.members.regions.moveKeys(new Map([[prefix, 'us']]), { acceptLoss: true }).then(
           () => ({ kind: 'taken' }),
           () => ({ kind: 'refused' }),
         ),

@@ -74,7 +74,7 @@ const commands: Readonly<Record<string, StoryCommand>> = {
    */
   home: async (cluster, [prefix = '', home = '']) => {
     const api = cluster.nodes.find((node) => node.isServing)?.api;
-    await api?.members.regions.giveKeys(new Map([[prefix, home]]));
+    await api?.members.regions.moveKeys(new Map([[prefix, home]]));
   },
   /** `owners cart/1` */
   owners: (cluster, [key = '']) => {

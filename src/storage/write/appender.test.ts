@@ -6,7 +6,7 @@ import { StoreError } from '../../core/errors.ts';
 import { encodeVersionId } from '../../core/btree/page-id.ts';
 import { formatTreeName } from '../../core/btree/tree-name.ts';
 import { runOf } from '../../core/record/entry-run.ts';
-import { Homes } from '../../core/ring/homes.ts';
+import { HomeRegions } from '../../core/ring/home-regions.ts';
 import { murmur3 } from '../../core/ring/partitioner.ts';
 import { SiblingKeys } from '../../core/siblings/sibling-keys.ts';
 import { testClock } from '../../../test/support/storage/log-store-harness-contract.ts';
@@ -41,7 +41,7 @@ test('a full disk leaves no state in memory for new trees that it refused', asyn
     floors: new TombstoneFloors({ partitions: 4 }),
     checksum: crc32,
     siblingKeys: new SiblingKeys(),
-    homes: new Homes(),
+    homes: new HomeRegions(),
     recordBytesMax: 1_000,
     hintBytesPerTargetMax: 0,
     hintBytesMax: 0,

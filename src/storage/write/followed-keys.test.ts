@@ -17,7 +17,7 @@ test('a later version replaces a consensus version if another region is the home
     (await store.mergeRun(older, 'read'))[0] instanceof StoreError,
     'it may know nothing of that one',
   );
-  store.homes.follow({ here: 'us', home: 'eu', others: [] });
+  store.homes.configure({ here: 'us', home: 'eu', others: [] });
   const [promised] = await store.prepare([recordOf({ key: 'a', wallMs: 9 })]);
   assert.equal(promised instanceof StoreError && promised.code, 'HOME_AWAY');
   const [outcome] = await store.mergeRun(older, 'read');

@@ -4,12 +4,12 @@
  */
 
 import type { ForwardAnswer, ForwardService } from '../../../src/replica/peers/forwarded-requests.ts';
-import type { HomeApi, HomeRequest } from '../../../src/replica/regions/home-requests.ts';
+import type { HomeApi, HomeRegionRequest } from '../../../src/replica/regions/home-forwarder.ts';
 import type { MemoryNode } from './memory-node.ts';
 
 export class DistantHome {
   /** The requests forwarded to the home region, in order. */
-  readonly sent: HomeRequest[] = [];
+  readonly sent: HomeRegionRequest[] = [];
   /** The last reply of the home region. */
   answered = new Uint8Array();
   /** If set, requests get this reply instead of being executed. */
@@ -32,9 +32,9 @@ export class DistantHome {
       serve: (service, run) => this.#services.set(service, run),
     };
     const away: HomeApi = {
-      isAway: true,
-      usual: 'eu',
-      awayOf: () => 'eu',
+      isRemote: true,
+      defaultRemoteHome: 'eu',
+      remoteHomeOf: () => 'eu',
       serve: () => {},
       send: (_, request) => this.#send(request),
     };
@@ -42,7 +42,7 @@ export class DistantHome {
     Object.assign(follower.members.regions, { home: away });
   }
 
-  async #send(request: HomeRequest): Promise<ForwardAnswer> {
+  async #send(request: HomeRegionRequest): Promise<ForwardAnswer> {
     this.sent.push(request);
     const { hold } = this;
     this.hold = undefined;

@@ -19,7 +19,7 @@ import {
   type ClusterRecord,
 } from '../../../src/core/ring/cluster-record.ts';
 import type { MembersApi } from '../../../src/replica/node-api.ts';
-import { nodesOf } from '../../../src/replica/regions/region-peers.ts';
+import { listRegionNodes } from '../../../src/replica/regions/region-peers.ts';
 
 const noHome = (): never => assert.fail('there is no other region');
 const quorum = { n: 3, r: 2, w: 2 };
@@ -44,14 +44,20 @@ export function memoryMembers(ids: readonly string[]): MembersApi {
       get regions() {
         return record.regions;
       },
-      home: { isAway: false, usual: undefined, awayOf: () => undefined, send: noHome, serve: () => {} },
+      home: {
+        isRemote: false,
+        defaultRemoteHome: undefined,
+        remoteHomeOf: () => undefined,
+        send: noHome,
+        serve: () => {},
+      },
       offer: () => ({
         founding: record.founding,
         version: record.version,
         level: record.level,
         partitions: record.owners.length,
         quorum,
-        nodes: nodesOf(record),
+        nodes: listRegionNodes(record),
         settings: { siblings: [], groups: [], wholeGroups: [], ...record.settings },
       }),
       status: () =>
@@ -60,17 +66,17 @@ export function memoryMembers(ids: readonly string[]): MembersApi {
           up: region.nodes.map(({ id }) => id),
           silentMs: 0,
           problem: '',
-          isWhole: true,
+          isAuthoritative: true,
           lag: { ms: 2_000, partitions: 0 },
-          ownLag: { ms: 61_000, partitions: 3 },
+          localLag: { ms: 61_000, partitions: 3 },
           clockAheadMs: 0,
         })),
-      meet: ({ here, home, other: { name, founding, nodes }, isEmpty }) =>
+      connect: ({ here, home, other: { name, founding, nodes }, isEmpty }) =>
         change((present) => {
           const others = [{ name, founding, nodes }];
           return withRegions(present, { here, home, ...(isEmpty ? { beganEmpty: true } : {}), others });
         }),
-      giveKeys: (homes) =>
+      moveKeys: (homes) =>
         change((present) =>
           withHomes(
             present,
@@ -84,7 +90,7 @@ export function memoryMembers(ids: readonly string[]): MembersApi {
             })),
           ),
         ),
-      part: () => change((present) => withRegions(present, undefined)),
+      remove: () => change((present) => withRegions(present, undefined)),
     },
     softwareVersion: '0.2.0',
     status: () =>

@@ -159,7 +159,7 @@ export function membersRoutes({
         answerChange(reply, async () => {
           if (Object.keys(agreed).length > 0) await members.set(agreed);
           if (homes !== undefined)
-            await members.regions.giveKeys(new Map(Object.entries(homes)), { acceptLoss });
+            await members.regions.moveKeys(new Map(Object.entries(homes)), { acceptLoss });
           const { record } = members;
           const changed = caches === undefined ? {} : await changeCaches(node, caches);
           return { ...versionOf(record), ...settingsJson(members), ...changed };

@@ -8,7 +8,7 @@ import { isClusterId } from '../../../core/ring/cluster-id.ts';
 import type { RegionOffer } from '../../../core/ring/regions.ts';
 import { partitionerNames } from '../../../core/ring/partitioner.ts';
 import type { NodeApi } from '../../../replica/node-api.ts';
-import type { FollowedRegion } from '../../../replica/regions/regions-api.ts';
+import type { RegionReport } from '../../../replica/regions/regions-api.ts';
 import { wholeNumber } from '../checked-input.ts';
 import { answerChange } from './members-routes.ts';
 import { json, route, routeWithBody, type Route } from '../route.ts';
@@ -75,30 +75,30 @@ export function regionsRoutes(node: NodeApi): readonly Route[] {
             `${meeting.here} has cache limits, and evictions are not replicated between regions: remove the cache limits first`,
           );
         }
-        const { version } = await regions.meet({ ...meeting, isEmpty });
+        const { version } = await regions.connect({ ...meeting, isEmpty });
         return { version };
       }),
     ),
     routeWithBody('POST /cluster/regions/remove', 'admin', partBody, ({ body, reply }) =>
       answerChange(reply, async () => {
-        const { version } = await regions.part({ name: body.name, acceptLoss: body.accept_loss === true });
+        const { version } = await regions.remove({ name: body.name, acceptLoss: body.accept_loss === true });
         return { version };
       }),
     ),
   ];
 }
 
-function otherJson(region: FollowedRegion): object {
-  const { nodes: all, up, silentMs, problem, isWhole, ownLag, lag, clockAheadMs } = region;
+function otherJson(region: RegionReport): object {
+  const { nodes: all, up, silentMs, problem, isAuthoritative, localLag, lag, clockAheadMs } = region;
   return {
     name: region.name,
     nodes: all.map(({ id }) => id),
     up,
     silent_ms: silentMs === undefined ? null : Math.round(silentMs),
     problem,
-    has_all: isWhole,
-    behind_ms: ageJson(ownLag?.ms),
-    behind_partitions: ownLag?.partitions ?? null,
+    has_all: isAuthoritative,
+    behind_ms: ageJson(localLag?.ms),
+    behind_partitions: localLag?.partitions ?? null,
     lag_ms: ageJson(lag?.ms),
     lag_partitions: lag?.partitions ?? null,
     clock_ahead_ms: Math.round(clockAheadMs),

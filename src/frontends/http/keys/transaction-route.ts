@@ -21,7 +21,7 @@ import { agree, attemptsIn, type Asker } from '../kv/atomic-writes.ts';
 import { checkedInput, wholeNumber } from '../checked-input.ts';
 import { dotsOfEntityTags, entityTagOf } from '../kv/entity-tag.ts';
 import { errorReplyOf } from '../connection/error-reply.ts';
-import { homeAwayOf } from '../../forwarding/forwarded-message.ts';
+import { findRemoteHome } from '../../forwarding/forwarded-message.ts';
 import { sendHome } from '../kv/home-exchange.ts';
 import type { KeyExchange } from '../kv/key-exchange.ts';
 import { decodeBase64, keyOfFields } from '../../values/json-key.ts';
@@ -68,14 +68,14 @@ export function togetherRoute(store: NodeAccess, valueBytesMax: number): Route {
     async ({ body: { changes }, reply }) => {
       const updates = updatesOf(node, reply, changes);
       checkRights(reply.user, updates);
-      const region = homeAwayOf(
+      const region = findRemoteHome(
         node,
         updates.map(({ key }) => key),
       );
       if (region === undefined) {
         if (!(await tryOtherWorker(store, reply, updates, changes))) await changeAll(store, reply, updates);
       } else {
-        const asked = updates.map(({ key, mutation: { kind } }) => ({ key, isGone: kind === 'delete' }));
+        const asked = updates.map(({ key, mutation: { kind } }) => ({ key, isDeleted: kind === 'delete' }));
         await sendHome(store, reply, {
           region,
           target,

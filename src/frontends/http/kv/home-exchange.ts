@@ -7,15 +7,15 @@ import type { IncomingHttpHeaders, OutgoingHttpHeader } from 'node:http';
 import { assert, isErrorCode } from '../../../core/errors.ts';
 import type { NodeApi } from '../../../replica/node-api.ts';
 import type {
-  DistantClient,
+  RemoteClient,
   ForwardAnswer,
   ForwardService,
 } from '../../../replica/peers/forwarded-requests.ts';
 import type { NodeAccess } from '../../operations/execute-operation.ts';
-import { homeAwayOf, packed, unpacked } from '../../forwarding/forwarded-message.ts';
+import { findRemoteHome, encodeForwarded, decodeForwarded } from '../../forwarding/forwarded-message.ts';
 import type { ReplyBudget } from '../../memory/reply-budget.ts';
 import { alwaysInTurn, ReplyAccount, Reservation } from '../../memory/reservation.ts';
-import { untilShownHere, type ChangedKey } from '../../forwarding/read-your-writes.ts';
+import { waitUntilVisible, type ChangedKey } from '../../forwarding/read-your-writes.ts';
 import { latestOfEntityTags } from './entity-tag.ts';
 import { refuseUndone, renderError, type ErrorReply } from '../connection/error-reply.ts';
 import type { BodyRoom, IncomingBody, KeyExchange } from './key-exchange.ts';
@@ -57,11 +57,11 @@ export function homeOfRequest(
   { method }: Pick<KeyExchange, 'method'>,
   { path, query }: RequestTarget,
 ): string | undefined {
-  if (!node.members.regions.home.isAway) return undefined;
+  if (!node.members.regions.home.isRemote) return undefined;
   const isRead = method === 'GET' || method === 'HEAD';
   const isForHome = isRead ? /(?:^|&)read=home(?:&|$)/.test(query) : method !== 'OPTIONS';
   const key = isForHome ? keyIn(path) : undefined;
-  return key && homeAwayOf(node, [key]);
+  return key && findRemoteHome(node, [key]);
 }
 
 /** Forwards a `/kv` request to the home region. Never rejects. */
@@ -71,7 +71,7 @@ export function sendKeyRequestHome(
   home: HomeTarget,
 ): Promise<void> {
   return answerWrite(reply, hasBody(reply.requestHeaders) ? store : undefined, (body) => {
-    const change = { key: keyOfPath(home.target.path), isGone: reply.method === 'DELETE' };
+    const change = { key: keyOfPath(home.target.path), isDeleted: reply.method === 'DELETE' };
     return sendHome(store, reply, { ...home, changes: [change], body });
   });
 }
@@ -99,10 +99,10 @@ export async function sendHome(
     content: encodeRequest(reply, target, body),
   });
   if (answer.kind === 'answered' && reply.method !== 'GET' && reply.method !== 'HEAD') {
-    const { headers } = unpacked<ReplyHead>(answer.content).head;
+    const { headers } = decodeForwarded<ReplyHead>(answer.content).header;
     const dot = latestOfEntityTags(String(headers[headers.indexOf('ETag') + 1]));
     const changed = dot === undefined ? [] : changes.map((change) => ({ ...change, dot }));
-    await untilShownHere({ node, after }, changed);
+    await waitUntilVisible({ node, after }, changed);
   }
   relayAnswer(reply, answer);
 }
@@ -114,14 +114,14 @@ export function encodeRequest(
 ): Uint8Array {
   const headers = Object.fromEntries(Object.entries(requestHeaders).filter(([name]) => !leftHere.has(name)));
   if (body.length > 0) headers['content-length'] = String(body.length);
-  return packed<RequestHead>({ head: { method, target, headers }, parts: [body] });
+  return encodeForwarded<RequestHead>({ header: { method, target, headers }, parts: [body] });
 }
 
 /** Sends the client the reply to its forwarded request. Throws if the reply is malformed. */
 export function relayAnswer(reply: RelayedExchange, answer: ForwardAnswer): void {
   switch (answer.kind) {
     case 'answered': {
-      const { head: replied, parts } = unpacked<ReplyHead>(answer.content);
+      const { header: replied, parts } = decodeForwarded<ReplyHead>(answer.content);
       const { failure } = replied;
       if (failure !== undefined && isErrorCode(failure.error.code))
         return reply.refuse(failure.error, failure.further);
@@ -148,11 +148,11 @@ export function serveForwardedRequests(
   handle: (exchange: KeyExchange, target: RequestTarget) => void,
 ): void {
   const serve: ForwardService = (content, client) => {
-    const { head, parts } = unpacked<RequestHead>(content);
+    const { header, parts } = decodeForwarded<RequestHead>(content);
     return new Promise((resolve) => {
       handle(
-        new DistantExchange({ ...head, body: parts[0] ?? noBody, client, budget, resolve }),
-        head.target,
+        new DistantExchange({ ...header, body: parts[0] ?? noBody, client, budget, resolve }),
+        header.target,
       );
     });
   };
@@ -167,7 +167,7 @@ class DistantExchange implements KeyExchange {
   readonly wholeBody: Uint8Array;
   readonly remoteAddress = '';
   readonly reservation: Reservation;
-  readonly #client: DistantClient;
+  readonly #client: RemoteClient;
   readonly #resolve: (content: Uint8Array) => void;
   #failure: Failure | undefined;
 
@@ -175,7 +175,7 @@ class DistantExchange implements KeyExchange {
     readonly method: string;
     readonly headers: IncomingHttpHeaders;
     readonly body: Uint8Array;
-    readonly client: DistantClient;
+    readonly client: RemoteClient;
     readonly budget: ReplyBudget;
     readonly resolve: (content: Uint8Array) => void;
   }) {
@@ -201,9 +201,9 @@ class DistantExchange implements KeyExchange {
 
   send(status: number, headers: OutgoingHttpHeader[], body: Uint8Array | string = noBody): void {
     const bytes = typeof body === 'string' ? Buffer.from(body) : body;
-    const head: ReplyHead = { status, headers, failure: this.#failure };
+    const header: ReplyHead = { status, headers, failure: this.#failure };
     this.reservation.account.close();
-    this.#resolve(packed({ head, parts: [bytes] }));
+    this.#resolve(encodeForwarded({ header, parts: [bytes] }));
   }
 
   sendError(error: ErrorReply, further: readonly OutgoingHttpHeader[] = []): void {

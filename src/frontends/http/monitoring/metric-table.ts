@@ -391,8 +391,8 @@ function lagsOf({ members }: NodeApi): readonly (readonly [region: string, lag: 
   const { here = '' } = members.regions.regions ?? {};
   return members.regions
     .status()
-    .flatMap(({ name, ownLag, lag }) => [
-      ...(ownLag === undefined ? [] : [[here, ownLag] as const]),
+    .flatMap(({ name, localLag, lag }) => [
+      ...(localLag === undefined ? [] : [[here, localLag] as const]),
       ...(lag === undefined ? [] : [[name, lag] as const]),
     ]);
 }

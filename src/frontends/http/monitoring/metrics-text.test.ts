@@ -142,7 +142,7 @@ test('the region lag metrics match GET /cluster/regions', async () => {
   await node.members.upgrade();
   const nodes = [{ id: 'u1' as NodeId, address: '127.0.0.1:9011' }];
   const other = { ...regions.offer(), name: 'us', founding: 7, nodes };
-  await regions.meet({ here: 'eu', home: 'eu', other, isEmpty: false });
+  await regions.connect({ here: 'eu', home: 'eu', other, isEmpty: false });
   assert.deepEqual(lines(), [
     'mini_dynamo_region_reached{region="us"} 1',
     'mini_dynamo_region_behind_seconds{region="eu"} 61',
@@ -152,7 +152,7 @@ test('the region lag metrics match GET /cluster/regions', async () => {
   ]);
   const [told] = regions.status();
   assert.ok(told !== undefined);
-  regions.status = () => [{ ...told, up: [], ownLag: undefined, lag: { ms: Infinity, partitions: 8 } }];
+  regions.status = () => [{ ...told, up: [], localLag: undefined, lag: { ms: Infinity, partitions: 8 } }];
   assert.deepEqual(lines(), [
     'mini_dynamo_region_reached{region="us"} 0',
     'mini_dynamo_region_behind_seconds{region="us"} +Inf',

@@ -19,8 +19,8 @@ interface Place {
 }
 
 /** A session whose keys are placed as specified. */
-function clientAt({ areGrouped = false, areTogether = true, isAway = false }: Place): Session {
-  const home = { isAway, usual: 'far', awayOf: () => 'far' };
+function clientAt({ areGrouped = false, areTogether = true, isAway: isRemote = false }: Place): Session {
+  const home = { isRemote, defaultRemoteHome: 'far', remoteHomeOf: () => 'far' };
   const node = {
     members: { regions: { home } },
     isUnderConsensus: () => false,

@@ -7,7 +7,7 @@
  */
 
 import type { AccessMode } from '../../operations/execute-operation.ts';
-import { homeAwayOf } from '../../forwarding/forwarded-message.ts';
+import { findRemoteHome } from '../../forwarding/forwarded-message.ts';
 import { textOf } from '../../values/text-codec.ts';
 import { keysOf, type Bodies, type Call } from '../command/command.ts';
 import { CommandError, crossSlot } from '../protocol/reply.ts';
@@ -186,14 +186,14 @@ export function findForwardingRegion(
   watched: readonly WatchedKey[] = [],
 ): string | undefined {
   const { home } = session.node.members.regions;
-  if (!home.isAway || session.isFarAway) return undefined;
+  if (!home.isRemote || session.isFarAway) return undefined;
   const keys = [
     ...watched.map(({ key }) => key),
     ...calls.flatMap(({ command, words }) => keysOf(command, words)),
   ].map((key) => session.storedKeyOf(key));
   const isWrite = watched.length > 0 || calls.some(isWriteCall);
   if (!isWrite && !(session.readsHome && keys.length > 0)) return undefined;
-  return keys.length === 0 ? home.usual : homeAwayOf(session.node, keys);
+  return keys.length === 0 ? home.defaultRemoteHome : findRemoteHome(session.node, keys);
 }
 
 function isWriteCall({ command, words }: Call): boolean {

@@ -5,7 +5,7 @@ import { isTickLong } from '../../operations/time-slices.ts';
 import { runKeyByKey, runPlainly } from './split-by-key.ts';
 import { keysOf, type Call } from '../command/command.ts';
 import { inElementParts } from './element-chunks.ts';
-import { sendCall, sendCallAtOnce } from '../home/sent-calls.ts';
+import { forwardCall, forwardWithoutBlocking } from '../home/sent-calls.ts';
 import type { KeyCell, OperationOfCells, Repeated } from './key-cell.ts';
 import { OperationMeter } from '../memory/operation-meter.ts';
 import { chargedReply, meteredReply } from '../memory/reply-builder.ts';
@@ -96,7 +96,7 @@ function executePlan(
   const { command, words } = call;
   switch (plan.kind) {
     case 'forward':
-      return (plan.mayBlock ? sendCall : sendCallAtOnce)(session, plan.region, call);
+      return (plan.mayBlock ? forwardCall : forwardWithoutBlocking)(session, plan.region, call);
     case 'run':
       if (command.flags[0] === 'readonly' && command.run !== undefined)
         return runListing(session, call, meter);

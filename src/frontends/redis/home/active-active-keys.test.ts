@@ -11,7 +11,7 @@ test('sessions are stored, touched and deleted in both regions, but counters and
   playInRegions({}, async (regions) => {
     const { eu, us, until, world } = regions;
     await regions.join();
-    await first(eu).members.regions.giveKeys(new Map([['sess:', 'any']]));
+    await first(eu).members.regions.moveKeys(new Map([['sess:', 'any']]));
     await until(() => first(us).members.regions.regions?.homes?.[0]?.state === 'open');
     const redis = new SimulatedRedis(world);
     const ask = async ({ nodes: [node] }: SimCluster, command: string): Promise<unknown> => {

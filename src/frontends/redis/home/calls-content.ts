@@ -10,7 +10,7 @@ import type { ProtocolVersion } from '../protocol/reply.ts';
 
 export const callsService = 'redis';
 
-export interface CallsHead {
+export interface RequestHeader {
   /** The client's unique id. */
   readonly client: number;
   readonly database: number;
@@ -20,11 +20,11 @@ export interface CallsHead {
    * access undeclared keys.
    */
   readonly rights: User['rights'] | undefined;
-  readonly steps: readonly OperationHead[];
+  readonly steps: readonly OperationHeader[];
 }
 
 /** One call, or one transaction. Either gets exactly one reply. */
-interface OperationHead {
+interface OperationHeader {
   /** The number of arguments of each call, including the command name. */
   readonly words: readonly number[];
   /** The version id of each watched key, or null if the key did not exist. Present only for a transaction. */
@@ -32,7 +32,7 @@ interface OperationHead {
 }
 
 /** The header of a response. If there are fewer replies than the request has `steps`, the remaining calls were not started. */
-export interface AnswersHead {
+export interface ResponseHeader {
   /** The number of replicas that acknowledged the least-replicated write; undefined if nothing was written. */
   readonly holders: number | undefined;
   /**

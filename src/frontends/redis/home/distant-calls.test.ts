@@ -5,7 +5,7 @@ import { test, type TestContext } from 'node:test';
 
 import { accessWith } from '../../../../test/support/access/known-users.ts';
 import { DistantHome } from '../../../../test/support/frontends/distant-home.ts';
-import { packed, unpacked } from '../../forwarding/forwarded-message.ts';
+import { encodeForwarded, decodeForwarded } from '../../forwarding/forwarded-message.ts';
 import { createDeferred } from '../../../core/async/deferred.ts';
 import { MemoryNode } from '../../../../test/support/frontends/memory-node.ts';
 import { until } from '../../../../test/support/frontends/test-harness.ts';
@@ -17,7 +17,7 @@ import {
   startRedisHarness,
   type RedisHarness,
 } from '../../../../test/support/redis/test-harness.ts';
-import type { AnswersHead } from './calls-content.ts';
+import type { ResponseHeader } from './calls-content.ts';
 
 interface Regions {
   readonly us: RedisHarness;
@@ -68,7 +68,7 @@ test('the home region reports each new version that the client must be able to r
   const { us, mode } = await startRegions(t);
   for (const change of ['SET a 1', 'INCR a', 'EXPIRE a 100', 'UNLINK a']) {
     await askAll(us, change);
-    assert.equal(unpacked<AnswersHead>(mode.answered).head.changed.length, 1, change);
+    assert.equal(decodeForwarded<ResponseHeader>(mode.answered).header.changed.length, 1, change);
   }
 });
 
@@ -207,7 +207,7 @@ test('a client knows whether anything may have been changed', async (t) => {
 test('a malformed response makes the outcome unknown, and leaves the connection usable', async (t) => {
   const { us, mode } = await startRegions(t);
   const client = await us.connect();
-  for (const content of [Buffer.from('?'), packed({ head: { changed: [] }, parts: [] })]) {
+  for (const content of [Buffer.from('?'), encodeForwarded({ header: { changed: [] }, parts: [] })]) {
     mode.answer = { kind: 'answered', content };
     assert.match(String(await ask(client, 'INCR a')), /^-UNKNOWN outcome unknown: /);
   }
@@ -236,9 +236,9 @@ test('the home region enforces the permissions that the region of the user sends
 
 test('keys with different home regions cannot be updated in one request', async (t) => {
   const { us, eu } = await startRegions(t);
-  const awayOf = (key: Uint8Array): string | undefined =>
+  const remoteHomeOf = (key: Uint8Array): string | undefined =>
     Buffer.from(key).toString().startsWith('near:') ? undefined : 'eu';
-  Object.assign(us.node.members.regions.home, { awayOf });
+  Object.assign(us.node.members.regions.home, { remoteHomeOf });
   assert.deepEqual(await askAll(us, 'SET near:a 1', 'SET b 1', 'GET near:a'), ['OK', 'OK', '1']);
   assert.equal(eu.node.records.has('near:a'), false);
   const refusal = '-ERR these keys have different home regions, so one request cannot update them all';
@@ -256,7 +256,7 @@ test('keys with different home regions cannot be updated in one request', async 
 test('a call from another region is not forwarded again', async (t) => {
   const { us, eu, mode } = await startRegions(t);
   // The home region has moved: the former home region believes that its follower is now the home.
-  Object.assign(eu.node.members.regions.home, { isAway: true, awayOf: () => 'us' });
+  Object.assign(eu.node.members.regions.home, { isRemote: true, remoteHomeOf: () => 'us' });
   assert.deepEqual(await askAll(us, 'INCR a', 'MULTI', 'INCR a', 'EXEC'), [1, 'OK', 'QUEUED', [2]]);
   assert.equal(mode.sent.length, 1);
 });

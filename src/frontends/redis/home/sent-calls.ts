@@ -9,78 +9,82 @@
 import { StoreError } from '../../../core/errors.ts';
 import { formatDot, parseDot } from '../../../core/record/dot.ts';
 import type { ForwardAnswer } from '../../../replica/peers/forwarded-requests.ts';
-import { packed, unpacked, type ForwardedContent } from '../../forwarding/forwarded-message.ts';
-import { untilShownHere, type ChangedKey } from '../../forwarding/read-your-writes.ts';
+import {
+  encodeForwarded,
+  decodeForwarded,
+  type ForwardedMessage,
+} from '../../forwarding/forwarded-message.ts';
+import { waitUntilVisible, type ChangedKey } from '../../forwarding/read-your-writes.ts';
 import { refusalOfCall } from '../command/authorize-call.ts';
 import { keysOf, type Call } from '../command/command.ts';
 import { errorReply, integerReply, type Reply } from '../protocol/reply.ts';
 import type { Session, WatchedKey } from '../session.ts';
 import { errorTextOf, replyOfThrownWrite } from '../engine/store-replies.ts';
 import { leftWaiting } from '../blocking/blocked-clients.ts';
-import { callsService, type AnswersHead, type CallsHead } from './calls-content.ts';
+import { callsService, type ResponseHeader, type RequestHeader } from './calls-content.ts';
 
 /** A call, or a transaction. */
-interface SentOperation {
+interface ForwardedOperation {
   readonly region: string;
   readonly calls: readonly Call[];
   /** The watched keys; present only for a transaction. */
   readonly watched?: readonly WatchedKey[];
-  readonly settle: (reply: Reply) => void;
+  readonly resolve: (reply: Reply) => void;
 }
 
-const error = 0x2d;
+const errorTypeByte = 0x2d;
 const integer = 0x3a;
 /** An integer with this many digits fits a `number` exactly. */
 const safeDigitsMax = 15;
 /** The array header that precedes the reply of a one-call transaction. It is the same in RESP2 and RESP3. */
-const arrayOfOne = '*1\r\n';
+const singleItemHeader = '*1\r\n';
 /** The timeout for a blocking command, which may wait forever. It is the longest delay that a timer supports. */
-const waitMsMax = 2 ** 31 - 1;
+const blockTimeoutMsMax = 2 ** 31 - 1;
 
 /** Runs a call in another region. */
-export function sendCall(session: Session, region: string, call: Call): Promise<Reply> {
-  return sentOperationsOf(session).run({ region, calls: [call] });
+export function forwardCall(session: Session, region: string, call: Call): Promise<Reply> {
+  return getForwardingQueue(session).run({ region, calls: [call] });
 }
 
 /**
  * Runs a call in another region without blocking. A blocking command is wrapped in a one-call transaction, because commands in a
  * transaction never block. This needs no protocol support, so it works whichever release the home region runs.
  */
-export async function sendCallAtOnce(session: Session, region: string, call: Call): Promise<Reply> {
-  if (!call.command.isBlocking) return await sendCall(session, region, call);
-  const reply = await sendTransaction(session, { region, calls: [call], watched: [] });
+export async function forwardWithoutBlocking(session: Session, region: string, call: Call): Promise<Reply> {
+  if (!call.command.isBlocking) return await forwardCall(session, region, call);
+  const reply = await forwardTransaction(session, { region, calls: [call], watched: [] });
   // If the reply is an error instead of an array, the whole transaction was refused.
-  return reply.kind === 'encoded' ? replyOfBytes(reply.value.subarray(arrayOfOne.length)) : reply;
+  return reply.kind === 'encoded' ? toEncodedReply(reply.value.subarray(singleItemHeader.length)) : reply;
 }
 
 /** Runs a transaction in another region. */
-export function sendTransaction(
+export function forwardTransaction(
   session: Session,
-  transaction: Omit<SentOperation, 'settle'>,
+  transaction: Omit<ForwardedOperation, 'resolve'>,
 ): Promise<Reply> {
-  return sentOperationsOf(session).run(transaction);
+  return getForwardingQueue(session).run(transaction);
 }
 
-const operationsBySession = new WeakMap<Session, SentOperations>();
+const queuesBySession = new WeakMap<Session, ForwardingQueue>();
 
-function sentOperationsOf(session: Session): SentOperations {
-  const known = operationsBySession.get(session) ?? new SentOperations(session);
-  operationsBySession.set(session, known);
-  return known;
+function getForwardingQueue(session: Session): ForwardingQueue {
+  const queue = queuesBySession.get(session) ?? new ForwardingQueue(session);
+  queuesBySession.set(session, queue);
+  return queue;
 }
 
-class SentOperations {
+class ForwardingQueue {
   readonly #session: Session;
-  readonly #waiting: SentOperation[] = [];
+  readonly #waiting: ForwardedOperation[] = [];
   #isSending = false;
 
   constructor(session: Session) {
     this.#session = session;
   }
 
-  run(operation: Omit<SentOperation, 'settle'>): Promise<Reply> {
-    return new Promise((settle) => {
-      this.#waiting.push({ ...operation, settle });
+  run(operation: Omit<ForwardedOperation, 'resolve'>): Promise<Reply> {
+    return new Promise((resolve) => {
+      this.#waiting.push({ ...operation, resolve });
       if (!this.#isSending) void this.#sendAll();
     });
   }
@@ -94,31 +98,36 @@ class SentOperations {
       const replies = await sendOperations(this.#session, operations).catch((thrown: unknown) =>
         operations.map(() => replyOfThrownWrite(thrown)),
       );
-      for (const [index, reply] of replies.entries()) operations[index]?.settle(reply);
+      for (const [index, reply] of replies.entries()) operations[index]?.resolve(reply);
       this.#waiting.unshift(...operations.slice(replies.length));
     }
     this.#isSending = false;
   }
 
   /** Dequeues the longest prefix of the queue that can be sent as one batch. */
-  #takeNext(): readonly SentOperation[] {
+  #takeNext(): readonly ForwardedOperation[] {
     const [first] = this.#waiting;
     const end = this.#waiting.findIndex(
       (operation, index) =>
-        index > 0 && (operation.region !== first?.region || mayWait(operation) || mayWait(first)),
+        index > 0 && (operation.region !== first?.region || mayBlock(operation) || mayBlock(first)),
     );
     return this.#waiting.splice(0, end < 0 ? this.#waiting.length : end);
   }
 }
 
 /** Whether a call may block on its keys. */
-function mayWait({ calls: [call], watched }: SentOperation): boolean {
+function mayBlock({ calls: [call], watched }: ForwardedOperation): boolean {
   return watched === undefined && call?.command.isBlocking === true;
 }
 
-function sendOperations(session: Session, operations: readonly SentOperation[]): Promise<readonly Reply[]> {
+function sendOperations(
+  session: Session,
+  operations: readonly ForwardedOperation[],
+): Promise<readonly Reply[]> {
   const [first] = operations;
-  return first !== undefined && mayWait(first) ? sendWaiting(session, operations) : send(session, operations);
+  return first !== undefined && mayBlock(first)
+    ? sendBlocking(session, operations)
+    : send(session, operations);
 }
 
 /**
@@ -126,7 +135,7 @@ function sendOperations(session: Session, operations: readonly SentOperation[]):
  */
 async function send(
   session: Session,
-  operations: readonly SentOperation[],
+  operations: readonly ForwardedOperation[],
   signal?: AbortSignal,
 ): Promise<readonly Reply[]> {
   const { node, server } = session;
@@ -134,35 +143,37 @@ async function send(
     calls.flatMap(({ command, words }) => keysOf(command, words)),
   );
   const stored = session.storedKeyOf(key ?? Buffer.alloc(0));
-  const answer = await node.members.regions.home.send(operations[0]?.region ?? '', {
+  const response = await node.members.regions.home.send(operations[0]?.region ?? '', {
     service: callsService,
     key: node.groupOf(stored) ?? stored,
-    content: packed(encodeOperations(session, operations)),
+    content: encodeForwarded(encodeOperations(session, operations)),
     signal,
-    timeoutMs: signal === undefined ? undefined : waitMsMax,
+    timeoutMs: signal === undefined ? undefined : blockTimeoutMsMax,
   });
-  if (answer.kind !== 'answered') return operations.map(() => replyOfNoAnswer(answer));
-  const { head: told, parts: answered } = unpacked<AnswersHead>(answer.content);
-  if (told.holders !== undefined) session.countHolders(told.holders);
-  const replies = answered.slice(0, answered.length - told.changed.length).map(replyOfBytes);
+  if (response.kind !== 'answered') return operations.map(() => toFailureReply(response));
+  const { header: responseHeader, parts: responseParts } = decodeForwarded<ResponseHeader>(response.content);
+  if (responseHeader.holders !== undefined) session.countHolders(responseHeader.holders);
+  const replies = responseParts
+    .slice(0, responseParts.length - responseHeader.changed.length)
+    .map(toEncodedReply);
   if (replies.length === 0)
     throw new StoreError('FRAME_INVALID', 'the response of the home region contains no replies');
-  const changes = answered.slice(replies.length).map((key, index): ChangedKey => {
-    const dot = parseDot(told.changed[index] ?? '');
-    return { key, dot, isGone: dot === undefined };
+  const changes = responseParts.slice(replies.length).map((key, index): ChangedKey => {
+    const dot = parseDot(responseHeader.changed[index] ?? '');
+    return { key, dot, isDeleted: dot === undefined };
   });
-  await untilShownHere(server, changes);
+  await waitUntilVisible(server, changes);
   return replies;
 }
 
 /** Lays out calls and transactions, with the state of their connection that they depend on. */
 export function encodeOperations(
   session: Session,
-  operations: readonly Pick<SentOperation, 'calls' | 'watched'>[],
-): ForwardedContent<CallsHead> {
+  operations: readonly Pick<ForwardedOperation, 'calls' | 'watched'>[],
+): ForwardedMessage<RequestHeader> {
   const { server } = session;
   const { users } = server.access;
-  const head: CallsHead = {
+  const header: RequestHeader = {
     client: session.id,
     database: server.database.index,
     protocol: session.protocol,
@@ -176,35 +187,35 @@ export function encodeOperations(
     ...watched.map(({ key }) => key),
     ...calls.flatMap(({ words }) => words),
   ]);
-  return { head, parts };
+  return { header, parts };
 }
 
-function replyOfNoAnswer(answer: Exclude<ForwardAnswer, { readonly kind: 'answered' }>): Reply {
-  return answer.kind === 'unknown'
-    ? errorReply(`UNKNOWN outcome unknown: ${answer.message}`)
-    : errorReply(errorTextOf(answer.code, answer.message));
+function toFailureReply(response: Exclude<ForwardAnswer, { readonly kind: 'answered' }>): Reply {
+  return response.kind === 'unknown'
+    ? errorReply(`UNKNOWN outcome unknown: ${response.message}`)
+    : errorReply(errorTextOf(response.code, response.message));
 }
 
 /** Wraps an encoded reply. Errors and integers are decoded, since callers inspect them. */
-export function replyOfBytes(bytes: Uint8Array): Reply {
+export function toEncodedReply(bytes: Uint8Array): Reply {
   if (bytes.length === 0) return leftWaiting;
-  if (bytes[0] !== error && bytes[0] !== integer) return { kind: 'encoded', value: bytes };
+  if (bytes[0] !== errorTypeByte && bytes[0] !== integer) return { kind: 'encoded', value: bytes };
   const text = Buffer.from(bytes.buffer, bytes.byteOffset + 1, bytes.length - 3).toString('latin1');
   if (bytes[0] === integer) return integerReply(text.length <= safeDigitsMax ? Number(text) : BigInt(text));
   return { kind: 'error', text, encoding: 'latin1' };
 }
 
 /** Sends a blocking call, and cancels it if the client disconnects or is unblocked. */
-async function sendWaiting(
+async function sendBlocking(
   session: Session,
-  operations: readonly SentOperation[],
+  operations: readonly ForwardedOperation[],
 ): Promise<readonly Reply[]> {
-  const leaving = new AbortController();
+  const controller = new AbortController();
   /** Each cancellation adds a function here. If the call popped nothing, the first function builds the client's reply. */
-  const endings: (() => Reply)[] = [];
+  const cancellations: (() => Reply)[] = [];
   const leave = (end: () => Reply): void => {
-    endings.push(end);
-    leaving.abort();
+    cancellations.push(end);
+    controller.abort();
   };
   session.waiter = {
     end: (reply) => leave(() => reply),
@@ -220,14 +231,14 @@ async function sendWaiting(
   const { access } = session.server;
   // The home region uses the permissions that were sent with the call. So this node must recheck the call if the permissions change while
   // it is blocked.
-  const endJudging = access.onChange(() => {
+  const unsubscribe = access.onChange(() => {
     const [call] = operations.flatMap(({ calls }) => calls);
     const refusal = call && refusalOfCall(session, call);
     if (refusal !== undefined) leave(() => refusal);
   });
-  const replies = await send(session, operations, leaving.signal).finally(endJudging);
+  const replies = await send(session, operations, controller.signal).finally(unsubscribe);
   session.waiter = undefined;
-  const [end] = endings;
+  const [end] = cancellations;
   // Prefer the home region's reply, since the call may have popped an element just before it was cancelled.
   return replies[0] === leftWaiting && end !== undefined ? [end()] : replies;
 }

@@ -7,11 +7,11 @@
  */
 
 import { formatDot, parseDot } from '../../../core/record/dot.ts';
-import type { DistantClient } from '../../../replica/peers/forwarded-requests.ts';
+import type { RemoteClient } from '../../../replica/peers/forwarded-requests.ts';
 import type { Access } from '../../access/access.ts';
 import { Users } from '../../access/users.ts';
 import { regionLimits } from '../../../replica/regions/region-limits.ts';
-import { packed, unpacked } from '../../forwarding/forwarded-message.ts';
+import { encodeForwarded, decodeForwarded } from '../../forwarding/forwarded-message.ts';
 import { alwaysInTurn, ReplyAccount, Reservation } from '../../memory/reservation.ts';
 import type { Call } from '../command/command.ts';
 import { commandOf } from '../command/command-table.ts';
@@ -23,43 +23,43 @@ import { runCall } from '../engine/run-call.ts';
 import { Session, type ServerView } from '../session.ts';
 import { Transaction } from '../transactions/transaction.ts';
 import { WaitingClients } from '../blocking/blocked-clients.ts';
-import { callsService, type AnswersHead, type CallsHead } from './calls-content.ts';
+import { callsService, type ResponseHeader, type RequestHeader } from './calls-content.ts';
 
 type Words = readonly Buffer[];
 
-const none = Buffer.alloc(0);
+const emptyBuffer = Buffer.alloc(0);
 
-const tooLong = errorReply(
+const tooLargeReply = errorReply(
   'UNKNOWN outcome unknown: it was carried out, but the reply is too large to be sent between regions',
 );
-const headRoomBytes = 1_024;
-const replyRoomBytes = 512;
+const headerOverheadBytes = 1_024;
+const replyOverheadBytes = 512;
 /** The maximum number of changed keys that a response reports. The limit is high enough for a typical pipeline or transaction. */
-const changesToldMax = 256;
+const reportedKeysMax = 256;
 /** The maximum number of cached `ServerView`s, one per distinct set of permissions. Real applications stay well below it. */
-const viewsMax = 1_000;
+const contextsMax = 1_000;
 
 /** Registers the handler for commands that other regions forward. */
-export function serveDistantCalls(server: ServerView): void {
+export function serveForwardedCalls(server: ServerView): void {
   const encoder = new ReplyEncoder();
   const sessions = new ForwardedSessions(server);
   server.node.members.regions.home.serve(callsService, async (content, client) => {
-    const { head, parts } = unpacked<CallsHead>(content);
-    const session = sessions.open(head, client);
+    const { header, parts } = decodeForwarded<RequestHeader>(content);
+    const session = sessions.open(header, client);
     // `run` stops starting calls once the replies are too large. The sending node resends the calls that got no reply.
     const account = new ReplyAccount(server.replyBudget);
     session.request = { reservation: new Reservation(account, alwaysInTurn), order: 0, usedBytes: 0 };
-    const answered = await new CallsAside(session)
-      .run(callsIn(session, head, parts))
+    const results = await new CallsAside(session)
+      .run(decodeCalls(session, header, parts))
       .finally(() => account.close());
-    const replies = encodedReplies(encoder, answered, head);
-    const changed = [...(session.changed ?? [])].slice(0, changesToldMax);
-    const answer: AnswersHead = {
+    const replies = encodeReplies(encoder, results, header);
+    const changed = [...(session.changed ?? [])].slice(0, reportedKeysMax);
+    const responseHeader: ResponseHeader = {
       holders: session.takeFewestHolders(),
       changed: changed.map(([, dot]) => formatDot(dot)),
     };
     const keys = changed.map(([name]) => Buffer.from(name, 'latin1'));
-    return packed({ head: answer, parts: [...replies, ...keys] });
+    return encodeForwarded({ header: responseHeader, parts: [...replies, ...keys] });
   });
 }
 
@@ -73,11 +73,11 @@ export class ForwardedSessions {
     this.#server = server;
   }
 
-  open(head: CallsHead, client: DistantClient): Session {
-    const server = this.#viewFor(head.rights).databases.at(head.database);
+  open(head: RequestHeader, client: RemoteClient): Session {
+    const server = this.#getContext(head.rights).databases.at(head.database);
     if (server === undefined) throw new CommandError('ERR DB index is out of range');
-    const place = { address: 'another region:0', localAddress: '', isFarAway: true };
-    const session = new Session({ id: head.client, server, ...place });
+    const options = { address: 'another region:0', localAddress: '', isFarAway: true };
+    const session = new Session({ id: head.client, server, ...options });
     session.protocol = head.protocol;
     session.user = head.rights && server.access.users?.named(head.rights.name);
     client.onGone = () => session.leave();
@@ -85,38 +85,39 @@ export class ForwardedSessions {
     return session;
   }
 
-  #viewFor(rights: CallsHead['rights']): ServerView {
-    const [server, views] = [this.#server, this.#views];
+  #getContext(rights: RequestHeader['rights']): ServerView {
+    const [server, contexts] = [this.#server, this.#views];
     // If authentication is disabled, reuse the local view, so that forwarded and local commands share the same per-key queues.
     if (rights === undefined && server.access.users === undefined) return server;
     const name = JSON.stringify(rights ?? null);
-    const view = views.get(name) ?? viewWith(server, server.access.with(rights && new Users([rights])));
-    if (views.size >= viewsMax) views.clear();
-    views.set(name, view);
-    return view;
+    const context =
+      contexts.get(name) ?? withAccess(server, server.access.with(rights && new Users([rights])));
+    if (contexts.size >= contextsMax) contexts.clear();
+    contexts.set(name, context);
+    return context;
   }
 }
 
-function viewWith(server: ServerView, access: Access): ServerView {
-  const own = (value: unknown): PropertyDescriptor => ({ value, writable: true, enumerable: true });
-  const view = Object.create(server, {
-    access: own(access),
-    waitingClients: own(new WaitingClients()),
+function withAccess(server: ServerView, access: Access): ServerView {
+  const toDescriptor = (value: unknown): PropertyDescriptor => ({ value, writable: true, enumerable: true });
+  const context = Object.create(server, {
+    access: toDescriptor(access),
+    waitingClients: toDescriptor(new WaitingClients()),
   }) as ServerView;
-  return Object.defineProperty(view, 'databases', own(new DatabaseViews(view)));
+  return Object.defineProperty(context, 'databases', toDescriptor(new DatabaseViews(context)));
 }
 
 /** Encodes the replies for the client. Replies beyond the size limit of the response are replaced by an error. */
-export function encodedReplies(
+export function encodeReplies(
   encoder: ReplyEncoder,
   replies: readonly Reply[],
-  { protocol }: CallsHead,
+  { protocol }: RequestHeader,
 ): Uint8Array[] {
-  let bytes = headRoomBytes;
+  let bytes = headerOverheadBytes;
   return replies.map((reply) => {
-    bytes += replyBytesOf(reply) + replyRoomBytes;
-    const isTooLong = bytes > regionLimits.homeContentBytesMax;
-    encoder.encode(isTooLong ? tooLong : reply, protocol);
+    bytes += replyBytesOf(reply) + replyOverheadBytes;
+    const isTooLarge = bytes > regionLimits.forwardContentBytesMax;
+    encoder.encode(isTooLarge ? tooLargeReply : reply, protocol);
     const encoded = Buffer.concat(encoder.take());
     encoder.rewind();
     return encoded;
@@ -124,23 +125,26 @@ export function encodedReplies(
 }
 
 /** Decodes a forwarded request into runnable calls. Each is a single command, or a transaction with the versions of its watched keys. */
-export function callsIn(
+export function decodeCalls(
   session: Session,
-  { steps, database }: CallsHead,
+  { steps, database }: RequestHeader,
   parts: readonly Uint8Array[],
 ): readonly CallAside[] {
   const words = parts.map((part) => Buffer.from(part.buffer, part.byteOffset, part.length));
   let end = 0;
-  const next = (count: number): Words => words.slice(end, (end += count));
+  const takeArgs = (count: number): Words => words.slice(end, (end += count));
   return steps.map(({ words: lengths, watched }) => {
-    const keys = next(watched?.length ?? 0);
-    const calls = lengths.map(next);
-    const callOf = (call: Words): Call => ({ command: commandOf(call), words: call });
+    const keys = takeArgs(watched?.length ?? 0);
+    const calls = lengths.map(takeArgs);
+    const toCall = (call: Words): Call => ({ command: commandOf(call), words: call });
     if (watched === undefined) {
       const [call = []] = calls;
-      return { words: call, run: async () => await runCall(session, callOf(call)) };
+      return { words: call, run: async () => await runCall(session, toCall(call)) };
     }
-    const seen = watched.map((dot, index) => ({ key: keys[index] ?? none, dot: parseDot(dot ?? '') }));
-    return { run: async () => await new Transaction(database, calls.map(callOf)).run(session, seen) };
+    const watchedKeys = watched.map((dot, index) => ({
+      key: keys[index] ?? emptyBuffer,
+      dot: parseDot(dot ?? ''),
+    }));
+    return { run: async () => await new Transaction(database, calls.map(toCall)).run(session, watchedKeys) };
   });
 }

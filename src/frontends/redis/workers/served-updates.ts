@@ -8,9 +8,9 @@
 
 import { StoreError } from '../../../core/errors.ts';
 import { clientLimits } from '../../client-limits.ts';
-import { packed, unpacked } from '../../forwarding/forwarded-message.ts';
+import { encodeForwarded, decodeForwarded } from '../../forwarding/forwarded-message.ts';
 import { alwaysInTurn, ReplyAccount, Reservation } from '../../memory/reservation.ts';
-import { callsIn, encodedReplies, ForwardedSessions } from '../home/served-calls.ts';
+import { decodeCalls, encodeReplies, ForwardedSessions } from '../home/served-calls.ts';
 import { ReplyEncoder } from '../protocol/reply-encoder.ts';
 import type { Reply } from '../protocol/reply.ts';
 import type { EarlierWrites } from '../scripts/early-scripts.ts';
@@ -35,14 +35,14 @@ export function serveWorkerUpdates(server: ServerView, { isSimulated = false } =
   const encoder = new ReplyEncoder();
   const sessions = new ForwardedSessions(server);
   server.node.workers?.serve(updatesService, async (content, client) => {
-    const { head, parts } = unpacked<UpdatesHead>(content);
+    const { header, parts } = decodeForwarded<UpdatesHead>(content);
     const { keyEvents } = server;
-    if (head.events !== (keyEvents.isOn ? keyEvents.flags : '')) {
-      const results = head.steps.map(() => 'declined' as const);
-      return packed<ResultsHead>({ head: { acknowledged: undefined, results }, parts: [] });
+    if (header.events !== (keyEvents.isOn ? keyEvents.flags : '')) {
+      const results = header.steps.map(() => 'declined' as const);
+      return encodeForwarded<ResultsHead>({ header: { acknowledged: undefined, results }, parts: [] });
     }
-    const session = sessions.open(head, client);
-    const reservation = new SmallReservation(session, head.steps.length);
+    const session = sessions.open(header, client);
+    const reservation = new SmallReservation(session, header.steps.length);
     const request: NonNullable<Session['request']> & { earlierWrites?: EarlierWrites | undefined } = {
       reservation,
       order: 0,
@@ -50,8 +50,8 @@ export function serveWorkerUpdates(server: ServerView, { isSimulated = false } =
       isSimulated,
     };
     session.request = request;
-    const running = callsIn(session, head, parts).map(({ run }, at) => {
-      request.earlierWrites = head.early.includes(at) ? earlierAtSender : undefined;
+    const running = decodeCalls(session, header, parts).map(({ run }, at) => {
+      request.earlierWrites = header.early.includes(at) ? earlierAtSender : undefined;
       return run()
         .catch((error: unknown) =>
           error === needsMemory ? 'declined' : error === tooEarly ? 'too early' : replyOfThrown(error),
@@ -62,15 +62,15 @@ export function serveWorkerUpdates(server: ServerView, { isSimulated = false } =
     const results = (await Promise.all(running)).map((result, at): UpdateResult => {
       if (typeof result === 'string') return result;
       const items =
-        result.kind === 'array' && head.steps[at]?.watched !== undefined ? result.items : undefined;
+        result.kind === 'array' && header.steps[at]?.watched !== undefined ? result.items : undefined;
       for (const reply of items ?? [result]) replies.push(reply);
       return items?.length ?? 'reply';
     });
     reservation.account.close();
     const acknowledged = session.takeFewestHolders();
-    return packed<ResultsHead>({
-      head: { acknowledged, results },
-      parts: encodedReplies(encoder, replies, head),
+    return encodeForwarded<ResultsHead>({
+      header: { acknowledged, results },
+      parts: encodeReplies(encoder, replies, header),
     });
   });
 }

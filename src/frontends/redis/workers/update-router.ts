@@ -13,9 +13,9 @@ import { StoreError } from '../../../core/errors.ts';
 import { keyBytes, keyText } from '../../../core/record/key-bytes.ts';
 import type { WorkersApi } from '../../../replica/workers/worker-requests.ts';
 import { clientLimits } from '../../client-limits.ts';
-import { packed, unpacked } from '../../forwarding/forwarded-message.ts';
+import { encodeForwarded, decodeForwarded } from '../../forwarding/forwarded-message.ts';
 import type { Call } from '../command/command.ts';
-import { encodeOperations, replyOfBytes } from '../home/sent-calls.ts';
+import { encodeOperations, toEncodedReply } from '../home/sent-calls.ts';
 import { arrayReply, errorReply, type Reply } from '../protocol/reply.ts';
 import type { EarlierWrites } from '../scripts/early-scripts.ts';
 import type { Session, WatchedKey } from '../session.ts';
@@ -202,12 +202,12 @@ class UpdateRouter {
   async #exchange({ worker, updates }: Message): Promise<readonly (Reply | 'declined' | 'too early')[]> {
     const session = this.#session;
     const { keyEvents } = session.server;
-    const { head, parts } = encodeOperations(session, updates);
+    const { header, parts } = encodeOperations(session, updates);
     const early = updates.flatMap(({ entry }, at) =>
       entry.update.earlier?.areRunning() === true ? [at] : [],
     );
     const events = keyEvents.isOn ? keyEvents.flags : '';
-    const content = packed<UpdatesHead>({ head: { ...head, events, early }, parts });
+    const content = encodeForwarded<UpdatesHead>({ header: { ...header, events, early }, parts });
     const answer = await this.#workers.send(worker, {
       service: updatesService,
       content,
@@ -219,9 +219,9 @@ class UpdateRouter {
     if (answer.kind === 'unknown')
       return updates.map(() => errorReply(`UNKNOWN outcome unknown: ${answer.message}`));
     const {
-      head: { acknowledged, results },
+      header: { acknowledged, results },
       parts: encoded,
-    } = unpacked<ResultsHead>(answer.content);
+    } = decodeForwarded<ResultsHead>(answer.content);
     if (results.length !== updates.length)
       throw new StoreError('FRAME_INVALID', `the response of ${worker} is incomplete`);
     if (acknowledged !== undefined) session.countHolders(acknowledged);
@@ -229,9 +229,9 @@ class UpdateRouter {
     if (declined > 0) session.server.observer.count('redis.updates_handed_back', declined);
     let end = 0;
     return results.map((result) => {
-      if (result === 'reply') return replyOfBytes(encoded[end++] ?? new Uint8Array(0));
+      if (result === 'reply') return toEncodedReply(encoded[end++] ?? new Uint8Array(0));
       return typeof result === 'number'
-        ? arrayReply(encoded.slice(end, (end += result)).map(replyOfBytes))
+        ? arrayReply(encoded.slice(end, (end += result)).map(toEncodedReply))
         : result;
     });
   }

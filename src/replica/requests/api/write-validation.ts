@@ -3,7 +3,7 @@
 import type { NodeId } from '../../../core/config.ts';
 import { errorCodeOf, errorMessageOf, type ErrorCode } from '../../../core/errors.ts';
 import type { KeyBytes } from '../../../core/record/key-bytes.ts';
-import type { Home } from '../../../core/ring/homes.ts';
+import type { Home } from '../../../core/ring/home-regions.ts';
 import { checkExtras } from '../../../core/record/record-fields.ts';
 import { isLedgerKey } from '../../../core/transactions/ledger.ts';
 import { sizeText } from '../../../core/text/format-size.ts';
@@ -72,7 +72,7 @@ export const deadlineRefusal: Refusal = {
  * region, or is changing. Returns undefined if the write may run here.
  */
 export function validateHome(home: Home | undefined): Refusal | undefined {
-  if (home?.kind === 'away') {
+  if (home?.kind === 'remote') {
     const message = `writes to this key must be executed in its home region, ${home.region}`;
     return { code: 'HOME_AWAY', message };
   }
@@ -82,7 +82,7 @@ export function validateHome(home: Home | undefined): Refusal | undefined {
 
 /** Like `validateHome`, for an atomic update. Also refuses a key that has no home region. */
 export function validateUpdateHome(home: Home | undefined): Refusal | undefined {
-  if (home?.kind !== 'free') return validateHome(home);
+  if (home?.kind !== 'active-active') return validateHome(home);
   const message =
     'this key is active-active (it has no home region), so it cannot be updated atomically: only unconditional reads, writes and deletes are supported';
   return { code: 'NO_HOME', message };

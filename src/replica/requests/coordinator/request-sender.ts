@@ -192,7 +192,8 @@ export class RequestSender {
       siblingKeys.has(write)
     )
       return false;
-    const isHomeRegion = homes?.isAgreedHere(write) !== false && validateHome(homes?.of(write)) === undefined;
+    const isHomeRegion =
+      homes?.runsConsensusFor(write) !== false && validateHome(homes?.homeOf(write)) === undefined;
     return isHomeRegion && (context === undefined || nodeClock.observe(context));
   }
 
@@ -228,8 +229,8 @@ export class RequestSender {
         return;
       }
       const retry = (elapsedMs: number | undefined): void => {
-        const home = this.#nodeContext.homes?.of(write).kind;
-        if (elapsedMs === undefined || home === 'away') onDone(write, outcome);
+        const home = this.#nodeContext.homes?.homeOf(write).kind;
+        if (elapsedMs === undefined || home === 'remote') onDone(write, outcome);
         else if (home === 'moving') this.#retryAfterPlacement(this.#nodeContext, write, sinceMs, retry);
         else if (!this.#isInGroup(write)) this.#sendPlain([write], elapsedMs, onDone, outcome.dot);
         else {
@@ -275,7 +276,7 @@ export class RequestSender {
         onDone(write, undefined);
         continue;
       }
-      const problem = originalDot === undefined ? validateHome(homes?.of(write)) : undefined;
+      const problem = originalDot === undefined ? validateHome(homes?.homeOf(write)) : undefined;
       if (problem !== undefined) {
         onOutcome(write, { kind: 'refused', ...problem });
         continue;

@@ -2,7 +2,13 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 
 import type { NodeId } from '../config.ts';
-import { anyRegion, givenAway, movedOn, laterOf, withoutRegion } from './prefix-homes.ts';
+import {
+  anyRegion,
+  startTransfers,
+  advanceTransfers,
+  mergeHomeEntries,
+  withoutRegion,
+} from './home-transfer.ts';
 import type { PrefixHome, Regions } from './regions.ts';
 
 const others = [{ name: 'us', founding: 7, nodes: [{ id: 'u1' as NodeId, address: '' }] }];
@@ -14,7 +20,7 @@ function give(
   home: string,
   groups: readonly string[] = [],
 ): readonly PrefixHome[] {
-  return givenAway(regions, new Map([[prefix, home]]), groups);
+  return startTransfers(regions, new Map([[prefix, home]]), groups);
 }
 
 test('keys move to a new home region once the former home region has finished its updates in flight', () => {
@@ -26,7 +32,7 @@ test('keys move to a new home region once the former home region has finished it
       ['ending', 'eu'],
     ],
   );
-  const ended = movedOn({ ...eu, homes: movedOn({ ...eu, homes }, 1) }, 1_234);
+  const ended = advanceTransfers({ ...eu, homes: advanceTransfers({ ...eu, homes }, 1) }, 1_234);
   // Active-active keys need no fetching: the later version wins.
   assert.deepEqual(
     ended.map(({ state, sinceMs }) => [state, sinceMs]),
@@ -35,8 +41,8 @@ test('keys move to a new home region once the former home region has finished it
       ['filling', 1_234],
     ],
   );
-  assert.deepEqual(laterOf(homes, ended), laterOf(ended, homes));
-  assert.deepEqual(laterOf(homes, ended)[0]?.state, 'filling', 'in the order of the prefixes');
+  assert.deepEqual(mergeHomeEntries(homes, ended), mergeHomeEntries(ended, homes));
+  assert.deepEqual(mergeHomeEntries(homes, ended)[0]?.state, 'filling', 'in the order of the prefixes');
 });
 
 test('only the home region gives keys away, active-active keys stay so, and key groups need a home region', () => {

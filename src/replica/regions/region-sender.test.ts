@@ -10,8 +10,8 @@ import { recordOf } from '../../../test/support/storage/store-contract-records.t
 import type { NodeContext } from '../node-context.ts';
 import type { CallResult } from '../peers/rpc/remote-calls.ts';
 import { regionLimits } from './region-limits.ts';
-import type { HeardRegion } from './region-peers.ts';
-import { RegionSending } from './region-sending.ts';
+import type { ActiveRegion } from './region-peers.ts';
+import { RegionSender } from './region-sender.ts';
 
 const u1 = 'u1' as NodeId;
 
@@ -24,7 +24,7 @@ interface Asked {
 function sendingToOne(): {
   readonly clock: ManualClock;
   readonly asked: Asked[];
-  readonly sending: RegionSending;
+  readonly sending: RegionSender;
 } {
   const clock = new ManualClock(0);
   const asked: Asked[] = [];
@@ -33,11 +33,11 @@ function sendingToOne(): {
       assert.ok(request.kind === 'put');
       asked.push({ records: request.run.records.length, end: (result) => onResult(peer, result) });
     },
-  } as Pick<HeardRegion['calls'], 'ask'> as HeardRegion['calls'];
+  } as Pick<ActiveRegion['calls'], 'ask'> as ActiveRegion['calls'];
   const region = { name: 'us', nodes: [u1], replicasOf: () => [u1], calls };
   const config = { timing: defaultTiming, valueBytesMax: 200_000 } as NodeConfig;
   const placement = { partitions: 1 } as NodeContext['placement'];
-  const sending = new RegionSending({
+  const sending = new RegionSender({
     nodeContext: {
       config,
       placement,
@@ -46,7 +46,7 @@ function sendingToOne(): {
       partitioner: murmur3,
       observer: silentObserver,
     },
-    regions: { heard: [region], isUp: () => true },
+    regions: { activeRegions: [region], isUp: () => true },
   });
   return { clock, asked, sending };
 }
@@ -59,10 +59,10 @@ test('a silent region delays no write, and its queue is bounded', () => {
     clock.advance(1);
   }
   const before = asked.length;
-  assert.equal(before, regionLimits.sendingMessagesMax);
+  assert.equal(before, regionLimits.inFlightMessagesMax);
   for (const { end } of asked.slice()) end({ kind: 'timeout' });
   const sent = asked.reduce((sum, { records }) => sum + records, 0);
-  assert.ok(sent * record.length <= regionLimits.sendingBytesMax, `${sent} records`);
+  assert.ok(sent * record.length <= regionLimits.inFlightBytesMax, `${sent} records`);
   assert.ok(asked.length > before, 'what has waited goes together');
   for (const { end } of asked.slice(before)) end({ kind: 'timeout' });
   sending.send(record);
@@ -72,7 +72,7 @@ test('a silent region delays no write, and its queue is bounded', () => {
 
 test('even the largest value is sent immediately if nothing else is in flight', () => {
   const { clock, asked, sending } = sendingToOne();
-  const value = new Uint8Array(regionLimits.sendingBytesMax);
+  const value = new Uint8Array(regionLimits.inFlightBytesMax);
   for (const key of ['a', 'b']) sending.send(recordOf({ key, wallMs: 5, value }));
   clock.advance(1);
   assert.deepEqual(

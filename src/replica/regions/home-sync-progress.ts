@@ -8,29 +8,29 @@
 import type { NodeId, QuorumSettings } from '../../core/config.ts';
 import { quorumSizes } from '../consensus/quorum-sizes.ts';
 
-export class FormerOwners {
-  readonly #needed: number;
-  readonly #compared: ReadonlyMap<number, Set<NodeId>>;
+export class HomeSyncProgress {
+  readonly #quorumSize: number;
+  readonly #synced: ReadonlyMap<number, Set<NodeId>>;
 
   /** `partitions` are the partitions that this node owns. */
   constructor(partitions: readonly number[], quorum: QuorumSettings) {
-    this.#needed = quorumSizes(quorum).prepare;
-    this.#compared = new Map(partitions.map((partition) => [partition, new Set()]));
+    this.#quorumSize = quorumSizes(quorum).prepare;
+    this.#synced = new Map(partitions.map((partition) => [partition, new Set()]));
   }
 
-  compared(partition: number, replicaId: NodeId): void {
-    this.#compared.get(partition)?.add(replicaId);
+  markSynced(partition: number, replicaId: NodeId): void {
+    this.#synced.get(partition)?.add(replicaId);
   }
 
   /** The next replica to sync a partition with; undefined if enough replicas have been synced, or if no further replica is up. */
-  next(partition: number, up: readonly NodeId[]): NodeId | undefined {
-    const compared = this.#compared.get(partition);
-    if (compared === undefined || compared.size >= this.#needed) return undefined;
-    return up.find((replicaId) => !compared.has(replicaId));
+  nextReplica(partition: number, liveReplicas: readonly NodeId[]): NodeId | undefined {
+    const synced = this.#synced.get(partition);
+    if (synced === undefined || synced.size >= this.#quorumSize) return undefined;
+    return liveReplicas.find((replicaId) => !synced.has(replicaId));
   }
 
   /** Whether every partition has been synced with a prepare quorum, so that this node has all versions chosen by Paxos. */
-  get areEnough(): boolean {
-    return [...this.#compared.values()].every(({ size }) => size >= this.#needed);
+  get isComplete(): boolean {
+    return [...this.#synced.values()].every(({ size }) => size >= this.#quorumSize);
   }
 }

@@ -18,14 +18,14 @@ import {
 } from '../../core/ring/cluster-record.ts';
 import {
   anyRegion,
-  givenAway,
-  isHomeOfSome,
-  laterOf,
-  takenByForce,
+  startTransfers,
+  isHomeOfAnyKey,
+  mergeHomeEntries,
+  forceFailover,
   withoutRegion,
-} from '../../core/ring/prefix-homes.ts';
+} from '../../core/ring/home-transfer.ts';
 import {
-  problemBetween,
+  findLinkProblem,
   regionsMax,
   type RegionOffer,
   type Regions,
@@ -35,26 +35,26 @@ import type { NodeCondition } from '../../protocol/messages.ts';
 import type { Membership } from '../members/membership.ts';
 import type { MembersApi } from '../node-api.ts';
 import type { ScanOutcome, ScanPosition } from '../requests/api/request-outcomes.ts';
-import type { HomeApi } from './home-requests.ts';
-import { idOfRegion, nodesOf, type RegionPeers } from './region-peers.ts';
-import { lagOf } from './region-lag.ts';
+import type { HomeApi } from './home-forwarder.ts';
+import { regionIdField, listRegionNodes, type RegionPeers } from './region-peers.ts';
+import { combineLag } from './region-lag.ts';
 import { regionLimits } from './region-limits.ts';
-import type { FollowedRegion, Meeting, RegionsApi, RegionStatus } from './regions-api.ts';
+import type { RegionReport, ConnectRegionRequest, RegionsApi, RegionStatus } from './regions-api.ts';
 
-export interface RegionRequestsOptions {
+export interface RegionsServiceOptions {
   readonly config: NodeConfig;
   readonly membership: Membership;
   readonly members: Pick<MembersApi, 'settings'>;
-  readonly peers: Pick<RegionPeers, 'status' | 'homeRequests' | 'wallNow'>;
+  readonly peers: Pick<RegionPeers, 'status' | 'forwarder' | 'wallNow'>;
   readonly isUp: (node: NodeId) => boolean;
   readonly statusOf: (node: NodeId) => NodeCondition | undefined;
   readonly scan: (from: ScanPosition) => Promise<ScanOutcome>;
 }
 
-export class RegionRequests implements RegionsApi {
-  readonly #options: RegionRequestsOptions;
+export class RegionsService implements RegionsApi {
+  readonly #options: RegionsServiceOptions;
 
-  constructor(options: RegionRequestsOptions) {
+  constructor(options: RegionsServiceOptions) {
     this.#options = options;
   }
 
@@ -63,7 +63,7 @@ export class RegionRequests implements RegionsApi {
   }
 
   get home(): HomeApi {
-    return this.#options.peers.homeRequests;
+    return this.#options.peers.forwarder;
   }
 
   offer(): RegionOffer {
@@ -77,33 +77,35 @@ export class RegionRequests implements RegionsApi {
       partitions: record.owners.length,
       ...(config.partitioner === 'redis-slots' ? { partitioner: config.partitioner } : {}),
       quorum: config.quorum,
-      nodes: nodesOf(record),
+      nodes: listRegionNodes(record),
       settings: members.settings,
     };
   }
 
-  status(): readonly FollowedRegion[] {
+  status(): readonly RegionReport[] {
     const { peers, membership, isUp, statusOf } = this.#options;
     const up = membership.record.members.map(({ id }) => id).filter(isUp);
-    const ownLag = lagOf(up.map(statusOf));
-    return peers.status().map((region) => ({ ...region, ownLag }));
+    const localLag = combineLag(up.map(statusOf));
+    return peers.status().map((region) => ({ ...region, localLag }));
   }
 
-  async meet({ here, home, other, isEmpty }: Meeting): Promise<ClusterRecord> {
+  async connect({ here, home, other, isEmpty }: ConnectRegionRequest): Promise<ClusterRecord> {
     const { membership } = this.#options;
     const { name, founding, nodes, version: metAt } = other;
     if (here === name) throw badRequest(`both regions would be named ${name}`);
     if ([here, name].includes(anyRegion)) throw badRequest(`the region name "${anyRegion}" is reserved`);
     if (home !== here && home !== name)
       throw badRequest(`unknown home region ${home}: expected ${here} or ${name}`);
-    const isKnown = ({ regions }: ClusterRecord): boolean =>
+    const isConnected = ({ regions }: ClusterRecord): boolean =>
       regions?.here === here &&
       regions.home === home &&
       regions.others.some((region) => region.name === name && region.founding === founding);
-    if (isKnown(membership.record)) {
-      return await membership.change((record) => (isKnown(record) ? metAgain(record, other) : record));
+    if (isConnected(membership.record)) {
+      return await membership.change((record) =>
+        isConnected(record) ? applyReconnect(record, other) : record,
+      );
     }
-    const problem = problemBetween(this.offer(), other);
+    const problem = findLinkProblem(this.offer(), other);
     if (problem !== undefined)
       throw badRequest(`${here} and ${name} can't be connected as regions: ${problem}`);
     this.#checkMembers();
@@ -119,15 +121,15 @@ export class RegionRequests implements RegionsApi {
       );
     }
     return await membership.change((record) => {
-      if (isKnown(record)) return record;
-      const known = record.regions?.others ?? [];
-      if (known.length + 1 >= regionsMax) {
-        const names = known.map((region) => region.name).join(', ');
+      if (isConnected(record)) return record;
+      const existing = record.regions?.others ?? [];
+      if (existing.length + 1 >= regionsMax) {
+        const names = existing.map((region) => region.name).join(', ');
         throw badRequest(
           `this region is already connected to ${names}, and the limit is ${regionsMax} regions`,
         );
       }
-      const others = [...known, { name, ...idOfRegion(record, other), founding, nodes, metAt }];
+      const others = [...existing, { name, ...regionIdField(record, other), founding, nodes, metAt }];
       const { homes, former } = knownRegions(record) ?? {};
       const regions = {
         here,
@@ -141,8 +143,8 @@ export class RegionRequests implements RegionsApi {
     });
   }
 
-  async giveKeys(
-    wanted: ReadonlyMap<string, string>,
+  async moveKeys(
+    targetHomes: ReadonlyMap<string, string>,
     { acceptLoss }: { readonly acceptLoss: boolean } = { acceptLoss: false },
   ): Promise<ClusterRecord> {
     const { membership, members } = this.#options;
@@ -150,52 +152,56 @@ export class RegionRequests implements RegionsApi {
       const { regions } = record;
       if (regions === undefined)
         throw badRequest("can't move keys: this cluster is not connected to another region");
-      const given = acceptLoss
-        ? this.#taken(regions, wanted)
-        : givenAway(regions, wanted, members.settings.groups);
-      if (given.some(({ home, state }) => state === 'ending' && home !== anyRegion))
-        this.#checkNewHomes(given);
-      return given.length === 0 ? record : withHomes(record, laterOf(regions.homes, given));
+      const moves = acceptLoss
+        ? this.#planForcedFailover(regions, targetHomes)
+        : startTransfers(regions, targetHomes, members.settings.groups);
+      if (moves.some(({ home, state }) => state === 'ending' && home !== anyRegion))
+        this.#checkNewHomes(moves);
+      return moves.length === 0 ? record : withHomes(record, mergeHomeEntries(regions.homes, moves));
     });
   }
 
-  #taken(regions: Regions, wanted: ReadonlyMap<string, string>): ReturnType<typeof takenByForce> {
-    const heard = this.#options.peers.status().find(({ up }) => up.length > 0);
-    if (heard !== undefined) {
-      const message = `${heard.name} is reachable: run the command on a node of that region, without --accept-loss, so that no writes are lost. If that fails, stop its nodes before forcing a failover`;
+  #planForcedFailover(
+    regions: Regions,
+    targetHomes: ReadonlyMap<string, string>,
+  ): ReturnType<typeof forceFailover> {
+    const reachable = this.#options.peers.status().find(({ up }) => up.length > 0);
+    if (reachable !== undefined) {
+      const message = `${reachable.name} is reachable: run the command on a node of that region, without --accept-loss, so that no writes are lost. If that fails, stop its nodes before forcing a failover`;
       throw badRequest(message);
     }
     const { membership, isUp, statusOf } = this.#options;
-    const lacking = membership.record.members.find(({ id }) => isUp(id) && statusOf(id)?.vouches !== true);
-    if (lacking !== undefined) {
-      const message = `can't force a failover while ${lacking.id} is waiting to sync with the other region. Remove that region instead`;
+    const notInSync = membership.record.members.find(({ id }) => isUp(id) && statusOf(id)?.vouches !== true);
+    if (notInSync !== undefined) {
+      const message = `can't force a failover while ${notInSync.id} is waiting to sync with the other region. Remove that region instead`;
       throw badRequest(message);
     }
-    const other = [...wanted.values()].find((home) => home !== regions.here);
+    const other = [...targetHomes.values()].find((home) => home !== regions.here);
     if (other !== undefined)
       throw badRequest(
         `this node is in region ${regions.here}. To fail over to ${other}, run the command in ${other}`,
       );
-    return takenByForce(regions, [...wanted.keys()], {
-      hadUpToMs: this.#hadUpToMs,
+    return forceFailover(regions, [...targetHomes.keys()], {
+      hadUpToMs: this.#replicatedUpToMs,
       level: membership.record.level,
     });
   }
 
   /** The wall-clock time (ms) up to which this region has replicated all of the other region's updates. */
-  get #hadUpToMs(): number {
-    const { lagMsMax, clocksApartMsMin } = regionLimits;
+  get #replicatedUpToMs(): number {
+    const { lagMsMax, clockOffsetMsMin } = regionLimits;
     const [other] = this.status();
-    const agoMs = (other?.ownLag?.ms ?? Infinity) + lagMsMax + clocksApartMsMin - (other?.clockAheadMs ?? 0);
+    const agoMs =
+      (other?.localLag?.ms ?? Infinity) + lagMsMax + clockOffsetMsMin - (other?.clockAheadMs ?? 0);
     return Math.max(0, Math.floor(this.#options.peers.wallNow - agoMs));
   }
 
   /** Throws unless each destination region can take over its keys promptly, because keys can't be written while they move. */
-  #checkNewHomes(given: readonly PrefixHome[]): void {
+  #checkNewHomes(moves: readonly PrefixHome[]): void {
     this.#checkMembers();
     for (const region of this.#options.peers.status()) {
-      if (!given.some(({ home }) => home === region.name)) continue;
-      const reason = whyNoKeysGoTo(region);
+      if (!moves.some(({ home }) => home === region.name)) continue;
+      const reason = findMoveBlocker(region);
       if (reason === undefined) continue;
       throw new StoreError(
         'BAD_REQUEST',
@@ -207,13 +213,13 @@ export class RegionRequests implements RegionsApi {
     }
   }
 
-  async part({ name, acceptLoss }: Parameters<RegionsApi['part']>[0]): Promise<ClusterRecord> {
+  async remove({ name, acceptLoss }: Parameters<RegionsApi['remove']>[0]): Promise<ClusterRecord> {
     return await this.#options.membership.change((record) => {
       const { regions } = record;
-      const isKnown = regions?.others.some((region) => region.name === name) === true;
-      if (regions === undefined || !isKnown)
+      const isConnected = regions?.others.some((region) => region.name === name) === true;
+      if (regions === undefined || !isConnected)
         throw badRequest(`this cluster is not connected to a region named ${name}`);
-      if (isHomeOfSome(regions, name) && !acceptLoss) {
+      if (isHomeOfAnyKey(regions, name) && !acceptLoss) {
         throw badRequest(
           `${name} is the home region of some keys, and ${regions.here} may lack the latest writes to them. To fail over to this region, ` +
             `permanently stop the nodes of ${name}, and accept the loss of those writes`,
@@ -231,48 +237,55 @@ export class RegionRequests implements RegionsApi {
   #checkMembers(): void {
     const { membership, isUp, statusOf } = this.#options;
     const ids = membership.record.members.map(({ id }) => id);
-    const lacking = ids.filter((id) => !isUp(id) || statusOf(id)?.vouches !== true);
-    if (lacking.length === 0) return;
-    const message = `all nodes must be up and in sync, but these are not: ${lacking.join(', ')}`;
+    const notInSync = ids.filter((id) => !isUp(id) || statusOf(id)?.vouches !== true);
+    if (notInSync.length === 0) return;
+    const message = `all nodes must be up and in sync, but these are not: ${notInSync.join(', ')}`;
     throw new StoreError('BAD_REQUEST', message, { retryable: true });
   }
 
   async #checkEmpty(here: string): Promise<void> {
     let from: ScanPosition | undefined = { high: 0, low: 0 };
     while (from !== undefined) {
-      const found = await this.#options.scan(from);
-      if (found.kind === 'unavailable') throw new StoreError(found.code, found.message, { retryable: true });
-      if (found.entries.length > 0) {
+      const page = await this.#options.scan(from);
+      if (page.kind === 'unavailable') throw new StoreError(page.code, page.message, { retryable: true });
+      if (page.entries.length > 0) {
         throw badRequest(
           `${here} has keys, or tombstones that are not purged yet, but a new region must be empty: start its nodes on ` +
             'empty data directories',
         );
       }
-      from = found.next;
+      from = page.next;
     }
   }
 }
 
 /** Updates the cluster record when a known region is reconnected. All of that region's nodes may have been replaced or re-created. */
-function metAgain(record: ClusterRecord, offer: RegionOffer): ClusterRecord {
+function applyReconnect(record: ClusterRecord, offer: RegionOffer): ClusterRecord {
   const { founding, nodes, version } = offer;
   const { regions } = record;
-  const known = regions?.others.find((region) => region.founding === founding);
-  if (regions === undefined || known === undefined) return record;
-  const metAt = Math.min(known.metAt ?? 0, version);
-  const met = { name: known.name, ...idOfRegion(record, offer), founding, nodes, metAt };
-  const hasSameNodes = JSON.stringify(known.nodes) === JSON.stringify(nodes);
-  if (metAt === known.metAt && met.id === known.id && hasSameNodes) return record;
-  const others = regions.others.map((region) => (region === known ? met : region));
+  const existing = regions?.others.find((region) => region.founding === founding);
+  if (regions === undefined || existing === undefined) return record;
+  const metAt = Math.min(existing.metAt ?? 0, version);
+  const updated = { name: existing.name, ...regionIdField(record, offer), founding, nodes, metAt };
+  const hasSameNodes = JSON.stringify(existing.nodes) === JSON.stringify(nodes);
+  if (metAt === existing.metAt && updated.id === existing.id && hasSameNodes) return record;
+  const others = regions.others.map((region) => (region === existing ? updated : region));
   return withRegions(record, { ...regions, others });
 }
 
 /** The reason why keys can't move to a region within a few seconds; undefined if they can. */
-function whyNoKeysGoTo({ problem, isWhole, up, nodes, lag, clockAheadMs }: RegionStatus): string | undefined {
+function findMoveBlocker({
+  problem,
+  isAuthoritative,
+  up,
+  nodes,
+  lag,
+  clockAheadMs,
+}: RegionStatus): string | undefined {
   const down = nodes.map(({ id }) => id).filter((id) => !up.includes(id));
   if (down.length > 0) return `${down.join(', ')} can't be reached`;
   if (problem !== '') return `replication with it is stopped: ${problem}`;
-  if (!isWhole) return 'its nodes are not in sync yet';
+  if (!isAuthoritative) return 'its nodes are not in sync yet';
   const { ms = 0 } = lag ?? {};
   if (ms < regionLimits.lagMsMax) return undefined;
   if (clockAheadMs < 0) {

@@ -2,7 +2,7 @@
  * Maps a key to its home region: the region that executes the key's atomic updates. Active-active keys, which every region may write, have
  * no home region (regions.ts).
  *
- * A node's store and request handlers share one `Homes` instance. The mapping changes only between configuration epochs, while no request
+ * A node's store and request handlers share one `HomeRegions` instance. The mapping changes only between configuration epochs, while no request
  * is in flight.
  */
 
@@ -11,28 +11,28 @@ import { nodeOfActor } from '../record/dot.ts';
 import { beginsWith, type KeyBytes } from '../record/key-bytes.ts';
 import type { StoredRecord } from '../record/record.ts';
 import { isInternalKey, parseLedgerNode } from '../transactions/ledger.ts';
-import { anyRegion, isReconcilingIn } from './prefix-homes.ts';
+import { anyRegion, isReconcilingIn } from './home-transfer.ts';
 import type { PrefixHome, Regions } from './regions.ts';
 
 export type Home =
   /** This region is the key's home region. In a single-region cluster, this applies to every key. */
-  | { readonly kind: 'here' }
+  | { readonly kind: 'local' }
   /** Another region is the key's home region, so this region never originates a write to the key. */
-  | { readonly kind: 'away'; readonly region: string }
+  | { readonly kind: 'remote'; readonly region: string }
   /** Active-active: each region accepts blind (unconditional) writes independently. Atomic updates are not supported. */
-  | { readonly kind: 'free' }
+  | { readonly kind: 'active-active' }
   /**
-   * The key is moving to another home region, and briefly has none. `isEnding` is true while the key's replicas in this region are still
+   * The key is moving to another home region, and briefly has none. `isDraining` is true while the key's replicas in this region are still
    * finishing in-flight updates.
    */
-  | { readonly kind: 'moving'; readonly isEnding: boolean };
+  | { readonly kind: 'moving'; readonly isDraining: boolean };
 
-const here: Home = { kind: 'here' };
-const free: Home = { kind: 'free' };
-const ending: Home = { kind: 'moving', isEnding: true };
-const moving: Home = { kind: 'moving', isEnding: false };
+const here: Home = { kind: 'local' };
+const activeActive: Home = { kind: 'active-active' };
+const draining: Home = { kind: 'moving', isDraining: true };
+const moving: Home = { kind: 'moving', isDraining: false };
 
-type EntryHome = Pick<PrefixHome, 'sinceMs' | 'hadUpToMs' | 'isReconciling'> & {
+type PrefixEntry = Pick<PrefixHome, 'sinceMs' | 'hadUpToMs' | 'isReconciling'> & {
   readonly prefix: Uint8Array;
   readonly home: Home;
 };
@@ -53,60 +53,60 @@ export interface LateVersion {
   readonly isMergeable: boolean;
 }
 
-export class Homes {
+export class HomeRegions {
   #regions: Regions | undefined;
   /** The ids of all nodes of this region that may have written data, including former members. */
   #ownNodes: ReadonlySet<string> = new Set();
   /** The home region of keys that match no entry in `#prefixes`. */
-  #ofOthers: Home = here;
+  #defaultHome: Home = here;
   /** The prefixes that have their own home region, longest first. */
-  #prefixes: readonly EntryHome[] = [];
+  #prefixes: readonly PrefixEntry[] = [];
   #mustClearPromises = false;
   /**
    * Whether keys are moving from this region to another. If so, all acknowledged updates must reach this region's replicas, from which the
    * new home region will fetch them.
    */
-  isGivingKeys = false;
-  #hasToFetch = false;
+  isHandingOff = false;
+  #needsFetch = false;
   /** Whether this region has taken over keys by force, and has yet to fetch the former home region's last writes. */
   isReconciling = false;
   /** For each region that is handing keys over to this region, an upper bound on the timestamps of its updates to those keys. */
-  formerHomes: ReadonlyMap<string, number> = new Map();
+  previousHomes: ReadonlyMap<string, number> = new Map();
 
   /** Applies a new multi-region configuration. `members` are the members of this region, including removed members. */
-  follow(regions: Regions | undefined, members: readonly NodeId[] = []): void {
+  configure(regions: Regions | undefined, members: readonly NodeId[] = []): void {
     this.#regions = regions;
     this.#ownNodes = new Set([...members, ...(regions?.formerNodes ?? [])]);
     const homes = regions?.homes ?? [];
-    const others = homes.find(({ prefix }) => prefix === '');
-    this.#ofOthers = regions === undefined ? here : homeIn(regions, regions.home);
-    if (regions !== undefined && others !== undefined && others.home !== anyRegion) {
-      this.#ofOthers = presentHome(regions, others);
+    const defaultEntry = homes.find(({ prefix }) => prefix === '');
+    this.#defaultHome = regions === undefined ? here : resolveHome(regions, regions.home);
+    if (regions !== undefined && defaultEntry !== undefined && defaultEntry.home !== anyRegion) {
+      this.#defaultHome = currentHome(regions, defaultEntry);
     }
     const encoder = new TextEncoder();
     this.#prefixes = homes
-      .map((entry): EntryHome => ({
+      .map((entry): PrefixEntry => ({
         ...entry,
         prefix: encoder.encode(entry.prefix),
-        home: regions === undefined ? here : presentHome(regions, entry),
+        home: regions === undefined ? here : currentHome(regions, entry),
       }))
       .toSorted((left, right) => right.prefix.length - left.prefix.length);
-    this.#mustClearPromises = this.#prefixes.some(({ home }) => home === ending);
-    this.isGivingKeys = homes.some(
+    this.#mustClearPromises = this.#prefixes.some(({ home }) => home === draining);
+    this.isHandingOff = homes.some(
       ({ state, home, from }) => state === 'ending' && home !== anyRegion && from === regions?.here,
     );
-    const coming = homes.filter(
+    const incoming = homes.filter(
       ({ state, home, from }) => state === 'filling' && home === regions?.here && from !== home,
     );
-    this.formerHomes = new Map(
-      coming.map(({ from }) => [from, Math.max(...coming.map(({ sinceMs }) => sinceMs))]),
+    this.previousHomes = new Map(
+      incoming.map(({ from }) => [from, Math.max(...incoming.map(({ sinceMs }) => sinceMs))]),
     );
     this.isReconciling = regions !== undefined && homes.some((entry) => isReconcilingIn(entry, regions.here));
-    this.#hasToFetch = coming.length > 0 || this.isReconciling;
+    this.#needsFetch = incoming.length > 0 || this.isReconciling;
   }
 
   /** Returns the home region of a stored record. A key group is stored as one record, so all its keys share a home region. */
-  of(key: KeyBytes): Home {
+  homeOf(key: KeyBytes): Home {
     const regions = this.#regions;
     // Return early: this is a hot path, and most clusters have a single region.
     if (regions === undefined) return here;
@@ -114,13 +114,13 @@ export class Homes {
     // A ledger is the internal key that stores one node's transaction records. Its home region is that node's region.
     if (node !== undefined) {
       const other = regions.others.find(({ nodes }) => nodes.some(({ id }) => id === node));
-      return other === undefined ? here : { kind: 'away', region: other.name };
+      return other === undefined ? here : { kind: 'remote', region: other.name };
     }
-    const home = this.#entryOf(key)?.home ?? this.#ofOthers;
-    return home === free && isInternalKey(key) ? this.#ofOthers : home;
+    const home = this.#findEntry(key)?.home ?? this.#defaultHome;
+    return home === activeActive && isInternalKey(key) ? this.#defaultHome : home;
   }
 
-  #entryOf(key: KeyBytes): EntryHome | undefined {
+  #findEntry(key: KeyBytes): PrefixEntry | undefined {
     return this.#prefixes.find(({ prefix }) => beginsWith(key, prefix));
   }
 
@@ -128,11 +128,12 @@ export class Homes {
    * Detects a late version: one that another region wrote before learning that this region had become the key's home region. Returns
    * undefined for any other version.
    */
-  lateVersion(
+  detectLateVersion(
     version: KeyBytes & Pick<StoredRecord, 'wallMs' | 'actor' | 'isIntent' | 'history' | 'counter'>,
   ): LateVersion | undefined {
-    if (this.#prefixes.length === 0 || this.of(version) !== here || isInternalKey(version)) return undefined;
-    const entry = this.#entryOf(version);
+    if (this.#prefixes.length === 0 || this.homeOf(version) !== here || isInternalKey(version))
+      return undefined;
+    const entry = this.#findEntry(version);
     // A version can be late if any node outside this region wrote it, even an unknown node. Such a node may have joined and left the other
     // region during a network partition.
     if (entry === undefined || this.#ownNodes.has(nodeOfActor(version.actor))) return undefined;
@@ -146,18 +147,18 @@ export class Homes {
 
   /** Whether another region has taken over the key by force, and has yet to fetch this region's version of it. */
   awaitsReconciliation(key: KeyBytes): boolean {
-    return this.of(key) === moving && this.#entryOf(key)?.isReconciling === true;
+    return this.homeOf(key) === moving && this.#findEntry(key)?.isReconciling === true;
   }
 
   /** Whether the replicas in this region run consensus for the key, and so must retain their Paxos promises for it. */
-  isAgreedHere(key: KeyBytes): boolean {
-    const home = this.of(key);
-    return home === here || home === ending;
+  runsConsensusFor(key: KeyBytes): boolean {
+    const home = this.homeOf(key);
+    return home === here || home === draining;
   }
 
   /** Whether this node still has work to do before keys can change their home region. */
   get isBusy(): boolean {
-    return this.#mustClearPromises || this.#hasToFetch;
+    return this.#mustClearPromises || this.#needsFetch;
   }
 
   /** Whether this node may still hold Paxos promises for keys that are moving to another region. */
@@ -171,28 +172,28 @@ export class Homes {
   }
 
   /** Whether this node may still lack versions of keys that are moving here. */
-  get hasToFetch(): boolean {
-    return this.#hasToFetch;
+  get needsFetch(): boolean {
+    return this.#needsFetch;
   }
 
   /** Records that this node has fetched all versions from enough replicas in the former home regions. */
-  hasFetched(): void {
-    this.#hasToFetch = false;
+  markFetched(): void {
+    this.#needsFetch = false;
   }
 
   /** The default home region, if it is another region; undefined if it is this region. */
-  get away(): string | undefined {
-    return this.#ofOthers.kind === 'away' ? this.#ofOthers.region : undefined;
+  get remoteHome(): string | undefined {
+    return this.#defaultHome.kind === 'remote' ? this.#defaultHome.region : undefined;
   }
 }
 
-function presentHome(regions: Regions, entry: PrefixHome): Home {
+function currentHome(regions: Regions, entry: PrefixHome): Home {
   if (entry.isReconciling === true && entry.home !== regions.here) return moving;
-  if (entry.state === 'open') return homeIn(regions, entry.home);
-  return entry.state === 'ending' && entry.from === regions.here ? ending : moving;
+  if (entry.state === 'open') return resolveHome(regions, entry.home);
+  return entry.state === 'ending' && entry.from === regions.here ? draining : moving;
 }
 
-function homeIn({ here: name }: Regions, home: string): Home {
-  if (home === anyRegion) return free;
-  return home === name ? here : { kind: 'away', region: home };
+function resolveHome({ here: name }: Regions, home: string): Home {
+  if (home === anyRegion) return activeActive;
+  return home === name ? here : { kind: 'remote', region: home };
 }

@@ -16,9 +16,9 @@ import { replicaLimits } from '../replica-limits.ts';
 import { readOnce, type ClientRequests } from '../requests/api/client-request.ts';
 import type { Refusal } from '../requests/api/write-validation.ts';
 import { regionLimits } from './region-limits.ts';
-import type { HeardRegion, RegionPeers } from './region-peers.ts';
+import type { ActiveRegion, RegionPeers } from './region-peers.ts';
 
-interface Sent {
+interface QueuedRecord {
   readonly record: StoredRecord;
   /** The new pages of a large value that is stored as a tree of pages. The other region fetches any other pages that it lacks. */
   readonly pages: readonly RunPage[];
@@ -26,27 +26,27 @@ interface Sent {
 }
 
 /** The send queue for one region. */
-interface Way {
-  waiting: Sent[];
+interface SendQueue {
+  waiting: QueuedRecord[];
   /** The bytes of all records that are queued or in flight. */
   bytes: number;
-  messages: number;
+  inFlightMessages: number;
 }
 
-export interface RegionSendingOptions {
+export interface RegionSenderOptions {
   readonly nodeContext: Pick<
     NodeContext,
     'config' | 'placement' | 'clock' | 'checksum' | 'partitioner' | 'observer'
   >;
-  readonly regions: Pick<RegionPeers, 'heard' | 'isUp'>;
+  readonly regions: Pick<RegionPeers, 'activeRegions' | 'isUp'>;
 }
 
-export class RegionSending {
-  readonly #options: RegionSendingOptions;
-  readonly #ways = new Map<string, Way>();
-  #isDue = false;
+export class RegionSender {
+  readonly #options: RegionSenderOptions;
+  readonly #queues = new Map<string, SendQueue>();
+  #isFlushScheduled = false;
 
-  constructor(options: RegionSendingOptions) {
+  constructor(options: RegionSenderOptions) {
     this.#options = options;
   }
 
@@ -54,22 +54,22 @@ export class RegionSending {
   send(record: StoredRecord, pages: readonly RunPage[] = []): void {
     const { regions, nodeContext } = this.#options;
     const bytes = pages.reduce((sum, page) => sum + page.record.length, record.length);
-    for (const { name } of regions.heard) {
-      const way = this.#ways.get(name) ?? { waiting: [], bytes: 0, messages: 0 };
-      this.#ways.set(name, way);
+    for (const { name } of regions.activeRegions) {
+      const queue = this.#queues.get(name) ?? { waiting: [], bytes: 0, inFlightMessages: 0 };
+      this.#queues.set(name, queue);
       // An empty queue accepts a record of any size.
-      if (way.bytes > 0 && way.bytes + bytes > regionLimits.sendingBytesMax) {
+      if (queue.bytes > 0 && queue.bytes + bytes > regionLimits.inFlightBytesMax) {
         nodeContext.observer.count('regions.left-out');
         continue;
       }
-      way.waiting.push({ record, pages, bytes });
-      way.bytes += bytes;
+      queue.waiting.push({ record, pages, bytes });
+      queue.bytes += bytes;
     }
-    if (this.#isDue) return;
-    this.#isDue = true;
+    if (this.#isFlushScheduled) return;
+    this.#isFlushScheduled = true;
     nodeContext.clock.setImmediate(() => {
-      this.#isDue = false;
-      for (const region of regions.heard) this.#flush(region);
+      this.#isFlushScheduled = false;
+      for (const region of regions.activeRegions) this.#flush(region);
     });
   }
 
@@ -77,81 +77,90 @@ export class RegionSending {
    * Waits until W replicas in another region hold the current version of a key, or a later version. Resolves to undefined on success, or to
    * a refusal if no region confirms before the timeout.
    */
-  async reach(
+  async waitForReplication(
     reads: Pick<ClientRequests, 'get'>,
     { key, timeoutMs }: { readonly key: Uint8Array; readonly timeoutMs?: number | undefined },
   ): Promise<Refusal | undefined> {
     const { clock, config, partitioner } = this.#options.nodeContext;
-    const untilMs = clock.monotonicNow() + (timeoutMs ?? config.timing.requestTimeoutMs);
+    const deadlineMs = clock.monotonicNow() + (timeoutMs ?? config.timing.requestTimeoutMs);
     const read = await readOnce(partitioner, reads, { key, isRawRecord: true });
     if (read.kind === 'unavailable') return read;
     // A tombstone is purged only once all regions have it, so an absent key needs no confirmation.
-    if (read.record === undefined || (await this.#confirm(read.record, untilMs))) return undefined;
+    if (read.record === undefined || (await this.#confirm(read.record, deadlineMs))) return undefined;
     return { code: 'QUORUM_NOT_MET', message: 'no other region has confirmed the write' };
   }
 
   /**
-   * Sends the record to each other region, trying one replica at a time. Resolves to true if a replica confirms before `untilMs` that W
+   * Sends the record to each other region, trying one replica at a time. Resolves to true if a replica confirms before `deadlineMs` that W
    * replicas in its region hold the record.
    */
-  async #confirm(record: StoredRecord, untilMs: number): Promise<boolean> {
+  async #confirm(record: StoredRecord, deadlineMs: number): Promise<boolean> {
     const { nodeContext, regions } = this.#options;
     const { clock, checksum } = nodeContext;
     const run = runOf([record], checksum);
-    const confirmIn = async (region: HeardRegion): Promise<boolean> => {
-      for (const replicaId of this.#ownersUp(region, record)) {
-        const leftMs = untilMs - clock.monotonicNow();
-        if (leftMs <= 0) return false;
-        const reply = await region.calls.askOne(replicaId, putOf(run), Math.ceil(leftMs));
+    const confirmIn = async (region: ActiveRegion): Promise<boolean> => {
+      for (const replicaId of this.#liveReplicas(region, record)) {
+        const remainingMs = deadlineMs - clock.monotonicNow();
+        if (remainingMs <= 0) return false;
+        const reply = await region.calls.askOne(replicaId, createPutRequest(run), Math.ceil(remainingMs));
         if (reply.kind === 'stored' && reply.refusals.length === 0) return true;
       }
       return false;
     };
-    return (await Promise.all(regions.heard.map(confirmIn))).includes(true);
+    return (await Promise.all(regions.activeRegions.map(confirmIn))).includes(true);
   }
 
   /** Sends a region's queued records, up to the limit of RPCs in flight. */
-  #flush(region: HeardRegion): void {
-    const way = this.#ways.get(region.name);
-    while (way !== undefined && way.waiting.length > 0 && way.messages < regionLimits.sendingMessagesMax) {
-      const shares = new Map<NodeId | undefined, Sent[]>();
-      for (const sent of way.waiting.splice(0, this.#countTogether(way.waiting))) {
-        const [replicaId] = this.#ownersUp(region, sent.record);
-        shares.set(replicaId, [...(shares.get(replicaId) ?? []), sent]);
+  #flush(region: ActiveRegion): void {
+    const queue = this.#queues.get(region.name);
+    while (
+      queue !== undefined &&
+      queue.waiting.length > 0 &&
+      queue.inFlightMessages < regionLimits.inFlightMessagesMax
+    ) {
+      const batches = new Map<NodeId | undefined, QueuedRecord[]>();
+      for (const queued of queue.waiting.splice(0, this.#countBatchSize(queue.waiting))) {
+        const [replicaId] = this.#liveReplicas(region, queued.record);
+        batches.set(replicaId, [...(batches.get(replicaId) ?? []), queued]);
       }
-      for (const [replicaId, share] of shares) this.#sendTo(region, replicaId, way, share);
+      for (const [replicaId, batch] of batches) this.#sendTo(region, replicaId, queue, batch);
     }
   }
 
   /** How many of these records fit in one RPC; always at least one. */
-  #countTogether(waiting: readonly Sent[]): number {
+  #countBatchSize(waiting: readonly QueuedRecord[]): number {
     const { valueBytesMax } = this.#options.nodeContext.config;
     const bytesMax = Math.min(replicaLimits.hintReplayFrameBytes, valueBytesMax);
     return countWithin(waiting.slice(0, limits.hintReplayBatchMax), bytesMax, ({ bytes }) => bytes);
   }
 
-  #sendTo(region: HeardRegion, replicaId: NodeId | undefined, way: Way, share: readonly Sent[]): void {
+  #sendTo(
+    region: ActiveRegion,
+    replicaId: NodeId | undefined,
+    queue: SendQueue,
+    batch: readonly QueuedRecord[],
+  ): void {
     const { observer, checksum, config } = this.#options.nodeContext;
-    const onEnd = (taken: number): void => {
-      way.bytes -= share.reduce((sum, { bytes }) => sum + bytes, 0);
-      if (taken > 0) observer.count('regions.sent', taken);
-      if (taken < share.length) observer.count('regions.left-out', share.length - taken);
+    const onDone = (storedCount: number): void => {
+      queue.bytes -= batch.reduce((sum, { bytes }) => sum + bytes, 0);
+      if (storedCount > 0) observer.count('regions.sent', storedCount);
+      if (storedCount < batch.length) observer.count('regions.left-out', batch.length - storedCount);
     };
-    if (replicaId === undefined) return onEnd(0);
-    way.messages++;
+    if (replicaId === undefined) return onDone(0);
+    queue.inFlightMessages++;
     const run = runOf(
-      share.map(({ record }) => record),
+      batch.map(({ record }) => record),
       checksum,
-      share.flatMap(({ pages }) => pages),
+      batch.flatMap(({ pages }) => pages),
     );
-    region.calls.ask([replicaId], putOf(run), config.timing.requestTimeoutMs, (_, result) => {
-      way.messages--;
-      onEnd(result.kind === 'stored' ? share.length - result.refusals.length : 0);
+    region.calls.ask([replicaId], createPutRequest(run), config.timing.requestTimeoutMs, (_, result) => {
+      queue.inFlightMessages--;
+      onDone(result.kind === 'stored' ? batch.length - result.refusals.length : 0);
       this.#flush(region);
     });
   }
 
-  #ownersUp({ replicasOf }: HeardRegion, { token }: StoredRecord): readonly NodeId[] {
+  #liveReplicas({ replicasOf }: ActiveRegion, { token }: StoredRecord): readonly NodeId[] {
     const { placement } = this.#options.nodeContext;
     return replicasOf(partitionOf(token, placement.partitions)).filter((replicaId) =>
       this.#options.regions.isUp(replicaId),
@@ -159,6 +168,8 @@ export class RegionSending {
   }
 }
 
-function putOf(run: EntryRun): Extract<Parameters<HeardRegion['calls']['ask']>[1], { readonly kind: 'put' }> {
+function createPutRequest(
+  run: EntryRun,
+): Extract<Parameters<ActiveRegion['calls']['ask']>[1], { readonly kind: 'put' }> {
   return { kind: 'put', hintFor: undefined, path: 'handoff', ageMsMax: undefined, run };
 }

@@ -5,8 +5,8 @@ import type { NodeId } from '../config.ts';
 import { nextHistory } from '../record/history.ts';
 import { keyBytes } from '../record/key-bytes.ts';
 import { ledgerKey } from '../transactions/ledger.ts';
-import { Homes, type Home } from './homes.ts';
-import { anyRegion } from './prefix-homes.ts';
+import { HomeRegions, type Home } from './home-regions.ts';
+import { anyRegion } from './home-transfer.ts';
 import type { PrefixHome } from './regions.ts';
 
 const open = { from: 'eu', state: 'open', sinceMs: 5, term: 1 } as const;
@@ -21,39 +21,39 @@ const homes: readonly PrefixHome[] = [
 const others = [{ name: 'eu', founding: 7, nodes: [{ id: 'e1' as NodeId, address: '' }] }];
 
 function homeOf(key: Uint8Array | string): Home {
-  const known = new Homes();
-  known.follow({ here: 'us', home: 'eu', homes, others });
-  return known.of(keyBytes(typeof key === 'string' ? new TextEncoder().encode(key) : key));
+  const known = new HomeRegions();
+  known.configure({ here: 'us', home: 'eu', homes, others });
+  return known.homeOf(keyBytes(typeof key === 'string' ? new TextEncoder().encode(key) : key));
 }
 
 test('the longest matching prefix determines the home region of a key', () => {
-  assert.deepEqual(homeOf('order-us:7'), { kind: 'here' });
-  assert.deepEqual(homeOf('order-us'), { kind: 'away', region: 'eu' });
-  assert.deepEqual(homeOf('user:7'), { kind: 'away', region: 'eu' });
-  assert.deepEqual(homeOf('session:7'), { kind: 'free' });
-  assert.deepEqual(homeOf('cart:7'), { kind: 'moving', isEnding: false });
-  assert.deepEqual(homeOf('box:7'), { kind: 'moving', isEnding: false });
-  assert.deepEqual(homeOf('stock:7'), { kind: 'moving', isEnding: true });
+  assert.deepEqual(homeOf('order-us:7'), { kind: 'local' });
+  assert.deepEqual(homeOf('order-us'), { kind: 'remote', region: 'eu' });
+  assert.deepEqual(homeOf('user:7'), { kind: 'remote', region: 'eu' });
+  assert.deepEqual(homeOf('session:7'), { kind: 'active-active' });
+  assert.deepEqual(homeOf('cart:7'), { kind: 'moving', isDraining: false });
+  assert.deepEqual(homeOf('box:7'), { kind: 'moving', isDraining: false });
+  assert.deepEqual(homeOf('stock:7'), { kind: 'moving', isDraining: true });
 });
 
 test('the home region of a ledger is the region of its node', () => {
-  assert.deepEqual(homeOf(ledgerKey('u1', 3)), { kind: 'here' });
-  assert.deepEqual(homeOf(ledgerKey('e1', 3)), { kind: 'away', region: 'eu' });
+  assert.deepEqual(homeOf(ledgerKey('u1', 3)), { kind: 'local' });
+  assert.deepEqual(homeOf(ledgerKey('e1', 3)), { kind: 'remote', region: 'eu' });
 });
 
 test('without other regions, all keys are decided locally', () => {
-  assert.deepEqual(new Homes().of(keyBytes(new Uint8Array(1))), { kind: 'here' });
+  assert.deepEqual(new HomeRegions().homeOf(keyBytes(new Uint8Array(1))), { kind: 'local' });
 });
 
 test('a region that takes over keys is busy until it has fetched them from their former home region', () => {
-  const known = new Homes();
+  const known = new HomeRegions();
   const regions = { here: 'us', home: 'eu', others };
-  known.follow({ ...regions, homes: [{ ...open, prefix: 'cart:', home: 'us', state: 'filling' }] });
-  assert.deepEqual([known.isBusy, [...known.formerHomes]], [true, [['eu', 5]]]);
-  known.hasFetched();
+  known.configure({ ...regions, homes: [{ ...open, prefix: 'cart:', home: 'us', state: 'filling' }] });
+  assert.deepEqual([known.isBusy, [...known.previousHomes]], [true, [['eu', 5]]]);
+  known.markFetched();
   assert.equal(known.isBusy, false);
   // The lost region can't be asked for keys that were taken by force.
-  known.follow({
+  known.configure({
     ...regions,
     homes: [{ ...open, prefix: 'cart:', home: 'us', from: 'us', state: 'filling' }],
   });
@@ -64,32 +64,32 @@ function versionOf(
   key: string,
   wallMs: number,
   { actor = 'e1.abc', stepMs }: { readonly actor?: string; readonly stepMs?: number } = {},
-): Parameters<Homes['lateVersion']>[0] {
+): Parameters<HomeRegions['detectLateVersion']>[0] {
   const step = stepMs === undefined ? undefined : { wallMs: stepMs, counter: 0 };
   const history = { ...nextHistory(undefined), lastTransaction: step };
   return { ...keyBytes(new TextEncoder().encode(key)), wallMs, counter: 0, actor, isIntent: false, history };
 }
 
 test('a version is late if another region wrote it after the key had moved here', () => {
-  const known = new Homes();
+  const known = new HomeRegions();
   const regions = { here: 'us', home: 'eu', others, formerNodes: ['u9' as NodeId] };
-  known.follow({ ...regions, homes: [{ ...open, prefix: 'order:', home: 'us' }] }, ['u1' as NodeId]);
+  known.configure({ ...regions, homes: [{ ...open, prefix: 'order:', home: 'us' }] }, ['u1' as NodeId]);
   const late = { sinceMs: 5, isPartOfTransaction: false, isMergeable: false };
-  assert.deepEqual(known.lateVersion(versionOf('order:7', 6)), late);
+  assert.deepEqual(known.detectLateVersion(versionOf('order:7', 6)), late);
   // No node here knows its writer, which joined and left while its region was cut off.
-  assert.deepEqual(known.lateVersion(versionOf('order:7', 6, { actor: 'e9.abc' })), late);
-  assert.equal(known.lateVersion(versionOf('order:7', 5)), undefined);
-  assert.equal(known.lateVersion(versionOf('order:7', 6, { actor: 'u1.abc' })), undefined);
-  assert.equal(known.lateVersion(versionOf('order:7', 6, { actor: 'u9.abc' })), undefined);
-  assert.equal(known.lateVersion(versionOf('user:7', 6)), undefined);
+  assert.deepEqual(known.detectLateVersion(versionOf('order:7', 6, { actor: 'e9.abc' })), late);
+  assert.equal(known.detectLateVersion(versionOf('order:7', 5)), undefined);
+  assert.equal(known.detectLateVersion(versionOf('order:7', 6, { actor: 'u1.abc' })), undefined);
+  assert.equal(known.detectLateVersion(versionOf('order:7', 6, { actor: 'u9.abc' })), undefined);
+  assert.equal(known.detectLateVersion(versionOf('user:7', 6)), undefined);
 });
 
 test('a version from a transaction before a forced takeover is marked as possibly incomplete', () => {
-  const known = new Homes();
+  const known = new HomeRegions();
   const taken = { ...open, prefix: 'order:', home: 'us', from: 'us', sinceMs: 50, hadUpToMs: 20 };
-  known.follow({ here: 'us', home: 'eu', others, homes: [taken] });
+  known.configure({ here: 'us', home: 'eu', others, homes: [taken] });
   const isPartOfTransaction = (wallMs: number, stepMs?: number): boolean | undefined =>
-    known.lateVersion(versionOf('order:7', wallMs, stepMs === undefined ? {} : { stepMs }))
+    known.detectLateVersion(versionOf('order:7', wallMs, stepMs === undefined ? {} : { stepMs }))
       ?.isPartOfTransaction;
   assert.deepEqual(
     [

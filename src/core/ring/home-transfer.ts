@@ -1,5 +1,5 @@
 /**
- * The state machine that moves a key prefix to another home region. A key's home region executes the key's atomic updates (homes.ts).
+ * The state machine that moves a key prefix to another home region. A key's home region executes the key's atomic updates (home-regions.ts).
  *
  * The former home region stops before the new home region starts. The prefix's entry (`PrefixHome`) goes through these states:
  *
@@ -21,16 +21,16 @@ import { badRequest, StoreError } from '../errors.ts';
 import { byTag } from '../groups/named-groups.ts';
 import { limits } from '../limits.ts';
 import { levelFor } from './cluster-level.ts';
-import type { FormerRegion, PrefixHome, Regions } from './regions.ts';
+import type { RemovedRegion, PrefixHome, Regions } from './regions.ts';
 
 /** The placeholder home region of active-active keys, which every region may write. No region has this name. */
 export const anyRegion = 'any';
 
 /** How far a forced failover advances the term: more than the number of moves that the lost region could start while unreachable. */
-const termsAhead = 1_000;
+const failoverTermJump = 1_000;
 
 /** Maximum number of removed regions to remember. They are remembered because their nodes may not know about the removal yet. */
-const formerMax = 16;
+const removedRegionsMax = 16;
 
 const states: readonly PrefixHome['state'][] = ['ending', 'stopped', 'filling', 'open'];
 
@@ -42,7 +42,7 @@ export function isHomeState(text: unknown): text is PrefixHome['state'] {
  * Returns the entries for a forced failover of these prefixes from a lost region to this region. `hadUpToMs` is the time up to which this
  * region had replicated all of the lost region's writes. Throws `BAD_REQUEST` for active-active keys.
  */
-export function takenByForce(
+export function forceFailover(
   regions: Regions,
   prefixes: readonly string[],
   { hadUpToMs: measuredMs, level }: { readonly hadUpToMs: number; readonly level: number },
@@ -55,59 +55,62 @@ export function takenByForce(
   );
   const reconciling = level >= levelFor.reconciledFailovers && ({ isReconciling: true } as const);
   return prefixes.flatMap((prefix): PrefixHome | readonly [] => {
-    const present = homeOfAll(regions, prefix);
-    const holder = present?.home ?? regions.home;
-    if (holder === anyRegion)
-      throw badRequest(`${named(prefix)} are active-active, and cannot be given a home region again`);
-    if (holder === here && present?.state !== 'filling') return [];
-    const term = termsAhead + termOf(regions, prefix);
+    const current = findCoveringEntry(regions, prefix);
+    const currentHome = current?.home ?? regions.home;
+    if (currentHome === anyRegion)
+      throw badRequest(
+        `${describePrefix(prefix)} are active-active, and cannot be given a home region again`,
+      );
+    if (currentHome === here && current?.state !== 'filling') return [];
+    const term = failoverTermJump + termOf(regions, prefix);
     return { prefix, home: here, from: here, state: 'filling', sinceMs: 0, hadUpToMs, ...reconciling, term };
   });
 }
 
 /**
- * Returns the entries that start moving prefixes from this region to their `wanted` home regions. Throws `BAD_REQUEST` if a move is not
+ * Returns the entries that start moving prefixes from this region to their `targets` home regions. Throws `BAD_REQUEST` if a move is not
  * allowed. Throws `HOME_AWAY` if this region is not a prefix's current home region, since only that region can start a move.
  */
-export function givenAway(
+export function startTransfers(
   regions: Regions,
-  wanted: ReadonlyMap<string, string>,
+  targets: ReadonlyMap<string, string>,
   groups: readonly string[],
 ): readonly PrefixHome[] {
   const names = [regions.here, ...regions.others.map(({ name }) => name)];
-  const given = [...wanted].flatMap(([prefix, home]): PrefixHome | readonly [] => {
-    const keys = named(prefix);
+  const started = [...targets].flatMap(([prefix, home]): PrefixHome | readonly [] => {
+    const description = describePrefix(prefix);
     if (home !== anyRegion && !names.includes(home)) {
       throw badRequest(`unknown region ${home}: expected one of ${[...names, anyRegion].join(', ')}`);
     }
-    const present = homeOfAll(regions, prefix);
+    const current = findCoveringEntry(regions, prefix);
     const term = 1 + termOf(regions, prefix);
-    if (present !== undefined && present.state !== 'open') {
-      if (present.prefix === prefix && present.home === home) return [];
-      const isOwn = present.prefix === prefix && present.from === regions.here && isBeingGiven(present);
-      if (isOwn && home === regions.here) return { ...present, home, state: 'open', term };
-      const message = `${keys} are moving to ${present.home}: wait until the move has finished`;
+    if (current !== undefined && current.state !== 'open') {
+      if (current.prefix === prefix && current.home === home) return [];
+      const isOwnTransfer =
+        current.prefix === prefix && current.from === regions.here && isHandingOff(current);
+      if (isOwnTransfer && home === regions.here) return { ...current, home, state: 'open', term };
+      const message = `${description} are moving to ${current.home}: wait until the move has finished`;
       throw new StoreError('BAD_REQUEST', message, { retryable: true });
     }
-    const holder = present?.home ?? regions.home;
-    if (holder === home) return [];
-    if (holder === anyRegion)
-      throw badRequest(`${keys} are active-active, and cannot be given a home region again`);
-    if (holder !== regions.here) {
+    const currentHome = current?.home ?? regions.home;
+    if (currentHome === home) return [];
+    if (currentHome === anyRegion)
+      throw badRequest(`${description} are active-active, and cannot be given a home region again`);
+    if (currentHome !== regions.here) {
       throw new StoreError(
         'HOME_AWAY',
-        `${holder} is the home region of ${keys}: send this request to a node in that region`,
+        `${currentHome} is the home region of ${description}: send this request to a node in that region`,
       );
     }
     const group = home === anyRegion ? groups.find((name) => overlaps(name, prefix)) : undefined;
     if (group !== undefined) {
       throw badRequest(
-        `${keys} can't be active-active: some are in the group ${JSON.stringify(group)}, which needs a home region`,
+        `${description} can't be active-active: some are in the group ${JSON.stringify(group)}, which needs a home region`,
       );
     }
     return { prefix, home, from: regions.here, state: 'ending', sinceMs: 0, term };
   });
-  if (laterOf(regions.homes, given).length <= limits.homesMax) return given;
+  if (mergeHomeEntries(regions.homes, started).length <= limits.homesMax) return started;
   throw new StoreError(
     'LIMIT_EXCEEDED',
     `at most ${limits.homesMax} key prefixes can have their own home region`,
@@ -118,7 +121,7 @@ export function givenAway(
  * Advances each entry by one state, if this region is responsible for the entry's next step. `sinceMs` is an upper bound on the timestamps
  * of updates started by the former home region.
  */
-export function movedOn({ here, homes = [] }: Regions, sinceMs: number): readonly PrefixHome[] {
+export function advanceTransfers({ here, homes = [] }: Regions, sinceMs: number): readonly PrefixHome[] {
   return homes.map((entry): PrefixHome => {
     if (entry.state === 'filling' && entry.home === here) return { ...entry, sinceMs, state: 'open' };
     if (entry.from !== here) return entry;
@@ -134,7 +137,7 @@ export function isReconcilingIn(entry: PrefixHome, region: string): boolean {
 }
 
 /** Ends the reconciliation of this region's forced failovers. */
-export function reconciled({ here, homes = [] }: Regions): readonly PrefixHome[] {
+export function finishReconciliation({ here, homes = [] }: Regions): readonly PrefixHome[] {
   return homes.map((entry): PrefixHome => {
     if (!isReconcilingIn(entry, here)) return entry;
     const { isReconciling: _, ...rest } = entry;
@@ -152,74 +155,77 @@ export function withoutRegion(
   name: string,
   since: number,
 ): Regions {
-  const gone = others.filter((region) => region.name === name);
-  const isKept = ({ founding }: FormerRegion): boolean =>
-    !gone.some((region) => region.founding === founding);
+  const removed = others.filter((region) => region.name === name);
+  const isRetained = ({ founding }: RemovedRegion): boolean =>
+    !removed.some((region) => region.founding === founding);
   return {
     here,
     home: here,
     homes: homes.filter(({ home, state }) => home === anyRegion && state === 'open'),
-    others: others.filter((region) => !gone.includes(region)),
-    former: [...former.filter(isKept), ...gone.map(({ founding }) => ({ founding, since }))].slice(
-      -formerMax,
+    others: others.filter((region) => !removed.includes(region)),
+    former: [...former.filter(isRetained), ...removed.map(({ founding }) => ({ founding, since }))].slice(
+      -removedRegionsMax,
     ),
   };
 }
 
 /** Returns an active-active prefix that overlaps one of these key groups; undefined if there is none. */
-export function freeKeysIn(regions: Regions | undefined, groups: readonly string[]): string | undefined {
-  const isIn = ({ home, prefix }: PrefixHome): boolean =>
+export function findActiveActiveOverlap(
+  regions: Regions | undefined,
+  groups: readonly string[],
+): string | undefined {
+  const isOverlapping = ({ home, prefix }: PrefixHome): boolean =>
     home === anyRegion && groups.some((group) => overlaps(group, prefix));
-  return regions?.homes?.find(isIn)?.prefix;
+  return regions?.homes?.find(isOverlapping)?.prefix;
 }
 
 /** Whether `region` is responsible for advancing the entry to its next state. */
-export function isDueIn(entry: PrefixHome, region: string): boolean {
-  return isBeingGiven(entry) ? entry.from === region : entry.state === 'filling' && entry.home === region;
+export function canAdvanceIn(entry: PrefixHome, region: string): boolean {
+  return isHandingOff(entry) ? entry.from === region : entry.state === 'filling' && entry.home === region;
 }
 
 /** Whether the former home region still has work to do. */
-export function isBeingGiven({ state }: PrefixHome): boolean {
+export function isHandingOff({ state }: PrefixHome): boolean {
   return state === 'ending' || state === 'stopped';
 }
 
 /** Merges two lists of entries, keeping the later entry for each prefix. The result is sorted by prefix. */
-export function laterOf(
-  one: readonly PrefixHome[] = [],
-  other: readonly PrefixHome[] = [],
+export function mergeHomeEntries(
+  first: readonly PrefixHome[] = [],
+  second: readonly PrefixHome[] = [],
 ): readonly PrefixHome[] {
-  const later = new Map(one.map((entry) => [entry.prefix, entry]));
-  for (const entry of other) {
-    const known = later.get(entry.prefix);
-    if (known === undefined || orderOf(entry) > orderOf(known)) later.set(entry.prefix, entry);
+  const merged = new Map(first.map((entry) => [entry.prefix, entry]));
+  for (const entry of second) {
+    const known = merged.get(entry.prefix);
+    if (known === undefined || entryRank(entry) > entryRank(known)) merged.set(entry.prefix, entry);
   }
-  return [...later.values()].toSorted((left, right) => (left.prefix < right.prefix ? -1 : 1));
+  return [...merged.values()].toSorted((left, right) => (left.prefix < right.prefix ? -1 : 1));
 }
 
-function orderOf({ term, state }: PrefixHome): number {
+function entryRank({ term, state }: PrefixHome): number {
   return term * states.length + states.indexOf(state);
 }
 
 /**
  * Returns the most specific entry that covers all keys under `prefix`. Entries with longer prefixes may override it for some of those keys.
  */
-function homeOfAll({ homes = [] }: Regions, prefix: string): PrefixHome | undefined {
-  const wider = homes.filter((entry) => prefix.startsWith(entry.prefix));
-  return wider.toSorted((left, right) => right.prefix.length - left.prefix.length)[0];
+function findCoveringEntry({ homes = [] }: Regions, prefix: string): PrefixHome | undefined {
+  const covering = homes.filter((entry) => prefix.startsWith(entry.prefix));
+  return covering.toSorted((left, right) => right.prefix.length - left.prefix.length)[0];
 }
 
 function termOf({ homes = [] }: Regions, prefix: string): number {
   return homes.find((entry) => entry.prefix === prefix)?.term ?? 0;
 }
 
-function named(prefix: string): string {
+function describePrefix(prefix: string): string {
   return prefix === '' ? 'keys outside the configured prefixes' : `keys under ${JSON.stringify(prefix)}`;
 }
 
 /** Whether a region is, or is becoming, the home region of some keys. */
-export function isHomeOfSome({ home, homes = [] }: Regions, region: string): boolean {
-  const others = homes.find(({ prefix }) => prefix === '');
-  return (others === undefined && home === region) || homes.some((entry) => entry.home === region);
+export function isHomeOfAnyKey({ home, homes = [] }: Regions, region: string): boolean {
+  const defaultEntry = homes.find(({ prefix }) => prefix === '');
+  return (defaultEntry === undefined && home === region) || homes.some((entry) => entry.home === region);
 }
 
 /**

@@ -20,21 +20,21 @@ import type { PutRequest, RefusedRecord, StoredReply } from '../../protocol/mess
 import { sendRecords, type NodeContext } from '../node-context.ts';
 
 /** A record to be stored on one replica, with its index in the received batch. */
-interface Share {
+interface IndexedRecord {
   readonly index: number;
   readonly record: StoredRecord;
 }
 
-interface Stored {
+interface StoreResult {
   /** For each record, the number of replicas that hold it. */
-  readonly holders: readonly number[];
+  readonly replicaCounts: readonly number[];
   /** Records that this node refused. */
   readonly refusals: readonly RefusedRecord[];
 }
 
-export class RegionArrivals {
+export class RegionReceiver {
   /** The number of late writes so far that could be neither applied nor overridden. */
-  unsettled = 0;
+  unresolvedCount = 0;
   readonly #nodeContext: NodeContext;
   readonly #onStored: (records: readonly StoredRecord[]) => void;
 
@@ -48,15 +48,15 @@ export class RegionArrivals {
    * Stores records that this node has fetched, and resolves to those that this node refused. A replica that misses a record fetches it from
    * this node later.
    */
-  async keep(fetched: readonly StoredRecord[], from: NodeId): Promise<readonly RefusedRecord[]> {
+  async storeFetched(fetched: readonly StoredRecord[], from: NodeId): Promise<readonly RefusedRecord[]> {
     return (await this.#store(fetched, from)).refusals;
   }
 
   /** Stores records that another region has sent. Reports a record as refused if fewer than W replicas hold it. */
-  async answer({ run: { records, pages } }: Pick<PutRequest, 'run'>, from: NodeId): Promise<StoredReply> {
+  async handlePut({ run: { records, pages } }: Pick<PutRequest, 'run'>, from: NodeId): Promise<StoredReply> {
     const { w } = this.#nodeContext.config.quorum;
-    const { holders } = await this.#store(records, from, pages);
-    const refusals = holders.flatMap((count, index): RefusedRecord | readonly [] =>
+    const { replicaCounts } = await this.#store(records, from, pages);
+    const refusals = replicaCounts.flatMap((count, index): RefusedRecord | readonly [] =>
       count >= w ? [] : { index, code: 'QUORUM_NOT_MET', message: `stored on ${count} of ${w} replicas` },
     );
     return { kind: 'stored', count: records.length, refusals };
@@ -67,76 +67,87 @@ export class RegionArrivals {
    * because they are not data that this region is missing. Anti-entropy keeps fetching a late write until a consensus round has applied or
    * overridden it.
    */
-  async #store(arrived: readonly StoredRecord[], from: NodeId, pages?: readonly RunPage[]): Promise<Stored> {
+  async #store(
+    incoming: readonly StoredRecord[],
+    from: NodeId,
+    pages?: readonly RunPage[],
+  ): Promise<StoreResult> {
     const { homes, siblingKeys, consensus } = this.#nodeContext;
-    const late = arrived.map((record) => (siblingKeys.has(record) ? undefined : homes?.lateVersion(record)));
-    const indexes = arrived.flatMap((record, index) => {
-      const isKeptOut = !siblingKeys.has(record) && homes?.awaitsReconciliation(record) === true;
-      return isKeptOut || late[index]?.isMergeable === false ? [] : index;
+    const lateVersions = incoming.map((record) =>
+      siblingKeys.has(record) ? undefined : homes?.detectLateVersion(record),
+    );
+    const indexes = incoming.flatMap((record, index) => {
+      const isExcluded = !siblingKeys.has(record) && homes?.awaitsReconciliation(record) === true;
+      return isExcluded || lateVersions[index]?.isMergeable === false ? [] : index;
     });
-    const mergeable = indexes.flatMap((index) => arrived[index] ?? []);
-    const { holders, refusals } = await this.#merge(mergeable, from, pages);
+    const mergeable = indexes.flatMap((index) => incoming[index] ?? []);
+    const { replicaCounts, refusals } = await this.#merge(mergeable, from, pages);
     await Promise.all(
-      arrived.map(async (record, index) => {
-        const known = late[index];
-        if (known !== undefined && !(await consensus.adopt(record, known))) this.unsettled++;
+      incoming.map(async (record, index) => {
+        const lateVersion = lateVersions[index];
+        if (lateVersion !== undefined && !(await consensus.adopt(record, lateVersion)))
+          this.unresolvedCount++;
       }),
     );
-    const heldBy = new Map(indexes.map((index, at) => [index, holders[at] ?? 0]));
+    const countsByIndex = new Map(indexes.map((index, position) => [index, replicaCounts[position] ?? 0]));
     return {
-      holders: arrived.map((_, index) => heldBy.get(index) ?? 0),
+      replicaCounts: incoming.map((_, index) => countsByIndex.get(index) ?? 0),
       refusals: refusals.map((refusal) => ({ ...refusal, index: indexes[refusal.index] ?? 0 })),
     };
   }
 
-  async #merge(arrived: readonly StoredRecord[], from: NodeId, pages?: readonly RunPage[]): Promise<Stored> {
+  async #merge(
+    incoming: readonly StoredRecord[],
+    from: NodeId,
+    pages?: readonly RunPage[],
+  ): Promise<StoreResult> {
     const { config, placement, isUp } = this.#nodeContext;
-    const shares = new Map<NodeId, Share[]>();
-    for (const [index, each] of arrived.entries()) {
-      const record = each.isIntent ? decodeIntent(each).before : each;
+    const batches = new Map<NodeId, IndexedRecord[]>();
+    for (const [index, received] of incoming.entries()) {
+      const record = received.isIntent ? decodeIntent(received).before : received;
       if (record === undefined) continue;
       for (const replicaId of placement.replicaIds(partitionOf(record.token, placement.partitions))) {
-        if (isUp(replicaId)) shares.set(replicaId, [...(shares.get(replicaId) ?? []), { index, record }]);
+        if (isUp(replicaId)) batches.set(replicaId, [...(batches.get(replicaId) ?? []), { index, record }]);
       }
     }
-    const holders = arrived.map(() => 0);
-    const count = (share: readonly Share[], refusals: readonly RefusedRecord[]): void => {
+    const replicaCounts = incoming.map(() => 0);
+    const tally = (batch: readonly IndexedRecord[], refusals: readonly RefusedRecord[]): void => {
       const refused = new Set(refusals.map((refusal) => refusal.index));
-      for (const [at, { index }] of share.entries()) {
-        if (!refused.has(at)) holders[index] = (holders[index] ?? 0) + 1;
+      for (const [position, { index }] of batch.entries()) {
+        if (!refused.has(position)) replicaCounts[index] = (replicaCounts[index] ?? 0) + 1;
       }
     };
     // Store locally first, because the other replicas fetch any missing pages of large values from this node.
-    const own = shares.get(config.id) ?? [];
-    const refusals = own.length === 0 ? [] : await this.#keepOwn(own, from, pages);
-    count(own, refusals);
-    shares.delete(config.id);
+    const localBatch = batches.get(config.id) ?? [];
+    const refusals = localBatch.length === 0 ? [] : await this.#storeLocally(localBatch, from, pages);
+    tally(localBatch, refusals);
+    batches.delete(config.id);
     await Promise.all(
-      [...shares].map(async ([replicaId, share]) => count(share, await this.#sendTo(replicaId, share))),
+      [...batches].map(async ([replicaId, batch]) => tally(batch, await this.#sendTo(replicaId, batch))),
     );
-    this.#onStored(arrived);
-    const inAll = (refusal: RefusedRecord): RefusedRecord => {
-      return { ...refusal, index: own[refusal.index]?.index ?? refusal.index };
+    this.#onStored(incoming);
+    const toBatchIndex = (refusal: RefusedRecord): RefusedRecord => {
+      return { ...refusal, index: localBatch[refusal.index]?.index ?? refusal.index };
     };
-    return { holders, refusals: refusals.map(inAll) };
+    return { replicaCounts, refusals: refusals.map(toBatchIndex) };
   }
 
-  async #keepOwn(
-    share: readonly Share[],
+  async #storeLocally(
+    batch: readonly IndexedRecord[],
     from: NodeId,
     pages: readonly RunPage[] | undefined,
   ): Promise<readonly RefusedRecord[]> {
     const { replica, checksum } = this.#nodeContext;
     const origin = replica.arrivals.encodeOrigin('anti-entropy', from);
-    return await replica.put(runOf(recordsOf(share), checksum, pages), { origin });
+    return await replica.put(runOf(toRecords(batch), checksum, pages), { origin });
   }
 
   /** Sends records to a replica in this region. Resolves to the records that it refused. */
-  #sendTo(replicaId: NodeId, share: readonly Share[]): Promise<readonly RefusedRecord[]> {
+  #sendTo(replicaId: NodeId, batch: readonly IndexedRecord[]): Promise<readonly RefusedRecord[]> {
     const { checksum, config } = this.#nodeContext;
     return new Promise((resolve) => {
       sendRecords(this.#nodeContext, {
-        run: runOf(recordsOf(share), checksum),
+        run: runOf(toRecords(batch), checksum),
         nodeIds: [replicaId],
         hintFor: undefined,
         path: 'handoff',
@@ -145,13 +156,13 @@ export class RegionArrivals {
         onResult: (_, result) => {
           if (result.kind === 'stored') return resolve(result.refusals);
           const message = `${replicaId} did not confirm that it stored the record`;
-          resolve(share.map((_share, index) => ({ index, code: 'QUORUM_NOT_MET', message })));
+          resolve(batch.map((_entry, index) => ({ index, code: 'QUORUM_NOT_MET', message })));
         },
       });
     });
   }
 }
 
-function recordsOf(share: readonly Share[]): readonly StoredRecord[] {
-  return share.map(({ record }) => record);
+function toRecords(batch: readonly IndexedRecord[]): readonly StoredRecord[] {
+  return batch.map(({ record }) => record);
 }
