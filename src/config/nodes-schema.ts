@@ -18,14 +18,14 @@ import { cachesSchema } from '../frontends/schemas/caches-schema.ts';
 import { parseOrigin } from '../frontends/http/access/cors.ts';
 import { siblingsSchema } from '../frontends/schemas/siblings-schema.ts';
 import { userFields, usersSchema } from './users-schema.ts';
-import { problemWithNames } from '../core/groups/group-names.ts';
+import { validateGroupNames } from '../core/groups/group-names.ts';
 import { partitionerNames } from '../core/ring/partitioner.ts';
 
 const error =
   'must be a list of key prefixes, such as ["{}", "bull:"]; the entry "{}" groups keys by {hash tag}';
 
 const groupsSchema = z.array(z.string({ error }), { error }).superRefine((names, context) => {
-  const problem = problemWithNames(names);
+  const problem = validateGroupNames(names);
   if (problem !== undefined) context.addIssue({ code: 'custom', message: `it ${problem}` });
 });
 

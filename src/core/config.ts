@@ -79,7 +79,7 @@ export interface SharedSettings {
   readonly siblings?: readonly SiblingPrefix[];
   /**
    * Names of the key groups. The keys of a group can be updated together atomically (`groups/named-groups.ts`). A group listed in a nodes
-   * file takes effect once it has been added to the cluster record (`replica/groups/group-intake.ts`).
+   * file takes effect once it has been added to the cluster record (`replica/groups/group-migration.ts`).
    */
   readonly groups?: readonly string[];
   /** Key groups whose migration is complete: all their pre-existing keys have been moved into the group. */

@@ -127,6 +127,6 @@ function createServing({ clock, nodeClock, liveness, epoch, pipeline }: Dependen
     membersUp: () => epoch().config.members.filter((member) => liveness.isUp(member.id)).length,
     hasVoterReading: () => nodeClock.hasVoterReading,
     isEpochStale: () => listPeers(epoch().config).some((peer) => liveness.isBehind(peer)),
-    awaitsGroups: () => pipeline().groups.areAwaited,
+    awaitsGroups: () => pipeline().groups.arePending,
   });
 }

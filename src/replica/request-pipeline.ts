@@ -42,7 +42,7 @@ export class RequestPipeline {
       keys: groupKeys,
       records: {
         requests: coordinator,
-        changeRecords: (request) => updates.update(request),
+        updateRecords: (request) => updates.update(request),
         supportsTransactions: () => tenure().placement.level >= levelFor.transactions,
         storesWriteTimes: () => tenure().placement.level >= levelFor.lateWrites,
         scan: (request) => coordinator.scan(request, () => tenure().merkle),
@@ -51,7 +51,7 @@ export class RequestPipeline {
         pagesOf: (record) => tenure().nodeContext.pages.pagesOf(record),
       },
       store,
-      file: options.config,
+      fileConfig: options.config,
       config: () => tenure().config,
       node,
       isUp: lasting.isUp,

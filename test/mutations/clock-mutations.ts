@@ -49,7 +49,7 @@ export const clockMutations: readonly Mutation[] = [
   {
     name: 'group-drops-by-earliest-time',
     guarantee: 'a key group drops no key before a majority of the clocks has passed its expiry',
-    file: 'src/replica/groups/keys-in-records.ts',
+    file: 'src/replica/groups/key-mapping.ts',
     find: 'nowMs: this.#time.earliestMs',
     replace: 'nowMs: this.#time.nowMs',
     tests: ofLeases,

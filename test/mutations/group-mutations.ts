@@ -4,7 +4,7 @@ import type { Mutation } from './mutation.ts';
 
 const grouped = 'src/replica/groups/grouped-keys.test.ts';
 const siblings = 'src/replica/groups/groups-and-siblings.test.ts';
-const outside = 'src/replica/groups/outside-keys.test.ts';
+const outside = 'src/replica/groups/key-migration.test.ts';
 const hinted = 'src/replica/groups/hinted-writes.test.ts';
 const begin = 'src/replica/groups/groups-begin.test.ts';
 
@@ -30,7 +30,7 @@ export const groupMutations: readonly Mutation[] = [
     name: 'groups-steps-once',
     guarantee: 'a transaction that is retried after its group was enabled is applied once',
     file: 'src/replica/groups/grouped-keys.ts',
-    find: 'retryOf.length > 0 && !this.#keys.isWhole',
+    find: 'retryOf.length > 0 && !this.#keys.isMigrated',
     replace: 'retryOf.length < 0',
     tests: [grouped],
   },
@@ -38,14 +38,14 @@ export const groupMutations: readonly Mutation[] = [
     name: 'groups-writes-in-line',
     guarantee: 'the last write wins while keys are taken into their groups',
     file: 'src/replica/groups/group-writes.ts',
-    find: 'const writer = this.#options.areWhole() ? (write.client ?? write) : this;',
+    find: 'const writer = this.#options.isMigrated() ? (write.client ?? write) : this;',
     replace: 'const writer = write.client ?? write;',
     tests: ['src/replica/groups/groups-begin.test.ts'],
   },
   {
     name: 'groups-later-versions',
     guarantee: 'a key that is taken into its group never seems older than before',
-    file: 'src/replica/groups/outside-keys.ts',
+    file: 'src/replica/groups/key-migration.ts',
     find: 'isLatest: true,',
     replace: '',
     tests: [outside],
@@ -86,7 +86,7 @@ export const groupMutations: readonly Mutation[] = [
     name: 'groups-not-begun',
     guarantee: 'nobody changes keys of groups before the members have agreed on these',
     file: 'src/replica/groups/grouped-keys.ts',
-    find: "if (this.#keys.areAwaited) return Promise.resolve({ kind: 'refused', ...notBegun });",
+    find: "if (this.#keys.isPending) return Promise.resolve({ kind: 'refused', ...groupsNotEnabled });",
     replace: '',
     tests: [begin],
   },
@@ -109,31 +109,31 @@ export const groupMutations: readonly Mutation[] = [
   {
     name: 'groups-look-outside',
     guarantee: 'a key from before its group was named is found where it lies',
-    file: 'src/replica/groups/outside-keys.ts',
-    find: 'if (!this.#isWhole && !tree.isHere(key)) this.#doubt(key, false);',
+    file: 'src/replica/groups/key-migration.ts',
+    find: 'if (!this.#isMigrationComplete && !tree.isInGroup(key)) this.#enqueue(key, false);',
     replace: '',
     tests: [grouped],
   },
   {
     name: 'groups-delete-outside',
     guarantee: 'a deleted key is gone, also where it lay before its group was named',
-    file: 'src/replica/groups/outside-keys.ts',
-    find: 'if (ends(mutation) && tree.placeOf(key).mayBeOutside) this.#doubt(key, true);',
+    file: 'src/replica/groups/key-migration.ts',
+    find: 'if (deletesOrExpires(mutation) && tree.getMigrationState(key).mayHaveUngroupedCopy)\n        this.#enqueue(key, true);',
     replace: '',
     tests: [grouped, hinted],
   },
   {
     name: 'groups-mark-stays',
     guarantee: 'a late write does not resurface when its key is deleted in its group',
-    file: 'src/replica/groups/outside-keys.ts',
-    find: 'this.#isOpen(key, true) && tree.placeOf(key).mayBeOutside',
-    replace: 'this.#isOpen(key, false) && tree.placeOf(key).mayBeOutside',
+    file: 'src/replica/groups/key-migration.ts',
+    find: 'this.#needsMigration(key, true) && tree.getMigrationState(key).mayHaveUngroupedCopy',
+    replace: 'this.#needsMigration(key, false) && tree.getMigrationState(key).mayHaveUngroupedCopy',
     tests: [hinted],
   },
   {
     name: 'groups-deletes-last',
     guarantee: 'a write from before a group that arrives late does not undo a delete',
-    file: 'src/replica/groups/outside-keys.ts',
+    file: 'src/replica/groups/key-migration.ts',
     find: "(first.kind === 'missing' && !isFinal)",
     replace: "first.kind === 'missing'",
     tests: [hinted],
@@ -141,16 +141,16 @@ export const groupMutations: readonly Mutation[] = [
   {
     name: 'groups-one-takes-in',
     guarantee: 'a delayed move into a group resurrects no key',
-    file: 'src/replica/groups/outside-keys.ts',
-    find: 'if (!isOurs) return',
+    file: 'src/replica/groups/key-migration.ts',
+    find: 'if (!isSameMigration) return',
     replace: 'if (false) return',
     tests: [outside],
   },
   {
     name: 'groups-one-group',
     guarantee: 'keys of two groups are never changed in what only appears to be one transaction',
-    file: 'src/replica/groups/keys-in-records.ts',
-    find: 'if (!this.mayHaveOthers) throw ofNoGroup(key);',
+    file: 'src/replica/groups/key-mapping.ts',
+    find: 'if (!this.mayHaveOthers) throw createCrossGroupError(key);',
     replace: '',
     tests: [grouped],
   },
@@ -166,8 +166,8 @@ export const groupMutations: readonly Mutation[] = [
     name: 'groups-listed-once',
     guarantee: 'a scan continues after the last key of a group that it has listed',
     file: 'src/replica/groups/group-scan.ts',
-    find: 'const behind = compareTokens(from, place) === 0 ? from.afterKey : undefined;',
-    replace: 'const behind = undefined;',
+    find: 'const afterKey = compareTokens(from, token) === 0 ? from.afterKey : undefined;',
+    replace: 'const afterKey = undefined;',
     tests: [grouped],
   },
   {
@@ -181,7 +181,7 @@ export const groupMutations: readonly Mutation[] = [
   {
     name: 'groups-unreadable-keys',
     guarantee: 'no key becomes invisible because the disk was unreadable while groups were enabled',
-    file: 'src/replica/groups/group-intake.ts',
+    file: 'src/replica/groups/group-migration.ts',
     find: ' || (await hasUnreadable())',
     replace: '',
     tests: [siblings],
@@ -189,7 +189,7 @@ export const groupMutations: readonly Mutation[] = [
   {
     name: 'groups-removed-members',
     guarantee: 'no key that a removed member brings back stays invisible outside its group',
-    file: 'src/replica/groups/group-intake.ts',
+    file: 'src/replica/groups/group-migration.ts',
     find: '(record.removed ?? []).length === 0 && ',
     replace: '',
     tests: [siblings],
@@ -198,7 +198,7 @@ export const groupMutations: readonly Mutation[] = [
     name: 'groups-before-siblings',
     guarantee: 'keys stay in their groups when others of their prefix begin to keep siblings',
     file: 'src/core/siblings/sibling-keys.ts',
-    find: 'groups.recordOf(key) === undefined,',
+    find: 'groups.recordKeyOf(key) === undefined,',
     replace: 'true,',
     tests: [siblings, 'src/core/siblings/sibling-keys.test.ts'],
   },

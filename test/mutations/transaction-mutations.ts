@@ -141,8 +141,8 @@ export const transactionMutations: readonly Mutation[] = [
     name: 'steps-look-twice',
     guarantee: 'a multi-key read sees all its keys at one moment',
     file: 'src/replica/groups/snapshot-read.ts',
-    find: 'const now = keys.length === 1 ? before : await look();',
-    replace: 'const now = before;',
+    find: 'const current = keys.length === 1 ? previous : await readAll();',
+    replace: 'const current = previous;',
     tests: [steps],
   },
   {

@@ -164,7 +164,7 @@ test('the client finds the record of a key as the nodes do', () => {
   const groups = fc.subarray(['{}', '', 'a', 'a:', 'é']);
   fc.assert(
     fc.property(keys, groups, (key, names) =>
-      assert.deepEqual(recordOf(key, names), new NamedGroups(names).recordOf(keyBytes(key)) ?? key),
+      assert.deepEqual(recordOf(key, names), new NamedGroups(names).recordKeyOf(keyBytes(key)) ?? key),
     ),
     { numRuns: 2_000 },
   );

@@ -18,33 +18,33 @@ export class GroupKeys {
    * Whether all keys have been migrated into their groups. A key that was written before its group was configured has its own record until
    * it is migrated.
    */
-  isWhole = true;
+  isMigrated = true;
   /** True while a new cluster waits for its configured groups to be enabled. Until then, clients cannot access the keys in those groups. */
-  areAwaited = false;
+  isPending = false;
 
   constructor(siblings: Pick<SiblingKeys, 'has'>, names: readonly string[] = []) {
     this.#siblings = siblings;
-    this.follow(names);
+    this.configure(names);
   }
 
-  /** Applies a new list of group names. `whole` lists the groups whose migration is complete. */
-  follow(names: readonly string[], whole = names, areAwaited = false): void {
-    this.areAwaited = areAwaited;
-    this.isWhole = names.every((name) => whole.includes(name));
+  /** Applies a new list of group names. `migrated` lists the groups whose migration is complete. */
+  configure(names: readonly string[], migrated = names, isPending = false): void {
+    this.isPending = isPending;
+    this.isMigrated = names.every((name) => migrated.includes(name));
     this.#groups = new NamedGroups(names);
   }
 
-  get isAny(): boolean {
-    return this.#groups.isAny;
+  get hasGroups(): boolean {
+    return this.#groups.hasGroups;
   }
 
   get hasTags(): boolean {
     return this.#groups.hasTags;
   }
 
-  /** See `NamedGroups.namedRecords`. */
-  get namedRecords(): readonly Uint8Array[] {
-    return this.#groups.namedRecords.filter((record) => this.has(keyBytes(record)));
+  /** See `NamedGroups.prefixGroupKeys`. */
+  get prefixGroupKeys(): readonly Uint8Array[] {
+    return this.#groups.prefixGroupKeys.filter((record) => this.has(keyBytes(record)));
   }
 
   /** See `NamedGroups.filterFor`. */
@@ -58,18 +58,18 @@ export class GroupKeys {
   }
 
   has(key: KeyBytes): boolean {
-    return this.isAny && this.groupOf(key) !== undefined;
+    return this.hasGroups && this.groupOf(key) !== undefined;
   }
 
   /** Whether this is the key of the record that stores a group. */
   isGroupName(key: KeyBytes): boolean {
-    const group = this.isAny ? this.groupOf(key) : undefined;
+    const group = this.hasGroups ? this.groupOf(key) : undefined;
     return group !== undefined && equalBytes(group, keyOf(key));
   }
 
   /** The key of the record that stores this key's group; undefined if the key is not in a group. */
   groupOf(key: KeyBytes): Uint8Array | undefined {
-    const group = this.#groups.recordOf(key);
+    const group = this.#groups.recordKeyOf(key);
     if (group === undefined || this.#siblings.has(key) || this.#siblings.has(keyBytes(group)))
       return undefined;
     return group;

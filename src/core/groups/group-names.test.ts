@@ -4,10 +4,10 @@ import fc from 'fast-check';
 
 import { keyBytes } from '../record/key-bytes.ts';
 import { GroupKeys } from './group-keys.ts';
-import { problemWithChange, problemWithNames } from './group-names.ts';
+import { validateGroupChange, validateGroupNames } from './group-names.ts';
 
 test('ambiguous or reserved group names are refused', () => {
-  assert.equal(problemWithNames(['{}', 'bull:', 'queue', '']), undefined);
+  assert.equal(validateGroupNames(['{}', 'bull:', 'queue', '']), undefined);
   for (const names of [
     ['bull:', 'bull:'],
     ['bull:', 'bull:mail'],
@@ -16,7 +16,7 @@ test('ambiguous or reserved group names are refused', () => {
     ['x'.repeat(65)],
     Array.from({ length: 17 }, (_, index) => `${index}:`),
   ]) {
-    assert.notEqual(problemWithNames(names), undefined, names.join());
+    assert.notEqual(validateGroupNames(names), undefined, names.join());
   }
 });
 
@@ -26,7 +26,7 @@ test('adding group names never moves a key from one group to another', () => {
   fc.assert(
     fc.property(names, names, key, (before, after, text) => {
       const isRefused =
-        problemWithNames(after) ?? problemWithNames(before) ?? problemWithChange(before, after);
+        validateGroupNames(after) ?? validateGroupNames(before) ?? validateGroupChange(before, after);
       if (isRefused !== undefined) return;
       const groupIn = (of: readonly string[]): string | undefined =>
         new GroupKeys({ has: () => false }, of).groupOf(keyBytes(Buffer.from(text)))?.toString();
@@ -35,6 +35,6 @@ test('adding group names never moves a key from one group to another', () => {
     }),
     { numRuns: 2_000 },
   );
-  assert.notEqual(problemWithChange(['bull:'], []), undefined);
-  assert.equal(problemWithChange(['{}'], ['{}', 'bull:']), undefined);
+  assert.notEqual(validateGroupChange(['bull:'], []), undefined);
+  assert.equal(validateGroupChange(['{}'], ['{}', 'bull:']), undefined);
 });

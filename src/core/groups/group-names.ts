@@ -1,20 +1,20 @@
 /** Validates the list of key group names, and validates any change to that list. A change must not move any key out of its group. */
 
-import { byTag } from './named-groups.ts';
+import { hashTagGroups } from './named-groups.ts';
 
 const namesMax = 16;
 const nameLengthMax = 64;
 
 /** Returns the reason why the group names are invalid; undefined if they are valid. */
-export function problemWithNames(names: readonly string[]): string | undefined {
+export function validateGroupNames(names: readonly string[]): string | undefined {
   if (names.length > namesMax) return `has ${names.length} names; at most ${namesMax} are allowed`;
   for (const [index, name] of names.entries()) {
     if (names.indexOf(name) !== index) return `has ${JSON.stringify(name)} twice`;
-    if (name === byTag || name === '') continue;
+    if (name === hashTagGroups || name === '') continue;
     if (name.length > nameLengthMax || !name.isWellFormed())
       return `has a name of ${name.length} characters; a name must be valid Unicode of at most ${nameLengthMax} characters`;
     if (name.includes('{'))
-      return `has ${JSON.stringify(name)}, but "{" is allowed only in the name "${byTag}", which groups keys by hash tag`;
+      return `has ${JSON.stringify(name)}, but "{" is allowed only in the name "${hashTagGroups}", which groups keys by hash tag`;
     if (/^@db(?:[1-9]|1[0-5])\//.test(name))
       return `has ${JSON.stringify(name)}: remove the database prefix, since a group covers all databases`;
     const other = names.find((each) => each !== '' && each !== name && name.startsWith(each));
@@ -25,14 +25,14 @@ export function problemWithNames(names: readonly string[]): string | undefined {
 }
 
 /** Returns the reason why the list of groups may not change from `before` to `after`; undefined if the change is allowed. */
-export function problemWithChange(before: readonly string[], after: readonly string[]): string | undefined {
-  const gone = before.find((name) => !after.includes(name));
-  if (gone !== undefined)
-    return `${JSON.stringify(gone)} cannot be removed, since the group may contain keys`;
+export function validateGroupChange(before: readonly string[], after: readonly string[]): string | undefined {
+  const removed = before.find((name) => !after.includes(name));
+  if (removed !== undefined)
+    return `${JSON.stringify(removed)} cannot be removed, since the group may contain keys`;
   const added = after.filter((name) => !before.includes(name));
   if (added.length === 0 || before.length === 0) return undefined;
   if (before.includes('')) return 'no group can be added, since the group "" already covers all other keys';
-  return added.includes(byTag)
-    ? `"${byTag}" cannot be added once other groups exist, since they may already contain keys with a {tag}`
+  return added.includes(hashTagGroups)
+    ? `"${hashTagGroups}" cannot be added once other groups exist, since they may already contain keys with a {tag}`
     : undefined;
 }

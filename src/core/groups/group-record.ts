@@ -7,9 +7,9 @@ import { possibleRecords } from '../record/write-intent.ts';
  * The content type of a key group's record. It distinguishes the group from an ordinary value that was stored under the same key before
  * groups were enabled.
  */
-export const groupType = 'application/vnd.mini-dynamo.group';
+export const groupContentType = 'application/vnd.mini-dynamo.group';
 
 /** Whether a record stores a key group. For a transaction's write intent, both the old and the new value are checked. */
-export function holdsGroup(record: StoredRecord): boolean {
-  return possibleRecords(record).some((each) => each.isTree && each.hasContentType(groupType));
+export function isGroupRecord(record: StoredRecord): boolean {
+  return possibleRecords(record).some((each) => each.isTree && each.hasContentType(groupContentType));
 }

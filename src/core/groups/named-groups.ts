@@ -16,97 +16,101 @@ import { isLedgerKey } from '../transactions/ledger.ts';
 import type { Partitioner } from '../ring/partitioner.ts';
 
 /** The name that creates a group for each hash tag. */
-export const byTag = '{}';
+export const hashTagGroups = '{}';
 
-const [open, close, at] = [0x7b, 0x7d, 0x40];
+const [openBrace, closeBrace, atSign] = [0x7b, 0x7d, 0x40];
 /** Length of the longest database prefix, such as `@db15/`. */
 const databaseBytesMax = 6;
 
 /** The prefixes of all Redis databases. */
-const databases = Array.from({ length: 16 }, (_, index) => (index === 0 ? '' : `@db${index}/`));
+const databasePrefixes = Array.from({ length: 16 }, (_, index) => (index === 0 ? '' : `@db${index}/`));
 
 /**
  * Builds an index filter that finds the keys that still have to be migrated into the named group. Returns undefined for `{}` and the
  * catch-all group, because their keys have no common prefix.
  */
 export function filterForMembers(name: string): KeyFilter | undefined {
-  if (name === byTag || name === '') return undefined;
-  const prefixes = databases.map((database) => new TextEncoder().encode(database + name));
+  if (name === hashTagGroups || name === '') return undefined;
+  const prefixes = databasePrefixes.map((database) => new TextEncoder().encode(database + name));
   return { prefixes, hasTags: false, tokens: [] };
 }
 
 export class NamedGroups {
-  readonly #isByTag: boolean;
+  readonly #hasTagGroups: boolean;
   /** The groups that are defined by a key prefix. The longest prefix comes first, so the catch-all group comes last. */
-  readonly #named: readonly {
-    readonly begins: Uint8Array;
+  readonly #prefixGroups: readonly {
+    readonly prefix: Uint8Array;
     /** The key of the group's record. */
     readonly record: Uint8Array;
   }[];
 
   constructor(names: readonly string[]) {
     const encoder = new TextEncoder();
-    this.#isByTag = names.includes(byTag);
-    this.#named = names
-      .filter((name) => name !== byTag)
+    this.#hasTagGroups = names.includes(hashTagGroups);
+    this.#prefixGroups = names
+      .filter((name) => name !== hashTagGroups)
       .toSorted((left, right) => right.length - left.length)
       // The catch-all group's record has the key `{}`. A client key `{}` has no valid hash tag, so it is a member of that same group.
-      .map((name) => ({ begins: encoder.encode(name), record: encoder.encode(name === '' ? byTag : name) }));
+      .map((name) => ({
+        prefix: encoder.encode(name),
+        record: encoder.encode(name === '' ? hashTagGroups : name),
+      }));
   }
 
-  get isAny(): boolean {
-    return this.#isByTag || this.#named.length > 0;
+  get hasGroups(): boolean {
+    return this.#hasTagGroups || this.#prefixGroups.length > 0;
   }
 
   get hasTags(): boolean {
-    return this.#isByTag;
+    return this.#hasTagGroups;
   }
 
   /** The record keys of all groups except hash tag groups. */
-  get namedRecords(): readonly Uint8Array[] {
-    return this.#named.map(({ record }) => record);
+  get prefixGroupKeys(): readonly Uint8Array[] {
+    return this.#prefixGroups.map(({ record }) => record);
   }
 
   /** Builds an index filter for the records that may contain keys with this prefix. The prefix must not be empty. */
   filterFor(prefix: Uint8Array, { tokenOf }: Partitioner): KeyFilter {
-    const tag = this.#isByTag ? tagOf(keyBytes(prefix)) : undefined;
-    const groups = tag === undefined ? this.namedRecords : [tag];
+    const tag = this.#hasTagGroups ? findHashTag(keyBytes(prefix)) : undefined;
+    const groups = tag === undefined ? this.prefixGroupKeys : [tag];
     const tokens = groups.map((key) => tokenOf(key));
-    return { prefixes: [prefix], hasTags: this.#isByTag && tag === undefined, tokens };
+    return { prefixes: [prefix], hasTags: this.#hasTagGroups && tag === undefined, tokens };
   }
 
   /** Builds an index filter for the records that may contain expiring keys. It skips records that were written before `expiringFromMs`. */
   filterForExpiring(expiringFromMs: number, { tokenOf }: Partitioner): KeyFilter {
-    const tokens = this.namedRecords.map((key) => tokenOf(key));
-    return { prefixes: [], hasTags: this.#isByTag, tokens, expiringFromMs };
+    const tokens = this.prefixGroupKeys.map((key) => tokenOf(key));
+    return { prefixes: [], hasTags: this.#hasTagGroups, tokens, expiringFromMs };
   }
 
   /** The key of the record that stores this key's group; undefined if the key is not in a group. */
-  recordOf(key: KeyBytes): Uint8Array | undefined {
-    return (this.#isByTag ? tagOf(key) : undefined) ?? this.#namedFor(key);
+  recordKeyOf(key: KeyBytes): Uint8Array | undefined {
+    return (this.#hasTagGroups ? findHashTag(key) : undefined) ?? this.#findPrefixGroup(key);
   }
 
-  #namedFor(key: KeyBytes): Uint8Array | undefined {
-    if (this.#named.length === 0 || isLedgerKey(key)) return undefined;
-    const skippedBytes = databaseBytes(key);
-    for (const { begins, record } of this.#named) if (beginsWith(key, begins, skippedBytes)) return record;
+  #findPrefixGroup(key: KeyBytes): Uint8Array | undefined {
+    if (this.#prefixGroups.length === 0 || isLedgerKey(key)) return undefined;
+    const skippedBytes = databasePrefixLength(key);
+    for (const { prefix, record } of this.#prefixGroups)
+      if (beginsWith(key, prefix, skippedBytes)) return record;
     return undefined;
   }
 }
 
 /** The key's hash tag: the bytes from the first `{` to the next `}`, including the braces. Undefined if the tag is missing or empty. */
-function tagOf({ source, keyStart, keyLength }: KeyBytes): Uint8Array | undefined {
+function findHashTag({ source, keyStart, keyLength }: KeyBytes): Uint8Array | undefined {
   const end = keyStart + keyLength;
   let start = keyStart;
-  while (start < end && source[start] !== open) start++;
+  while (start < end && source[start] !== openBrace) start++;
   let last = start + 1;
-  while (last < end && source[last] !== close) last++;
+  while (last < end && source[last] !== closeBrace) last++;
   return last < end && last > start + 1 ? source.subarray(start, last + 1) : undefined;
 }
 
 /** Length of a database prefix such as `@db1/`; 0 for a key of database 0. */
-function databaseBytes({ source, keyStart, keyLength }: KeyBytes): number {
-  if (source[keyStart] !== at) return 0;
+function databasePrefixLength({ source, keyStart, keyLength }: KeyBytes): number {
+  if (source[keyStart] !== atSign) return 0;
   const text = String.fromCharCode(
     ...source.subarray(keyStart, keyStart + Math.min(keyLength, databaseBytesMax)),
   );

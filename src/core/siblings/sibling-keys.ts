@@ -109,7 +109,7 @@ export class SiblingKeys {
     // Return early: this is a hot path, and most clusters have no sibling prefixes.
     if (this.#parts.length === 0 || isLedgerKey(key)) return undefined;
     const at = this.#parts.findIndex(
-      ({ bytes, groups }) => beginsWith(key, bytes) && groups.recordOf(key) === undefined,
+      ({ bytes, groups }) => beginsWith(key, bytes) && groups.recordKeyOf(key) === undefined,
     );
     return this.#prefixes[at];
   }

@@ -8,7 +8,7 @@
 
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { compareTokens, type Token } from '../../core/ring/token.ts';
-import { placeOfEntry } from '../../replica/groups/group-scan.ts';
+import { scanPositionOf } from '../../replica/groups/group-scan.ts';
 import type { KeyValueApi } from '../../replica/node-api.ts';
 import type { KeyEntry, ScanOutcome, ScanRequest } from '../../replica/requests/api/request-outcomes.ts';
 import { clientLimits } from '../client-limits.ts';
@@ -36,7 +36,7 @@ export async function scanReadable(
     next = page.next;
     const found = page.entries
       .filter(isShown)
-      .map((entry) => ({ entry, token: placeOfEntry(entry, node.partitioner) }));
+      .map((entry) => ({ entry, token: scanPositionOf(entry, node.partitioner) }));
     shown.push(...found.sort((left, right) => compareTokens(left.token, right.token)));
     const following = shown.slice(limit).find(({ token }) => token.high > from.high)?.token.high;
     const place =

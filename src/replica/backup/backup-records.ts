@@ -7,7 +7,7 @@
 import type { NodeId } from '../../core/config.ts';
 import type { Checksum } from '../../core/bytes/crc32.ts';
 import { compareDots } from '../../core/record/dot.ts';
-import { holdsGroup } from '../../core/groups/group-record.ts';
+import { isGroupRecord } from '../../core/groups/group-record.ts';
 import { keyBytes, keyText } from '../../core/record/key-bytes.ts';
 import { decodeIntent } from '../../core/record/write-intent.ts';
 import type { StoredRecord } from '../../core/record/record.ts';
@@ -29,8 +29,8 @@ import { adoptLateWrite } from '../../core/consensus/late-write.ts';
 import { mergeRecords } from '../../core/record/merge.ts';
 import {
   adoptsLateWrite,
-  keysOfGroup,
-  supersedesOutside,
+  listGroupKeys,
+  supersedesUngrouped,
   type KeyContent,
 } from '../groups/group-contents.ts';
 import { OfflinePages } from '../pages/offline-pages.ts';
@@ -98,7 +98,7 @@ export class BackupRecords implements AsyncDisposable {
       yield resolved
         .flatMap((record) => record ?? [])
         .flatMap((record) => {
-          const write = holdsGroup(record) ? batch.writes.get(keyText(record)) : undefined;
+          const write = isGroupRecord(record) ? batch.writes.get(keyText(record)) : undefined;
           return write === undefined || this.#isEvicted(write) ? [record] : [record, write];
         });
       from = batch.next;
@@ -165,7 +165,9 @@ export class BackupRecords implements AsyncDisposable {
   keysIn(record: StoredRecord): Iterable<KeyContent> | AsyncIterable<KeyContent> {
     const { key, version } = record;
     const pages = this.#pages.pagesOf(record);
-    return pages !== undefined && holdsGroup(record) ? keysOfGroup(record, pages) : [{ key, version, pages }];
+    return pages !== undefined && isGroupRecord(record)
+      ? listGroupKeys(record, pages)
+      : [{ key, version, pages }];
   }
 
   /** Whether a key was written or deleted after it joined `group`. `ungrouped` is the key's own record, from before it joined. */
@@ -178,8 +180,10 @@ export class BackupRecords implements AsyncDisposable {
       .toSorted(compareDots)
       .at(-1);
     const record = newest && (await this.#resolveIntent(newest));
-    const pages = record && holdsGroup(record) ? this.#pages.pagesOf(record) : undefined;
-    return record !== undefined && pages !== undefined && (await supersedesOutside(record, pages, ungrouped));
+    const pages = record && isGroupRecord(record) ? this.#pages.pagesOf(record) : undefined;
+    return (
+      record !== undefined && pages !== undefined && (await supersedesUngrouped(record, pages, ungrouped))
+    );
   }
 
   /**
@@ -202,7 +206,7 @@ export class BackupRecords implements AsyncDisposable {
  */
 function mergeNewest(stored: StoredRecord, record: StoredRecord, checksum: Checksum): StoredRecord {
   const [consensusRecord, other] = stored.agreed ? [stored, record] : [record, stored];
-  if (!other.agreed && holdsGroup(consensusRecord)) return consensusRecord;
+  if (!other.agreed && isGroupRecord(consensusRecord)) return consensusRecord;
   return mergeHeld(stored, record, checksum);
 }
 
@@ -211,7 +215,8 @@ function applyLateWrite(
   record: StoredRecord | undefined,
   write: StoredRecord | undefined,
 ): StoredRecord | undefined {
-  if (write === undefined || (record !== undefined && (!record.agreed || holdsGroup(record)))) return record;
+  if (write === undefined || (record !== undefined && (!record.agreed || isGroupRecord(record))))
+    return record;
   return adoptLateWrite(write.version, { base: record, floorMs: 0, cutoffMs: 0 }) === undefined
     ? record
     : write;

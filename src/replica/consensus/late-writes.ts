@@ -6,7 +6,7 @@
 import { adoptLateWrite } from '../../core/consensus/late-write.ts';
 import type { Checksum } from '../../core/bytes/crc32.ts';
 import { assert } from '../../core/errors.ts';
-import { holdsGroup } from '../../core/groups/group-record.ts';
+import { isGroupRecord } from '../../core/groups/group-record.ts';
 import { compareTimes } from '../../core/clock/hybrid-logical-clock.ts';
 import type { Dot } from '../../core/record/dot.ts';
 import { lastWriteTime } from '../../core/record/history.ts';
@@ -21,9 +21,9 @@ export function applyLateWrite(
   checksum: Checksum,
 ): PrepareResult {
   const { newest: base, floorMs, cutoffMs = 0, isUnreadable = false } = promised;
-  // A key group may since have been created under this key's name, so the record now stores that group. In that case groups/outside-keys.ts
+  // A key group may since have been created under this key's name, so the record now stores that group. In that case groups/key-migration.ts
   // applies the write inside the group.
-  if (isUnreadable || (base !== undefined && holdsGroup(base))) return promised;
+  if (isUnreadable || (base !== undefined && isGroupRecord(base))) return promised;
   const { dot, value, contentType, expiresAtMs, tombstone } = late.version;
   const adopted = adoptLateWrite({ dot, tombstone }, { base, floorMs, cutoffMs });
   if (adopted === undefined) return promised;

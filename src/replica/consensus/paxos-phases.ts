@@ -9,7 +9,7 @@
 
 import { countWithin } from '../../core/bytes/bytes.ts';
 import type { NodeId } from '../../core/config.ts';
-import { holdsGroup } from '../../core/groups/group-record.ts';
+import { isGroupRecord } from '../../core/groups/group-record.ts';
 import { voteWeight, AckTallies, type ReplicaSet } from '../../core/ring/quorum.ts';
 import { compareDots } from '../../core/record/dot.ts';
 import { runOf, type EntryRun, type RunPage } from '../../core/record/entry-run.ts';
@@ -124,7 +124,7 @@ export class PaxosPhases {
           // A key group may have the same name as an ordinary key. A replica that missed the group's creation may hold a later plain write
           // of that key. That write must not replace the whole group. No quorum can have stored the write, so hinted handoff will deliver
           // it later.
-          if (!newest.agreed && newestConsensus !== undefined && holdsGroup(newestConsensus))
+          if (!newest.agreed && newestConsensus !== undefined && isGroupRecord(newestConsensus))
             newest = newestConsensus;
         }
         floorMs = Math.max(floorMs, promise?.floorMs ?? 0);

@@ -17,42 +17,47 @@ import type { GroupTree } from './group-tree.ts';
 /** The maximum number of hash-tag groups to read. Each group costs one quorum read. */
 const tagsMax = 1_000;
 /** The maximum total number of lookups across all groups. This many lookups take a few milliseconds. */
-const lookUpsMax = 5_000;
+const lookupsMax = 5_000;
 
 /** Lists the branches in all key groups. If a group can't be read, the list is marked incomplete; the promise never rejects. */
-export async function branchesInGroups(
+export async function listGroupBranches(
   { records, keys, read }: GroupScanOptions,
   nowMs: number,
 ): Promise<BranchList> {
   const lists: BranchList[] = [];
-  const groups = [...keys.namedRecords];
+  const groups = [...keys.prefixGroupKeys];
   if (keys.hasTags) {
     const filter = { prefixes: [], hasTags: true, tokens: [] };
     const page = await records.scan({ from: allTokens.first, limit: tagsMax + 1, filter });
-    const isNew = (key: Uint8Array): boolean => !keys.namedRecords.some((named) => equalBytes(named, key));
+    const isNew = (key: Uint8Array): boolean =>
+      !keys.prefixGroupKeys.some((record) => equalBytes(record, key));
     for (const { key } of page.kind === 'page' ? page.entries : []) {
       const group = keys.groupOf(keyBytes(key));
       if (group !== undefined && equalBytes(group, key) && isNew(key)) groups.push(key);
     }
     lists.push({ branches: [], isComplete: page.kind === 'page' && page.next === undefined });
   }
-  const budget = { lookUps: lookUpsMax };
-  for (let at = 0; at < groups.length; at += replicaLimits.groupsPerBatch) {
-    const some = groups.slice(at, at + replicaLimits.groupsPerBatch);
-    for (const group of await Promise.all(some.map((key) => read(key, {})))) {
-      lists.push(await branchesOf(group, nowMs, budget));
+  const budget = { lookups: lookupsMax };
+  for (let index = 0; index < groups.length; index += replicaLimits.groupsPerBatch) {
+    const batch = groups.slice(index, index + replicaLimits.groupsPerBatch);
+    for (const group of await Promise.all(batch.map((key) => read(key, {})))) {
+      lists.push(await listBranches(group, nowMs, budget));
     }
   }
   return mergeBranches(lists);
 }
 
-async function branchesOf(group: GroupRead, nowMs: number, budget: { lookUps: number }): Promise<BranchList> {
+async function listBranches(
+  group: GroupRead,
+  nowMs: number,
+  budget: { lookups: number },
+): Promise<BranchList> {
   const branches: BranchCount[] = [];
   if (group.kind !== 'read') return { branches, isComplete: false };
   for (let rank = 0; rank < group.tree.length;) {
     const from = rank;
     const found =
-      budget.lookUps-- > 0
+      budget.lookups-- > 0
         ? await withPages(group.pages, () => branchAt(group.tree, from, nowMs))
         : undefined;
     if (found === undefined) return { branches, isComplete: false };
@@ -72,6 +77,6 @@ function branchAt(tree: GroupTree, rank: number, nowMs: number): BranchCount | u
   const end = segmentEnd(keyBytes(first.key), 0);
   if (end === 0 || end === first.key.length) return undefined;
   const name = copyOf(first.key.subarray(0, end));
-  const behind = name.map((byte, at) => (at === end - 1 ? byte + 1 : byte));
-  return { name, keys: tree.rankOf(behind) - rank };
+  const upperBound = name.map((byte, index) => (index === end - 1 ? byte + 1 : byte));
+  return { name, keys: tree.rankOf(upperBound) - rank };
 }

@@ -6,7 +6,7 @@
 
 import { equalBytes } from '../../core/bytes/bytes.ts';
 import type { GroupKeys } from '../../core/groups/group-keys.ts';
-import { groupType } from '../../core/groups/group-record.ts';
+import { groupContentType } from '../../core/groups/group-record.ts';
 import { pageLimits } from '../../core/btree/btree.ts';
 import { keyBytes } from '../../core/record/key-bytes.ts';
 import type { Partitioner } from '../../core/ring/partitioner.ts';
@@ -14,13 +14,13 @@ import { replicaLimits } from '../replica-limits.ts';
 import { toMultiKeyRequest, type Mutation } from '../requests/api/update-request.ts';
 import type { KeyEntry, ScanPosition } from '../requests/api/request-outcomes.ts';
 import { GroupTree } from './group-tree.ts';
-import type { RecordRequests } from './outside-keys.ts';
+import type { RecordRequests } from './key-migration.ts';
 
 export interface GroupCleanupOptions {
-  readonly records: Pick<RecordRequests, 'scan' | 'changeRecords'>;
+  readonly records: Pick<RecordRequests, 'scan' | 'updateRecords'>;
   readonly keys: GroupKeys;
   readonly partitioner: Partitioner;
-  readonly isFirst: () => boolean;
+  readonly isFirstLiveMember: () => boolean;
   /** Whether all updates that started under the previous group settings have finished. */
   readonly hasSettled: () => boolean;
 }
@@ -39,9 +39,10 @@ export class GroupCleanup {
 
   /** Must be called regularly. Does nothing unless a migration has completed. */
   async iterate(): Promise<void> {
-    const { keys, isFirst, hasSettled } = this.#options;
-    if (!keys.isWhole) this.#isDue ||= !keys.areAwaited;
-    else if (this.#isDue && isFirst() && hasSettled()) this.#isDue = !(await cleanUpAll(this.#options));
+    const { keys, isFirstLiveMember, hasSettled } = this.#options;
+    if (!keys.isMigrated) this.#isDue ||= !keys.isPending;
+    else if (this.#isDue && isFirstLiveMember() && hasSettled())
+      this.#isDue = !(await cleanUpAll(this.#options));
   }
 }
 
@@ -49,17 +50,19 @@ export class GroupCleanup {
 async function cleanUpAll(options: GroupCleanupOptions): Promise<boolean> {
   const { records, keys, partitioner } = options;
   // A group that was updated during the migration has no expiry. So only groups without an expiry need cleanup.
-  const isKept = ({ key, digest }: KeyEntry): boolean => {
+  const needsCleanup = ({ key, digest }: KeyEntry): boolean => {
     const group = digest.tombstone || digest.expiresAtMs !== 0 ? undefined : keys.groupOf(keyBytes(key));
     return group !== undefined && equalBytes(group, key);
   };
-  const tokens = keys.namedRecords.map((record) => partitioner.tokenOf(record));
+  const tokens = keys.prefixGroupKeys.map((record) => partitioner.tokenOf(record));
   const filter = { prefixes: [], hasTags: keys.hasTags, tokens };
   let isDone = true;
   for (let from: ScanPosition | undefined = { high: 0, low: 0 }; from !== undefined;) {
     const page = await records.scan({ from, limit: replicaLimits.groupsPerBatch, filter });
     if (page.kind !== 'page') return false;
-    const cleaned = await Promise.all(page.entries.filter(isKept).map(({ key }) => cleanUp(options, key)));
+    const cleaned = await Promise.all(
+      page.entries.filter(needsCleanup).map(({ key }) => cleanUp(options, key)),
+    );
     isDone &&= !cleaned.includes(false);
     from = page.next;
   }
@@ -68,16 +71,16 @@ async function cleanUpAll(options: GroupCleanupOptions): Promise<boolean> {
 
 async function cleanUp({ records, keys }: GroupCleanupOptions, group: Uint8Array): Promise<boolean> {
   for (;;) {
-    const outcome = await records.changeRecords(
+    const outcome = await records.updateRecords(
       toMultiKeyRequest({
         key: group,
-        decide: (held, { earliestMs }) => {
+        decide: (current, { earliestMs }) => {
           // Skip the group if another migration has started. That migration will trigger its own cleanup.
-          const change: Mutation =
-            keys.isWhole && held?.contentType === groupType
-              ? GroupTree.of(held, group, pageLimits).cleaned(held, earliestMs)
+          const mutation: Mutation =
+            keys.isMigrated && current?.contentType === groupContentType
+              ? GroupTree.open(current, group, pageLimits).removeExpired(current, earliestMs)
               : { kind: 'keep' };
-          return { mutation: change, result: change.kind === 'put-trees' };
+          return { mutation, result: mutation.kind === 'put-trees' };
         },
       }),
     );

@@ -19,14 +19,17 @@ export interface KeyContent {
   readonly pages: TreePages | undefined;
 }
 
-/** Whether the group in `record` has a newer value or tombstone for a key than `outside`, the key's standalone record. */
-export async function supersedesOutside(
+/** Whether the group in `record` has a newer value or tombstone for a key than `ungrouped`, the key's standalone record. */
+export async function supersedesUngrouped(
   record: StoredRecord,
   pages: TreePages,
-  outside: StoredRecord,
+  ungrouped: StoredRecord,
 ): Promise<boolean> {
-  const read = await withPages(pages, () => treeIn(record, pages).placeOf(outside.key).times);
-  return read?.result !== undefined && compareTimes(read.result.written, lastWriteTime(outside)) > 0;
+  const read = await withPages(
+    pages,
+    () => openGroupTree(record, pages).getMigrationState(ungrouped.key).times,
+  );
+  return read?.result !== undefined && compareTimes(read.result.written, lastWriteTime(ungrouped)) > 0;
 }
 
 /**
@@ -40,25 +43,25 @@ export async function adoptsLateWrite(
 ): Promise<boolean> {
   const { key, version } = late;
   const read = await withPages(pages, () =>
-    treeIn(record, pages).replayed(key, version, version.dot, { storesTimes: true }),
+    openGroupTree(record, pages).replayLateWrite(key, version, version.dot, { storesTimes: true }),
   );
   return read !== undefined && read.result.kind !== 'keep';
 }
 
-function treeIn(record: StoredRecord, pages: TreePages): GroupTree {
-  return GroupTree.of(toCurrentValue(record, 0, pages), record.key, pageLimits);
+function openGroupTree(record: StoredRecord, pages: TreePages): GroupTree {
+  return GroupTree.open(toCurrentValue(record, 0, pages), record.key, pageLimits);
 }
 
 /** Lists all keys, including expired keys. Throws `RECORD_CORRUPT` if a page of the group can't be found. */
-export async function* keysOfGroup(record: StoredRecord, pages: TreePages): AsyncGenerator<KeyContent> {
+export async function* listGroupKeys(record: StoredRecord, pages: TreePages): AsyncGenerator<KeyContent> {
   for (let after: Uint8Array | undefined; ;) {
     const read = await withPages(pages, () => {
-      const tree = treeIn(record, pages);
+      const tree = openGroupTree(record, pages);
       const listed = tree.keysAfter(after, replicaLimits.groupsPerBatch);
       const contents = listed.flatMap(({ key }): KeyContent[] => {
-        const held = tree.held(key, 0);
-        if (held === undefined) return [];
-        const { dot, contentType, expiresAtMs, value, trees } = held;
+        const current = tree.get(key, 0);
+        if (current === undefined) return [];
+        const { dot, contentType, expiresAtMs, value, trees } = current;
         const version = { dot, contentType, expiresAtMs, value, tombstone: false };
         return [{ key, version, pages: trees && pages.within(trees) }];
       });

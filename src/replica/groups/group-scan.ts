@@ -62,37 +62,37 @@ export class GroupScan {
     const { expiringFromMs } = request;
     const { records, keys, partitioner } = this.#options;
     const prefix = request.prefix?.length === 0 ? undefined : request.prefix?.subarray(0, limits.keyBytesMax);
-    const filterNow = (): KeyFilter | undefined =>
+    const currentFilter = (): KeyFilter | undefined =>
       expiringFromMs === undefined
         ? prefix && keys.filterFor(prefix, partitioner)
         : keys.filterForExpiring(expiringFromMs, partitioner);
-    const filter = filterNow();
+    const filter = currentFilter();
     const page = await records.scan({ ...request, filter });
     // Groups may have been enabled during the scan above. If that changed the filter, scan again.
-    if (page.kind !== 'page' || !keys.isAny) return page;
-    if (!hasSameGroups(filter, filterNow())) return await this.page(request);
+    if (page.kind !== 'page' || !keys.hasGroups) return page;
+    if (!hasSameGroups(filter, currentFilter())) return await this.page(request);
     const entries: KeyEntry[] = [];
-    for (let at = 0; at < page.entries.length; at += replicaLimits.groupsPerBatch) {
-      const some = page.entries.slice(at, at + replicaLimits.groupsPerBatch);
-      for (const { entry, group } of await this.#readEach(some, request)) {
-        const place = partitioner.tokenOf(entry.key);
-        if (splitsGroups && entries.length >= limit) return { kind: 'page', entries, next: place };
+    for (let index = 0; index < page.entries.length; index += replicaLimits.groupsPerBatch) {
+      const batch = page.entries.slice(index, index + replicaLimits.groupsPerBatch);
+      for (const { entry, group } of await this.#readGroups(batch, request)) {
+        const token = partitioner.tokenOf(entry.key);
+        if (splitsGroups && entries.length >= limit) return { kind: 'page', entries, next: token };
         if (group === undefined) {
           entries.push(entry);
           continue;
         }
         if (group.kind !== 'read')
-          return entries.length === 0 ? group : { kind: 'page', entries, next: place };
+          return entries.length === 0 ? group : { kind: 'page', entries, next: token };
         if (group.tree.length > summarizesGroupsAbove) {
           entries.push({ ...entry, groupKeyCount: group.tree.length });
           continue;
         }
         // The group has become empty since the scan listed it.
         if (group.tree.length === 0) continue;
-        const behind = compareTokens(from, place) === 0 ? from.afterKey : undefined;
-        const start = behind ?? startInGroup?.(group.tree.length);
-        const left = splitsGroups ? limit - entries.length : Infinity;
-        const listed = await listKeys(group, { start, prefix }, left);
+        const afterKey = compareTokens(from, token) === 0 ? from.afterKey : undefined;
+        const start = afterKey ?? startInGroup?.(group.tree.length);
+        const remaining = splitsGroups ? limit - entries.length : Infinity;
+        const listed = await listKeys(group, { start, prefix }, remaining);
         if (listed === undefined)
           return {
             kind: 'unavailable',
@@ -100,10 +100,10 @@ export class GroupScan {
             answered: group.answered,
             required: group.required,
           };
-        entries.push(...listed.keys.map((key) => entryOf(key, entry, place)));
+        entries.push(...listed.keys.map((key) => toKeyEntry(key, entry, token)));
         const last = listed.keys.at(-1);
-        if (listed.isCut && last !== undefined) {
-          return { kind: 'page', entries, next: { ...place, afterKey: last.key } };
+        if (listed.isTruncated && last !== undefined) {
+          return { kind: 'page', entries, next: { ...token, afterKey: last.key } };
         }
       }
     }
@@ -111,7 +111,7 @@ export class GroupScan {
   }
 
   /** Reads the contents of each entry that is a key group. */
-  async #readEach(
+  async #readGroups(
     entries: readonly KeyEntry[],
     { client, timeoutMs }: ScanRequest,
   ): Promise<readonly ReadEntry[]> {
@@ -121,7 +121,7 @@ export class GroupScan {
       if (group === undefined) return [{ entry, group: undefined }];
       if (equalBytes(group, entry.key)) return [{ entry, group: await this.#options.read(group, options) }];
       // This key belongs to a group but still has its own record. List it only while the migration into groups is in progress.
-      return this.#options.keys.isWhole ? [] : [{ entry, group: undefined }];
+      return this.#options.keys.isMigrated ? [] : [{ entry, group: undefined }];
     });
     return (await Promise.all(read)).flat();
   }
@@ -133,7 +133,7 @@ function hasSameGroups(before: KeyFilter | undefined, now: KeyFilter | undefined
 }
 
 /**
- * Lists up to `limit` of a group's keys that start with `prefix`. `start` is the key to resume after, or the index to start at. `isCut` is
+ * Lists up to `limit` of a group's keys that start with `prefix`. `start` is the key to resume after, or the index to start at. `isTruncated` is
  * true if more keys remain. Resolves to undefined if part of the group's B+tree is unavailable.
  */
 async function listKeys(
@@ -143,29 +143,29 @@ async function listKeys(
     prefix,
   }: { readonly start: Uint8Array | number | undefined; readonly prefix: Uint8Array | undefined },
   limit: number,
-): Promise<{ readonly keys: readonly ListedKey[]; readonly isCut: boolean } | undefined> {
+): Promise<{ readonly keys: readonly ListedKey[]; readonly isTruncated: boolean } | undefined> {
   const keys: ListedKey[] = [];
   for (;;) {
     const count = Math.min(limit - keys.length, replicaLimits.keysPerListBatch);
     const last = keys.at(-1)?.key ?? start;
     const found = await withPages(pages, () => {
       if (prefix === undefined) return tree.keysAfter(last, count + 1);
-      const isBegun = last instanceof Uint8Array && compareBytes(last, prefix) >= 0;
-      const following = tree.keysAfter(isBegun ? last : tree.rankOf(prefix), count + 1);
+      const isWithinPrefix = last instanceof Uint8Array && compareBytes(last, prefix) >= 0;
+      const following = tree.keysAfter(isWithinPrefix ? last : tree.rankOf(prefix), count + 1);
       return following.filter(({ key }) => beginsWith(keyBytes(key), prefix));
     });
     if (found === undefined) return undefined;
     keys.push(...found.result.slice(0, count));
-    if (found.result.length <= count) return { keys, isCut: false };
-    if (keys.length >= limit) return { keys, isCut: true };
+    if (found.result.length <= count) return { keys, isTruncated: false };
+    if (keys.length >= limit) return { keys, isTruncated: true };
   }
 }
 
-function entryOf({ key, expiresAtMs }: ListedKey, { digest }: KeyEntry, place: Token): KeyEntry {
-  return { key, digest: { ...digest, tombstone: false, expiresAtMs }, groupToken: place };
+function toKeyEntry({ key, expiresAtMs }: ListedKey, { digest }: KeyEntry, position: Token): KeyEntry {
+  return { key, digest: { ...digest, tombstone: false, expiresAtMs }, groupToken: position };
 }
 
 /** The position of a key in a scan: the token of its group if it has one, otherwise its own token. */
-export function placeOfEntry({ key, groupToken }: KeyEntry, partitioner: Partitioner): ScanPosition {
+export function scanPositionOf({ key, groupToken }: KeyEntry, partitioner: Partitioner): ScanPosition {
   return groupToken ?? partitioner.tokenOf(key);
 }

@@ -34,9 +34,9 @@ export interface QueueClock {
 export interface GroupWritesOptions {
   readonly valueBytesMax: () => number;
   /** Returns true once all keys have been migrated into their groups. */
-  readonly areWhole: () => boolean;
+  readonly isMigrated: () => boolean;
   readonly clock: QueueClock;
-  readonly change: (request: MultiKeyUpdateRequest<Dots>) => Promise<UpdateOutcome<Dots>>;
+  readonly update: (request: MultiKeyUpdateRequest<Dots>) => Promise<UpdateOutcome<Dots>>;
 }
 
 type QueuedWrite = WriteRequest & { readonly queuedAtMs: number };
@@ -64,36 +64,36 @@ export class GroupWrites {
         write.onOutcome({ kind: 'refused', ...problem });
         continue;
       }
-      const writer = this.#options.areWhole() ? (write.client ?? write) : this;
+      const writer = this.#options.isMigrated() ? (write.client ?? write) : this;
       const queue = queues.get(writer);
-      if (queue !== undefined) queue.push(queued(write, queuedAtMs));
+      if (queue !== undefined) queue.push(toQueuedWrite(write, queuedAtMs));
       else {
-        queues.set(writer, [queued(write, queuedAtMs)]);
+        queues.set(writer, [toQueuedWrite(write, queuedAtMs)]);
         this.#queues.set(name, queues);
         // Defer the start until this loop has finished, so that all of `writes` can share an update.
-        void Promise.resolve().then(() => this.#writeAll(name, writer));
+        void Promise.resolve().then(() => this.#drain(name, writer));
       }
     }
   }
 
-  async #writeAll(name: string, writer: object): Promise<void> {
+  async #drain(name: string, writer: object): Promise<void> {
     const queues = this.#queues.get(name);
     const queue = queues?.get(writer) ?? [];
     while (queue.length > 0) {
-      await this.#write(queue.splice(0, countWithin(queue, this.#options.valueBytesMax(), bytesOf)));
-      this.#refuseLate(queue);
+      await this.#write(queue.splice(0, countWithin(queue, this.#options.valueBytesMax(), estimateBytes)));
+      this.#refuseTimedOut(queue);
     }
     queues?.delete(writer);
     if (queues?.size === 0) this.#queues.delete(name);
   }
 
-  #refuseLate(queue: QueuedWrite[]): void {
+  #refuseTimedOut(queue: QueuedWrite[]): void {
     if (queue.length === 0) return;
     const { clock } = this.#options;
-    const lateBeforeMs = clock.nowMs() - limits.queueWaitMsMax;
-    const inTime = queue.findIndex(({ queuedAtMs }) => queuedAtMs > lateBeforeMs);
+    const cutoffMs = clock.nowMs() - limits.queueWaitMsMax;
+    const firstLiveIndex = queue.findIndex(({ queuedAtMs }) => queuedAtMs > cutoffMs);
     const message = `timed out after ${limits.queueWaitMsMax} ms while queued behind other writes to the same key group; nothing was changed`;
-    for (const write of queue.splice(0, inTime < 0 ? queue.length : inTime)) {
+    for (const write of queue.splice(0, firstLiveIndex < 0 ? queue.length : firstLiveIndex)) {
       clock.onTimeout();
       write.onOutcome({ kind: 'refused', code: 'OVERLOADED', message });
     }
@@ -104,14 +104,14 @@ export class GroupWrites {
     if (first === undefined) return;
     const client = writes.every((write) => write.client === first.client) ? first.client : undefined;
     const outcome = await this.#options
-      .change({
+      .update({
         key: keyOf(first),
-        decide: (held, _, dot) => decisionOn(held, writes, dot),
+        decide: (getValue, _, dot) => decideWrites(getValue, writes, dot),
         client,
         timeoutMs: first.options?.timeoutMs,
       })
       .catch((error: unknown) => ({ kind: 'refused', ...toRefusal(error) }) as const);
-    for (const [index, write] of writes.entries()) write.onOutcome(outcomeOf(outcome, index));
+    for (const [index, write] of writes.entries()) write.onOutcome(toWriteOutcome(outcome, index));
   }
 }
 
@@ -119,12 +119,12 @@ export class GroupWrites {
  * Estimates the bytes that a write adds to an update. A large group is stored in B+tree pages, and each write may change a different page.
  * So the estimate includes one full page.
  */
-function bytesOf({ value, keyLength }: WriteRequest): number {
+function estimateBytes({ value, keyLength }: WriteRequest): number {
   return value.length + keyLength + pageLimits.pageBytesMax;
 }
 
 /** Copies a write for the queue. The key is copied too, because the caller may reuse its buffer before the write starts. */
-function queued(write: WriteRequest, queuedAtMs: number): QueuedWrite {
+function toQueuedWrite(write: WriteRequest, queuedAtMs: number): QueuedWrite {
   return {
     ...withWriteCallback(write, (outcome) => write.onOutcome(outcome)),
     ...keyBytes(copyOfKey(keyOf(write))),
@@ -132,22 +132,26 @@ function queued(write: WriteRequest, queuedAtMs: number): QueuedWrite {
   };
 }
 
-function decisionOn(held: KeyValues, writes: readonly WriteRequest[], dot: Dot): MultiKeyDecision<Dots> {
+function decideWrites(
+  getValue: KeyValues,
+  writes: readonly WriteRequest[],
+  dot: Dot,
+): MultiKeyDecision<Dots> {
   const last = new Map<string, KeyMutation & { readonly write: WriteRequest }>();
   const dots = new Map<WriteRequest, Dot>();
   for (const write of writes) {
     const key = keyOf(write);
-    const newer = newerThan(write, held);
+    const newer = findSupersedingDot(write, getValue);
     if (newer === undefined) last.set(keyText(write), { key, mutation: writeToMutation(write), write });
     else dots.set(write, newer);
   }
-  const answer = writes.map((write) => {
+  const result = writes.map((write) => {
     // Clients use the dot to identify a value. So if a later write in this update overwrites the same key, the earlier write gets a
     // different dot, which matches no stored value.
     const isLast = last.get(keyText(write))?.write === write;
     return dots.get(write) ?? (isLast ? dot : dotBefore(dot));
   });
-  return { mutations: [...last.values()], result: answer };
+  return { mutations: [...last.values()], result };
 }
 
 function dotBefore({ wallMs, counter, actor }: Dot): Dot {
@@ -160,17 +164,17 @@ function dotBefore({ wallMs, counter, actor }: Dot): Dot {
  * For a write that imports data, returns the id of the version that supersedes it. Returns undefined if the write should be applied. An
  * import must have no effect if the key was written or deleted after the importing client read it.
  */
-function newerThan(write: WriteRequest, heldOf: KeyValues): Dot | undefined {
+function findSupersedingDot(write: WriteRequest, getValue: KeyValues): Dot | undefined {
   const { options } = write;
   if (options?.writtenAs === undefined) return undefined;
-  const held = heldOf(keyOf(write))?.dot;
+  const currentDot = getValue(keyOf(write))?.dot;
   const { context, writtenAs } = options;
-  if (held === undefined) return context;
-  const isSeen = context !== undefined && compareDots(held, context) <= 0;
-  return isSeen || compareWritten(held, writtenAs) < 0 ? undefined : held;
+  if (currentDot === undefined) return context;
+  const isInContext = context !== undefined && compareDots(currentDot, context) <= 0;
+  return isInContext || compareWritten(currentDot, writtenAs) < 0 ? undefined : currentDot;
 }
 
-function outcomeOf(outcome: UpdateOutcome<Dots>, index: number): WriteOutcome {
+function toWriteOutcome(outcome: UpdateOutcome<Dots>, index: number): WriteOutcome {
   switch (outcome.kind) {
     case 'done': {
       const { acknowledged, required } = outcome;

@@ -17,18 +17,18 @@ import type {
 import type { ReadMemoryBudget, ReadOutcome, RequestOptions } from '../requests/api/request-outcomes.ts';
 import { toRefusal } from '../requests/api/write-validation.ts';
 import type { GroupWrites } from './group-writes.ts';
-import type { KeysRead, readTogether } from './snapshot-read.ts';
+import type { KeySnapshot, readSnapshot } from './snapshot-read.ts';
 
 export interface GroupedRequestsOptions {
   /** The next layer. */
   readonly ungrouped: () => ClientRequests;
-  readonly keys: Pick<GroupKeys, 'isAny'>;
+  readonly keys: Pick<GroupKeys, 'hasGroups'>;
   readonly writes: GroupWrites;
   readonly groupOf: (key: KeyBytes) => Uint8Array | undefined;
-  readonly readKeys: (request: Parameters<NodeApi['readSnapshot']>[0]) => ReturnType<typeof readTogether>;
+  readonly readKeys: (request: Parameters<NodeApi['readSnapshot']>[0]) => ReturnType<typeof readSnapshot>;
 }
 
-interface OfGroup<Request> {
+interface GroupBatch<Request> {
   /** The key of the group's record. */
   readonly group: Uint8Array;
   readonly requests: Request[];
@@ -45,42 +45,42 @@ export class GroupedRequests implements ClientRequests {
   }
 
   get(reads: readonly ReadRequest[]): void {
-    const { others, ofGroups } = this.#split(reads, ({ options }) => hasOwnQuorum(options));
-    if (others.length > 0) this.#options.ungrouped().get(others);
-    for (const { requests } of ofGroups) void this.#answer(requests);
+    const { ungrouped, groupBatches } = this.#split(reads, ({ options }) => hasCustomQuorum(options));
+    if (ungrouped.length > 0) this.#options.ungrouped().get(ungrouped);
+    for (const { requests } of groupBatches) void this.#serveReads(requests);
   }
 
   put(writes: readonly WriteRequest[]): void {
-    const { others, ofGroups } = this.#split(writes, () => false);
-    if (others.length > 0) this.#options.ungrouped().put(others);
-    for (const { group, requests } of ofGroups) this.#options.writes.add(group, requests);
+    const { ungrouped, groupBatches } = this.#split(writes, () => false);
+    if (ungrouped.length > 0) this.#options.ungrouped().put(ungrouped);
+    for (const { group, requests } of groupBatches) this.#options.writes.add(group, requests);
   }
 
   flushAfter(work: () => void): void {
     this.#options.ungrouped().flushAfter(work);
   }
 
-  /** Splits requests into one batch per key group, and `others` for ungrouped keys. A request that matches `isAlone` gets its own batch. */
+  /** Splits requests into one batch per key group, and `ungrouped` for ungrouped keys. A request that matches `needsOwnBatch` gets its own batch. */
   #split<Request extends ClientRequest<never>>(
     requests: readonly Request[],
-    isAlone: (request: Request) => boolean,
-  ): { readonly others: readonly Request[]; readonly ofGroups: Iterable<OfGroup<Request>> } {
-    if (!this.#options.keys.isAny) return { others: requests, ofGroups: [] };
-    const ofGroups = new Map<string, OfGroup<Request>>();
-    const others = requests.filter((request, index) => {
+    needsOwnBatch: (request: Request) => boolean,
+  ): { readonly ungrouped: readonly Request[]; readonly groupBatches: Iterable<GroupBatch<Request>> } {
+    if (!this.#options.keys.hasGroups) return { ungrouped: requests, groupBatches: [] };
+    const groupBatches = new Map<string, GroupBatch<Request>>();
+    const ungrouped = requests.filter((request, index) => {
       const group = this.#options.groupOf(request);
       if (group === undefined) return true;
-      const name = keyText(keyBytes(group)) + (isAlone(request) ? `\0${index}` : '');
-      const known = ofGroups.get(name);
-      if (known === undefined) ofGroups.set(name, { group: copyOf(group), requests: [request] });
+      const name = keyText(keyBytes(group)) + (needsOwnBatch(request) ? `\0${index}` : '');
+      const known = groupBatches.get(name);
+      if (known === undefined) groupBatches.set(name, { group: copyOf(group), requests: [request] });
       else known.requests.push(request);
       return false;
     });
-    return { others, ofGroups: ofGroups.values() };
+    return { ungrouped, groupBatches: groupBatches.values() };
   }
 
   /** Serves several reads of one group with a single read of the group's record. Never rejects. */
-  async #answer(reads: readonly ReadRequest[]): Promise<void> {
+  async #serveReads(reads: readonly ReadRequest[]): Promise<void> {
     let outcomes: readonly ReadOutcome[];
     try {
       outcomes = await this.#readAll(reads);
@@ -97,12 +97,12 @@ export class GroupedRequests implements ClientRequests {
   async #readAll(reads: readonly ReadRequest[]): Promise<readonly ReadOutcome[]> {
     const [first] = reads;
     if (first === undefined) return [];
-    const isOfOne = first.client !== undefined && reads.every(({ client }) => client === first.client);
+    const isSingleClient = first.client !== undefined && reads.every(({ client }) => client === first.client);
     const view = await this.#options.readKeys({
       ...first.options,
       key: keyOf(first),
       memory: reads.length === 1 ? first.memory : undefined,
-      ...(isOfOne ? { client: first.client } : {}),
+      ...(isSingleClient ? { client: first.client } : {}),
     });
     if (view.kind === 'unavailable') return reads.map(() => view);
     const { pages, answered, required } = view;
@@ -115,7 +115,7 @@ export class GroupedRequests implements ClientRequests {
       return (!isLarge || (reads.length === 1 && refusal === undefined)) && (await pages?.load()) === true;
     };
     const found = await withPages(pages && new DelegatingPageLoader(() => pages.hasMissing, load), () =>
-      reads.map((request) => keyIn(view, keyOf(request))),
+      reads.map((request) => readKeyFromSnapshot(view, keyOf(request))),
     );
     if (found !== undefined) return found.result;
     // Large values are read one by one, so that each client reserves the memory for its own.
@@ -131,20 +131,23 @@ export class GroupedRequests implements ClientRequests {
 }
 
 /** Whether a read overrides the default quorum or timeout. */
-function hasOwnQuorum({ r, timeoutMs }: RequestOptions = {}): boolean {
+function hasCustomQuorum({ r, timeoutMs }: RequestOptions = {}): boolean {
   return r !== undefined || timeoutMs !== undefined;
 }
 
 /**
  * Looks up a key in a snapshot of its group. If a B+tree page is not loaded, the caller must load the page and call this function again.
  */
-function keyIn({ stored: valueOf, pagesOf, answered, required }: KeysRead, key: Uint8Array): ReadOutcome {
+function readKeyFromSnapshot(
+  { stored: getValue, pagesOf, answered, required }: KeySnapshot,
+  key: Uint8Array,
+): ReadOutcome {
   try {
-    const held = valueOf(key);
-    if (held === undefined) return { kind: 'missing', digest: undefined, answered, required };
-    const { value, contentType, expiresAtMs, dot } = held;
+    const current = getValue(key);
+    if (current === undefined) return { kind: 'missing', digest: undefined, answered, required };
+    const { value, contentType, expiresAtMs, dot } = current;
     const version = { value, contentType, expiresAtMs, dot, tombstone: false, checksum: 0 };
-    const pages = pagesOf(held);
+    const pages = pagesOf(current);
     if (pages === undefined) return { kind: 'found', version, answered, required };
     return { kind: 'found', version: { ...version, isTree: true }, pages, answered, required };
   } catch (error) {

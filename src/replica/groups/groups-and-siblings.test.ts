@@ -5,7 +5,7 @@ import { playOnStage, second } from '../../../test/support/replica/stage-harness
 import { GroupKeys } from '../../core/groups/group-keys.ts';
 import type { SiblingPrefix } from '../../core/siblings/sibling-keys.ts';
 import { silentObserver } from '../../ports/observer.ts';
-import { GroupIntake } from './group-intake.ts';
+import { GroupMigration } from './group-migration.ts';
 
 const cart: SiblingPrefix = { prefix: 'cart/', redis: 'newest' };
 const notes: SiblingPrefix = { prefix: 'notes/', redis: 'newest' };
@@ -49,15 +49,15 @@ test('no key is lost when the sibling prefixes change after groups were enabled'
 test('a scan for keys outside of their groups counts only under the settings with which it started', () =>
   playOnStage({ groups: ['{}'], siblings: [cart] }, async ({ node }) => {
     const keys = new GroupKeys({ has: () => false });
-    keys.follow(['{}'], []);
+    keys.configure(['{}'], []);
     let looks = 0;
-    const intake = new GroupIntake({
+    const intake = new GroupMigration({
       keys,
       members: node(1).members,
-      wanted: ['{}'],
+      configuredGroups: ['{}'],
       observer: silentObserver,
-      outside: { takeIn: () => assert.fail('there is no such key') },
-      isFirst: () => true,
+      keyMigration: { migrate: () => assert.fail('there is no such key') },
+      isFirstLiveMember: () => true,
       isSettled: () => Promise.resolve(true),
       hasUnreadable: () => Promise.resolve(false),
       records: {
@@ -78,10 +78,10 @@ test('a scan for keys outside of their groups counts only under the settings wit
 test('the migration is not complete while keys are unreadable, or a removed member may bring some', () =>
   playOnStage({ groups: ['{}'] }, async ({ node }) => {
     const keys = new GroupKeys({ has: () => false });
-    keys.follow(['{}'], []);
+    keys.configure(['{}'], []);
     let [isReadable, isAwaited] = [false, false];
     const { members } = node(1);
-    const intake = new GroupIntake({
+    const intake = new GroupMigration({
       keys,
       members: {
         get record() {
@@ -91,10 +91,10 @@ test('the migration is not complete while keys are unreadable, or a removed memb
         },
         set: (...settings) => members.set(...settings),
       },
-      wanted: ['{}'],
+      configuredGroups: ['{}'],
       observer: silentObserver,
-      outside: { takeIn: () => assert.fail('there is no such key') },
-      isFirst: () => true,
+      keyMigration: { migrate: () => assert.fail('there is no such key') },
+      isFirstLiveMember: () => true,
       isSettled: () => Promise.resolve(true),
       hasUnreadable: () => Promise.resolve(!isReadable),
       records: {

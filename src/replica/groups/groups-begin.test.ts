@@ -21,7 +21,7 @@ import { createDelete, createRead } from '../requests/api/client-request.ts';
 import type { ReadOutcome, WriteOutcome } from '../requests/api/request-outcomes.ts';
 import { withPages } from '../pages/tree-pages.ts';
 import { GroupedKeys } from './grouped-keys.ts';
-import type { RecordRequests } from './outside-keys.ts';
+import type { RecordRequests } from './key-migration.ts';
 
 /** Sends a request as soon as a node takes requests, and repeats it until the node has executed it. */
 async function askAtLast<Outcome extends { readonly kind: string }>(
@@ -211,7 +211,7 @@ test('a new cluster whose nodes all start has nothing outside of its groups', ()
 
 test('keys of groups are unavailable until a new cluster is founded', async () => {
   const keys = new GroupKeys({ has: () => false });
-  keys.follow(['{}'], [], true);
+  keys.configure(['{}'], [], true);
   const groups = new GroupedKeys({
     partitioner: murmur3,
     keys,

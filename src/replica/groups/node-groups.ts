@@ -21,16 +21,16 @@ import type { UpdateOutcome, MultiKeyUpdateRequest } from '../requests/api/updat
 import type { StoredRecord } from '../../core/record/record.ts';
 import { allTokens } from '../../core/ring/token.ts';
 import { GroupCleanup } from './group-cleanup.ts';
-import { GroupIntake } from './group-intake.ts';
+import { GroupMigration } from './group-migration.ts';
 import { GroupedKeys } from './grouped-keys.ts';
-import type { RecordRequests } from './outside-keys.ts';
+import type { RecordRequests } from './key-migration.ts';
 
 export interface NodeGroupsOptions {
   readonly records: RecordRequests;
   readonly keys: GroupKeys;
   readonly store: Pick<Store, 'partitioner' | 'listDamaged' | 'branches'>;
   /** The settings from the nodes file. `config` returns the settings that are currently in effect. */
-  readonly file: NodeConfig;
+  readonly fileConfig: NodeConfig;
   readonly config: () => NodeConfig;
   readonly node: Pick<NodeApi, 'members' | 'messages' | 'operator' | 'peers'>;
   readonly isUp: (node: NodeId) => boolean;
@@ -43,44 +43,52 @@ export interface NodeGroupsOptions {
 export class NodeGroups extends GroupedKeys {
   readonly #options: NodeGroupsOptions;
   readonly #keys: GroupKeys;
-  readonly #intake: BackgroundTask;
+  readonly #migrationTask: BackgroundTask;
   /** When the group settings were last applied, in monotonic time. */
-  #beganAtMs = 0;
+  #appliedAtMs = 0;
 
   constructor(options: NodeGroupsOptions) {
-    const { records, keys, store, config, file, node, clock, observer } = options;
+    const { records, keys, store, config, fileConfig, node, clock, observer } = options;
     const queueClock = {
       nowMs: () => clock.monotonicNow(),
       onTimeout: () => observer.count('key-queue.timeouts'),
     };
     const { partitioner } = store;
-    super({ records, keys, partitioner, config, queueClock, pause: () => yieldToEventLoop(clock) });
+    super({
+      records,
+      keys,
+      partitioner,
+      config,
+      queueClock,
+      yieldToEventLoop: () => yieldToEventLoop(clock),
+    });
     this.#options = options;
     this.#keys = keys;
-    const isFirst = (): boolean => config().members.find(({ id }) => options.isUp(id))?.id === file.id;
+    const isFirstLiveMember = (): boolean =>
+      config().members.find(({ id }) => options.isUp(id))?.id === fileConfig.id;
     const cleanup = new GroupCleanup({
       records,
       keys,
       partitioner,
-      isFirst,
-      hasSettled: () => this.#hasWaited(),
+      isFirstLiveMember,
+      hasSettled: () => this.#hasGraceElapsed(),
     });
-    const intake = new GroupIntake({
+    const migration = new GroupMigration({
       records,
       keys,
       members: node.members,
-      wanted: file.groups ?? [],
-      outside: this.outside,
-      isFirst,
+      configuredGroups: fileConfig.groups ?? [],
+      keyMigration: this.keyMigration,
+      isFirstLiveMember,
       isSettled: () => this.#isSettled(),
       hasUnreadable: async () => (await store.listDamaged(allTokens, 1)).length > 0,
       observer,
     });
-    this.#intake = new BackgroundTask({
+    this.#migrationTask = new BackgroundTask({
       name: 'group-intake',
       clock,
       observer,
-      iterate: () => cleanup.iterate().then(() => intake.iterate()),
+      iterate: () => cleanup.iterate().then(() => migration.iterate()),
       errorBackoffMs: replicaLimits.migrationIdleMs,
       initialDelayMs: replicaLimits.migrationPauseMs,
     });
@@ -88,7 +96,7 @@ export class NodeGroups extends GroupedKeys {
 
   /** Also sends notifications about the changed keys to subscribed nodes (pubsub/key-notifications.ts). */
   override updateKeys<Result>(request: MultiKeyUpdateRequest<Result>): Promise<UpdateOutcome<Result>> {
-    return this.#options.node.messages.keyNews.updateKeys(request, (told) => super.updateKeys(told));
+    return this.#options.node.messages.keyNews.updateKeys(request, (wrapped) => super.updateKeys(wrapped));
   }
 
   /** Also marks the keys that are read as recently used. */
@@ -104,50 +112,51 @@ export class NodeGroups extends GroupedKeys {
    */
   replay(write: StoredRecord): Promise<boolean> {
     const group = this.groupOf(write);
-    return group === undefined ? Promise.resolve(true) : this.outside.replay(group, write);
+    return group === undefined ? Promise.resolve(true) : this.keyMigration.replay(group, write);
   }
 
   /** See `NodeApi.branches`. */
   async branches(nodeContext: NodeContext): Promise<BranchList> {
-    return await this.withBranchesOfGroups(await coordinateBranches(nodeContext, this.#options.store));
+    return await this.addGroupBranches(await coordinateBranches(nodeContext, this.#options.store));
   }
 
   /** Whether the cluster is new and has not yet enabled the groups that its nodes file defines. */
-  get areAwaited(): boolean {
-    return this.#keys.areAwaited;
+  get arePending(): boolean {
+    return this.#keys.isPending;
   }
 
   /** Applies the group settings of the current cluster configuration. */
-  follow(config: NodeConfig, { level }: Pick<PlacementTable, 'level'>): void {
+  applyConfig(config: NodeConfig, { level }: Pick<PlacementTable, 'level'>): void {
     const { groups = [], wholeGroups = [] } = level >= levelFor.groups ? config : {};
-    const { file, isNew } = this.#options;
-    const { groups: wanted = [] } = file;
+    const { fileConfig, isNew } = this.#options;
+    const { groups: configuredGroups = [] } = fileConfig;
     // Only a new cluster waits for the groups in its nodes file. An existing cluster treats the keys of those groups as ungrouped until the
     // groups are enabled.
-    if (groups.length === 0 && wanted.length > 0 && isNew()) this.#keys.follow(wanted, [], true);
-    else this.#keys.follow(groups, wholeGroups);
-    this.#beganAtMs = this.#options.clock.monotonicNow();
+    if (groups.length === 0 && configuredGroups.length > 0 && isNew())
+      this.#keys.configure(configuredGroups, [], true);
+    else this.#keys.configure(groups, wholeGroups);
+    this.#appliedAtMs = this.#options.clock.monotonicNow();
   }
 
   start(): void {
-    this.#intake.start();
+    this.#migrationTask.start();
   }
 
   async stop(): Promise<void> {
-    await this.#intake.stop();
+    await this.#migrationTask.stop();
   }
 
   /** Whether all writes that were issued before the groups were enabled have reached their replicas. */
   async #isSettled(): Promise<boolean> {
     const { node } = this.#options;
-    if (!this.#hasWaited()) return false;
+    if (!this.#hasGraceElapsed()) return false;
     const { spare, possible } = await node.operator.checkSafeToStop();
     return possible ? spare : node.peers().every(({ up, hintsPending }) => up && hintsPending === 0);
   }
 
   /** Whether the group settings have been in effect for longer than any write or hint can be in flight. */
-  #hasWaited(): boolean {
-    const { clock, file } = this.#options;
-    return clock.monotonicNow() - this.#beganAtMs >= underWayMs(file.timing);
+  #hasGraceElapsed(): boolean {
+    const { clock, fileConfig } = this.#options;
+    return clock.monotonicNow() - this.#appliedAtMs >= underWayMs(fileConfig.timing);
   }
 }

@@ -11,31 +11,31 @@ import { DelegatingPageLoader, type TreePages } from '../pages/tree-pages.ts';
 import { replicaLimits } from '../replica-limits.ts';
 import type { KeyValues, CurrentValue } from '../requests/api/update-request.ts';
 import type { ReadOutcome } from '../requests/api/request-outcomes.ts';
-import { KeysInRecords, type RecordsOfRequest } from './keys-in-records.ts';
-import { valueRead, type RecordRequests } from './outside-keys.ts';
+import { KeyView, type RequestRecords } from './key-mapping.ts';
+import { extractValue, type RecordRequests } from './key-migration.ts';
 
 type Unavailable = Extract<ReadOutcome, { readonly kind: 'unavailable' }>;
-type Found = Exclude<ReadOutcome, Unavailable>;
+type SuccessfulRead = Exclude<ReadOutcome, Unavailable>;
 
-export type KeysRead = Extract<SnapshotOutcome, { readonly kind: 'read' }> & {
+export type KeySnapshot = Extract<SnapshotOutcome, { readonly kind: 'read' }> & {
   /** Returns the B+tree pages of a large collection. The collection must be stored in the first record that was read. */
-  readonly pagesOf: (held: CurrentValue) => TreePages | undefined;
+  readonly pagesOf: (value: CurrentValue) => TreePages | undefined;
 };
 
-export interface ReadingOptions {
+export interface SnapshotReadOptions {
   readonly records: Pick<RecordRequests, 'wallNow' | 'pagesOf'>;
   /** The keys of the records that the request is known to need. The record that holds the request's first key comes first. */
-  readonly known: readonly Uint8Array[];
+  readonly knownRecords: readonly Uint8Array[];
   /** Reads one record. If the request may span several records, this function must read from a majority of the replicas. */
   readonly read: (record: Uint8Array) => Promise<ReadOutcome>;
   readonly timeoutMs: number | undefined;
   /** Yields to other requests between the batches of a large read. */
-  readonly pause: (() => Promise<void>) | undefined;
+  readonly yieldToEventLoop: (() => Promise<void>) | undefined;
 }
 
-const readMsMax = 5_000;
+const defaultTimeoutMs = 5_000;
 
-const tooMany: Unavailable = {
+const tooManyKeys: Unavailable = {
   kind: 'unavailable',
   code: 'LIMIT_EXCEEDED',
   answered: 0,
@@ -43,36 +43,43 @@ const tooMany: Unavailable = {
   message: `too many keys in an atomic read: the limit is ${replicaLimits.snapshotRecordsMax}, and all keys in the same key group count as one`,
 };
 
-export async function readTogether(
-  request: RecordsOfRequest,
-  { records, known, read, pause, timeoutMs = readMsMax }: ReadingOptions,
-): Promise<KeysRead | Unavailable> {
-  const untilMs = records.wallNow() + timeoutMs;
-  const wanted = new Map<string, Uint8Array>();
-  const want = (record: Uint8Array): undefined => void wanted.set(keyText(keyBytes(record)), copyOf(record));
-  const look = (): Promise<readonly Found[] | Unavailable> =>
-    lookTwice([...wanted.values()], { read, pause }, () => records.wallNow() < untilMs);
-  for (const record of known) {
-    want(record);
-    if (wanted.size > replicaLimits.snapshotRecordsMax) return tooMany;
+export async function readSnapshot(
+  request: RequestRecords,
+  { records, knownRecords, read, yieldToEventLoop, timeoutMs = defaultTimeoutMs }: SnapshotReadOptions,
+): Promise<KeySnapshot | Unavailable> {
+  const deadlineMs = records.wallNow() + timeoutMs;
+  const recordKeys = new Map<string, Uint8Array>();
+  const addRecord = (record: Uint8Array): undefined =>
+    void recordKeys.set(keyText(keyBytes(record)), copyOf(record));
+  const readAll = (): Promise<readonly SuccessfulRead[] | Unavailable> =>
+    readUntilStable(
+      [...recordKeys.values()],
+      { read, yieldToEventLoop },
+      () => records.wallNow() < deadlineMs,
+    );
+  for (const record of knownRecords) {
+    addRecord(record);
+    if (recordKeys.size > replicaLimits.snapshotRecordsMax) return tooManyKeys;
   }
-  const first = await look();
+  const first = await readAll();
   if ('kind' in first) return first;
   const nowMs = records.wallNow();
-  const viewOf = (found: readonly Found[]) => {
-    const names = [...wanted.keys()];
+  const createView = (found: readonly SuccessfulRead[]) => {
+    const names = [...recordKeys.keys()];
     const trees = found.map(({ record }) => records.pagesOf(record));
-    const values = new Map(found.map((each, at) => [names[at], valueRead(each, nowMs, trees[at])]));
-    const valueOf = (record: Uint8Array): CurrentValue | undefined => {
+    const valuesByName = new Map(
+      found.map((item, index) => [names[index], extractValue(item, nowMs, trees[index])]),
+    );
+    const getRecordValue = (record: Uint8Array): CurrentValue | undefined => {
       const name = keyText(keyBytes(record));
-      return values.has(name) ? values.get(name) : want(record);
+      return valuesByName.has(name) ? valuesByName.get(name) : addRecord(record);
     };
-    const { held } = new KeysInRecords(request, valueOf, exactTime(nowMs));
-    return { held, trees, pages: DelegatingPageLoader.all(trees.flatMap((each) => each ?? [])) };
+    const { values } = new KeyView(request, getRecordValue, exactTime(nowMs));
+    return { values, trees, pages: DelegatingPageLoader.all(trees.flatMap((item) => item ?? [])) };
   };
-  let view = viewOf(first);
+  let view = createView(first);
   let hasFailed = false;
-  const isOutdated = (): boolean => wanted.size > view.trees.length || request.isInDoubt;
+  const isOutdated = (): boolean => recordKeys.size > view.trees.length || request.needsMigration;
   const load = async (): Promise<boolean> => {
     if (!isOutdated()) {
       if (await view.pages.load()) return true;
@@ -81,19 +88,19 @@ export async function readTogether(
       if (hasFailed) return false;
       hasFailed = true;
     }
-    if ((await request.takeIn()) !== undefined) return false;
-    // Read the records again: the request may now need more records, and `takeIn` may have migrated keys into their key groups.
-    const next = await look();
+    if ((await request.migrate()) !== undefined) return false;
+    // Read the records again: the request may now need more records, and `migrate` may have migrated keys into their key groups.
+    const next = await readAll();
     if ('kind' in next) return false;
-    view = viewOf(next);
+    view = createView(next);
     return true;
   };
-  const keysAfter: KeyValues['keysAfter'] = (after, limit) => view.held.keysAfter?.(after, limit) ?? [];
-  const held = Object.assign((key: Uint8Array) => view.held(key), { keysAfter });
+  const keysAfter: KeyValues['keysAfter'] = (after, limit) => view.values.keysAfter?.(after, limit) ?? [];
+  const values = Object.assign((key: Uint8Array) => view.values(key), { keysAfter });
   const { answered = 0, required = 0 } = first[0] ?? {};
   return {
     kind: 'read',
-    stored: held,
+    stored: values,
     pages: new DelegatingPageLoader(
       () => isOutdated() || view.pages.hasMissing,
       load,
@@ -109,42 +116,44 @@ export async function readTogether(
  * Reads the records repeatedly until two consecutive passes return the same versions. Those versions were all current at the same moment,
  * between the two passes.
  */
-async function lookTwice(
+async function readUntilStable(
   keys: readonly Uint8Array[],
-  { read, pause }: Pick<ReadingOptions, 'read' | 'pause'>,
+  { read, yieldToEventLoop }: Pick<SnapshotReadOptions, 'read' | 'yieldToEventLoop'>,
   hasTime: () => boolean,
-): Promise<readonly Found[] | Unavailable> {
-  if (keys.length > replicaLimits.snapshotRecordsMax) return tooMany;
-  const look = async (): Promise<readonly ReadOutcome[]> => {
+): Promise<readonly SuccessfulRead[] | Unavailable> {
+  if (keys.length > replicaLimits.snapshotRecordsMax) return tooManyKeys;
+  const readAll = async (): Promise<readonly ReadOutcome[]> => {
     const outcomes: ReadOutcome[] = [];
     while (outcomes.length < keys.length) {
-      if (outcomes.length > 0) await pause?.();
+      if (outcomes.length > 0) await yieldToEventLoop?.();
       const next = keys.slice(outcomes.length, outcomes.length + replicaLimits.snapshotBatchRecords);
-      const part = await Promise.all(next.map(read));
-      outcomes.push(...part);
-      if (part.some(({ kind }) => kind === 'unavailable')) break;
+      const batch = await Promise.all(next.map(read));
+      outcomes.push(...batch);
+      if (batch.some(({ kind }) => kind === 'unavailable')) break;
     }
     return outcomes;
   };
-  let before = await look();
+  let previous = await readAll();
   for (;;) {
-    const now = keys.length === 1 ? before : await look();
-    const unavailable = [...before, ...now].find((each) => each.kind === 'unavailable');
+    const current = keys.length === 1 ? previous : await readAll();
+    const unavailable = [...previous, ...current].find((item) => item.kind === 'unavailable');
     if (unavailable !== undefined) return unavailable;
-    if (now.every((each, at) => isSame(before[at], each)))
-      return now.filter((each) => each.kind !== 'unavailable');
+    if (current.every((item, index) => isUnchanged(previous[index], item)))
+      return current.filter((item) => item.kind !== 'unavailable');
     if (!hasTime()) {
       const message = 'the keys kept changing during the atomic read. Try again later';
       return { kind: 'unavailable', code: 'QUORUM_NOT_MET', answered: 0, required: 0, message };
     }
-    before = now;
+    previous = current;
   }
 }
 
 /** Whether a key is unchanged between two reads. A Paxos round that rewrites the same value does not count as a change. */
-function isSame(before: ReadOutcome | undefined, now: ReadOutcome): boolean {
-  if (before === now) return true;
-  if (before === undefined || before.kind === 'unavailable' || now.kind === 'unavailable') return false;
-  if (before.record === undefined || now.record === undefined) return before.record === now.record;
-  return hasValueOf(now.record, before.record.version.dot);
+function isUnchanged(previous: ReadOutcome | undefined, current: ReadOutcome): boolean {
+  if (previous === current) return true;
+  if (previous === undefined || previous.kind === 'unavailable' || current.kind === 'unavailable')
+    return false;
+  if (previous.record === undefined || current.record === undefined)
+    return previous.record === current.record;
+  return hasValueOf(current.record, previous.record.version.dot);
 }

@@ -2,7 +2,7 @@
 
 import type { NodeConfig, NodeId, SharedSettings } from '../../core/config.ts';
 import { badRequest, StoreError } from '../../core/errors.ts';
-import { problemWithChange, problemWithNames } from '../../core/groups/group-names.ts';
+import { validateGroupChange, validateGroupNames } from '../../core/groups/group-names.ts';
 import {
   applyPlan,
   hasVoterMajority,
@@ -201,7 +201,7 @@ export class MembersService implements MembersApi {
       if (expected !== undefined && JSON.stringify(expected.settings) !== JSON.stringify(record.settings))
         return record;
       const before = this.#effectiveSettings(record);
-      const problem = groups && (problemWithNames(groups) ?? problemWithChange(before.groups, groups));
+      const problem = groups && (validateGroupNames(groups) ?? validateGroupChange(before.groups, groups));
       if (problem !== undefined) throw badRequest(`invalid list of key groups: ${problem}`);
       const activeActivePrefix = groups && findActiveActiveOverlap(knownRegions(record), groups);
       if (activeActivePrefix !== undefined) {

@@ -82,7 +82,7 @@ export class StatusReporter implements StatusApi {
   /** Why this node refuses some or all requests; undefined if it accepts them. */
   get refusal(): string | undefined {
     if (this.#parts.isStopping()) return 'this node is stopping';
-    return this.#parts.pipeline().groups.areAwaited
+    return this.#parts.pipeline().groups.arePending
       ? 'this cluster is new, and its key groups are not enabled yet'
       : undefined;
   }

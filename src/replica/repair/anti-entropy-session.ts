@@ -12,7 +12,7 @@
  */
 
 import { errorCodeOf, StoreError, type ErrorCode } from '../../core/errors.ts';
-import { holdsGroup } from '../../core/groups/group-record.ts';
+import { isGroupRecord } from '../../core/groups/group-record.ts';
 import { wallMsMax } from '../../core/clock/hybrid-logical-clock.ts';
 import { replicaLimits } from '../replica-limits.ts';
 import { limits } from '../../core/limits.ts';
@@ -257,7 +257,8 @@ export class AntiEntropySession {
         // During a rebuild, also fetch versions that are older than the local ones. An older version may be a key group that a later blind
         // write has hidden on this node (see `#conflictsWithGroup`).
         const { isExhaustive = false, nodeContext } = this.#dependencies;
-        const includesOlder = isExhaustive || (scope.upToMs === undefined && !nodeContext.groupKeys.isWhole);
+        const includesOlder =
+          isExhaustive || (scope.upToMs === undefined && !nodeContext.groupKeys.isMigrated);
         walk.onVersions({ own: includesOlder ? [] : local, theirs: versions, rest: from, sparse });
         return;
       }
@@ -372,7 +373,7 @@ export class AntiEntropySession {
     const { replica, groupKeys } = this.#dependencies.nodeContext;
     if (!groupKeys.isGroupName(fetched)) return false;
     if (!fetched.agreed) return refusal?.code === 'NOT_READY';
-    return refusal === undefined && holdsGroup(fetched) && !replica.hasConsensusVersion(fetched.token);
+    return refusal === undefined && isGroupRecord(fetched) && !replica.hasConsensusVersion(fetched.token);
   }
 
   /**

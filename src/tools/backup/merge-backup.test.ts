@@ -176,7 +176,7 @@ test('the keys of a key group are written one by one, and keys that migrated int
     mutation: { kind: 'put', value: Buffer.from(value), contentType: 'text/x' },
   });
   const names = Array.from({ length: 300 }, (_, index) => `{shop}${index}`);
-  const change = GroupTree.of(undefined, group, pageLimits, { written: dot }).changed(
+  const change = GroupTree.open(undefined, group, pageLimits, { written: dot }).applyMutations(
     [
       ...names.map((name) => put(name, `value of ${name}`)),
       { key: Buffer.from('{shop}deleted'), mutation: { kind: 'delete' } },

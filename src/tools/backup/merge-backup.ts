@@ -4,7 +4,7 @@ import { join } from 'node:path';
 
 import { StoreError } from '../../core/errors.ts';
 import { GroupKeys } from '../../core/groups/group-keys.ts';
-import { holdsGroup } from '../../core/groups/group-record.ts';
+import { isGroupRecord } from '../../core/groups/group-record.ts';
 import { formatDot } from '../../core/record/dot.ts';
 import { keyBytes } from '../../core/record/key-bytes.ts';
 import type { StoredRecord } from '../../core/record/record.ts';
@@ -94,7 +94,7 @@ export async function mergeBackup(options: MergeOptions): Promise<MergeResult> {
   const writeRecord = async (record: StoredRecord): Promise<void> => {
     try {
       const group = record.tombstone ? undefined : groupKeys.groupOf(record);
-      const isGroup = holdsGroup(record);
+      const isGroup = isGroupRecord(record);
       if (group !== undefined && !isGroup && (await records.isSupersededIn(group, record))) return;
       for await (const content of records.keysIn(record)) {
         const isDeleted = isGroup && isMigrating && (await records.hasPendingDelete(record, content.key));

@@ -14,7 +14,7 @@ export function withGroups(node: MemoryNode, names: readonly string[]): NodeApi 
     partitioner: murmur3,
     records: {
       requests: node.requests,
-      changeRecords: (request) => node.changeRecords(request),
+      updateRecords: (request) => node.changeRecords(request),
       supportsTransactions: () => node.supportsTransactions,
       storesWriteTimes: () => true,
       scan: (request) => node.scan(request),

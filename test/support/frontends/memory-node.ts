@@ -283,7 +283,7 @@ export class MemoryNode implements NodeApi {
     partitioner: murmur3,
     records: {
       requests: { get: (reads) => this.requests.get(reads), put: () => {}, flushAfter: () => {} },
-      changeRecords: (request) => this.changeRecords(request),
+      updateRecords: (request) => this.changeRecords(request),
       supportsTransactions: () => this.supportsTransactions,
       storesWriteTimes: () => true,
       scan: (request) => this.scan(request),

@@ -16,7 +16,7 @@ import { clientLimits } from '../../client-limits.ts';
 import { scanReadable } from '../../access/scan-readable.ts';
 import { readsAsDeleted } from '../../../core/record/record.ts';
 import { compareTokens } from '../../../core/ring/token.ts';
-import { placeOfEntry } from '../../../replica/groups/group-scan.ts';
+import { scanPositionOf } from '../../../replica/groups/group-scan.ts';
 import type { KeyEntry, ScanPosition, ScanRequest } from '../../../replica/requests/api/request-outcomes.ts';
 import type { Command } from '../command/command.ts';
 import { optionOf, syntaxError, type Words } from '../command/command-args.ts';
@@ -208,7 +208,9 @@ async function pageOfLiving(
   // Keys at the same position as the next cursor belong to the next page.
   const end = tokenOfCursor(cursorOf(next));
   return {
-    entries: entries.filter((entry) => compareTokens(placeOfEntry(entry, session.node.partitioner), end) < 0),
+    entries: entries.filter(
+      (entry) => compareTokens(scanPositionOf(entry, session.node.partitioner), end) < 0,
+    ),
     next,
   };
 }

@@ -10,7 +10,7 @@ import { latestLevel } from '../../core/ring/cluster-level.ts';
 import { createInitialRecord, withSettings } from '../../core/ring/cluster-record.ts';
 import { silentObserver } from '../../ports/observer.ts';
 import type { ScanOutcome } from '../requests/api/request-outcomes.ts';
-import { GroupIntake } from './group-intake.ts';
+import { GroupMigration } from './group-migration.ts';
 
 type Failure = 'scan' | 'migration' | 'unreadable' | 'settings';
 
@@ -26,7 +26,7 @@ async function pagesReadWith(failure: Failure): Promise<number> {
   const refusal = { code: 'QUORUM_NOT_MET', message: 'too few replicas' } as const;
   const outside = new Set(Array.from({ length: pages }, (_, page) => `{shop}${page}`));
   const keys = new GroupKeys({ has: () => false });
-  keys.follow(['{}'], []);
+  keys.configure(['{}'], []);
   const scan = (page: number): ScanOutcome => {
     if (page === 5 && fails('scan')) return { kind: 'unavailable', answered: 1, required: 2, ...refusal };
     read++;
@@ -34,9 +34,9 @@ async function pagesReadWith(failure: Failure): Promise<number> {
     const entries = outside.has(`{shop}${page}`) ? [{ key, digest }] : [];
     return { kind: 'page', entries, next: page + 1 < pages ? { high: page + 1, low: 0 } : undefined };
   };
-  const intake = new GroupIntake({
+  const intake = new GroupMigration({
     keys,
-    wanted: ['{}'],
+    configuredGroups: ['{}'],
     observer: silentObserver,
     records: { wallNow: () => 0, scan: ({ from }) => Promise.resolve(scan(from.high)) },
     members: {
@@ -49,15 +49,15 @@ async function pagesReadWith(failure: Failure): Promise<number> {
         return Promise.resolve(record);
       },
     },
-    outside: {
-      takeIn: (_, key) => {
+    keyMigration: {
+      migrate: (_, key) => {
         const name = Buffer.from(key).toString();
         if (name === '{shop}3' && fails('migration')) return Promise.resolve(refusal);
         outside.delete(name);
         return Promise.resolve(undefined);
       },
     },
-    isFirst: () => true,
+    isFirstLiveMember: () => true,
     isSettled: () => Promise.resolve(true),
     hasUnreadable: () => Promise.resolve(fails('unreadable')),
   });

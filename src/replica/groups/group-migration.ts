@@ -4,7 +4,7 @@
  *
  * 1. Once the cluster's compatibility level supports groups, it copies the configured groups from the nodes file to the cluster record (the
  *    agreed membership and settings). In a new cluster, the groups are set in the same update as the level (members/level-upgrade.ts).
- * 2. It scans for keys that are still stored outside their groups, and migrates them (outside-keys.ts). Clients are served meanwhile.
+ * 2. It scans for keys that are still stored outside their groups, and migrates them (key-migration.ts). Clients are served meanwhile.
  * 3. It waits until all writes from before the groups were enabled have reached their replicas. If a further scan then finds no key to
  *    migrate, it marks the groups as complete in the cluster record. From then on, no node looks for keys outside their groups.
  *
@@ -27,16 +27,16 @@ import type { Observer } from '../../ports/observer.ts';
 import type { MembersApi, NodeApi } from '../node-api.ts';
 import type { KeyEntry, ScanPosition } from '../requests/api/request-outcomes.ts';
 import { replicaLimits } from '../replica-limits.ts';
-import type { OutsideKeys } from './outside-keys.ts';
+import type { KeyMigration } from './key-migration.ts';
 
-export interface GroupIntakeOptions {
+export interface GroupMigrationOptions {
   readonly records: Pick<NodeApi, 'scan' | 'wallNow'>;
   readonly keys: GroupKeys;
   readonly members: Pick<MembersApi, 'record' | 'set'>;
   /** The group names that are configured in the nodes file. */
-  readonly wanted: readonly string[];
-  readonly outside: Pick<OutsideKeys, 'takeIn'>;
-  readonly isFirst: () => boolean;
+  readonly configuredGroups: readonly string[];
+  readonly keyMigration: Pick<KeyMigration, 'migrate'>;
+  readonly isFirstLiveMember: () => boolean;
   /** Whether all writes that were issued before the groups were enabled have reached their replicas. */
   readonly isSettled: () => Promise<boolean>;
   /** Whether this node's disk has corrupt records. Scans miss the keys of such records. */
@@ -45,7 +45,7 @@ export interface GroupIntakeOptions {
 }
 
 /** A key that has its own record and must be migrated into its group. */
-interface OutsideKey {
+interface UnmigratedKey {
   readonly group: Uint8Array;
   readonly key: Uint8Array;
 }
@@ -61,36 +61,36 @@ interface Pass {
   from: ScanPosition;
   found: number;
   /** Keys that failed to migrate and will be retried. */
-  failed: readonly OutsideKey[];
-  hasMetUnreadable: boolean;
+  failed: readonly UnmigratedKey[];
+  sawUnreadable: boolean;
 }
 
-export class GroupIntake {
-  readonly #options: GroupIntakeOptions;
+export class GroupMigration {
+  readonly #options: GroupMigrationOptions;
   /**
    * The cluster settings, as JSON, at the time of the last successful pass. A pass is successful if it migrates every key that it finds.
    */
-  #cleanUnder: string | undefined;
+  #lastCleanSettings: string | undefined;
   #pass: Pass | undefined;
 
-  constructor(options: GroupIntakeOptions) {
+  constructor(options: GroupMigrationOptions) {
     this.#options = options;
   }
 
   /** Runs one iteration. Resolves to the delay before the next. */
   async iterate(): Promise<number> {
-    const { members, keys, wanted, isFirst, isSettled, hasUnreadable } = this.#options;
+    const { members, keys, configuredGroups, isFirstLiveMember, isSettled, hasUnreadable } = this.#options;
     const { record } = members;
     const { groups } = record.settings ?? {};
-    const isWanted = wanted.length > 0 && groups === undefined;
-    const mayBegin = isWanted && record.level >= levelFor.groups;
-    const isDone = groups === undefined || keys.isWhole;
-    if (record.next !== undefined || !isFirst() || (isDone && !mayBegin)) {
+    const needsEnabling = configuredGroups.length > 0 && groups === undefined;
+    const canEnable = needsEnabling && record.level >= levelFor.groups;
+    const isDone = groups === undefined || keys.isMigrated;
+    if (record.next !== undefined || !isFirstLiveMember() || (isDone && !canEnable)) {
       // Poll more often while the configured groups are not enabled yet, because clients of a new cluster are waiting for them.
-      return isWanted ? replicaLimits.migrationPauseMs : replicaLimits.migrationIdleMs;
+      return needsEnabling ? replicaLimits.migrationPauseMs : replicaLimits.migrationIdleMs;
     }
-    if (mayBegin) {
-      await this.#set({ groups: wanted });
+    if (canEnable) {
+      await this.#saveSettings({ groups: configuredGroups });
       return replicaLimits.migrationPauseMs;
     }
     // More keys to migrate can appear while writes from before the groups were enabled are in flight. They can also appear if a removed
@@ -99,25 +99,25 @@ export class GroupIntake {
     const settings = JSON.stringify(record.settings);
     // While old writes may still arrive or a record is corrupt, no pass can be the final one. Scans are slow, so do not repeat a successful
     // pass in that state.
-    const isClean = this.#cleanUnder === settings;
+    const isClean = this.#lastCleanSettings === settings;
     if (isClean && ((await hasUnreadable()) || !wasSettled)) return replicaLimits.migrationIdleMs;
     const pass =
-      this.#pass?.version === record.version ? this.#pass : newPass(record, { isSettled: wasSettled });
+      this.#pass?.version === record.version ? this.#pass : createPass(record, { isSettled: wasSettled });
     this.#pass = pass;
     const isFinished = await this.#advance(pass, { isSettled: pass.isSettled && wasSettled });
-    const hasMetUnreadable = pass.hasMetUnreadable || (await hasUnreadable());
-    pass.hasMetUnreadable = hasMetUnreadable;
+    const sawUnreadable = pass.sawUnreadable || (await hasUnreadable());
+    pass.sawUnreadable = sawUnreadable;
     if (!isFinished) return replicaLimits.migrationIdleMs;
-    this.#cleanUnder = settings;
-    const isFinal = pass.found === 0 && pass.isSettled && wasSettled && !hasMetUnreadable;
+    this.#lastCleanSettings = settings;
+    const isFinal = pass.found === 0 && pass.isSettled && wasSettled && !sawUnreadable;
     // Mark the groups as complete only if the settings are unchanged, since new settings may require more keys to be migrated. Keep the
     // final pass, so that a failed update of the cluster record can be retried without another scan.
-    if (isFinal && groups !== undefined) await this.#set({ wholeGroups: groups }, record);
+    if (isFinal && groups !== undefined) await this.#saveSettings({ wholeGroups: groups }, record);
     else this.#pass = undefined;
     return replicaLimits.migrationPauseMs;
   }
 
-  async #set(settings: SharedSettings, from?: ClusterRecord): Promise<void> {
+  async #saveSettings(settings: SharedSettings, from?: ClusterRecord): Promise<void> {
     const { members, observer } = this.#options;
     try {
       await members.set(settings, from);
@@ -128,34 +128,36 @@ export class GroupIntake {
 
   /** Continues a pass. Resolves to true if all its scans have finished and every key that they found has been migrated. */
   async #advance(pass: Pass, { isSettled }: { readonly isSettled: boolean }): Promise<boolean> {
-    const { records, outside, observer } = this.#options;
+    const { records, keyMigration, observer } = this.#options;
     const limit = replicaLimits.groupsPerBatch;
-    const migrate = async (keys: readonly OutsideKey[]): Promise<readonly OutsideKey[]> => {
-      const problems = await Promise.all(keys.map(({ group, key }) => outside.takeIn(group, key, isSettled)));
-      return keys.filter((_, at) => problems[at] !== undefined);
+    const migrate = async (keys: readonly UnmigratedKey[]): Promise<readonly UnmigratedKey[]> => {
+      const problems = await Promise.all(
+        keys.map(({ group, key }) => keyMigration.migrate(group, key, isSettled)),
+      );
+      return keys.filter((_, index) => problems[index] !== undefined);
     };
     const migratedBefore = pass.found - pass.failed.length;
     pass.failed = await migrate(pass.failed);
     while (pass.scans.length > 0 && pass.failed.length < limit) {
       const page = await records.scan({ from: pass.from, limit, filter: pass.scans[0] });
       if (page.kind !== 'page') break;
-      const found = page.entries.flatMap((entry) => this.#outsideOf(entry));
+      const found = page.entries.flatMap((entry) => this.#toUnmigratedKeys(entry));
       pass.failed = [...pass.failed, ...(await migrate(found))];
       pass.found += found.length;
       pass.from = page.next ?? allTokens.first;
       if (page.next === undefined) pass.scans.shift();
     }
-    const [migrated, left] = [pass.found - pass.failed.length - migratedBefore, pass.failed.length];
+    const [migrated, failedCount] = [pass.found - pass.failed.length - migratedBefore, pass.failed.length];
     observer.count('groups.taken-in', migrated);
-    if (migrated + left > 0) {
-      const message = `migrated ${migrated} existing keys into their key groups${left > 0 ? `; ${left} failed and will be retried` : ''}`;
+    if (migrated + failedCount > 0) {
+      const message = `migrated ${migrated} existing keys into their key groups${failedCount > 0 ? `; ${failedCount} failed and will be retried` : ''}`;
       observer.log('info', 'groups.taken-in', message);
     }
-    return pass.scans.length === 0 && left === 0;
+    return pass.scans.length === 0 && failedCount === 0;
   }
 
   /** Returns the key and its group if the key needs to be migrated; otherwise an empty list. */
-  #outsideOf({ key, digest }: KeyEntry): readonly OutsideKey[] {
+  #toUnmigratedKeys({ key, digest }: KeyEntry): readonly UnmigratedKey[] {
     const { keys, records } = this.#options;
     const group = readsAsDeleted(digest, records.wallNow()) ? undefined : keys.groupOf(keyBytes(key));
     if (group === undefined || equalBytes(group, key)) return [];
@@ -164,9 +166,12 @@ export class GroupIntake {
   }
 }
 
-function newPass({ version, settings }: ClusterRecord, { isSettled }: { readonly isSettled: boolean }): Pass {
+function createPass(
+  { version, settings }: ClusterRecord,
+  { isSettled }: { readonly isSettled: boolean },
+): Pass {
   const { groups = [], wholeGroups = [] } = settings ?? {};
   const filters = groups.filter((name) => !wholeGroups.includes(name)).map(filterForMembers);
   const scans = filters.includes(undefined) ? [undefined] : filters;
-  return { version, isSettled, scans, from: allTokens.first, found: 0, failed: [], hasMetUnreadable: false };
+  return { version, isSettled, scans, from: allTokens.first, found: 0, failed: [], sawUnreadable: false };
 }

@@ -1,8 +1,8 @@
 /**
  * Migrates keys into their key group (a set of keys stored in one record). A key that was written before its group was configured is still
- * stored "outside", in a record of its own. A key is migrated when a client uses it, or by `group-intake.ts`.
+ * stored "outside", in a record of its own. A key is migrated when a client uses it, or by `group-migration.ts`.
  *
- * A key may be outside if its group has no entry for it, or if that entry has the `mayBeOutside` flag. The migration has these steps:
+ * A key may be outside if its group has no entry for it, or if that entry has the `mayHaveUngroupedCopy` flag. The migration has these steps:
  *
  * 1. If the key is neither in the group nor outside, it has no value, and there is nothing to migrate.
  * 2. Otherwise the group stores a marker to show that the key is being migrated.
@@ -45,12 +45,12 @@ import {
 } from '../requests/api/update-request.ts';
 import type { ClientRequests, KeyRequest } from '../requests/api/client-request.ts';
 import type { Refusal } from '../requests/api/write-validation.ts';
-import type { ChangedAt, GroupTree, KeyPlace } from './group-tree.ts';
+import type { MutationContext, GroupTree, MigrationState } from './group-tree.ts';
 
 /** Requests on whole records, below the layer that implements key groups. */
 export interface RecordRequests extends Pick<NodeApi, 'scan' | 'watch' | 'wallNow'> {
   readonly requests: ClientRequests;
-  readonly changeRecords: NodeApi['updateKeys'];
+  readonly updateRecords: NodeApi['updateKeys'];
   /** See `NodeApi.supportsTransactions`. While it returns false, an update may access only one record. */
   readonly supportsTransactions: () => boolean;
   /** Whether the cluster's compatibility level allows group entries to store write times. */
@@ -58,25 +58,25 @@ export interface RecordRequests extends Pick<NodeApi, 'scan' | 'watch' | 'wallNo
   readonly pagesOf: (record: StoredRecord | undefined) => TreePages | undefined;
 }
 
-export interface OutsideKeysOptions {
+export interface KeyMigrationOptions {
   readonly records: RecordRequests;
   readonly limits: () => PageLimits;
   readonly valueBytesMax: () => number;
   /** Reads from a majority of the replicas. */
   readonly read: (request: KeyRequest) => Promise<ReadOutcome>;
-  readonly treeOf: (records: UpdateInput, group: Uint8Array) => GroupTree;
+  readonly openTree: (records: UpdateInput, group: Uint8Array) => GroupTree;
 }
 
 /** The write times of a key's entry after its migration, or why the migration failed. */
-type Moved = Pick<KeyPlace, 'times'> | Refusal;
+type MigrationResult = Pick<MigrationState, 'times'> | Refusal;
 
 /** The write times of a key that has never been written. */
 export const neverWritten = { written: { wallMs: 0, counter: 0 } };
 
-export class OutsideKeys {
-  readonly #options: OutsideKeysOptions;
+export class KeyMigration {
+  readonly #options: KeyMigrationOptions;
 
-  constructor(options: OutsideKeysOptions) {
+  constructor(options: KeyMigrationOptions) {
     this.#options = options;
   }
 
@@ -84,19 +84,23 @@ export class OutsideKeys {
    * Migrates a key. Resolves to undefined on success, or to a refusal. If the outside record holds a late write that has not reached the
    * group, the outside record is kept until `replay` applies the write. If `isFinal` is true, the outside record is always deleted.
    */
-  async takeIn(group: Uint8Array, key: Uint8Array, isFinal = false): Promise<Refusal | undefined> {
+  async migrate(group: Uint8Array, key: Uint8Array, isFinal = false): Promise<Refusal | undefined> {
     const first = await this.#options.read({ key });
-    if (first.kind === 'unavailable' || (first.kind === 'missing' && !isFinal)) return problemOf(first);
-    const moved = first.kind === 'found' ? await this.#moveIn(group, key) : {};
-    if ('code' in moved) return moved;
-    return await this.#deleteOutside(key, isFinal ? 'now' : moved.times?.written);
+    if (first.kind === 'unavailable' || (first.kind === 'missing' && !isFinal)) return findFailure(first);
+    const migrated = first.kind === 'found' ? await this.#copyIntoGroup(group, key) : {};
+    if ('code' in migrated) return migrated;
+    return await this.#deleteUngrouped(key, isFinal ? 'now' : migrated.times?.written);
   }
 
-  /** Migrates a key that a request accesses. `ends` is true if the request deletes the key or gives it an expiry. */
-  takeInForRequest(group: Uint8Array, key: Uint8Array, ends: boolean): Promise<Refusal | undefined> {
+  /** Migrates a key that a request accesses. `deletesOrExpires` is true if the request deletes the key or gives it an expiry. */
+  migrateForRequest(
+    group: Uint8Array,
+    key: Uint8Array,
+    deletesOrExpires: boolean,
+  ): Promise<Refusal | undefined> {
     // From compatibility level 5 on, do not force the deletion of the outside record. The request may still fail, and the tombstone would
     // then wrongly supersede a late write.
-    return this.takeIn(group, key, ends && !this.#options.records.storesWriteTimes());
+    return this.migrate(group, key, deletesOrExpires && !this.#options.records.storesWriteTimes());
   }
 
   /**
@@ -109,76 +113,84 @@ export class OutsideKeys {
     const key = keyOf(write);
     const storesTimes = this.#options.records.storesWriteTimes();
     for (;;) {
-      const replayed = await this.#change(group, (tree, dot) => ({
-        change: tree.replayed(key, write.version, dot, { storesTimes }),
-        answer: tree.placeOf(key),
+      const replayed = await this.#updateGroup(group, (tree, dot) => ({
+        mutation: tree.replayLateWrite(key, write.version, dot, { storesTimes }),
+        result: tree.getMigrationState(key),
       }));
       if (replayed.kind !== 'done') return false;
-      const { takenInAs, isHere } = replayed.result;
-      if (takenInAs === undefined) {
+      const { migrationId, isInGroup } = replayed.result;
+      if (migrationId === undefined) {
         // The group's entry now contains or supersedes the write. Delete the outside copy, so that scans do not list it.
-        const isCopied = isHere && !write.tombstone && !equalBytes(key, group);
-        return !isCopied || (await this.#deleteOutside(key, writtenTime(write.version.dot))) === undefined;
+        const isCopied = isInGroup && !write.tombstone && !equalBytes(key, group);
+        return !isCopied || (await this.#deleteUngrouped(key, writtenTime(write.version.dot))) === undefined;
       }
       // A migration of the key is in progress, and may have read the value before the late write arrived. Finish the migration, then retry.
-      if ('code' in (await this.#replaceNote(group, key, takenInAs))) return false;
+      if ('code' in (await this.#replaceMarker(group, key, migrationId))) return false;
     }
   }
 
   /** Deletes the key's outside record, unless the record was written after the time `written`. */
-  async #deleteOutside(key: Uint8Array, written: HlcTime | 'now' | undefined): Promise<Refusal | undefined> {
-    const deletion = (held: CurrentValue | undefined): Mutation => {
+  async #deleteUngrouped(
+    key: Uint8Array,
+    written: HlcTime | 'now' | undefined,
+  ): Promise<Refusal | undefined> {
+    const toMutation = (current: CurrentValue | undefined): Mutation => {
       if (written === 'now') return { kind: 'delete' };
-      return held === undefined || written === undefined ? { kind: 'keep' } : { kind: 'delete', written };
+      return current === undefined || written === undefined ? { kind: 'keep' } : { kind: 'delete', written };
     };
-    return problemOf(
-      await this.#changeRecord({ key, decide: (held) => ({ mutation: deletion(held), result: undefined }) }),
+    return findFailure(
+      await this.#updateRecord({
+        key,
+        decide: (current) => ({ mutation: toMutation(current), result: undefined }),
+      }),
     );
   }
 
   /** Copies a key from outside into its group. */
-  async #moveIn(group: Uint8Array, key: Uint8Array): Promise<Moved> {
-    const noted = await this.#change(group, (tree, dot) => {
-      const place = tree.placeOf(key);
-      if (place.isHere || place.takenInAs !== undefined) return { change: { kind: 'keep' }, answer: place };
-      return { change: tree.marked(key, dot), answer: { ...place, takenInAs: dot } };
+  async #copyIntoGroup(group: Uint8Array, key: Uint8Array): Promise<MigrationResult> {
+    const marked = await this.#updateGroup(group, (tree, dot) => {
+      const state = tree.getMigrationState(key);
+      if (state.isInGroup || state.migrationId !== undefined)
+        return { mutation: { kind: 'keep' }, result: state };
+      return { mutation: tree.markMigrating(key, dot), result: { ...state, migrationId: dot } };
     });
-    if (noted.kind !== 'done') return refusalFor(noted);
-    const { takenInAs } = noted.result;
-    return takenInAs === undefined ? noted.result : await this.#replaceNote(group, key, takenInAs);
+    if (marked.kind !== 'done') return toMigrationRefusal(marked);
+    const { migrationId } = marked.result;
+    return migrationId === undefined ? marked.result : await this.#replaceMarker(group, key, migrationId);
   }
 
   /** Replaces the migration marker with the value that is stored outside. */
-  async #replaceNote(group: Uint8Array, key: Uint8Array, takenInAs: Dot): Promise<Moved> {
+  async #replaceMarker(group: Uint8Array, key: Uint8Array, migrationId: Dot): Promise<MigrationResult> {
     const { read, records } = this.#options;
-    const last = await this.#changeRecord({
+    const rewritten = await this.#updateRecord({
       key,
       isRewrite: true,
-      decide: (held) => ({ mutation: { kind: 'keep' }, result: held?.dot }),
+      decide: (current) => ({ mutation: { kind: 'keep' }, result: current?.dot }),
     });
-    if (last.kind !== 'done') return refusalFor(last);
+    if (rewritten.kind !== 'done') return toMigrationRefusal(rewritten);
     const found = await read({ key });
-    if (found.kind === 'unavailable') return refusalFor(found);
+    if (found.kind === 'unavailable') return toMigrationRefusal(found);
     // Migrate the value even if it has expired by this node's clock. The clock may be ahead, and the value may be a lease that is still
     // held.
-    const isThere = found.kind === 'found' || last.result !== undefined;
-    const content = isThere ? valueRead(found, 0, records.pagesOf(found.record)) : undefined;
+    const exists = found.kind === 'found' || rewritten.result !== undefined;
+    const content = exists ? extractValue(found, 0, records.pagesOf(found.record)) : undefined;
     const problem =
-      content !== undefined ? await this.#copyTrees(group, key, takenInAs, found.record) : undefined;
+      content !== undefined ? await this.#copyTrees(group, key, migrationId, found.record) : undefined;
     if (problem !== undefined) return problem;
     // Keep the value's version id, since clients use it to identify the value.
-    const value = content && { ...content, dot: last.result ?? content.dot };
+    const value = content && { ...content, dot: rewritten.result ?? content.dot };
     const times = records.storesWriteTimes() ? found.record && getWriteTimes(found.record) : undefined;
-    const replaced = await this.#change<Pick<KeyPlace, 'times'>>(group, (tree, dot) => {
-      const place = tree.placeOf(key);
-      const isOurs = place.takenInAs !== undefined && compareDots(place.takenInAs, takenInAs) === 0;
-      if (!isOurs) return { change: { kind: 'keep' }, answer: place };
+    const replaced = await this.#updateGroup<Pick<MigrationState, 'times'>>(group, (tree, dot) => {
+      const state = tree.getMigrationState(key);
+      const isSameMigration =
+        state.migrationId !== undefined && compareDots(state.migrationId, migrationId) === 0;
+      if (!isSameMigration) return { mutation: { kind: 'keep' }, result: state };
       if (value === undefined)
-        return { change: tree.takenIn(key, undefined, dot, times ?? neverWritten), answer: {} };
-      const change = tree.takenIn(key, { ...value, trees: place.copied }, dot, times);
-      return { change, answer: { times: times ?? { written: writtenTime(value.dot) } } };
+        return { mutation: tree.putMigrated(key, undefined, dot, times ?? neverWritten), result: {} };
+      const mutation = tree.putMigrated(key, { ...value, trees: state.copiedTrees }, dot, times);
+      return { mutation, result: { times: times ?? { written: writtenTime(value.dot) } } };
     });
-    return replaced.kind === 'done' ? replaced.result : refusalFor(replaced);
+    return replaced.kind === 'done' ? replaced.result : toMigrationRefusal(replaced);
   }
 
   /**
@@ -187,7 +199,7 @@ export class OutsideKeys {
   async #copyTrees(
     group: Uint8Array,
     key: Uint8Array,
-    takenInAs: Dot,
+    migrationId: Dot,
     record: StoredRecord | undefined,
   ): Promise<Refusal | undefined> {
     const { records, limits, valueBytesMax } = this.#options;
@@ -198,136 +210,143 @@ export class OutsideKeys {
         // Use a fresh page loader for each part, so that the pages of earlier parts can be freed.
         const pages = records.pagesOf(record);
         const tree = pages?.trees[index];
-        const read = await withPages(pages, () => tree && entriesFrom(tree, start, valueBytesMax()));
+        const read = await withPages(pages, () => tree && readEntryBatch(tree, start, valueBytesMax()));
         if (read?.result === undefined) return pagesUnavailable;
-        const part = { takenInAs, index, start, entries: read.result };
-        const copy = await this.#change(group, (to) => ({
-          change: to.copied(key, part, limits()),
-          answer: undefined,
+        const batch = { migrationId, index, start, entries: read.result };
+        const copy = await this.#updateGroup(group, (groupTree) => ({
+          mutation: groupTree.appendCopied(key, batch, limits()),
+          result: undefined,
         }));
-        const problem = problemOf(copy);
+        const problem = findFailure(copy);
         if (problem !== undefined) return problem;
-        start += part.entries.length;
+        start += batch.entries.length;
       } while (start < length);
     }
     return undefined;
   }
 
-  #change<Result>(
+  #updateGroup<Result>(
     group: Uint8Array,
-    decide: (tree: GroupTree, dot: Dot) => { readonly change: Mutation; readonly answer: Result },
+    decide: (tree: GroupTree, dot: Dot) => { readonly mutation: Mutation; readonly result: Result },
   ): Promise<UpdateOutcome<Result>> {
-    const { treeOf, records } = this.#options;
+    const { openTree, records } = this.#options;
     // `isLatest` ensures that later updates of the group get higher version ids than the migrated key's version id.
-    return records.changeRecords({
+    return records.updateRecords({
       key: group,
       isLatest: true,
-      decide: (held, _, dot) => {
-        const { change, answer } = decide(treeOf(held, group), dot);
-        return { mutations: [{ key: group, mutation: change }], result: answer };
+      decide: (current, _, dot) => {
+        const { mutation, result } = decide(openTree(current, group), dot);
+        return { mutations: [{ key: group, mutation }], result };
       },
     });
   }
 
-  #changeRecord<Result>(request: UpdateRequest<Result>): Promise<UpdateOutcome<Result>> {
-    return this.#options.records.changeRecords(toMultiKeyRequest(request));
+  #updateRecord<Result>(request: UpdateRequest<Result>): Promise<UpdateOutcome<Result>> {
+    return this.#options.records.updateRecords(toMultiKeyRequest(request));
   }
 }
 
 /** Tracks the keys of one request that may still be outside their group. The request restarts once they are migrated. */
-export class OutsideDoubts {
+export class UnmigratedKeys {
   readonly #group: Uint8Array;
-  readonly #isWhole: boolean;
+  readonly #isMigrationComplete: boolean;
   /** The keys that have been migrated. The map's value is true if the migration also prepared the key for a delete or an expiry. */
-  readonly #settled = new Map<string, boolean>();
-  readonly #open = new Map<string, { readonly key: Uint8Array; readonly ends: boolean }>();
+  readonly #migrated = new Map<string, boolean>();
+  readonly #pending = new Map<string, { readonly key: Uint8Array; readonly deletesOrExpires: boolean }>();
 
-  /** `isWhole` is true if the migration is complete, so that no key is outside. */
-  constructor(group: Uint8Array, isWhole: boolean) {
+  /** `isMigrationComplete` is true if the migration is complete, so that no key is outside. */
+  constructor(group: Uint8Array, isMigrationComplete: boolean) {
     this.#group = group;
-    this.#isWhole = isWhole;
+    this.#isMigrationComplete = isMigrationComplete;
   }
 
-  get isAny(): boolean {
-    return this.#open.size > 0;
+  get hasPending(): boolean {
+    return this.#pending.size > 0;
   }
 
   /** Registers a key for migration if the request reads it and it may be outside. */
   onRead(tree: GroupTree, key: Uint8Array): void {
-    if (!this.#isWhole && !tree.isHere(key)) this.#doubt(key, false);
+    if (!this.#isMigrationComplete && !tree.isInGroup(key)) this.#enqueue(key, false);
   }
 
-  /** Registers changed keys for migration where necessary. Returns the `mayBeOutside` callback for `GroupTree.changed`. */
-  onChange(tree: GroupTree, changes: readonly KeyMutation[]): ChangedAt['mayBeOutside'] {
-    if (this.#isWhole) return undefined;
-    // A read that found no outside value does not clear the `mayBeOutside` flag, since a hint may still write to the outside record.
-    const mayBeOutside = (key: Uint8Array): boolean =>
-      this.#isOpen(key, true) && tree.placeOf(key).mayBeOutside;
+  /** Registers changed keys for migration where necessary. Returns the `mayHaveUngroupedCopy` callback for `GroupTree.applyMutations`. */
+  onWrite(tree: GroupTree, mutations: readonly KeyMutation[]): MutationContext['mayHaveUngroupedCopy'] {
+    if (this.#isMigrationComplete) return undefined;
+    // A read that found no outside value does not clear the `mayHaveUngroupedCopy` flag, since a hint may still write to the outside record.
+    const mayHaveUngroupedCopy = (key: Uint8Array): boolean =>
+      this.#needsMigration(key, true) && tree.getMigrationState(key).mayHaveUngroupedCopy;
     // An old outside value must not reappear when the key is deleted, or when the key and its whole group expire.
-    const ends = (change: Mutation): boolean =>
-      change.kind === 'delete' || (change.kind !== 'keep' && (change.expiresAtMs ?? 0) > 0);
-    for (const { key, mutation } of changes)
-      if (ends(mutation) && tree.placeOf(key).mayBeOutside) this.#doubt(key, true);
-    return mayBeOutside;
+    const deletesOrExpires = (mutation: Mutation): boolean =>
+      mutation.kind === 'delete' || (mutation.kind !== 'keep' && (mutation.expiresAtMs ?? 0) > 0);
+    for (const { key, mutation } of mutations)
+      if (deletesOrExpires(mutation) && tree.getMigrationState(key).mayHaveUngroupedCopy)
+        this.#enqueue(key, true);
+    return mayHaveUngroupedCopy;
   }
 
-  #isOpen(key: Uint8Array, ends: boolean): boolean {
-    const settled = this.#settled.get(keyText(keyBytes(key)));
+  #needsMigration(key: Uint8Array, deletesOrExpires: boolean): boolean {
+    const migratedForDelete = this.#migrated.get(keyText(keyBytes(key)));
     // A key with the same name as its group has no outside record, because that name belongs to the group's record.
-    return !equalBytes(key, this.#group) && (settled === undefined || (ends && !settled));
+    return (
+      !equalBytes(key, this.#group) &&
+      (migratedForDelete === undefined || (deletesOrExpires && !migratedForDelete))
+    );
   }
 
-  #doubt(key: Uint8Array, ends: boolean): void {
-    if (this.#isOpen(key, ends)) this.#open.set(keyText(keyBytes(key)), { key: copyOf(key), ends });
+  #enqueue(key: Uint8Array, deletesOrExpires: boolean): void {
+    if (this.#needsMigration(key, deletesOrExpires))
+      this.#pending.set(keyText(keyBytes(key)), { key: copyOf(key), deletesOrExpires });
   }
 
   /** Migrates all registered keys. Resolves to a refusal if that fails. */
-  async settle(outside: Pick<OutsideKeys, 'takeInForRequest'>): Promise<Refusal | undefined> {
-    const open = [...this.#open];
+  async migrateAll(keyMigration: Pick<KeyMigration, 'migrateForRequest'>): Promise<Refusal | undefined> {
+    const pending = [...this.#pending];
     const problems = await Promise.all(
-      open.map(([, { key, ends }]) => outside.takeInForRequest(this.#group, key, ends)),
+      pending.map(([, { key, deletesOrExpires }]) =>
+        keyMigration.migrateForRequest(this.#group, key, deletesOrExpires),
+      ),
     );
-    for (const [name, { ends }] of open) this.#settled.set(name, ends);
-    this.#open.clear();
+    for (const [name, { deletesOrExpires }] of pending) this.#migrated.set(name, deletesOrExpires);
+    this.#pending.clear();
     return problems.find((problem) => problem !== undefined);
   }
 }
 
 /** The value that a read found. If the key still has siblings (concurrent versions) from an earlier configuration, returns the newest. */
-export function valueRead(
+export function extractValue(
   read: Exclude<ReadOutcome, { readonly kind: 'unavailable' }>,
   nowMs: number,
   pages: TreePages | undefined,
 ): CurrentValue | undefined {
-  const held = toCurrentValue(read.record, nowMs, pages);
-  if (held === undefined || read.kind !== 'found' || pages !== undefined) return held;
+  const current = toCurrentValue(read.record, nowMs, pages);
+  if (current === undefined || read.kind !== 'found' || pages !== undefined) return current;
   const { value, contentType, expiresAtMs } = read.version;
-  return { ...held, value, contentType, expiresAtMs };
+  return { ...current, value, contentType, expiresAtMs };
 }
 
 /**
  * Reads a batch of entries and their values from position `start`. The batch has at most `bytesMax` bytes, unless its first entry alone is
  * larger.
  */
-function entriesFrom(tree: BTree, start: number, bytesMax: number): readonly Entry[] {
+function readEntryBatch(tree: BTree, start: number, bytesMax: number): readonly Entry[] {
   const entries = tree.slice(start, start + replicaLimits.entriesPerCopyBatch);
-  const bytesOf = ({ key, value }: (typeof entries)[number]): number =>
+  const entryBytes = ({ key, value }: (typeof entries)[number]): number =>
     key.length + ('length' in value ? value.length : 0);
-  const copied = entries.slice(0, countWithin(entries, bytesMax, bytesOf));
+  const copied = entries.slice(0, countWithin(entries, bytesMax, entryBytes));
   const values = tree.valuesOf(copied);
   return copied.map(({ key, expiresAtMs }, index) => ({ key, value: values[index] ?? noValue, expiresAtMs }));
 }
 
 const noValue = new Uint8Array(0);
 
-function problemOf(outcome: ReadOutcome | UpdateOutcome<unknown>): Refusal | undefined {
+function findFailure(outcome: ReadOutcome | UpdateOutcome<unknown>): Refusal | undefined {
   const hasFailed =
     outcome.kind === 'unavailable' || outcome.kind === 'refused' || outcome.kind === 'unknown';
-  return hasFailed ? refusalFor(outcome) : undefined;
+  return hasFailed ? toMigrationRefusal(outcome) : undefined;
 }
 
 /** A failed migration is reported as a definite refusal, because the client's own request has not started yet. */
-function refusalFor(outcome: Refusal | { readonly kind: 'repeated' }): Refusal {
+function toMigrationRefusal(outcome: Refusal | { readonly kind: 'repeated' }): Refusal {
   assert('code' in outcome, 'a key migration must not be reported as a repeat of an earlier attempt');
   return {
     code: outcome.code,

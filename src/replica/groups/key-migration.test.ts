@@ -14,8 +14,8 @@ import type {
   UpdateInput,
 } from '../requests/api/update-request.ts';
 import { GroupTree } from './group-tree.ts';
-import type { RecordRequests } from './outside-keys.ts';
-import { OutsideKeys } from './outside-keys.ts';
+import type { RecordRequests } from './key-migration.ts';
+import { KeyMigration } from './key-migration.ts';
 
 const group = Buffer.from('{shop}');
 const key = Buffer.from('{shop}a');
@@ -27,7 +27,7 @@ test('a slow attempt to migrate a key does not restore an old value', async () =
   let held: CurrentValue | undefined;
   let counter = 0;
   let isTakenIn = false;
-  const treeOf = (value: CurrentValue | undefined): GroupTree => GroupTree.of(value, group, pageLimits);
+  const treeOf = (value: CurrentValue | undefined): GroupTree => GroupTree.open(value, group, pageLimits);
   const change = <Answer>(request: UpdateRequest<Answer>): Promise<UpdateOutcome<Answer>> => {
     const isGroup = group.equals(request.key);
     // The group's last update is older than the key's.
@@ -52,7 +52,7 @@ test('a slow attempt to migrate a key does not restore an old value', async () =
     if (++reads === 2) await new Promise<void>((resolve) => (letGo = resolve));
     return seen;
   };
-  const changeRecords: RecordRequests['changeRecords'] = (request) =>
+  const updateRecords: RecordRequests['updateRecords'] = (request) =>
     change({
       ...request,
       decide: (value, ...now) => {
@@ -63,7 +63,7 @@ test('a slow attempt to migrate a key does not restore an old value', async () =
       },
     });
   const records = {
-    changeRecords,
+    updateRecords,
     pagesOf: () => undefined,
     wallNow: () => 5,
     storesWriteTimes: () => true,
@@ -72,21 +72,21 @@ test('a slow attempt to migrate a key does not restore an old value', async () =
     records,
     limits: () => pageLimits,
     valueBytesMax: () => 100,
-    treeOf: (of: UpdateInput) => treeOf(of(group)),
+    openTree: (of: UpdateInput) => treeOf(of(group)),
   };
-  const late = new OutsideKeys({ ...options, read: slowRead }).takeIn(group, key);
+  const late = new KeyMigration({ ...options, read: slowRead }).migrate(group, key);
   while (reads < 2) await Promise.resolve();
-  await new OutsideKeys({ ...options, read: () => Promise.resolve(outside) }).takeIn(group, key);
-  const textNow = (): string => Buffer.from(treeOf(held).held(key, 5)?.value ?? []).toString();
+  await new KeyMigration({ ...options, read: () => Promise.resolve(outside) }).migrate(group, key);
+  const textNow = (): string => Buffer.from(treeOf(held).get(key, 5)?.value ?? []).toString();
   assert.equal(textNow(), 'old');
-  const { dot } = treeOf(held).held(key, 5) ?? {};
+  const { dot } = treeOf(held).get(key, 5) ?? {};
   assert.ok(dot && held && compareDots(held.dot, dot) > 0, 'its next version is a later one');
   isTakenIn = true;
   const put = { key, mutation: { kind: 'put', value: Buffer.from('new') } } as const;
   await change({
     key: group,
     decide: (value, { nowMs }, dot) => ({
-      mutation: treeOf(value).changed([put], { dot, nowMs }),
+      mutation: treeOf(value).applyMutations([put], { dot, nowMs }),
       result: undefined,
     }),
   });
