@@ -168,7 +168,7 @@ const channelRequests: fc.Arbitrary<Request> = fc.oneof(
     message: fc
       .tuple(
         fc.record({ channel: fc.uint8Array(), content: fc.uint8Array() }),
-        fc.constantFrom({ isSharded: false }, { isSharded: true }, { isSharded: false, isForNodes: true }),
+        fc.constantFrom({ isSharded: false }, { isSharded: true }, { isSharded: false, isInternal: true }),
       )
       .map(([message, audience]) => ({ ...message, ...audience })),
   }),

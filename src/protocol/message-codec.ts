@@ -39,11 +39,11 @@ import { shortText } from '../core/bytes/field-codecs.ts';
 import { limits } from '../core/limits.ts';
 import { emptyRangeHash, type RangeHash } from '../core/merkle/range-hash.ts';
 import {
-  publishReplies,
-  publishRequest,
-  subscriptionsReply,
-  subscriptionsRequest,
-} from './channel-messages.ts';
+  publishReplyCodecs,
+  publishRequestCodec,
+  subscriptionsReplyCodec,
+  subscriptionsRequestCodec,
+} from './pubsub-messages.ts';
 import { promiseReply, prepareRequest, leaseReplies, leaseRequests } from './prepare-codec.ts';
 import { floorReplyCodecs, floorRequestCodecs } from './floor-messages.ts';
 import { forwardReplies, forwardRequests } from './forward-messages.ts';
@@ -94,8 +94,8 @@ const requests = new FormTable<Request>([
   ...keyTraceRequests,
   ...floorRequestCodecs,
   clusterRecordRequestCodec,
-  publishRequest,
-  subscriptionsRequest,
+  publishRequestCodec,
+  subscriptionsRequestCodec,
   ...watchRequests,
   ...pageRequests,
   ...forwardRequests,
@@ -111,8 +111,8 @@ const replies = new FormTable<Reply>([
   keyTraceReply,
   ...floorReplyCodecs,
   clusterRecordReplyCodec,
-  ...publishReplies,
-  subscriptionsReply,
+  ...publishReplyCodecs,
+  subscriptionsReplyCodec,
   ...pageReplies,
   ...forwardReplies,
 ]);

@@ -314,13 +314,13 @@ export class EpochState {
   }
 }
 
-/** Creates the receiver for records from other regions. It reports each record to `keyNews`, which invalidates client-side caches. */
+/** Creates the receiver for records from other regions. It reports each record to `keyNotifications`, which invalidates client-side caches. */
 function createRegionReceiver(
   nodeContext: NodeContext,
   { messages, groupKeys }: Pick<NodeServices, 'messages' | 'groupKeys'>,
 ): RegionReceiver {
   return new RegionReceiver(nodeContext, (records) =>
-    messages.keyNews.onArrival(records, (record) => groupKeys.has(record)),
+    messages.keyNotifications.onArrival(records, (record) => groupKeys.has(record)),
   );
 }
 

@@ -85,9 +85,9 @@ async function startHandler(disk = new SimDisk()): Promise<Node> {
     floor: { handle: antiEntropy.handle },
     pages: { handle: () => Promise.resolve({ kind: 'pages', records: [] }) },
     leases: new LeaseKeeper(clock, defaultTiming),
-    messages: { answer: () => ({ kind: 'published', deliveries: 2 }), onReply: () => undefined },
+    messages: { handle: () => ({ kind: 'published', deliveries: 2 }), onReply: () => undefined },
     keyWatch: {
-      answer: ({ known }) => Promise.resolve({ kind: 'fingerprints', fingerprints: known }),
+      handle: ({ known }) => Promise.resolve({ kind: 'fingerprints', fingerprints: known }),
       onReply: () => undefined,
     },
     clock,

@@ -17,7 +17,7 @@ import type { Clock } from '../ports/clock.ts';
 import type { Observer } from '../ports/observer.ts';
 import type { Span, Tracing } from '../ports/tracing.ts';
 import type { PeerIdentity, Transport } from '../ports/transport.ts';
-import { everyEpoch } from '../protocol/channel-messages.ts';
+import { anyEpoch } from '../protocol/pubsub-messages.ts';
 import { decodeMessage, encodeReply } from '../protocol/message-codec.ts';
 import type { MessageHeader } from '../protocol/message-frame.ts';
 import type {
@@ -65,9 +65,9 @@ interface RequestHandlerOptions {
   /** Grants leases on contended keys. */
   readonly leases: Pick<LeaseKeeper, 'take' | 'end'>;
   /** Receives pub/sub messages, regardless of their epoch. */
-  readonly messages: Pick<MessageExchange, 'answer' | 'onReply'>;
+  readonly messages: Pick<MessageExchange, 'handle' | 'onReply'>;
   /** Serves watch requests, regardless of their epoch. */
-  readonly keyWatch: Pick<KeyWatch, 'answer' | 'onReply'>;
+  readonly keyWatch: Pick<KeyWatch, 'handle' | 'onReply'>;
   /** Serves the updates that other workers of this node forward, regardless of their epoch. */
   readonly workers?: Pick<WorkerRequests, 'answer' | 'onReply'> | undefined;
   /** Serves the pages of large collections. */
@@ -138,7 +138,7 @@ export class RequestHandler {
 
   /** The component that sent the request to which this reply belongs. */
   #findCaller({ header, reply }: Extract<Message, { readonly type: 'reply' }>): Pick<RemoteCalls, 'onReply'> {
-    if (header.epoch !== everyEpoch) return this.#options.calls;
+    if (header.epoch !== anyEpoch) return this.#options.calls;
     const { keyWatch, messages, workers } = this.#options;
     if (workers !== undefined && (reply.kind === 'forwarded' || reply.kind === 'declined')) return workers;
     return reply.kind === 'fingerprints' ? keyWatch : messages;
@@ -203,9 +203,9 @@ export class RequestHandler {
     }
     if (request.kind === 'record') return this.#options.crossEpoch.handleRecordRequest(request);
     if (request.kind === 'publish' || request.kind === 'subscriptions') {
-      return this.#options.messages.answer(from, request);
+      return this.#options.messages.handle(from, request);
     }
-    if (request.kind === 'watch') return this.#options.keyWatch.answer(request);
+    if (request.kind === 'watch') return this.#options.keyWatch.handle(request);
     if (this.#stopping) return createRefusal('STOPPING', 'this node is stopping');
     if (header.epoch < epoch || this.#isEpochEnded) {
       return createRefusal(

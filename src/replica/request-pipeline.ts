@@ -59,7 +59,7 @@ export class RequestPipeline {
       clock: lasting.clock,
       observer: lasting.observer,
     });
-    this.requests = new NotifyingRequests(lasting.messages.keyNews, this.groups.requests);
+    this.requests = new NotifyingRequests(lasting.messages.keyNotifications, this.groups.requests);
   }
 
   moveTo(nodeContext: NodeContext): void {

@@ -135,8 +135,8 @@ export const accessMutations: readonly Mutation[] = [
     name: 'access-tracked-keys-are-judged',
     guarantee: 'a removed user gets no more invalidations',
     file: 'src/frontends/redis/tracking/client-tracking.ts',
-    find: "tracked !== undefined && this.#mayHearOf(client, Buffer.from(key, 'latin1'))",
-    replace: 'tracked !== undefined',
+    find: "state !== undefined && this.#mayRead(client, Buffer.from(key, 'latin1'))",
+    replace: 'state !== undefined',
     tests: ['src/frontends/redis/tracking/client-tracking.test.ts'],
   },
   {

@@ -43,7 +43,7 @@ export const cacheMutations: readonly Mutation[] = [
     name: 'steps-use-what-they-read',
     guarantee: 'a read in a transaction counts as a use of the cached key',
     file: 'src/replica/pubsub/key-notifications.ts',
-    find: "if (outcome.kind === 'done') for (const { key, dot } of uses.values()) usedKeys?.onUse(key, dot);",
+    find: "if (outcome.kind === 'done')\n      for (const { key, dot } of accesses.values()) accessListener?.onAccess(key, dot);",
     replace: '',
     tests: ofUsedKeys,
   },

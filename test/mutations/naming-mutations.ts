@@ -57,7 +57,7 @@ export const namingMutations: readonly Mutation[] = [
     name: 'sentinel-channels-carry-no-messages',
     guarantee: 'a subscriber without a login gets no message of a client',
     file: 'src/frontends/redis/pubsub/session-subscriptions.ts',
-    find: 'if (!this.#hasRight(pattern',
+    find: 'if (!this.#hasPermission(pattern',
     replace: 'if (!this.isAllowed(pattern',
     tests: ['src/frontends/redis/sentinel/sentinel.test.ts'],
   },

@@ -432,9 +432,9 @@ export const redisMutations: readonly Mutation[] = [
   {
     name: 'messages-keep-their-order',
     guarantee: 'messages of one node reach a subscriber in the order in which they were sent, and once',
-    file: 'src/replica/pubsub/message-order.ts',
-    find: 'if (number < this.#next) return before;',
-    replace: 'if (number < this.#next) return [...before, item];',
+    file: 'src/replica/pubsub/reorder-buffer.ts',
+    find: 'if (number < this.#next) return flushed;',
+    replace: 'if (number < this.#next) return [...flushed, item];',
     tests: ['src/replica/pubsub/message-exchange.test.ts'],
   },
 ];

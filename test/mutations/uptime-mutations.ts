@@ -99,8 +99,8 @@ export const uptimeMutations: readonly Mutation[] = [
     name: 'filter-number-wraps',
     guarantee: 'a new subscription takes effect after the message number has wrapped',
     file: 'src/replica/pubsub/message-exchange.ts',
-    find: 'arrivals.order.numberOf(place)',
-    replace: 'place.number',
+    find: 'inbound.order.unwrapNumber(position)',
+    replace: 'position.number',
     tests: wrapping,
   },
   {

@@ -153,7 +153,7 @@ export const workerMutations: readonly Mutation[] = [
     name: 'workers-events-agree',
     guarantee: 'an update raises the keyspace events that its connection has just enabled',
     file: 'src/frontends/redis/workers/served-updates.ts',
-    find: "header.events !== (keyEvents.isOn ? keyEvents.flags : '')",
+    find: "header.events !== (keyspaceEvents.isEnabled ? keyspaceEvents.flags : '')",
     replace: 'false',
     tests: forwarding,
   },

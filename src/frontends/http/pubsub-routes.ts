@@ -8,7 +8,7 @@
  */
 
 import { badRequest, StoreError } from '../../core/errors.ts';
-import type { ChannelMessage } from '../../protocol/channel-messages.ts';
+import type { ChannelMessage } from '../../protocol/pubsub-messages.ts';
 import type { MessagesApi } from '../../replica/pubsub/message-exchange.ts';
 import type { Subscriber } from '../../replica/pubsub/subscriptions.ts';
 import type { Access } from '../access/access.ts';

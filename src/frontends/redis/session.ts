@@ -32,9 +32,9 @@ import type { ScanPlaces } from './keys/scan-cursor.ts';
 import type { LastRead } from './engine/decoded-value-cache.ts';
 import type { MeteredRequest, OperationMeter } from './memory/operation-meter.ts';
 import type { EarlierWrites } from './scripts/early-scripts.ts';
-import type { EventShares } from './pubsub/event-shares.ts';
+import type { EventPartitioner } from './pubsub/event-shares.ts';
 import type { ClientPause } from './connection/client-pause.ts';
-import type { KeyFollowers } from './tracking/key-followers.ts';
+import type { KeyNotifiers } from './tracking/key-followers.ts';
 import type { Sentinel } from './sentinel/sentinel.ts';
 import type { CommandFigures } from './admin/command-stats.ts';
 import type { KeySample } from './admin/key-sample.ts';
@@ -47,7 +47,7 @@ import type { Want } from './blocking/take-request.ts';
  * The server state that commands can access, scoped to one database. Plain reads and writes through this view return or store one value per
  * key, even for keys with siblings.
  */
-export interface ServerView extends NodeAccess, KeyFollowers {
+export interface ServerView extends NodeAccess, KeyNotifiers {
   readonly database: Database;
   /** The views of all databases. */
   readonly databases: { at(index: number): ServerView | undefined };
@@ -87,7 +87,7 @@ export interface ServerView extends NodeAccess, KeyFollowers {
   readonly memory: RequestMemory;
   readonly monitors: Monitors;
   readonly pause: ClientPause;
-  readonly eventShares: EventShares;
+  readonly eventPartitioner: EventPartitioner;
   readonly clientsOfNodes: ClientsOfNodes;
 }
 
@@ -261,7 +261,7 @@ export class Session implements WaitingClient {
   }
 
   /** Whether the connection's current user passes a permission check. Always true if no users are configured. */
-  has(right: (user: User) => boolean): boolean {
+  isPermitted(right: (user: User) => boolean): boolean {
     const { users } = this.server.access;
     const user = users && this.userOf(users);
     return users === undefined || (user !== undefined && right(user));
@@ -269,51 +269,51 @@ export class Session implements WaitingClient {
 
   /** Whether the client has a permission that is not tied to a key. */
   may(permission: Permission): boolean {
-    return this.has((user) => isAllowed(user, permission, []));
+    return this.isPermitted((user) => isAllowed(user, permission, []));
   }
 
   /** Whether the client may read a key. Listings show only keys that the client may read. */
   mayRead(key: Uint8Array): boolean {
-    return this.has((user) => user.mayRead(this.storedKeyOf(key)));
+    return this.isPermitted((user) => user.mayRead(this.toStoredKey(key)));
   }
 
   /** Whether the client may publish and subscribe to a channel. */
   mayUseChannel(channel: Uint8Array): boolean {
-    return this.has((user) => user.mayUseChannel(channel));
+    return this.isPermitted((user) => user.mayUseChannel(channel));
   }
 
   /** Whether the client may read every key. */
   get mayReadAll(): boolean {
-    return this.has((user) => user.mayReadAll);
+    return this.isPermitted((user) => user.mayReadAll);
   }
 
   /** Whether a key may have siblings. Commands that depend on the current value are not allowed on such a key. */
   keepsSiblings(key: Uint8Array): boolean {
-    return this.node.siblings.keys.has(keyBytes(this.storedKeyOf(key)));
+    return this.node.siblings.keys.has(keyBytes(this.toStoredKey(key)));
   }
 
   /** Whether commands on these keys can run as one atomic operation. False if any key may have siblings. */
   areTogether(keys: readonly Buffer[]): boolean {
-    const [first, ...others] = keys.map((key) => this.storedKeyOf(key));
+    const [first, ...others] = keys.map((key) => this.toStoredKey(key));
     if (first === undefined || keys.some((key) => this.keepsSiblings(key))) return false;
     return others.every((key) => areTogether(this.node, first, key));
   }
 
   /** Whether these keys belong to one key group. */
   areGrouped(keys: readonly Buffer[]): boolean {
-    const group = keys[0] && this.node.groupOf(this.storedKeyOf(keys[0]));
+    const group = keys[0] && this.node.groupOf(this.toStoredKey(keys[0]));
     return (
-      group !== undefined && keys.slice(1).every((key) => isOfGroup(this.node, group, this.storedKeyOf(key)))
+      group !== undefined && keys.slice(1).every((key) => isOfGroup(this.node, group, this.toStoredKey(key)))
     );
   }
 
   /** Whether a key is active-active: each region writes it independently. */
   isFree(key: Buffer): boolean {
-    return this.node.isActiveActive(this.storedKeyOf(key));
+    return this.node.isActiveActive(this.toStoredKey(key));
   }
 
   /** The stored name of a key in the client's database. User permissions apply to this name. */
-  storedKeyOf(key: Uint8Array): Uint8Array {
+  toStoredKey(key: Uint8Array): Uint8Array {
     const { database } = this.server;
     return database.index === 0 ? key : storedKeyOf(database, key);
   }
@@ -361,7 +361,7 @@ export class Session implements WaitingClient {
     this.readsHome = false;
     this.subscriptions.clear();
     this.server.monitors.delete(this);
-    this.server.tracking.end(this);
+    this.server.tracking.disable(this);
   }
 
   /** Records the number of durable copies of a write, for the next `WAIT`. */

@@ -320,7 +320,7 @@ export class CacheTrimmer implements CachesApi {
     const report: Report = { node: node.id, settings: caches.settings, cuts: caches.cuts.all, ...fields };
     const content = new TextEncoder().encode(JSON.stringify(report));
     // This node receives its own report too.
-    await node.messages.publish({ channel, content, isSharded: false, isForNodes: true }, recipients);
+    await node.messages.publish({ channel, content, isSharded: false, isInternal: true }, recipients);
   }
 
   #onReport(report: Report): void {

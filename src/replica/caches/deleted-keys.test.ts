@@ -38,7 +38,7 @@ async function used(machine: SimNode, key: Uint8Array): Promise<() => void> {
   assert.ok(read.kind === 'found');
   const trimmer = { hasOldValues: true, midpointFor: () => Infinity };
   return () =>
-    new LruRenewer({ node, trimmer, observer: silentObserver }).onUse(keyBytes(key), read.version.dot);
+    new LruRenewer({ node, trimmer, observer: silentObserver }).onAccess(keyBytes(key), read.version.dot);
 }
 
 /** Informs only these nodes that everything written until then is evicted. */

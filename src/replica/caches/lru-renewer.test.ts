@@ -27,7 +27,7 @@ test('a renewal loses to a write that its reader did not see', () =>
       trimmer: { hasOldValues: true, midpointFor: () => node.wallNow() },
       observer: silentObserver,
     });
-    used.onUse(keyBytes(key), first.dot);
+    used.onAccess(keyBytes(key), first.dot);
     await stage.world.sleep(second);
     for (const number of [1, 2, 3]) assert.equal(textOf(await stage.node(number).get({ key })), 'new');
   }));

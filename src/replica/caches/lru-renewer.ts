@@ -14,7 +14,7 @@ import type { Dot } from '../../core/record/dot.ts';
 import { writtenTime } from '../../core/record/former-dot.ts';
 import { copyOf, keyOf, keyText, type KeyBytes } from '../../core/record/key-bytes.ts';
 import type { Observer } from '../../ports/observer.ts';
-import type { UsedKeysListener } from '../pubsub/key-notifications.ts';
+import type { KeyAccessListener } from '../pubsub/key-notifications.ts';
 import type { NodeApi } from '../node-api.ts';
 import { toPutMutation } from '../requests/api/update-request.ts';
 import type { CacheTrimmer } from './cache-trimmer.ts';
@@ -28,7 +28,7 @@ export interface LruRenewerOptions {
 /** The maximum number of renewals in flight. Beyond this limit, a value is not renewed until its next use. */
 const inFlightMax = 64;
 
-export class LruRenewer implements UsedKeysListener {
+export class LruRenewer implements KeyAccessListener {
   readonly #options: LruRenewerOptions;
   readonly #inFlight = new Set<string>();
 
@@ -36,15 +36,15 @@ export class LruRenewer implements UsedKeysListener {
     this.#options = options;
   }
 
-  get wantsAny(): boolean {
+  get isActive(): boolean {
     return this.#options.trimmer.hasOldValues;
   }
 
-  wants(key: KeyBytes): boolean {
+  isTracked(key: KeyBytes): boolean {
     return this.#options.trimmer.midpointFor(key) > 0;
   }
 
-  onUse(key: KeyBytes, dot: Dot): void {
+  onAccess(key: KeyBytes, dot: Dot): void {
     const { node, trimmer } = this.#options;
     if (dot.wallMs >= trimmer.midpointFor(key)) return;
     if (node.isSaturated || this.#inFlight.size >= inFlightMax) return;

@@ -23,7 +23,7 @@ export async function startCaches(
   closers: CloserStack,
 ): Promise<CacheTrimmer> {
   const { node, caches, config } = dependencies;
-  const { keyNews } = node.messages;
+  const { keyNotifications } = node.messages;
   const initialLimits = config.caches ?? [];
   if (
     caches.settings.setAtMs === 0 &&
@@ -35,8 +35,8 @@ export async function startCaches(
     if (warning !== undefined) throw new StoreError('CONFIG_INVALID', `${warning}. ${remedy}`);
   }
   const trimmer = new CacheTrimmer({ ...dependencies, timing: config.timing });
-  keyNews.usedKeys = new LruRenewer({ ...dependencies, trimmer });
-  caches.listener = keyNews.ofGoneKeys;
+  keyNotifications.accessListener = new LruRenewer({ ...dependencies, trimmer });
+  caches.listener = keyNotifications.evictionForwarder;
   closers.add(async () => {
     await trimmer.stop();
     await caches.stop();

@@ -96,14 +96,19 @@ export class NodeGroups extends GroupedKeys {
 
   /** Also sends notifications about the changed keys to subscribed nodes (pubsub/key-notifications.ts). */
   override updateKeys<Result>(request: MultiKeyUpdateRequest<Result>): Promise<UpdateOutcome<Result>> {
-    return this.#options.node.messages.keyNews.updateKeys(request, (wrapped) => super.updateKeys(wrapped));
+    return this.#options.node.messages.keyNotifications.updateKeys(request, (wrapped) =>
+      super.updateKeys(wrapped),
+    );
   }
 
   /** Also marks the keys that are read as recently used. */
   override async readSnapshot(request: Parameters<NodeApi['readSnapshot']>[0]): Promise<SnapshotOutcome> {
     const read = await super.readSnapshot(request);
     if (read.kind !== 'read') return read;
-    return { ...read, stored: this.#options.node.messages.keyNews.notingUses(read.stored) };
+    return {
+      ...read,
+      stored: this.#options.node.messages.keyNotifications.trackSnapshotAccesses(read.stored),
+    };
   }
 
   /**

@@ -24,9 +24,9 @@ export const allChannels = new Uint8Array(0);
 export class ChannelCounts {
   readonly #counts = new Uint32Array(bits);
 
-  add(channel: Uint8Array, change: 1 | -1): void {
+  add(channel: Uint8Array, delta: 1 | -1): void {
     const bit = bitOf(channel);
-    this.#counts[bit] = (this.#counts[bit] ?? 0) + change;
+    this.#counts[bit] = (this.#counts[bit] ?? 0) + delta;
   }
 
   has(bit: number): boolean {

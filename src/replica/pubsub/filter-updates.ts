@@ -20,25 +20,25 @@ export interface FilterUpdatesOptions {
 export class FilterUpdates {
   readonly #options: FilterUpdatesOptions;
   /** The filter that was sent last; undefined while the peer has none. */
-  #sent: Uint8Array | undefined;
+  #lastSent: Uint8Array | undefined;
   /** The callbacks of subscriptions that are waiting for the peer to acknowledge a filter; undefined while no filter is being sent. */
   #waiting: (() => void)[] | undefined;
-  #isOver = false;
+  #isClosed = false;
 
   constructor(options: FilterUpdatesOptions) {
     this.#options = options;
   }
 
   /** Called when the peer has sent a message that this node's filter excludes. */
-  onUnwanted(bit: number): void {
-    if (this.#waiting === undefined && (this.#sent === undefined || hasBit(this.#sent, bit)))
+  onUnmatchedMessage(bit: number): void {
+    if (this.#waiting === undefined && (this.#lastSent === undefined || hasBit(this.#lastSent, bit)))
       void this.#sendAll([]);
   }
 
   /** Resolves once the peer's copy of the filter includes `bit` (every bit, for `'all'`). Returns undefined if no wait is needed. */
   include(bit: number | 'all'): Promise<void> | undefined {
-    const sent = this.#sent;
-    if (sent === undefined || this.#isOver) return undefined;
+    const sent = this.#lastSent;
+    if (sent === undefined || this.#isClosed) return undefined;
     const isIncluded = bit === 'all' ? sent.length === 0 : hasBit(sent, bit);
     if (isIncluded && this.#waiting === undefined) return undefined;
     return new Promise((resolve) => {
@@ -47,8 +47,8 @@ export class FilterUpdates {
   }
 
   /** Called when the connection has closed. The peer discards the filter then. */
-  end(): void {
-    this.#isOver = true;
+  close(): void {
+    this.#isClosed = true;
   }
 
   /**
@@ -60,10 +60,10 @@ export class FilterUpdates {
     let isAcknowledged: boolean;
     do {
       const covered = waiting.length;
-      this.#sent = this.#options.filter();
-      isAcknowledged = await this.#options.send(this.#sent);
+      this.#lastSent = this.#options.filter();
+      isAcknowledged = await this.#options.send(this.#lastSent);
       if (isAcknowledged) for (const resolve of waiting.splice(0, covered)) resolve();
-    } while (!this.#isOver && (!isAcknowledged || waiting.length > 0));
+    } while (!this.#isClosed && (!isAcknowledged || waiting.length > 0));
     this.#waiting = undefined;
     for (const resolve of waiting) resolve();
   }

@@ -5,7 +5,7 @@ import { test } from 'node:test';
 import { playOnStage, second, type Stage } from '../../../test/support/replica/stage-harness-contract.ts';
 import { ManualClock } from '../../../test/support/sim/manual-clock.ts';
 import type { NodeId } from '../../core/config.ts';
-import { KeyNews } from './key-notifications.ts';
+import { KeyNotifications } from './key-notifications.ts';
 import type { Subscriber } from './subscriptions.ts';
 
 const encoder = new TextEncoder();
@@ -14,7 +14,7 @@ const decoder = new TextDecoder();
 /** Listens at a node, and returns the list that collects its notifications. */
 async function listen(stage: Stage, node: number): Promise<string[]> {
   const heard: string[] = [];
-  await stage.node(node).messages.keyNews.listen({
+  await stage.node(node).messages.keyNotifications.listen({
     onChange: (key, expiresAtMs) => heard.push(`${decoder.decode(key)} ${expiresAtMs ?? 'deleted'}`),
     onGap: () => heard.push('gap'),
   });
@@ -84,11 +84,11 @@ test('records from another region cause notifications, and the record of a group
     assert.ok(record !== undefined);
     const heard = await listen(stage, 1);
     await stage.world.sleep(2 * second);
-    const { keyNews } = stage.node(2).messages;
-    keyNews.onArrival([record], () => false);
+    const { keyNotifications } = stage.node(2).messages;
+    keyNotifications.onArrival([record], () => false);
     await stage.world.sleep(second / 10);
     assert.deepEqual(heard, ['far 0']);
-    keyNews.onArrival([record], () => true);
+    keyNotifications.onArrival([record], () => true);
     await stage.world.sleep(second / 10);
     assert.deepEqual(heard, ['far 0', 'gap']);
   }));
@@ -98,7 +98,7 @@ test('a gap reaches back to the tombstone floor at which its peer was last heard
   const gaps: number[] = [];
   let floorMs = 100;
   let subscriber: Subscriber | undefined;
-  const news = new KeyNews({
+  const news = new KeyNotifications({
     id: 'n1' as NodeId,
     incarnation: 1,
     clock,

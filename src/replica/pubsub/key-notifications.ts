@@ -28,17 +28,17 @@ import {
   type WriteRequest,
 } from '../requests/api/client-request.ts';
 import type { StoredRecord } from '../../core/record/record.ts';
-import type { ChannelMessage } from '../../protocol/channel-messages.ts';
+import type { ChannelMessage } from '../../protocol/pubsub-messages.ts';
 import type { EvictionListener } from '../../storage/caches/store-caches.ts';
 import type { Subscriber } from './subscriptions.ts';
 
 /** The pub/sub transport between nodes. */
 interface Messages {
-  publish(message: ChannelMessage, to?: ReadonlySet<string>): Promise<number>;
+  publish(message: ChannelMessage, recipients?: ReadonlySet<string>): Promise<number>;
   subscribe(kind: 'nodes', name: Uint8Array, subscriber: Subscriber): void;
 }
 
-export interface KeyNewsListener {
+export interface KeyChangeListener {
   /** Called when a key is written or deleted. `expiresAtMs` is the key's expiry time, 0 for no expiry, or undefined for a delete. */
   onChange(key: Uint8Array, expiresAtMs: number | undefined): void;
   /** Called when changes may have been missed. The missed changes have timestamps of `fromMs` or later. */
@@ -46,19 +46,19 @@ export interface KeyNewsListener {
 }
 
 /** A listener for the keys that this node's clients read. */
-export interface UsedKeysListener {
+export interface KeyAccessListener {
   /** False while the listener is not interested in any key. */
-  readonly wantsAny: boolean;
+  readonly isActive: boolean;
   /** True if the listener needs to be notified of reads of this key. */
-  wants(key: KeyBytes): boolean;
+  isTracked(key: KeyBytes): boolean;
   /** Called when a client has read the key. `dot` identifies the version that it read. */
-  onUse(key: KeyBytes, dot: Dot): void;
+  onAccess(key: KeyBytes, dot: Dot): void;
 }
 
 /** A changed key (as a Latin-1 string) and its expiry time. The expiry is null if the key was deleted. */
-type Changed = readonly [key: string, expiresAtMs: number | null];
+type ChangeEntry = readonly [key: string, expiresAtMs: number | null];
 
-interface News {
+interface Notification {
   readonly node: string;
   readonly incarnation: number;
   /**
@@ -67,33 +67,33 @@ interface News {
    */
   readonly number: number;
   readonly wants: boolean;
-  readonly changed: readonly Changed[];
+  readonly changed: readonly ChangeEntry[];
 }
 
-interface Heard extends Pick<News, 'incarnation' | 'number'> {
+interface PeerProgress extends Pick<Notification, 'incarnation' | 'number'> {
   readonly atMs: number;
 }
 
 const channel = new TextEncoder().encode('key-news');
-const beatMs = 1_000;
+const heartbeatMs = 1_000;
 /** If a node is silent for this long, some of its notifications may have been lost. */
-const silenceMs = 2_500;
+const silenceTimeoutMs = 2_500;
 /** How long a node keeps sending notifications after the last announcement of interest, so that a late announcement causes no gap. */
-const wantedMs = 5_000;
+const interestTtlMs = 5_000;
 
-export class KeyNews {
-  usedKeys: UsedKeysListener | undefined;
+export class KeyNotifications {
+  accessListener: KeyAccessListener | undefined;
   goneKeys: EvictionListener | undefined;
   readonly #id: NodeId;
   readonly #incarnation: number;
   readonly #clock: Clock;
   readonly #messages: Messages;
-  readonly #listeners = new Set<KeyNewsListener>();
-  readonly #heard = new Map<string, Heard>();
+  readonly #listeners = new Set<KeyChangeListener>();
+  readonly #progressByPeer = new Map<string, PeerProgress>();
   /** The monotonic time until which at least one peer wants notifications. */
-  #wantedUntilMs = -Infinity;
+  #interestUntilMs = -Infinity;
   /** For each interested peer, the monotonic time at which its interest expires. */
-  readonly #wantedBy = new Map<string, number>();
+  readonly #interestedPeers = new Map<string, number>();
   readonly #readFloorMs: () => number;
   /** The tombstone GC watermark ("floor") as of the last heartbeat. It is a lower bound on the timestamps of all unreported writes. */
   #floorMs = 0;
@@ -103,10 +103,10 @@ export class KeyNews {
    */
   #firstFloorMs = 0;
   readonly #floorsMs = new Map<string, number>();
-  #listensSinceMs = 0;
-  #number = 0;
-  #waiting: Changed[] = [];
-  #cancelBeat: CancelTimer | undefined;
+  #listeningSinceMs = 0;
+  #sequence = 0;
+  #pending: ChangeEntry[] = [];
+  #cancelHeartbeat: CancelTimer | undefined;
 
   constructor(options: {
     readonly id: NodeId;
@@ -122,42 +122,43 @@ export class KeyNews {
     this.#messages = options.messages;
     this.#readFloorMs = options.floorMs;
     this.#messages.subscribe('nodes', channel, {
-      receive: ({ content }) => this.#hear(JSON.parse(new TextDecoder().decode(content)) as News),
+      receive: ({ content }) =>
+        this.#onNotification(JSON.parse(new TextDecoder().decode(content)) as Notification),
     });
   }
 
   /** Adds a listener. Resolves once every peer has started to notify this node, or has timed out. */
-  async listen(listener: KeyNewsListener): Promise<void> {
+  async listen(listener: KeyChangeListener): Promise<void> {
     if (this.#listeners.size === 0) {
-      this.#listensSinceMs = this.#clock.monotonicNow();
-      this.#heard.clear();
+      this.#listeningSinceMs = this.#clock.monotonicNow();
+      this.#progressByPeer.clear();
       this.#floorsMs.clear();
       this.#firstFloorMs = this.#readFloorMs();
     }
     this.#listeners.add(listener);
-    await this.#beat();
+    await this.#sendHeartbeat();
   }
 
-  end(listener: KeyNewsListener): void {
+  end(listener: KeyChangeListener): void {
     this.#listeners.delete(listener);
   }
 
   /** True if this node or any peer wants key change notifications. */
-  get isWanted(): boolean {
-    return this.#listeners.size > 0 || this.#clock.monotonicNow() < this.#wantedUntilMs;
+  get hasInterest(): boolean {
+    return this.#listeners.size > 0 || this.#clock.monotonicNow() < this.#interestUntilMs;
   }
 
   /** A listener that forwards cache evictions to the interested nodes and to `goneKeys`. */
-  get ofGoneKeys(): EvictionListener {
-    const isEventWanted = (): boolean => this.goneKeys?.isActive === true;
-    const isNewsWanted = (): boolean => this.isWanted;
+  get evictionForwarder(): EvictionListener {
+    const hasEvictionListener = (): boolean => this.goneKeys?.isActive === true;
+    const hasSubscribers = (): boolean => this.hasInterest;
     return {
       get isActive() {
-        return isNewsWanted() || isEventWanted();
+        return hasSubscribers() || hasEvictionListener();
       },
       onGone: (key) => {
-        this.#tell([[keyText(keyBytes(key)), null]]);
-        if (isEventWanted()) this.goneKeys?.onGone(key);
+        this.#notify([[keyText(keyBytes(key)), null]]);
+        if (hasEvictionListener()) this.goneKeys?.onGone(key);
       },
     };
   }
@@ -166,7 +167,7 @@ export class KeyNews {
   withNotification(write: WriteRequest): WriteRequest {
     return withWriteCallback(write, (outcome) => {
       const { tombstone = false, expiresAtMs = 0 } = write;
-      if (outcome.kind !== 'refused') this.#tell([[keyText(write), tombstone ? null : expiresAtMs]]);
+      if (outcome.kind !== 'refused') this.#notify([[keyText(write), tombstone ? null : expiresAtMs]]);
       write.onOutcome(outcome);
     });
   }
@@ -176,74 +177,81 @@ export class KeyNews {
     request: MultiKeyUpdateRequest<Result>,
     run: (request: MultiKeyUpdateRequest<Result>) => Promise<UpdateOutcome<Result>>,
   ): Promise<UpdateOutcome<Result>> {
-    return this.isWanted || this.usedKeys?.wantsAny === true
-      ? this.#changeAndTell(request, run)
+    return this.hasInterest || this.accessListener?.isActive === true
+      ? this.#updateAndNotify(request, run)
       : run(request);
   }
 
-  async #changeAndTell<Result>(
+  async #updateAndNotify<Result>(
     request: MultiKeyUpdateRequest<Result>,
     run: (request: MultiKeyUpdateRequest<Result>) => Promise<UpdateOutcome<Result>>,
   ): Promise<UpdateOutcome<Result>> {
-    const { usedKeys } = this;
-    let changed: readonly Changed[] = [];
+    const { accessListener } = this;
+    let changed: readonly ChangeEntry[] = [];
     // Accumulate the reads of all calls of `decide`. A later call may resume unfinished work, and does not read the earlier keys again.
-    const uses = new Map<string, { readonly key: KeyBytes; readonly dot: Dot }>();
-    const note = (name: Uint8Array, dot: Dot): void => {
+    const accesses = new Map<string, { readonly key: KeyBytes; readonly dot: Dot }>();
+    const recordAccess = (name: Uint8Array, dot: Dot): void => {
       const key = keyBytes(name);
       // Copy the key: its bytes may belong to a request buffer that is reused.
-      if (usedKeys?.wants(key) === true) uses.set(keyText(key), { key: keyBytes(copyOf(name)), dot });
+      if (accessListener?.isTracked(key) === true)
+        accesses.set(keyText(key), { key: keyBytes(copyOf(name)), dot });
     };
     const outcome = await run({
       ...request,
-      decide: (held, ...others) => {
-        const decision = request.decide(usedKeys === undefined ? held : noting(held, note), ...others);
-        if (decision !== 'unfinished') changed = decision.mutations.flatMap(changedBy);
+      decide: (values, ...rest) => {
+        const decision = request.decide(
+          accessListener === undefined ? values : trackAccesses(values, recordAccess),
+          ...rest,
+        );
+        if (decision !== 'unfinished') changed = decision.mutations.flatMap(toChangeEntries);
         return decision;
       },
     });
-    if (outcome.kind !== 'refused') this.#tell(changed);
+    if (outcome.kind !== 'refused') this.#notify(changed);
     // A key that was just written already counts as recently used.
-    for (const [name] of changed) uses.delete(name);
-    if (outcome.kind === 'done') for (const { key, dot } of uses.values()) usedKeys?.onUse(key, dot);
+    for (const [name] of changed) accesses.delete(name);
+    if (outcome.kind === 'done')
+      for (const { key, dot } of accesses.values()) accessListener?.onAccess(key, dot);
     return outcome;
   }
 
-  /** Wraps a snapshot of keys, so that each lookup that finds a value is reported to `usedKeys`. */
-  notingUses(read: KeyValues): KeyValues {
-    const { usedKeys } = this;
-    return usedKeys === undefined ? read : noting(read, (key, dot) => usedKeys.onUse(keyBytes(key), dot));
+  /** Wraps a snapshot of keys, so that each lookup that finds a value is reported to `accessListener`. */
+  trackSnapshotAccesses(read: KeyValues): KeyValues {
+    const { accessListener } = this;
+    return accessListener === undefined
+      ? read
+      : trackAccesses(read, (key, dot) => accessListener.onAccess(keyBytes(key), dot));
   }
 
   /** Sends notifications for records that were replicated from another region. */
-  onArrival(records: readonly StoredRecord[], isOfGroup: (record: StoredRecord) => boolean): void {
-    if (!this.isWanted) return;
-    if (records.some(isOfGroup)) {
+  onArrival(records: readonly StoredRecord[], isGroupRecord: (record: StoredRecord) => boolean): void {
+    if (!this.hasInterest) return;
+    if (records.some(isGroupRecord)) {
       // A key group stores several keys in one record, and the record does not show which keys changed. So report a gap instead. Local
       // listeners are told directly, and other nodes see a skipped sequence number.
-      this.#missed(this.#id);
-      this.#number++;
+      this.#reportGap(this.#id);
+      this.#sequence++;
       this.#clock.setImmediate(() => void this.#send());
     }
-    this.#tell(
+    this.#notify(
       records
-        .filter((record) => !isOfGroup(record))
+        .filter((record) => !isGroupRecord(record))
         .map((record) => [keyText(record), record.tombstone ? null : record.expiresAtMs]),
     );
   }
 
-  #tell(changed: readonly Changed[]): void {
+  #notify(changed: readonly ChangeEntry[]): void {
     if (changed.length === 0) return;
-    this.#pass(changed);
-    if (this.#clock.monotonicNow() >= this.#wantedUntilMs) return;
-    this.#waiting.push(...changed);
+    this.#notifyListeners(changed);
+    if (this.#clock.monotonicNow() >= this.#interestUntilMs) return;
+    this.#pending.push(...changed);
     // Batch all changes of one event-loop tick into one message.
-    if (this.#waiting.length === changed.length) this.#clock.setImmediate(() => void this.#send());
+    if (this.#pending.length === changed.length) this.#clock.setImmediate(() => void this.#send());
   }
 
-  #pass(changed: readonly Changed[]): void {
+  #notifyListeners(changed: readonly ChangeEntry[]): void {
     for (const [key, expiresAtMs] of changed) {
-      for (const listener of this.#listeners) listener.onChange(bytesOf(key), expiresAtMs ?? undefined);
+      for (const listener of this.#listeners) listener.onChange(latin1ToBytes(key), expiresAtMs ?? undefined);
     }
   }
 
@@ -251,94 +259,100 @@ export class KeyNews {
    * Sends the queued changes to the interested nodes. If this is a heartbeat and this node has listeners, the message goes to all nodes, to
    * announce this node's interest.
    */
-  #send(isBeat = false): Promise<number> {
-    const changed = this.#waiting;
-    this.#waiting = [];
-    if (changed.length > 0) this.#number++;
-    const news: News = {
+  #send(isHeartbeat = false): Promise<number> {
+    const changed = this.#pending;
+    this.#pending = [];
+    if (changed.length > 0) this.#sequence++;
+    const notification: Notification = {
       node: this.#id,
       incarnation: this.#incarnation,
-      number: this.#number,
+      number: this.#sequence,
       wants: this.#listeners.size > 0,
       changed,
     };
-    const content = new TextEncoder().encode(JSON.stringify(news));
+    const content = new TextEncoder().encode(JSON.stringify(notification));
     const nowMs = this.#clock.monotonicNow();
-    for (const [node, untilMs] of this.#wantedBy) if (untilMs <= nowMs) this.#wantedBy.delete(node);
-    const to = isBeat && news.wants ? undefined : new Set(this.#wantedBy.keys());
-    return this.#messages.publish({ channel, content, isSharded: false, isForNodes: true }, to);
+    for (const [node, untilMs] of this.#interestedPeers)
+      if (untilMs <= nowMs) this.#interestedPeers.delete(node);
+    const recipients = isHeartbeat && notification.wants ? undefined : new Set(this.#interestedPeers.keys());
+    return this.#messages.publish({ channel, content, isSharded: false, isInternal: true }, recipients);
   }
 
-  async #beat(): Promise<void> {
-    this.#cancelBeat?.();
-    this.#cancelBeat = undefined;
-    if (!this.isWanted) return;
+  async #sendHeartbeat(): Promise<void> {
+    this.#cancelHeartbeat?.();
+    this.#cancelHeartbeat = undefined;
+    if (!this.hasInterest) return;
     this.#floorMs = this.#readFloorMs();
-    this.#cancelBeat = this.#clock.startTimer(beatMs, () => {
-      this.#lookForSilence();
-      void this.#beat();
+    this.#cancelHeartbeat = this.#clock.startTimer(heartbeatMs, () => {
+      this.#checkSilentPeers();
+      void this.#sendHeartbeat();
     });
     await this.#send(true);
   }
 
-  #lookForSilence(): void {
+  #checkSilentPeers(): void {
     const nowMs = this.#clock.monotonicNow();
-    for (const [node, { atMs }] of this.#heard) {
-      if (nowMs - atMs < silenceMs) continue;
-      this.#heard.delete(node);
-      this.#missed(node);
+    for (const [node, { atMs }] of this.#progressByPeer) {
+      if (nowMs - atMs < silenceTimeoutMs) continue;
+      this.#progressByPeer.delete(node);
+      this.#reportGap(node);
     }
   }
 
   /** Reports to the listeners that notifications from a node may have been missed. */
-  #missed(node: string): void {
-    const heardAtFloorMs = node === this.#id ? Infinity : (this.#floorsMs.get(node) ?? this.#firstFloorMs);
+  #reportGap(node: string): void {
+    const lastContactFloorMs =
+      node === this.#id ? Infinity : (this.#floorsMs.get(node) ?? this.#firstFloorMs);
     // Use the lower of the two GC watermarks, because watermarks are reset to zero when a cluster becomes a new region.
-    for (const listener of this.#listeners) listener.onGap(Math.min(heardAtFloorMs, this.#floorMs));
+    for (const listener of this.#listeners) listener.onGap(Math.min(lastContactFloorMs, this.#floorMs));
   }
 
-  #hear({ node, incarnation, number, wants, changed }: News): void {
+  #onNotification({ node, incarnation, number, wants, changed }: Notification): void {
     if (node === this.#id) return;
     const nowMs = this.#clock.monotonicNow();
     if (wants) {
-      const wasWanted = this.isWanted;
+      const hadInterest = this.hasInterest;
       // If all interest had expired, this node has not been reporting changes. Skip a sequence number, so that any peer that was listening
       // before the pause detects the gap.
-      if (nowMs >= this.#wantedUntilMs) this.#number++;
-      this.#wantedUntilMs = nowMs + wantedMs;
-      this.#wantedBy.set(node, this.#wantedUntilMs);
-      if (!wasWanted) void this.#beat();
+      if (nowMs >= this.#interestUntilMs) this.#sequence++;
+      this.#interestUntilMs = nowMs + interestTtlMs;
+      this.#interestedPeers.set(node, this.#interestUntilMs);
+      if (!hadInterest) void this.#sendHeartbeat();
     }
-    const last = this.#heard.get(node);
-    const isNext =
+    const last = this.#progressByPeer.get(node);
+    const isInSequence =
       last === undefined
-        ? nowMs - this.#listensSinceMs < silenceMs
+        ? nowMs - this.#listeningSinceMs < silenceTimeoutMs
         : last.incarnation === incarnation && number === last.number + Number(changed.length > 0);
-    this.#heard.set(node, { incarnation, number, atMs: nowMs });
-    if (!isNext) this.#missed(node);
+    this.#progressByPeer.set(node, { incarnation, number, atMs: nowMs });
+    if (!isInSequence) this.#reportGap(node);
     this.#floorsMs.set(node, this.#floorMs);
-    this.#pass(changed);
+    this.#notifyListeners(changed);
   }
 }
 
-/** Reports written keys to the interested nodes, and keys that are read to `KeyNews.usedKeys`. */
+/** Reports written keys to the interested nodes, and keys that are read to `KeyNotifications.accessListener`. */
 export class NotifyingRequests implements ClientRequests {
-  readonly #news: KeyNews;
+  readonly #news: KeyNotifications;
   readonly #next: ClientRequests;
 
-  constructor(news: KeyNews, next: ClientRequests) {
-    this.#news = news;
+  constructor(notification: KeyNotifications, next: ClientRequests) {
+    this.#news = notification;
     this.#next = next;
   }
 
   get(reads: readonly ReadRequest[]): void {
-    const { usedKeys } = this.#news;
-    this.#next.get(usedKeys === undefined ? reads : reads.map((read) => notingUse(read, usedKeys)));
+    const { accessListener } = this.#news;
+    this.#next.get(
+      accessListener === undefined ? reads : reads.map((read) => trackRead(read, accessListener)),
+    );
   }
 
   put(writes: readonly WriteRequest[]): void {
-    const news = this.#news;
-    this.#next.put(news.isWanted ? writes.map((write) => news.withNotification(write)) : writes);
+    const notification = this.#news;
+    this.#next.put(
+      notification.hasInterest ? writes.map((write) => notification.withNotification(write)) : writes,
+    );
   }
 
   flushAfter(work: () => void): void {
@@ -346,29 +360,32 @@ export class NotifyingRequests implements ClientRequests {
   }
 }
 
-/** Wraps a key lookup function, so that `note` is called for each value that is found. */
-function noting<Held extends KeyValues>(held: Held, note: (key: Uint8Array, dot: Dot) => void): Held {
-  const noted = (key: Uint8Array): CurrentValue | undefined => {
-    const value = held(key);
-    if (value !== undefined) note(key, value.dot);
+/** Wraps a key lookup function, so that `recordAccess` is called for each value that is found. */
+function trackAccesses<Values extends KeyValues>(
+  values: Values,
+  recordAccess: (key: Uint8Array, dot: Dot) => void,
+): Values {
+  const tracked = (key: Uint8Array): CurrentValue | undefined => {
+    const value = values(key);
+    if (value !== undefined) recordAccess(key, value.dot);
     return value;
   };
-  return Object.assign(noted, held);
+  return Object.assign(tracked, values);
 }
 
-function notingUse(read: ReadRequest, usedKeys: UsedKeysListener): ReadRequest {
-  if (!usedKeys.wants(read)) return read;
+function trackRead(read: ReadRequest, accessListener: KeyAccessListener): ReadRequest {
+  if (!accessListener.isTracked(read)) return read;
   return withReadCallback(read, (outcome) => {
-    if (outcome.kind === 'found') usedKeys.onUse(read, outcome.version.dot);
+    if (outcome.kind === 'found') accessListener.onAccess(read, outcome.version.dot);
     read.onOutcome(outcome);
   });
 }
 
-function changedBy({ key, mutation }: KeyMutation): readonly Changed[] {
+function toChangeEntries({ key, mutation }: KeyMutation): readonly ChangeEntry[] {
   if (mutation.kind === 'keep') return [];
   return [[keyText(keyBytes(key)), mutation.kind === 'delete' ? null : (mutation.expiresAtMs ?? 0)]];
 }
 
-function bytesOf(text: string): Uint8Array {
+function latin1ToBytes(text: string): Uint8Array {
   return Uint8Array.from(text, (character) => character.charCodeAt(0));
 }

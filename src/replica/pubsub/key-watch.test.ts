@@ -144,7 +144,7 @@ test('clients poll the key while a replica does not support watches, like nodes 
     clockReading: () => ({ wallMs: 0, counter: 0 }),
     peerIncarnation: () => 1,
     replicasOf: () => [id(2), id(3)],
-    takesQuestions: (peer) => takes.get(peer),
+    supportsWatch: (peer) => takes.get(peer),
     fingerprints: () => assert.fail('this node owns nothing'),
   });
   takes.set(id(2), false);

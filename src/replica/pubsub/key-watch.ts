@@ -15,7 +15,7 @@ import { textOfToken, type Token } from '../../core/ring/token.ts';
 import type { Partitioner } from '../../core/ring/partitioner.ts';
 import type { Clock } from '../../ports/clock.ts';
 import type { PeerIdentity, Transport } from '../../ports/transport.ts';
-import { everyEpoch } from '../../protocol/channel-messages.ts';
+import { anyEpoch } from '../../protocol/pubsub-messages.ts';
 import type { MessageHeader } from '../../protocol/message-frame.ts';
 import type { FingerprintsReply, Reply } from '../../protocol/messages.ts';
 import type { WatchRequest } from '../../protocol/watch-message.ts';
@@ -35,56 +35,60 @@ export interface KeyWatchOptions {
    * Whether a peer supports watch requests; nodes at compatibility level 1 don't. Returns undefined until the peer's first heartbeat
    * arrives.
    */
-  readonly takesQuestions: (peer: NodeId) => boolean | undefined;
+  readonly supportsWatch: (peer: NodeId) => boolean | undefined;
   /** Returns the fingerprints of the versions that the local store holds for these tokens. */
   readonly fingerprints: (tokens: readonly number[]) => MaybePromise<Fingerprints>;
 }
 
 /** A key that clients of this node watch. */
-interface Watched {
+interface WatchedKey {
   readonly token: Token;
   readonly listeners: Set<() => void>;
   /** The replicas that have a pending poll, each with the version that its poll carries. */
-  readonly asked: Map<NodeId, Fingerprints>;
+  readonly pendingPolls: Map<NodeId, Fingerprints>;
 }
 
 /** A long poll that this node has received and not yet answered. */
-interface WatchQuestion extends Pick<WatchRequest, 'token' | 'known'> {
-  readonly answer: (held: Fingerprints) => void;
+interface IncomingPoll extends Pick<WatchRequest, 'token' | 'known'> {
+  readonly respond: (current: Fingerprints) => void;
 }
 
 export class KeyWatch {
   readonly #options: KeyWatchOptions;
   readonly #calls: RemoteCalls;
   /** The watched keys, indexed by the text form of their tokens. */
-  readonly #watched = new Map<string, Watched>();
+  readonly #watched = new Map<string, WatchedKey>();
   /** For each replica, the watched keys whose polls could not be delivered, each with its last known version. */
-  readonly #missed = new Map<NodeId, Map<Watched, Fingerprints>>();
+  readonly #undelivered = new Map<NodeId, Map<WatchedKey, Fingerprints>>();
   /** The polls that this node has not yet answered, indexed by the lower half of the key's token. */
-  readonly #questions = new Map<number, Set<WatchQuestion>>();
+  readonly #incomingPolls = new Map<number, Set<IncomingPoll>>();
 
   constructor(options: KeyWatchOptions) {
     this.#options = options;
-    this.#calls = new RemoteCalls({ ...options, epoch: everyEpoch });
+    this.#calls = new RemoteCalls({ ...options, epoch: anyEpoch });
   }
 
   /**
-   * Calls `onNews` when a replica holds a version other than `known`, and again for each further version. Returns a function that cancels
+   * Calls `onChange` when a replica holds a version other than `knownVersion`, and again for each further version. Returns a function that cancels
    * the watch. See `NodeApi.watch` for usage.
    */
-  watch(key: Uint8Array, known: VersionDigest | undefined, onNews: () => void): () => void {
+  watch(key: Uint8Array, knownVersion: VersionDigest | undefined, onChange: () => void): () => void {
     const token = this.#options.partitioner.tokenOf(key);
     const name = textOfToken(token);
-    const watched: Watched = this.#watched.get(name) ?? { token, listeners: new Set(), asked: new Map() };
+    const watched: WatchedKey = this.#watched.get(name) ?? {
+      token,
+      listeners: new Set(),
+      pendingPolls: new Map(),
+    };
     this.#watched.set(name, watched);
-    watched.listeners.add(onNews);
-    const fingerprint = fingerprintOf(known);
-    const isBehind = [...watched.asked.values()].some((told) => !told.isSame(0, fingerprint));
-    this.#askOwners(watched, fingerprint);
+    watched.listeners.add(onChange);
+    const fingerprint = toFingerprints(knownVersion);
+    const isStale = [...watched.pendingPolls.values()].some((reported) => !reported.isSame(0, fingerprint));
+    this.#pollReplicas(watched, fingerprint);
     // A replica has already reported a version other than `known`, so notify the new listener now.
-    if (isBehind) void Promise.resolve().then(() => watched.listeners.has(onNews) && onNews());
+    if (isStale) void Promise.resolve().then(() => watched.listeners.has(onChange) && onChange());
     return () => {
-      watched.listeners.delete(onNews);
+      watched.listeners.delete(onChange);
       this.#dropIfUnused(watched);
     };
   }
@@ -95,18 +99,19 @@ export class KeyWatch {
   }
 
   /** Polls the new replicas after a placement change. */
-  moveTo(): void {
+  onPlacementChange(): void {
     for (const watched of this.#watched.values()) {
-      if (watched.listeners.size > 0) this.#askOwners(watched, fingerprintOf(undefined));
+      if (watched.listeners.size > 0) this.#pollReplicas(watched, toFingerprints(undefined));
     }
   }
 
   /** Called when a peer is up again. Resends the polls that could not be delivered while it was down. */
   onPeerUp(peer: NodeId): void {
-    const missed = this.#missed.get(peer) ?? [];
-    this.#missed.delete(peer);
-    for (const [watched, known] of missed) {
-      if (watched.listeners.size > 0 && !watched.asked.has(peer)) this.#ask(watched, peer, known);
+    const undelivered = this.#undelivered.get(peer) ?? [];
+    this.#undelivered.delete(peer);
+    for (const [watched, knownVersion] of undelivered) {
+      if (watched.listeners.size > 0 && !watched.pendingPolls.has(peer))
+        this.#poll(watched, peer, knownVersion);
     }
   }
 
@@ -120,49 +125,49 @@ export class KeyWatch {
 
   /** Called when this node stores a new version of a key. */
   onVersion(token: Token): void {
-    if (this.#questions.size === 0) return;
-    for (const question of this.#questions.get(token.low) ?? []) this.#look(question);
+    if (this.#incomingPolls.size === 0) return;
+    for (const poll of this.#incomingPolls.get(token.low) ?? []) this.#checkPoll(poll);
   }
 
   /** Serves a long poll. Resolves when the local version of the key differs from `known`, or when the poll times out. */
-  answer({ timeoutMs, token, known }: WatchRequest): Promise<FingerprintsReply> {
+  handle({ timeoutMs, token, known: knownVersion }: WatchRequest): Promise<FingerprintsReply> {
     return new Promise((resolve) => {
-      const ofToken = this.#questions.get(token.low) ?? new Set();
-      this.#questions.set(token.low, ofToken);
-      const question: WatchQuestion = {
+      const polls = this.#incomingPolls.get(token.low) ?? new Set();
+      this.#incomingPolls.set(token.low, polls);
+      const poll: IncomingPoll = {
         token,
-        known,
-        answer: (fingerprints) => {
+        known: knownVersion,
+        respond: (fingerprints) => {
           cancelTimer();
-          ofToken.delete(question);
-          if (ofToken.size === 0 && this.#questions.get(token.low) === ofToken) {
-            this.#questions.delete(token.low);
+          polls.delete(poll);
+          if (polls.size === 0 && this.#incomingPolls.get(token.low) === polls) {
+            this.#incomingPolls.delete(token.low);
           }
           resolve({ kind: 'fingerprints', fingerprints });
         },
       };
-      const cancelTimer = this.#options.clock.startTimer(timeoutMs, () => question.answer(known));
+      const cancelTimer = this.#options.clock.startTimer(timeoutMs, () => poll.respond(knownVersion));
       // Register the poll before reading the store, so that a version that arrives during the read is not missed.
-      ofToken.add(question);
-      this.#look(question);
+      polls.add(poll);
+      this.#checkPoll(poll);
     });
   }
 
-  #look({ token, known, answer }: WatchQuestion): void {
+  #checkPoll({ token, known: knownVersion, respond }: IncomingPoll): void {
     const tokens: number[] = [];
     pushToken(tokens, token);
-    const compare = (held: Fingerprints): void => {
-      if (!held.isSame(0, known)) answer(held);
+    const compare = (current: Fingerprints): void => {
+      if (!current.isSame(0, knownVersion)) respond(current);
     };
-    const held = this.#options.fingerprints(tokens);
-    if (held instanceof Promise) void held.catch(unsureFingerprint).then(compare);
-    else compare(held);
+    const current = this.#options.fingerprints(tokens);
+    if (current instanceof Promise) void current.catch(createUnknownFingerprint).then(compare);
+    else compare(current);
   }
 
-  #askOwners(watched: Watched, known: Fingerprints): void {
+  #pollReplicas(watched: WatchedKey, knownVersion: Fingerprints): void {
     for (const replicaId of this.#options.replicasOf(watched.token)) {
       // A pending poll already reports the replica's next change, so no second poll is needed.
-      if (!watched.asked.has(replicaId)) this.#ask(watched, replicaId, known);
+      if (!watched.pendingPolls.has(replicaId)) this.#poll(watched, replicaId, knownVersion);
     }
   }
 
@@ -172,43 +177,43 @@ export class KeyWatch {
    * A poll stays pending until it times out, even after its last listener has left. Most watches are short, so a long timeout would let
    * abandoned polls pile up. The timeout therefore starts short, and is raised only if the key stays unchanged.
    */
-  #ask(
-    watched: Watched,
+  #poll(
+    watched: WatchedKey,
     replicaId: NodeId,
-    known: Fingerprints,
+    knownVersion: Fingerprints,
     timeoutMs: number = replicaLimits.watchMsMin,
   ): void {
-    const { id, replicasOf, takesQuestions } = this.#options;
-    const { token, asked, listeners } = watched;
+    const { id, replicasOf, supportsWatch } = this.#options;
+    const { token, pendingPolls, listeners } = watched;
     const onResult = (result: CallResult): void => {
-      asked.delete(replicaId);
+      pendingPolls.delete(replicaId);
       if (listeners.size === 0 || !replicasOf(token).includes(replicaId)) return this.#dropIfUnused(watched);
       switch (result.kind) {
         case 'fingerprints':
-          this.#ask(
+          this.#poll(
             watched,
             replicaId,
             result.fingerprints,
-            result.fingerprints.isSame(0, known) ? this.#longPollMs : undefined,
+            result.fingerprints.isSame(0, knownVersion) ? this.#longPollMs : undefined,
           );
-          if (!result.fingerprints.isSame(0, known)) for (const onNews of [...listeners]) onNews();
+          if (!result.fingerprints.isSame(0, knownVersion)) for (const onChange of [...listeners]) onChange();
           return;
         case 'timeout':
-          return this.#ask(watched, replicaId, known, this.#longPollMs);
+          return this.#poll(watched, replicaId, knownVersion, this.#longPollMs);
         default: {
-          const missed = this.#missed.get(replicaId) ?? new Map<Watched, Fingerprints>();
-          this.#missed.set(replicaId, missed.set(watched, known));
+          const undelivered = this.#undelivered.get(replicaId) ?? new Map<WatchedKey, Fingerprints>();
+          this.#undelivered.set(replicaId, undelivered.set(watched, knownVersion));
         }
       }
     };
-    this.#missed.get(replicaId)?.delete(watched);
-    asked.set(replicaId, known);
-    const request = { kind: 'watch', timeoutMs, token, known } as const;
-    if (replicaId === id) void this.answer(request).then(onResult);
-    else if (takesQuestions(replicaId) === undefined) onResult({ kind: 'unreachable' });
-    else if (takesQuestions(replicaId) === false) {
+    this.#undelivered.get(replicaId)?.delete(watched);
+    pendingPolls.set(replicaId, knownVersion);
+    const request = { kind: 'watch', timeoutMs, token, known: knownVersion } as const;
+    if (replicaId === id) void this.handle(request).then(onResult);
+    else if (supportsWatch(replicaId) === undefined) onResult({ kind: 'unreachable' });
+    else if (supportsWatch(replicaId) === false) {
       this.#options.clock.startTimer(replicaLimits.watchPollMs, () => {
-        for (const onNews of [...listeners]) onNews();
+        for (const onChange of [...listeners]) onChange();
         onResult({ kind: 'timeout' });
       });
     } else {
@@ -224,22 +229,22 @@ export class KeyWatch {
   }
 
   /** Forgets a key that has no listeners and no pending polls. Pending polls are reused by the next client that watches the key. */
-  #dropIfUnused(watched: Watched): void {
-    const { token, listeners, asked } = watched;
-    if (listeners.size > 0 || asked.size > 0) return;
+  #dropIfUnused(watched: WatchedKey): void {
+    const { token, listeners, pendingPolls } = watched;
+    if (listeners.size > 0 || pendingPolls.size > 0) return;
     this.#watched.delete(textOfToken(token));
-    for (const missed of this.#missed.values()) missed.delete(watched);
+    for (const undelivered of this.#undelivered.values()) undelivered.delete(watched);
   }
 }
 
-function fingerprintOf(version: VersionDigest | undefined): Fingerprints {
+function toFingerprints(version: VersionDigest | undefined): Fingerprints {
   const fingerprints = new Fingerprints();
   if (version === undefined) fingerprints.addNothing();
   else fingerprints.addVersion(version.dot, version.checksum);
   return fingerprints;
 }
 
-function unsureFingerprint(): Fingerprints {
+function createUnknownFingerprint(): Fingerprints {
   const fingerprints = new Fingerprints();
   fingerprints.addUnsure();
   return fingerprints;

@@ -4,7 +4,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { playOnStage, second, type Stage } from '../../../test/support/replica/stage-harness-contract.ts';
 import { apply, join } from '../../../test/support/replica/members-stage.ts';
-import type { SubscriptionKind } from '../../protocol/channel-messages.ts';
+import type { SubscriptionKind } from '../../protocol/pubsub-messages.ts';
 import { healthyLink } from '../../sim/network/link-conditions.ts';
 
 const encoder = new TextEncoder();

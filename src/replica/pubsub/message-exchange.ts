@@ -18,21 +18,21 @@ import { sleep, type CancelTimer, type Clock } from '../../ports/clock.ts';
 import type { Observer } from '../../ports/observer.ts';
 import type { PeerIdentity, Transport } from '../../ports/transport.ts';
 import {
-  everyEpoch,
+  anyEpoch,
   type ChannelMessage,
   type ChannelReply,
   type ChannelRequest,
   type PublishRequest,
   type SubscriptionKind,
-} from '../../protocol/channel-messages.ts';
+} from '../../protocol/pubsub-messages.ts';
 import type { MessageHeader } from '../../protocol/message-frame.ts';
 import type { Reply } from '../../protocol/messages.ts';
 import { replicaLimits } from '../replica-limits.ts';
 import { RemoteCalls } from '../peers/rpc/remote-calls.ts';
 import { bitOf, hasBit } from './channel-filter.ts';
 import { FilterUpdates } from './filter-updates.ts';
-import { KeyNews } from './key-notifications.ts';
-import { MessageOrder } from './message-order.ts';
+import { KeyNotifications } from './key-notifications.ts';
+import { ReorderBuffer } from './reorder-buffer.ts';
 import { SubscriberCensus } from './subscriber-census.ts';
 import { Subscriptions, type ListenerKind, type Subscriber } from './subscriptions.ts';
 
@@ -40,12 +40,12 @@ import { Subscriptions, type ListenerKind, type Subscriber } from './subscriptio
 export interface MessagesApi {
   /**
    * Sends a message to all subscribers. Resolves to the number of deliveries, not counting nodes that do not reply in time. If the channel
-   * name or the message is too long, throws `KEY_TOO_LARGE` or `VALUE_TOO_LARGE` and sends nothing. If `to` is given, only those peers and
+   * name or the message is too long, throws `KEY_TOO_LARGE` or `VALUE_TOO_LARGE` and sends nothing. If `recipients` is given, only those peers and
    * this node receive the message.
    */
-  publish(message: ChannelMessage, to?: ReadonlySet<string>): Promise<number>;
+  publish(message: ChannelMessage, recipients?: ReadonlySet<string>): Promise<number>;
   /** The number of subscriptions on this node that match a message. Throws the same errors as `publish`. */
-  reachHere(message: ChannelMessage): number;
+  countLocalReceivers(message: ChannelMessage): number;
   /** Adds a subscription. Throws `KEY_TOO_LARGE` if the channel name or pattern is too long. */
   subscribe(kind: ListenerKind, name: Uint8Array, subscriber: Subscriber): void;
   /**
@@ -57,21 +57,21 @@ export interface MessagesApi {
   /** How many channels or patterns have subscribers at this node. */
   count(kind: SubscriptionKind): number;
   /** Counts the subscribers at all nodes. */
-  readonly census: Pick<SubscriberCensus, 'take'>;
+  readonly census: Pick<SubscriberCensus, 'count'>;
   /** Key change notifications from all nodes. */
-  readonly keyNews: KeyNews;
+  readonly keyNotifications: KeyNotifications;
 }
 
 /** A peer that supports pub/sub. */
 export interface MessagePeer {
   readonly id: NodeId;
   /** True if the peer is up and is not suspected of being slow. Publishers wait for replies only from such peers. */
-  readonly isPrompt: boolean;
+  readonly isResponsive: boolean;
   readonly isUp: boolean;
 }
 
 /** The state of one connection to a peer. */
-interface Sent {
+interface OutboundStream {
   readonly incarnation: number;
   /** The stream id, which increases with each connection, and the sequence number of the latest message sent on that stream. Only their low 32 bits are sent. */
   stream: number;
@@ -87,16 +87,16 @@ interface Sent {
 const filterChannel = new TextEncoder().encode('channel-filter');
 
 /** The state that restores the order of the messages from one incarnation (process lifetime) of a peer. */
-interface Arrivals {
+interface InboundStream {
   readonly incarnation: number;
-  readonly order: MessageOrder<() => void>;
+  readonly order: ReorderBuffer<() => void>;
   /** Cancels the timeout for a missing message. Defined only while later messages are queued behind the missing message. */
   cancelTimer: CancelTimer | undefined;
 }
 
 export class MessageExchange implements MessagesApi {
   readonly census: SubscriberCensus;
-  readonly keyNews: KeyNews;
+  readonly keyNotifications: KeyNotifications;
   readonly #valueBytesMax: number;
   readonly #serialStart: number;
   readonly #clock: Clock;
@@ -108,8 +108,8 @@ export class MessageExchange implements MessagesApi {
   readonly #updating = new Set<Promise<void>>();
   readonly #calls: RemoteCalls;
   readonly #subscriptions = new Subscriptions();
-  readonly #sent = new Map<NodeId, Sent>();
-  readonly #arrivals = new Map<NodeId, Arrivals>();
+  readonly #outbound = new Map<NodeId, OutboundStream>();
+  readonly #inbound = new Map<NodeId, InboundStream>();
 
   constructor(options: {
     readonly id: NodeId;
@@ -140,48 +140,48 @@ export class MessageExchange implements MessagesApi {
     this.#clock = options.clock;
     this.#observer = options.observer;
     this.#peers = options.peers;
-    this.#calls = new RemoteCalls({ ...options, epoch: everyEpoch });
+    this.#calls = new RemoteCalls({ ...options, epoch: anyEpoch });
     this.census = new SubscriberCensus({
       ...options,
       calls: this.#calls,
       subscriptions: this.#subscriptions,
     });
-    this.keyNews = new KeyNews({ ...options, messages: this });
+    this.keyNotifications = new KeyNotifications({ ...options, messages: this });
   }
 
-  publish(message: ChannelMessage, to?: ReadonlySet<string>): Promise<number> {
-    this.#check(message);
-    if (message.isForNodes !== true) this.#observer.count('messages.published');
+  publish(message: ChannelMessage, recipients?: ReadonlySet<string>): Promise<number> {
+    this.#validate(message);
+    if (message.isInternal !== true) this.#observer.count('messages.published');
     return new Promise((resolve) => {
       let deliveries = this.#deliver(message);
-      let awaited = 1;
-      const onAnswer = (): void => {
-        if (--awaited === 0) resolve(deliveries);
+      let pendingCount = 1;
+      const onReply = (): void => {
+        if (--pendingCount === 0) resolve(deliveries);
       };
-      const bit = message.isForNodes === true || this.#wasStalled() ? undefined : bitOf(message.channel);
-      for (const { id, isPrompt, isUp } of this.#peers()) {
-        const sent = this.#sent.get(id);
-        if (sent === undefined || to?.has(id) === false) continue;
+      const bit = message.isInternal === true || this.#wasStalled() ? undefined : bitOf(message.channel);
+      for (const { id, isResponsive, isUp } of this.#peers()) {
+        const outbound = this.#outbound.get(id);
+        if (outbound === undefined || recipients?.has(id) === false) continue;
         // Ignore the filter of a peer that is down, since it may be out of date.
-        if (bit !== undefined && isUp && sent.filter !== undefined && !hasBit(sent.filter.bits, bit))
+        if (bit !== undefined && isUp && outbound.filter !== undefined && !hasBit(outbound.filter.bits, bit))
           continue;
-        const isAwaited = isPrompt && !sent.isSilent;
-        if (isAwaited) awaited++;
-        this.#send(id, sent, message, (count = 0) => {
+        const isAwaited = isResponsive && !outbound.isSilent;
+        if (isAwaited) pendingCount++;
+        this.#send(id, outbound, message, (count = 0) => {
           deliveries += count;
-          if (isAwaited) onAnswer();
+          if (isAwaited) onReply();
         });
       }
-      onAnswer();
+      onReply();
     });
   }
 
-  reachHere(message: ChannelMessage): number {
-    this.#check(message);
-    return this.#subscriptions.receiversOf(message).length;
+  countLocalReceivers(message: ChannelMessage): number {
+    this.#validate(message);
+    return this.#subscriptions.findReceivers(message).length;
   }
 
-  #check({ channel, content }: ChannelMessage): void {
+  #validate({ channel, content }: ChannelMessage): void {
     checkName(channel);
     if (content.length <= this.#valueBytesMax) return;
     const text = `the message has ${content.length} bytes; at most ${this.#valueBytesMax} are allowed`;
@@ -194,14 +194,14 @@ export class MessageExchange implements MessagesApi {
     if (kind === 'nodes') return;
     const bit = kind === 'patterns' ? 'all' : bitOf(name);
     const up = new Set(this.#peers().flatMap(({ id, isUp }) => (isUp ? [id] : [])));
-    const awaited = [...this.#sent].flatMap(([id, { updates }]) => {
+    const acknowledgements = [...this.#outbound].flatMap(([id, { updates }]) => {
       const included = updates.include(bit);
       return included !== undefined && up.has(id) ? [included] : [];
     });
-    if (awaited.length === 0) return;
+    if (acknowledgements.length === 0) return;
     const updating = new Promise<void>((resolve) => {
       const cancel = this.#clock.startTimer(this.#confirmMsMax, resolve);
-      void Promise.all(awaited).then(() => resolve(cancel()));
+      void Promise.all(acknowledgements).then(() => resolve(cancel()));
     }).then(() => void this.#updating.delete(updating));
     this.#updating.add(updating);
   }
@@ -219,8 +219,8 @@ export class MessageExchange implements MessagesApi {
   }
 
   /** Handles a pub/sub request from a peer. */
-  answer(from: PeerIdentity, request: ChannelRequest): ChannelReply | Promise<ChannelReply> {
-    if (request.kind === 'subscriptions') return this.census.answer(request);
+  handle(from: PeerIdentity, request: ChannelRequest): ChannelReply | Promise<ChannelReply> {
+    if (request.kind === 'subscriptions') return this.census.countLocal(request);
     return new Promise((resolve) => this.#onMessage(from, request, resolve));
   }
 
@@ -229,17 +229,17 @@ export class MessageExchange implements MessagesApi {
   }
 
   onConnected(peer: PeerIdentity): void {
-    const before = this.#sent.get(peer.id);
-    before?.updates.end();
+    const previous = this.#outbound.get(peer.id);
+    previous?.updates.close();
     const send = async (content: Uint8Array): Promise<boolean> => {
-      const message = { channel: filterChannel, content, isSharded: false, isForNodes: true };
-      const answer = await new Promise((resolve) => this.#send(peer.id, sent, message, resolve));
-      if (answer === undefined) await sleep(this.#clock, replicaLimits.publishTimeoutMs);
-      return answer !== undefined;
+      const message = { channel: filterChannel, content, isSharded: false, isInternal: true };
+      const deliveries = await new Promise((resolve) => this.#send(peer.id, outbound, message, resolve));
+      if (deliveries === undefined) await sleep(this.#clock, replicaLimits.publishTimeoutMs);
+      return deliveries !== undefined;
     };
     const updates = new FilterUpdates({ filter: () => this.#subscriptions.toFilter(), send });
-    const stream = (before?.stream ?? this.#serialStart) + 1;
-    const sent: Sent = {
+    const stream = (previous?.stream ?? this.#serialStart) + 1;
+    const outbound: OutboundStream = {
       incarnation: peer.incarnation,
       stream,
       number: this.#serialStart,
@@ -247,94 +247,99 @@ export class MessageExchange implements MessagesApi {
       filter: undefined,
       updates,
     };
-    this.#sent.set(peer.id, sent);
+    this.#outbound.set(peer.id, outbound);
   }
 
   onDisconnected(peer: PeerIdentity): void {
-    const sent = this.#sent.get(peer.id);
-    if (sent?.incarnation === peer.incarnation) sent.updates.end();
+    const outbound = this.#outbound.get(peer.id);
+    if (outbound?.incarnation === peer.incarnation) outbound.updates.close();
     this.#calls.onDisconnected(peer);
   }
 
-  /** Sends a message to one peer. Calls `onEnd` once, with the peer's number of deliveries, or with undefined if the request failed. */
+  /** Sends a message to one peer. Calls `onDone` once, with the peer's number of deliveries, or with undefined if the request failed. */
   #send(
     peer: NodeId,
-    sent: Sent,
+    outbound: OutboundStream,
     message: ChannelMessage,
-    onEnd: (deliveries: number | undefined) => void,
+    onDone: (deliveries: number | undefined) => void,
   ): void {
-    const request = { kind: 'publish', stream: sent.stream, number: sent.number + 1, message } as const;
-    let hasLeft = true;
+    const request = {
+      kind: 'publish',
+      stream: outbound.stream,
+      number: outbound.number + 1,
+      message,
+    } as const;
+    let wasSent = true;
     this.#calls.ask([peer], request, replicaLimits.publishTimeoutMs, (_, result) => {
-      if (result.kind === 'unreachable') hasLeft = false;
-      else sent.isSilent = result.kind === 'timeout';
-      onEnd(result.kind === 'published' ? result.deliveries : undefined);
+      if (result.kind === 'unreachable') wasSent = false;
+      else outbound.isSilent = result.kind === 'timeout';
+      onDone(result.kind === 'published' ? result.deliveries : undefined);
     });
     // Only a message that was actually sent consumes a sequence number. Otherwise the peer would wait for a message that never comes.
-    if (hasLeft) sent.number++;
+    if (wasSent) outbound.number++;
   }
 
   #onMessage(
     from: PeerIdentity,
-    { message, ...place }: PublishRequest,
-    onEnd: (reply: ChannelReply) => void,
+    { message, ...position }: PublishRequest,
+    onDone: (reply: ChannelReply) => void,
   ): void {
-    const arrivals = this.#arrivalsFrom(from);
-    const isFilter = this.#noteFilter(from.id, message, arrivals.order.numberOf(place));
-    const deliver = (): void => onEnd({ kind: 'published', deliveries: this.#deliver(message) });
+    const inbound = this.#getInbound(from);
+    const isFilter = this.#handleFilter(from.id, message, inbound.order.unwrapNumber(position));
+    const deliver = (): void => onDone({ kind: 'published', deliveries: this.#deliver(message) });
     // Acknowledge a filter immediately, without waiting for earlier messages. The sender cannot confirm a subscription until then.
     if (isFilter) deliver();
-    for (const next of arrivals.order.take(place, isFilter ? () => undefined : deliver)) next();
-    if (arrivals.order.waiting > replicaLimits.messagesBufferedMax) this.#giveUp(arrivals);
-    else if (arrivals.order.waiting === 0) this.#stopTimer(arrivals);
+    for (const next of inbound.order.accept(position, isFilter ? () => undefined : deliver)) next();
+    if (inbound.order.bufferedCount > replicaLimits.messagesBufferedMax) this.#skipGap(inbound);
+    else if (inbound.order.bufferedCount === 0) this.#stopTimer(inbound);
     else {
-      arrivals.cancelTimer ??= this.#clock.startTimer(replicaLimits.messageGapMsMax, () =>
-        this.#giveUp(arrivals),
+      inbound.cancelTimer ??= this.#clock.startTimer(replicaLimits.messageGapMsMax, () =>
+        this.#skipGap(inbound),
       );
     }
   }
 
   /** If the message is a peer's filter, stores it and returns true. Otherwise sends this node's filter if the peer needs it. */
-  #noteFilter(peer: NodeId, { channel, content, isForNodes }: ChannelMessage, number: number): boolean {
-    const sent = this.#sent.get(peer);
-    if (sent === undefined) return false;
-    if (isForNodes !== true) {
+  #handleFilter(peer: NodeId, { channel, content, isInternal }: ChannelMessage, number: number): boolean {
+    const outbound = this.#outbound.get(peer);
+    if (outbound === undefined) return false;
+    if (isInternal !== true) {
       const bit = bitOf(channel);
-      if (!this.#subscriptions.mayHave(bit)) sent.updates.onUnwanted(bit);
+      if (!this.#subscriptions.hasBit(bit)) outbound.updates.onUnmatchedMessage(bit);
       return false;
     }
     if (!equalBytes(channel, filterChannel)) return false;
-    if (number > (sent.filter?.number ?? 0)) sent.filter = { bits: Uint8Array.from(content), number };
+    if (number > (outbound.filter?.number ?? 0)) outbound.filter = { bits: Uint8Array.from(content), number };
     return true;
   }
 
-  #arrivalsFrom({ id, incarnation }: PeerIdentity): Arrivals {
-    const known = this.#arrivals.get(id);
-    if (known?.incarnation === incarnation) return known;
-    if (known !== undefined) this.#giveUp(known);
-    const arrivals: Arrivals = {
+  #getInbound({ id, incarnation }: PeerIdentity): InboundStream {
+    const existing = this.#inbound.get(id);
+    if (existing?.incarnation === incarnation) return existing;
+    if (existing !== undefined) this.#skipGap(existing);
+    const inbound: InboundStream = {
       incarnation,
-      order: new MessageOrder(this.#serialStart),
+      order: new ReorderBuffer(this.#serialStart),
       cancelTimer: undefined,
     };
-    this.#arrivals.set(id, arrivals);
-    return arrivals;
+    this.#inbound.set(id, inbound);
+    return inbound;
   }
 
   /** Stops waiting for a missing message, and delivers the messages queued behind it. */
-  #giveUp(arrivals: Arrivals): void {
-    this.#stopTimer(arrivals);
-    for (const next of arrivals.order.giveUp()) next();
+  #skipGap(inbound: InboundStream): void {
+    this.#stopTimer(inbound);
+    for (const next of inbound.order.skipGaps()) next();
   }
 
-  #stopTimer(arrivals: Arrivals): void {
-    arrivals.cancelTimer?.();
-    arrivals.cancelTimer = undefined;
+  #stopTimer(inbound: InboundStream): void {
+    inbound.cancelTimer?.();
+    inbound.cancelTimer = undefined;
   }
 
   #deliver(message: ChannelMessage): number {
     const deliveries = this.#subscriptions.deliver(message);
-    if (deliveries > 0 && message.isForNodes !== true) {
+    if (deliveries > 0 && message.isInternal !== true) {
       this.#observer.count('messages.delivered', deliveries);
     }
     return deliveries;

@@ -11,7 +11,7 @@ import type { PeerSuspicion } from '../peers/liveness/peer-suspicion.ts';
 import { KeyWatch } from './key-watch.ts';
 import { MessageExchange, type MessagePeer } from './message-exchange.ts';
 
-interface MessagingParts {
+interface MessagingDependencies {
   readonly clock: Clock;
   readonly observer: Observer;
   readonly nodeClock: NodeClock;
@@ -24,7 +24,7 @@ interface MessagingParts {
 
 export function createMessaging(
   { config, identity, transport, store, serialStart = 0 }: NodeOptions,
-  { clock, observer, nodeClock, health, suspicion, peers, replicasOf }: MessagingParts,
+  { clock, observer, nodeClock, health, suspicion, peers, replicasOf }: MessagingDependencies,
 ): { readonly messages: MessageExchange; readonly keyWatch: KeyWatch } {
   const shared = {
     id: config.id,
@@ -34,11 +34,11 @@ export function createMessaging(
     clockReading: () => nodeClock.last,
     peerIncarnation: (peer: NodeId) => health.incarnationOf(peer),
   };
-  // Nodes of earlier releases don't support pub/sub, and their heartbeats have no `takesMessages` field.
-  const takesMessages = (peer: NodeId): boolean | undefined => health.conditionOf(peer)?.takesMessages;
-  const stateOf = (id: NodeId): MessagePeer => {
+  // Nodes of earlier releases don't support pub/sub, and their heartbeats have no `supportsPubSub` field.
+  const supportsPubSub = (peer: NodeId): boolean | undefined => health.conditionOf(peer)?.takesMessages;
+  const toMessagePeer = (id: NodeId): MessagePeer => {
     const isUp = health.isUp(id, clock.monotonicNow());
-    return { id, isUp, isPrompt: isUp && !suspicion.isSuspect(id) };
+    return { id, isUp, isResponsive: isUp && !suspicion.isSuspect(id) };
   };
   const messages = new MessageExchange({
     ...shared,
@@ -47,8 +47,8 @@ export function createMessaging(
     observer,
     peers: () =>
       peers()
-        .filter((id) => takesMessages(id) === true)
-        .map(stateOf),
+        .filter((id) => supportsPubSub(id) === true)
+        .map(toMessagePeer),
     floorMs: () => store.status().floorMinMs,
     wasStalled: () => health.wasStalled(clock.monotonicNow()),
     confirmMsMax: config.timing.peerDownAfterMs,
@@ -57,7 +57,7 @@ export function createMessaging(
     ...shared,
     partitioner: store.partitioner,
     replicasOf,
-    takesQuestions: takesMessages,
+    supportsWatch: supportsPubSub,
     fingerprints: (tokens) => store.fingerprints(tokens),
   });
   return { messages, keyWatch };

@@ -2,13 +2,13 @@
 
 import type { NodeId } from '../../core/config.ts';
 import { matchesGlob } from '../../core/keys/glob.ts';
-import type { SubscriptionsReply, SubscriptionsRequest } from '../../protocol/channel-messages.ts';
+import type { SubscriptionsReply, SubscriptionsRequest } from '../../protocol/pubsub-messages.ts';
 import { replicaLimits } from '../replica-limits.ts';
 import type { RemoteCalls } from '../peers/rpc/remote-calls.ts';
 import type { Subscriptions } from './subscriptions.ts';
 
 /** A query for subscriber counts. Channel names and patterns are Latin-1 strings, with one character per byte. */
-export interface CensusQuestion extends Pick<SubscriptionsRequest, 'of' | 'names' | 'matching'> {
+export interface CensusQuery extends Pick<SubscriptionsRequest, 'of' | 'names' | 'matching'> {
   /** The nodes to query; all nodes by default. */
   readonly at?: readonly string[] | undefined;
 }
@@ -32,38 +32,39 @@ export class SubscriberCensus {
   }
 
   /** Returns the number of subscribers for each name in the query, or for all names if the query lists none. */
-  async take({ at, ...asked }: CensusQuestion): Promise<ReadonlyMap<string, number>> {
+  async count({ at: nodeIds, ...query }: CensusQuery): Promise<ReadonlyMap<string, number>> {
     const timeoutMs = replicaLimits.publishTimeoutMs;
-    const request = { kind: 'subscriptions', timeoutMs, ...asked } as const;
-    const isAsked = (id: string): boolean => at === undefined || at.includes(id);
-    const ofPeers = await Promise.all(
+    const request = { kind: 'subscriptions', timeoutMs, ...query } as const;
+    const isQueried = (id: string): boolean => nodeIds === undefined || nodeIds.includes(id);
+    const peerReplies = await Promise.all(
       this.#peers().map(async ({ id }) => {
-        const answer = isAsked(id) ? await this.#calls.askOne(id, request, timeoutMs) : undefined;
-        return answer?.kind === 'subscriptions' ? [answer] : [];
+        const reply = isQueried(id) ? await this.#calls.askOne(id, request, timeoutMs) : undefined;
+        return reply?.kind === 'subscriptions' ? [reply] : [];
       }),
     );
-    return sumOf([...(isAsked(this.#id) ? [this.answer(request)] : []), ...ofPeers.flat()]);
+    return sumCounts([...(isQueried(this.#id) ? [this.countLocal(request)] : []), ...peerReplies.flat()]);
   }
 
   /** Returns the subscriber counts on this node alone. */
-  answer({ kind, of, names, matching }: SubscriptionsRequest): SubscriptionsReply {
+  countLocal({ kind, of, names, matching }: SubscriptionsRequest): SubscriptionsReply {
     const counts = this.#subscriptions.counts(of, names);
-    const pattern = matching === undefined ? undefined : bytesOf(matching);
+    const pattern = matching === undefined ? undefined : latin1ToBytes(matching);
     return {
       kind,
-      counts: pattern === undefined ? counts : counts.filter(([name]) => matchesGlob(pattern, bytesOf(name))),
+      counts:
+        pattern === undefined ? counts : counts.filter(([name]) => matchesGlob(pattern, latin1ToBytes(name))),
     };
   }
 }
 
-function sumOf(answers: readonly Pick<SubscriptionsReply, 'counts'>[]): Map<string, number> {
+function sumCounts(replies: readonly Pick<SubscriptionsReply, 'counts'>[]): Map<string, number> {
   const sums = new Map<string, number>();
-  for (const [name, count] of answers.flatMap(({ counts }) => counts)) {
+  for (const [name, count] of replies.flatMap(({ counts }) => counts)) {
     sums.set(name, (sums.get(name) ?? 0) + count);
   }
   return sums;
 }
 
-function bytesOf(text: string): Uint8Array {
+function latin1ToBytes(text: string): Uint8Array {
   return Uint8Array.from(text, (character) => character.charCodeAt(0));
 }

@@ -4,7 +4,7 @@
 
 import { matchesGlob } from '../../core/keys/glob.ts';
 import { keyBytes, keyText } from '../../core/record/key-bytes.ts';
-import type { ChannelMessage, SubscriptionKind } from '../../protocol/channel-messages.ts';
+import type { ChannelMessage, SubscriptionKind } from '../../protocol/pubsub-messages.ts';
 import { allChannels, ChannelCounts } from './channel-filter.ts';
 
 export interface Subscriber {
@@ -21,14 +21,14 @@ export interface Subscriber {
  */
 export type ListenerKind = SubscriptionKind | 'nodes';
 
-interface Subscribed {
+interface SubscriptionEntry {
   readonly name: Uint8Array;
   readonly subscribers: Set<Subscriber>;
 }
 
 export class Subscriptions {
   /** The subscriptions of each kind, by name. Names are Latin-1 strings, with one character per byte. */
-  readonly #byKind: Readonly<Record<ListenerKind, Map<string, Subscribed>>> = {
+  readonly #byKind: Readonly<Record<ListenerKind, Map<string, SubscriptionEntry>>> = {
     channels: new Map(),
     patterns: new Map(),
     shards: new Map(),
@@ -43,7 +43,7 @@ export class Subscriptions {
   }
 
   /** Whether this bit is set in the result of `toFilter`. */
-  mayHave(bit: number): boolean {
+  hasBit(bit: number): boolean {
     return this.#byKind.patterns.size > 0 || this.#channels.has(bit);
   }
 
@@ -66,11 +66,11 @@ export class Subscriptions {
 
   add(kind: ListenerKind, name: Uint8Array, subscriber: Subscriber): void {
     const text = keyText(keyBytes(name));
-    const known = this.#byKind[kind].get(text);
-    if (known === undefined) {
+    const existing = this.#byKind[kind].get(text);
+    if (existing === undefined) {
       this.#byKind[kind].set(text, { name: Uint8Array.from(name), subscribers: new Set([subscriber]) });
       if (kind === 'channels' || kind === 'shards') this.#channels.add(name, 1);
-    } else known.subscribers.add(subscriber);
+    } else existing.subscribers.add(subscriber);
   }
 
   remove(kind: ListenerKind, name: Uint8Array, subscriber: Subscriber): void {
@@ -83,21 +83,21 @@ export class Subscriptions {
 
   /** Delivers a message once for each subscription that it matches; returns the number of deliveries. */
   deliver(message: ChannelMessage): number {
-    const receivers = this.receiversOf(message);
+    const receivers = this.findReceivers(message);
     return receivers.filter(({ subscriber, pattern }) => subscriber.receive(message, pattern) !== false)
       .length;
   }
 
   /** Returns the subscribers that should receive a message. Each pattern subscriber is paired with the pattern that matched. */
-  receiversOf({
+  findReceivers({
     channel,
     isSharded,
-    isForNodes = false,
+    isInternal = false,
   }: ChannelMessage): { readonly subscriber: Subscriber; readonly pattern: Uint8Array | undefined }[] {
     const { channels, shards, patterns, nodes } = this.#byKind;
-    const direct = (isForNodes ? nodes : isSharded ? shards : channels).get(keyText(keyBytes(channel)));
+    const direct = (isInternal ? nodes : isSharded ? shards : channels).get(keyText(keyBytes(channel)));
     const matching =
-      isSharded || isForNodes ? [] : [...patterns.values()].filter(({ name }) => matchesGlob(name, channel));
+      isSharded || isInternal ? [] : [...patterns.values()].filter(({ name }) => matchesGlob(name, channel));
     return [
       ...[...(direct?.subscribers ?? [])].map((subscriber) => ({ subscriber, pattern: undefined })),
       ...matching.flatMap(({ name: pattern, subscribers }) =>

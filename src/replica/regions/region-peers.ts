@@ -33,7 +33,7 @@ import type { Partitioner } from '../../core/ring/partitioner.ts';
 import { sleep, type Clock } from '../../ports/clock.ts';
 import type { Observer } from '../../ports/observer.ts';
 import type { PeerIdentity, Transport } from '../../ports/transport.ts';
-import { everyEpoch } from '../../protocol/channel-messages.ts';
+import { anyEpoch } from '../../protocol/pubsub-messages.ts';
 import type { FloorRequest } from '../../protocol/floor-messages.ts';
 import type { ForwardEnd, ForwardRequest } from '../../protocol/forward-messages.ts';
 import { decodeMessage, encodeReply } from '../../protocol/message-codec.ts';
@@ -138,7 +138,7 @@ export class RegionPeers {
     this.#options = options;
     this.#startedAtMs = options.clock.monotonicNow();
     this.#health = new PeerHealth({ peers: [], ...options.config.timing });
-    this.#controlCalls = this.#createCalls(everyEpoch);
+    this.#controlCalls = this.#createCalls(anyEpoch);
     this.#heartbeat = new Heartbeat({
       self: options.config.id,
       timing: options.config.timing,
@@ -463,7 +463,7 @@ export class RegionPeers {
       const message = decodeMessage(frame, this.#options.partitioner);
       const { header } = message;
       if (message.type === 'request') void this.#respond(from, header, message.request);
-      else if (header.epoch === everyEpoch) this.#controlCalls.onReply(from, header, message.reply);
+      else if (header.epoch === anyEpoch) this.#controlCalls.onReply(from, header, message.reply);
       else this.activeRegionOf(from.id)?.calls.onReply(from, header, message.reply);
     } catch (error) {
       observer.count('frames.refused');

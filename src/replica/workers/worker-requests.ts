@@ -13,7 +13,7 @@ import { levelFor } from '../../core/ring/cluster-level.ts';
 import { sleep, type Clock } from '../../ports/clock.ts';
 import type { Observer } from '../../ports/observer.ts';
 import type { PeerIdentity, Transport } from '../../ports/transport.ts';
-import { everyEpoch } from '../../protocol/channel-messages.ts';
+import { anyEpoch } from '../../protocol/pubsub-messages.ts';
 import type { ForwardEnd, ForwardRequest } from '../../protocol/forward-messages.ts';
 import type { MessageHeader } from '../../protocol/message-frame.ts';
 import type { Reply } from '../../protocol/messages.ts';
@@ -92,7 +92,7 @@ export class WorkerRequests implements WorkersApi {
     const { health, transport, clock, clockReading, incarnation } = options;
     this.#options = options;
     this.#calls = new RemoteCalls({
-      ...{ transport, clock, clockReading, incarnation, epoch: everyEpoch },
+      ...{ transport, clock, clockReading, incarnation, epoch: anyEpoch },
       peerIncarnation: (peer) => health.incarnationOf(peer),
     });
     this.#requests = new ForwardedRequests({

@@ -12,7 +12,7 @@ import { runCall } from '../../frontends/redis/engine/run-call.ts';
 import { Session, type ServerView } from '../../frontends/redis/session.ts';
 import { SingleValues } from '../../frontends/redis/engine/sibling-resolver.ts';
 import { replyOfThrown } from '../../frontends/redis/engine/store-replies.ts';
-import { trackedCallOf } from '../../frontends/redis/tracking/tracking-commands.ts';
+import { toTrackedCall } from '../../frontends/redis/tracking/tracking-commands.ts';
 import { serveWorkerUpdates } from '../../frontends/redis/workers/served-updates.ts';
 import { RequestBatcher } from '../../frontends/operations/request-batcher.ts';
 import type { NodeApi } from '../../replica/node-api.ts';
@@ -81,7 +81,7 @@ export class SimRedis {
       figures: figuresFromZero(),
       pause: new ClientPause({ after, wallNow }, () => {}),
     });
-    void server.keyEvents.follow();
+    void server.keyspaceEvents.watchSetting();
     serveForwardedCalls(server);
     serveWorkerUpdates(server, { isSimulated: true });
     return server;
@@ -98,7 +98,7 @@ export async function runWords(session: Session, words: readonly Buffer[]): Prom
     if (transaction !== undefined) return transaction.add(call, { bytes: 0, bytesMax: 0 });
     const [key] = keysOf(command, words);
     if (key !== undefined) server.clusterClients.noteKey(session, key);
-    return await server.tracking.run(session, trackedCallOf(call), () => runCall(session, call));
+    return await server.tracking.run(session, toTrackedCall(call), () => runCall(session, call));
   } catch (error) {
     return replyOfThrown(error);
   }

@@ -28,7 +28,7 @@ import { exactTime } from '../../../src/core/clock/time-bounds.ts';
 /** An outbox that discards published messages. */
 export const noOutbox = new Outbox({
   mayUseChannel: () => true,
-  node: { messages: { publish: () => Promise.resolve(0), reachHere: () => 0 } },
+  node: { messages: { publish: () => Promise.resolve(0), countLocalReceivers: () => 0 } },
 });
 
 /** A request, written as for `redis-cli`, and its expected reply. Errors begin with `-`, and maps are arrays of pairs. */

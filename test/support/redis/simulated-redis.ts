@@ -66,7 +66,7 @@ export class SimulatedRedisClient {
       this.session.subscriptions.clear();
       (server.sessions as Set<Session>).delete(this.session);
       server.clusterClients.onClosed(this.session);
-      server.tracking.end(this.session);
+      server.tracking.disable(this.session);
     });
   }
 }

@@ -18,7 +18,7 @@ import { UpdateQueues } from '../../../client/update-queues.ts';
 import { equalRanges } from '../../../core/bytes/bytes.ts';
 import { badRequest, StoreError } from '../../../core/errors.ts';
 import { keyBytes, keyText } from '../../../core/record/key-bytes.ts';
-import type { KeyNewsListener } from '../../../replica/pubsub/key-notifications.ts';
+import type { KeyChangeListener } from '../../../replica/pubsub/key-notifications.ts';
 import type { NodeApi } from '../../../replica/node-api.ts';
 import type { Access } from '../../access/access.ts';
 import type { User } from '../../access/users.ts';
@@ -122,7 +122,7 @@ function takeLock(
 }
 
 /** One client's subscription to key changes. */
-class WatchStream implements KeyNewsListener {
+class WatchStream implements KeyChangeListener {
   readonly #isReadable: (key: Uint8Array) => boolean;
   readonly #send: (events: string) => void;
   readonly #endings: (() => void)[] = [];
@@ -140,9 +140,9 @@ class WatchStream implements KeyNewsListener {
       this.#endings.push(node.watch(key, undefined, () => this.#tell(keyFieldsOf(key))));
     if (prefixes.length > 0) {
       this.#prefixes = prefixes;
-      const { keyNews } = node.messages;
-      this.#endings.push(() => keyNews.end(this));
-      await keyNews.listen(this);
+      const { keyNotifications } = node.messages;
+      this.#endings.push(() => keyNotifications.end(this));
+      await keyNotifications.listen(this);
     }
     this.onGap();
   }

@@ -53,7 +53,7 @@ export function isInClusterMode(session: Session): boolean {
 async function keyspaceOf(session: Session, method: 'count' | 'estimate'): Promise<Section> {
   const counted = method === 'count' ? await countDatabases(session).catch(() => undefined) : undefined;
   // Count only the keys that the user may read.
-  const isShown = (stored: Uint8Array): boolean => session.has((user) => user.mayRead(stored));
+  const isShown = (stored: Uint8Array): boolean => session.isPermitted((user) => user.mayRead(stored));
   const living =
     counted ??
     // `INFO` must reply even if the store can't be read.

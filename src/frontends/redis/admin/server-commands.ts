@@ -14,7 +14,7 @@ import { defineCommand } from '../command/define-command.ts';
 import { matchesGlob } from '../../../core/keys/glob.ts';
 import { encodingSettings } from '../keys/value-encoding.ts';
 import { doubleOf, integerOf } from '../command/numbers.ts';
-import { KeyEvents } from '../pubsub/key-events.ts';
+import { KeyspaceEvents } from '../pubsub/key-events.ts';
 import { infoText, lastSaveOf } from './info.ts';
 import { slowLog } from './slow-log.ts';
 import { isMemorySetting, memoryStatusOf, setMemory, type MemorySetting } from './memory-settings.ts';
@@ -212,7 +212,7 @@ function settings(session: Session, words: Words): Reply {
  * to the whole cluster. Any other setting can only be set to its current value.
  */
 function configure(session: Session, words: Words): Reply | Promise<Reply> {
-  const { memory: requestMemory, keyEvents } = session.server;
+  const { memory: requestMemory, keyspaceEvents } = session.server;
   const present = new Map(Object.entries(settingsOf(session)).map(([name, value]) => [name, String(value)]));
   if (words.length % 2 !== 0) throw wrongArguments('config|set');
   const setters: Readonly<Record<string, ((value: number) => void) | undefined>> = {
@@ -226,7 +226,7 @@ function configure(session: Session, words: Words): Reply | Promise<Reply> {
     const name = optionOf(words[index]);
     if (name === 'notify-keyspace-events' && events === undefined) {
       const flags = String(words[index + 1]);
-      if (!KeyEvents.areFlags(flags)) throw refusedSetting(name, unknownFlag);
+      if (!KeyspaceEvents.isValidFlags(flags)) throw refusedSetting(name, unknownFlag);
       events = flags;
       continue;
     }
@@ -255,7 +255,7 @@ function configure(session: Session, words: Words): Reply | Promise<Reply> {
   }
   const finish = (): Reply | Promise<Reply> => {
     for (const change of changes.values()) change();
-    return events === undefined ? okReply : keyEvents.change(events).then(replyOfWrite);
+    return events === undefined ? okReply : keyspaceEvents.storeFlags(events).then(replyOfWrite);
   };
   return Object.keys(memory).length === 0 ? finish() : setMemory(session.node, memory).then(finish);
 }
@@ -278,7 +278,7 @@ function settingsOf(session: Session): Readonly<Record<string, string | number>>
     maxmemory: all?.bytes ?? 0,
     'maxmemory-policy': policy,
     'min-replicas-to-write': session.node.ring().quorum.w - 1,
-    'notify-keyspace-events': session.server.keyEvents.flags,
+    'notify-keyspace-events': session.server.keyspaceEvents.flags,
     port: session.localAddress.slice(session.localAddress.lastIndexOf(':') + 1),
     'proto-max-bulk-len': session.server.valueBytesMax,
     'replica-read-only': 'no',

@@ -258,7 +258,7 @@ class Queue {
     });
     const next = first < 0 ? [] : taking.slice(first, first + clientLimits.redisWaitersPerChange);
     const allowed = next.filter(({ session }) =>
-      session.has((user) => user.mayWrite(session.storedKeyOf(this.key))),
+      session.isPermitted((user) => user.mayWrite(session.toStoredKey(this.key))),
     );
     for (const waiter of next) if (!allowed.includes(waiter)) answers.set(waiter, noPermission);
     return { answers, batch: this.#ofOneUser(allowed) };

@@ -222,7 +222,7 @@ export class ClusterClients {
 
   #publish(news: News): Promise<number> {
     const content = Buffer.from(JSON.stringify(news));
-    return this.#server.node.messages.publish({ channel, content, isSharded: false, isForNodes: true });
+    return this.#server.node.messages.publish({ channel, content, isSharded: false, isInternal: true });
   }
 
   #hear(news: News): boolean {

@@ -26,7 +26,7 @@ export function refusalOfCall(session: Session, { command, words }: Call): Error
     if (session.user !== undefined) session.closing = true;
     return loginWanted;
   }
-  const keys = keysOf(command, words).map((key) => session.storedKeyOf(key));
+  const keys = keysOf(command, words).map((key) => session.toStoredKey(key));
   if (isAllowed(user, permission, keys)) return undefined;
   const reason = `${name.toUpperCase()} without permission`;
   access.refused({ user: user.name, address: session.host, reason });

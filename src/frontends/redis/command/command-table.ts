@@ -32,7 +32,7 @@ import {
   type Reply,
 } from '../protocol/reply.ts';
 import { scanCommands } from '../keys/scan-commands.ts';
-import { messageCommands } from '../pubsub/pubsub-commands.ts';
+import { pubsubCommands } from '../pubsub/pubsub-commands.ts';
 import { claimCommands } from '../streams/claim-commands.ts';
 import { groupCommands } from '../streams/group-commands.ts';
 import { readingCommands } from '../streams/reading-commands.ts';
@@ -126,7 +126,7 @@ export const commands: readonly Command[] = [
   ...aclCommands(() => commands),
   ...clientCommands,
   ...transactionCommands,
-  ...messageCommands,
+  ...pubsubCommands,
   ...serverCommands,
   ...clusterCommands,
   ...sentinelCommands,

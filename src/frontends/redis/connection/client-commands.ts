@@ -16,7 +16,7 @@ import {
 } from '../protocol/reply.ts';
 import type { ServerView, Session } from '../session.ts';
 import type { AnswerAboutClients } from './clients-of-nodes.ts';
-import { redirectOf, setCaching, track, trackingInfo } from '../tracking/tracking-commands.ts';
+import { getRedirectId, setCaching, track, trackingInfo } from '../tracking/tracking-commands.ts';
 import { nothingTaken } from '../blocking/take-request.ts';
 import { integerIn } from '../../values/whole-number.ts';
 import { bySubcommand } from '../command/subcommands.ts';
@@ -43,7 +43,7 @@ const subcommands = bySubcommand<Session, Reply | Promise<Reply>>(`client ${synt
   caching: setCaching,
   trackinginfo: trackingInfo,
   reply: setReplies,
-  getredir: (session) => integerReply(redirectOf(session)),
+  getredir: (session) => integerReply(getRedirectId(session)),
   unblock: count,
   kill: count,
   pause,
@@ -290,7 +290,7 @@ function describe(session: Session): string {
     ['events', 'r'],
     ['cmd', session.lastCommand === '' ? 'NULL' : session.lastCommand],
     ['user', session.user?.name ?? defaultUser],
-    ['redir', redirectOf(session)],
+    ['redir', getRedirectId(session)],
     ['resp', session.protocol],
     ['lib-name', session.libraryName],
     ['lib-ver', session.libraryVersion],
@@ -301,7 +301,7 @@ function describe(session: Session): string {
 function flagsOf(session: Session): string {
   const { server, subscriptions, transaction, waiter } = session;
   const isMonitor = server.monitors.has(session);
-  const tracked = server.tracking.of(session);
+  const tracked = server.tracking.getState(session);
   const flags = [
     isMonitor && 'O',
     subscriptions.total > 0 && 'P',

@@ -71,7 +71,7 @@ export class ClientsOfNodes {
       channel,
       content,
       isSharded: false,
-      isForNodes: true,
+      isInternal: true,
     });
   }
 

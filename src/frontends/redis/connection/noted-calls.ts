@@ -77,7 +77,7 @@ export function noteChange(session: Session, call: Call): void {
   const { activity } = session.server.memory;
   const keys = keysOf(command, words);
   for (const name of keys) {
-    const key = session.storedKeyOf(name);
+    const key = session.toStoredKey(name);
     activity.noteWriter(session.node.partitioner.tokenOf(key), session.label);
     if (!activity.isWatching) continue;
     activity.noteChange(key, session.label, () => {
@@ -101,7 +101,7 @@ function finishedCall(session: Session, { command, words }: Call, tookMs: number
     name: session.name,
     words: shownWordsOf({ command, words }, shown),
     privacy: users && { sender: session.userOf(users), words: publicWordsOf(words, keys, shown) },
-    keys: keys.map((key) => session.storedKeyOf(key)),
+    keys: keys.map((key) => session.toStoredKey(key)),
     effort: command.effort,
   };
 }

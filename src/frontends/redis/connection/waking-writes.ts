@@ -107,6 +107,6 @@ function sharesTransactions(session: Session): boolean {
     server.transactions === 'all' &&
     node.supportsTransactions &&
     (node.members.record.regions?.others.length ?? 0) === 0 &&
-    server.tracking.of(session) === undefined
+    server.tracking.getState(session) === undefined
   );
 }

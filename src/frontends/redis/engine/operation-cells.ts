@@ -273,7 +273,7 @@ export class OperationCells implements OperationOfCells {
 
   /** Whether every client of the operation may see this key in a listing. */
   #isVisibleToAll(key: Uint8Array): boolean {
-    return this.#operation.sessions.every((session) => session.has((user) => user.mayRead(key)));
+    return this.#operation.sessions.every((session) => session.isPermitted((user) => user.mayRead(key)));
   }
 
   #checkUse(key: Uint8Array): void {
@@ -287,7 +287,7 @@ export class OperationCells implements OperationOfCells {
 
   /** Throws `CommandError` unless the user of every client passes `isAllowed`. */
   #checkPermission(key: Uint8Array, isAllowed: (user: User) => boolean): void {
-    const deniedSession = this.#operation.sessions.find((session) => !session.has(isAllowed));
+    const deniedSession = this.#operation.sessions.find((session) => !session.isPermitted(isAllowed));
     if (deniedSession === undefined) return;
     const reason = `"${quotedOf(Buffer.from(key), 128)}" without permission`;
     this.#operation.server.access.refused({

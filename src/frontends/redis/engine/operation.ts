@@ -271,7 +271,7 @@ export class RedisOperation<Result> implements Operation<RunResult<Result>>, Ope
 
   /** Records applied changes in the clients' sessions, and raises their keyspace events. */
   #recordChanges(changes: readonly CellChange[], { acknowledged, dot = noDot }: WriteSummary): void {
-    const { keyEvents, node } = this.server;
+    const { keyspaceEvents, node } = this.server;
     for (const session of this.sessions) {
       session.countHolders(acknowledged);
       if (session.changed === undefined) continue;
@@ -281,7 +281,8 @@ export class RedisOperation<Result> implements Operation<RunResult<Result>>, Ope
         session.changed.set(keyText(keyBytes(key)), leavesNoTombstone ? noDot : dot);
       }
     }
-    if (keyEvents.isOn) for (const { cell } of changes) keyEvents.tell(cell.name, cell.events, cell.database);
+    if (keyspaceEvents.isEnabled)
+      for (const { cell } of changes) keyspaceEvents.emit(cell.name, cell.events, cell.database);
   }
 }
 

@@ -29,7 +29,7 @@ function clientAt({ areGrouped = false, areTogether = true, isAway: isRemote = f
   return {
     node,
     server: { transactions: 'all' },
-    storedKeyOf: (key: Buffer) => key,
+    toStoredKey: (key: Buffer) => key,
     isFree: () => false,
     keepsSiblings: () => false,
     areGrouped: () => areGrouped,

@@ -65,7 +65,7 @@ export function planCall(
   if (mode !== undefined) return { kind: mode, keys };
   if (command.followsTogether === true)
     return { kind: 'update', keys, queue: `key ${key?.toString('latin1')}` };
-  const group = key && command.followsInGroup && session.node.groupOf(session.storedKeyOf(key));
+  const group = key && command.followsInGroup && session.node.groupOf(session.toStoredKey(key));
   const queue = group && groupQueueName(session, group);
   const isReadOnly = command.flags.includes('readonly') || command.isReading?.(words) === true;
   return { ...planOperation(session, keys, isReadOnly ? 'read' : 'update'), queue };
@@ -99,7 +99,7 @@ function chooseKeyMode(session: Session, call: Call, key: Buffer): AccessMode | 
   if (bypassesConsensus) return 'plain delete';
   // If the key is already managed by Paxos, deleting it takes a Paxos round anyway. A plain delete reads the key first, so it would only
   // add a round trip.
-  if (deletes === 'plainly' && session.node.isUnderConsensus(session.storedKeyOf(key))) return undefined;
+  if (deletes === 'plainly' && session.node.isUnderConsensus(session.toStoredKey(key))) return undefined;
   return choosePlainMode(call);
 }
 
@@ -150,7 +150,7 @@ export function planTransaction(
     // Do not batch a transaction that uses `WATCH`. The check of the watched keys sees their versions from before the batch, so it would
     // miss changes by other clients in the same batch.
     const [key] = !isWatching && !isReadOnly && session.areGrouped(keys) ? keys : [];
-    const group = key && session.node.groupOf(session.storedKeyOf(key));
+    const group = key && session.node.groupOf(session.toStoredKey(key));
     return {
       ...planOperation(session, keys, isReadOnly ? 'read' : 'update'),
       queue: group && groupQueueName(session, group),
@@ -190,7 +190,7 @@ export function findForwardingRegion(
   const keys = [
     ...watched.map(({ key }) => key),
     ...calls.flatMap(({ command, words }) => keysOf(command, words)),
-  ].map((key) => session.storedKeyOf(key));
+  ].map((key) => session.toStoredKey(key));
   const isWrite = watched.length > 0 || calls.some(isWriteCall);
   if (!isWrite && !(session.readsHome && keys.length > 0)) return undefined;
   return keys.length === 0 ? home.defaultRemoteHome : findRemoteHome(session.node, keys);

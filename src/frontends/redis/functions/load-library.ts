@@ -18,7 +18,7 @@ const nowhere: OperationOfCells = {
   random: () => 0,
   outbox: new Outbox({
     mayUseChannel: () => false,
-    node: { messages: { publish: () => Promise.resolve(0), reachHere: () => 0 } },
+    node: { messages: { publish: () => Promise.resolve(0), countLocalReceivers: () => 0 } },
   }),
 };
 

@@ -142,7 +142,7 @@ async function send(
   const [key] = operations.flatMap(({ calls }) =>
     calls.flatMap(({ command, words }) => keysOf(command, words)),
   );
-  const stored = session.storedKeyOf(key ?? Buffer.alloc(0));
+  const stored = session.toStoredKey(key ?? Buffer.alloc(0));
   const response = await node.members.regions.home.send(operations[0]?.region ?? '', {
     service: callsService,
     key: node.groupOf(stored) ?? stored,

@@ -97,7 +97,7 @@ export async function* pagesOf(
     );
     const own = of === 'all' ? page.entries : (of === 'share' ? shownOf : ownOf)(session, page.entries);
     const mayRead = (key: Uint8Array): boolean =>
-      of === 'all' ? session.has((user) => user.mayRead(key)) : session.mayRead(key);
+      of === 'all' ? session.isPermitted((user) => user.mayRead(key)) : session.mayRead(key);
     yield session.mayReadAll ? own : own.filter(({ key }) => mayRead(key));
     from = page.next;
     if (from !== undefined) await nextSlice();

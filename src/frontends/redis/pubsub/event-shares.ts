@@ -11,13 +11,13 @@
 
 import { literalStartOf } from '../../../core/keys/glob.ts';
 import { slotOf } from '../../../core/ring/partitioner.ts';
-import type { ChannelMessage } from '../../../protocol/channel-messages.ts';
+import type { ChannelMessage } from '../../../protocol/pubsub-messages.ts';
 import type { NodeApi } from '../../../replica/node-api.ts';
 import type { ClusterClients, Connection } from '../cluster/cluster-clients.ts';
 import { slotRanges, type ClusterMember } from '../cluster/cluster-slots.ts';
 
 /** A subscription that may receive keyspace notifications. */
-interface Listening {
+interface Subscription {
   readonly client: string;
   readonly name: string;
   readonly atMs: number;
@@ -25,10 +25,10 @@ interface Listening {
    * The other nodes on which the client has the same subscription. Maps each node id to the node's incarnation number (which changes on
    * restart), or to undefined if the client has since unsubscribed there.
    */
-  readonly beside: Map<string, number | undefined>;
+  readonly otherNodes: Map<string, number | undefined>;
 }
 
-interface News extends Pick<Listening, 'client' | 'name'> {
+interface Announcement extends Pick<Subscription, 'client' | 'name'> {
   readonly node: string;
   readonly incarnation: number;
   readonly isOver?: boolean;
@@ -39,8 +39,8 @@ interface News extends Pick<Listening, 'client' | 'name'> {
   readonly to?: string;
 }
 
-const begin = '__key';
-const togetherMs = 2_000;
+const keyspacePrefix = '__key';
+const sameClientWindowMs = 2_000;
 const channel = Buffer.from('event-listeners');
 
 interface Server {
@@ -50,14 +50,15 @@ interface Server {
   readonly wallNow: () => number;
 }
 
-export class EventShares {
+export class EventPartitioner {
   readonly #server: Server;
-  readonly #listening = new Map<Connection, Map<string, Listening>>();
+  readonly #subscriptions = new Map<Connection, Map<string, Subscription>>();
 
   constructor(server: Server) {
     this.#server = server;
     server.node.messages.subscribe('nodes', channel, {
-      receive: ({ content }) => this.#hear(JSON.parse(Buffer.from(content).toString()) as News),
+      receive: ({ content }) =>
+        this.#onAnnouncement(JSON.parse(Buffer.from(content).toString()) as Announcement),
     });
   }
 
@@ -67,87 +68,94 @@ export class EventShares {
    */
   add(session: Connection, kind: 'channels' | 'patterns', name: Buffer): void {
     if (!this.#server.clusterClients.knows(session)) return;
-    const start = Buffer.from(kind === 'patterns' ? literalStartOf(name) : name).toString('latin1');
-    if (!start.startsWith(begin) && !(kind === 'patterns' && begin.startsWith(start))) return;
-    const own = this.#listening.get(session) ?? new Map<string, Listening>();
-    const text = textOf(kind, name);
-    if (own.has(text)) return;
+    const prefix = Buffer.from(kind === 'patterns' ? literalStartOf(name) : name).toString('latin1');
+    if (!prefix.startsWith(keyspacePrefix) && !(kind === 'patterns' && keyspacePrefix.startsWith(prefix)))
+      return;
+    const sessionSubscriptions = this.#subscriptions.get(session) ?? new Map<string, Subscription>();
+    const text = toSubscriptionName(kind, name);
+    if (sessionSubscriptions.has(text)) return;
     const { clientName: client } = session;
-    this.#listening.set(
+    this.#subscriptions.set(
       session,
-      own.set(text, { client, name: text, atMs: this.#server.wallNow(), beside: new Map() }),
+      sessionSubscriptions.set(text, {
+        client,
+        name: text,
+        atMs: this.#server.wallNow(),
+        otherNodes: new Map(),
+      }),
     );
-    this.#tell({ client, name: text });
+    this.#announce({ client, name: text });
   }
 
   remove(session: Connection, kind: 'channels' | 'patterns', name: Buffer): void {
-    const own = this.#listening.get(session);
-    const ended = own?.get(textOf(kind, name));
-    if (own === undefined || ended === undefined) return;
-    own.delete(ended.name);
-    if (own.size === 0) this.#listening.delete(session);
-    if (this.#alike(ended).length === 0) this.#tell({ client: ended.client, name: ended.name, isOver: true });
+    const sessionSubscriptions = this.#subscriptions.get(session);
+    const removed = sessionSubscriptions?.get(toSubscriptionName(kind, name));
+    if (sessionSubscriptions === undefined || removed === undefined) return;
+    sessionSubscriptions.delete(removed.name);
+    if (sessionSubscriptions.size === 0) this.#subscriptions.delete(session);
+    if (this.#findMatching(removed).length === 0)
+      this.#announce({ client: removed.client, name: removed.name, isOver: true });
   }
 
   /**
    * Whether a pub/sub message should be delivered to this connection. The result is false only for a keyspace notification whose hash slot
    * is assigned to another node.
    */
-  isFor(session: Connection, message: ChannelMessage, pattern: Uint8Array | undefined): boolean {
-    const listening = this.#listening
+  shouldDeliver(session: Connection, message: ChannelMessage, pattern: Uint8Array | undefined): boolean {
+    const subscription = this.#subscriptions
       .get(session)
-      ?.get(textOf(pattern === undefined ? 'channels' : 'patterns', pattern ?? message.channel));
-    if (listening === undefined || listening.beside.size === 0) return true;
-    const key = keyOf(message);
+      ?.get(toSubscriptionName(pattern === undefined ? 'channels' : 'patterns', pattern ?? message.channel));
+    if (subscription === undefined || subscription.otherNodes.size === 0) return true;
+    const key = parseNotifiedKey(message);
     if (key === undefined) return true;
     const { node, members } = this.#server;
     const up = node
       .peers()
-      .filter((peer) => peer.up && peer.incarnation === (listening.beside.get(peer.id) ?? NaN))
+      .filter((peer) => peer.up && peer.incarnation === (subscription.otherNodes.get(peer.id) ?? NaN))
       .map(({ id }): string => id);
     const slot = slotOf(key);
-    const shares = slotRanges(members, ({ ids }) => ids.some((id) => id === node.id || up.includes(id)));
-    const share = shares.find(({ from, to }) => from <= slot && slot <= to);
-    return share === undefined || share.node.ids.includes(node.id);
+    const ranges = slotRanges(members, ({ ids }) => ids.some((id) => id === node.id || up.includes(id)));
+    const range = ranges.find(({ from, to }) => from <= slot && slot <= to);
+    return range === undefined || range.node.ids.includes(node.id);
   }
 
-  #alike({ client, name }: Pick<Listening, 'client' | 'name'>): readonly Listening[] {
-    return [...this.#listening.values()].flatMap((own) => {
-      const listening = own.get(name);
-      return listening?.client === client ? [listening] : [];
+  #findMatching({ client, name }: Pick<Subscription, 'client' | 'name'>): readonly Subscription[] {
+    return [...this.#subscriptions.values()].flatMap((sessionSubscriptions) => {
+      const subscription = sessionSubscriptions.get(name);
+      return subscription?.client === client ? [subscription] : [];
     });
   }
 
-  #tell(news: Omit<News, 'node' | 'incarnation'>): void {
+  #announce(announcement: Omit<Announcement, 'node' | 'incarnation'>): void {
     const { id, incarnation, messages } = this.#server.node;
-    const content = Buffer.from(JSON.stringify({ ...news, node: id, incarnation }));
-    void messages.publish({ channel, content, isSharded: false, isForNodes: true });
+    const content = Buffer.from(JSON.stringify({ ...announcement, node: id, incarnation }));
+    void messages.publish({ channel, content, isSharded: false, isInternal: true });
   }
 
-  #hear({ client, name, node, incarnation, isOver = false, to }: News): void {
+  #onAnnouncement({ client, name, node, incarnation, isOver = false, to }: Announcement): void {
     const { id } = this.#server.node;
     if (node === id || (to !== undefined && to !== id)) return;
     let isShared = false;
-    for (const { atMs, beside } of this.#alike({ client, name })) {
-      const isTogether = this.#server.wallNow() - atMs < togetherMs;
+    for (const { atMs, otherNodes } of this.#findMatching({ client, name })) {
+      const isRecent = this.#server.wallNow() - atMs < sameClientWindowMs;
       // Whether the client is resubscribing on the announcing node, after that node restarted or the connection closed.
-      const isBack = beside.has(node) && beside.get(node) !== incarnation;
-      if (isOver ? !beside.has(node) : !isTogether && !isBack) continue;
+      const isResubscribing = otherNodes.has(node) && otherNodes.get(node) !== incarnation;
+      if (isOver ? !otherNodes.has(node) : !isRecent && !isResubscribing) continue;
       isShared = true;
-      beside.set(node, isOver ? undefined : incarnation);
+      otherNodes.set(node, isOver ? undefined : incarnation);
     }
     // Reply, because the other node may have ignored this node's announcement. That happens if the client had not yet subscribed there.
-    if (isShared && !isOver && to === undefined) this.#tell({ client, name, to: node });
+    if (isShared && !isOver && to === undefined) this.#announce({ client, name, to: node });
   }
 }
 
-function textOf(kind: 'channels' | 'patterns', name: Uint8Array): string {
+function toSubscriptionName(kind: 'channels' | 'patterns', name: Uint8Array): string {
   return `${kind} ${Buffer.from(name).toString('latin1')}`;
 }
 
 /** Returns the key that a keyspace notification is about, or undefined for any other message. */
-function keyOf({ channel: name, content, isSharded }: ChannelMessage): Uint8Array | undefined {
-  const [start, about] = /^__key(space|event)@\d+__:/.exec(Buffer.from(name).toString('latin1')) ?? [];
-  if (start === undefined || isSharded) return undefined;
-  return about === 'space' ? name.subarray(start.length) : content;
+function parseNotifiedKey({ channel: name, content, isSharded }: ChannelMessage): Uint8Array | undefined {
+  const [prefix, channelKind] = /^__key(space|event)@\d+__:/.exec(Buffer.from(name).toString('latin1')) ?? [];
+  if (prefix === undefined || isSharded) return undefined;
+  return channelKind === 'space' ? name.subarray(prefix.length) : content;
 }

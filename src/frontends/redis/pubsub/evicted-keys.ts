@@ -8,13 +8,13 @@
 import type { EvictionListener } from '../../../storage/caches/store-caches.ts';
 import type { NodeApi } from '../../../replica/node-api.ts';
 
-export function evictedKeys(
+export function createEvictionListener(
   node: NodeApi,
-  { isWanted, tell }: { readonly isWanted: () => boolean; readonly tell: (key: Uint8Array) => void },
+  { isWanted, emit }: { readonly isWanted: () => boolean; readonly emit: (key: Uint8Array) => void },
 ): EvictionListener {
-  const look = async (key: Uint8Array): Promise<void> => {
+  const confirmAndEmit = async (key: Uint8Array): Promise<void> => {
     const { kind } = await node.get({ key });
-    if (kind === 'missing') tell(key);
+    if (kind === 'missing') emit(key);
   };
   return {
     get isActive() {
@@ -22,8 +22,10 @@ export function evictedKeys(
     },
     onGone: (key) => {
       const up = new Set(node.peers().flatMap((peer) => (peer.up ? [peer.id] : [])));
-      const first = node.placementOf(key).owners.find((owner) => owner === node.id || up.has(owner));
-      if (first === node.id) void look(key);
+      const first = node
+        .placementOf(key)
+        .owners.find((replicaId) => replicaId === node.id || up.has(replicaId));
+      if (first === node.id) void confirmAndEmit(key);
     },
   };
 }

@@ -12,7 +12,7 @@
  */
 
 import { keyBytes, keyText } from '../../../core/record/key-bytes.ts';
-import type { KeyNewsListener } from '../../../replica/pubsub/key-notifications.ts';
+import type { KeyChangeListener } from '../../../replica/pubsub/key-notifications.ts';
 import type { NodeApi } from '../../../replica/node-api.ts';
 import type { ScanOutcome, ScanPosition } from '../../../replica/requests/api/request-outcomes.ts';
 import { clientLimits } from '../../client-limits.ts';
@@ -24,39 +24,39 @@ interface Server {
   readonly after: (delayMs: number, callback: () => void) => () => void;
 }
 
-export interface ExpiredKeysOptions {
+export interface ExpiryTrackerOptions {
   /** Whether the expiries of all keys need to be tracked. */
-  readonly isWanted: () => boolean;
+  readonly shouldTrack: () => boolean;
   /** Called on every node when a key expires. The key includes its database prefix, if any. */
   readonly onExpired: (key: Uint8Array) => void;
-  /** Whether the `expired` event is enabled. If so, one node calls `tell` to raise it. */
-  readonly isEventWanted: () => boolean;
-  readonly tell: (key: Uint8Array) => void;
+  /** Whether the `expired` event is enabled. If so, one node calls `emit` to raise it. */
+  readonly isEventEnabled: () => boolean;
+  readonly emit: (key: Uint8Array) => void;
 }
 
 const channel = Buffer.from('expired-keys');
 /** Before a replica raises the event itself, it waits this long for each live replica that precedes it in the key's preference list. */
 const delayPerRankMs = 1_000;
 const retryMs = 500;
-/** When rescans are needed back to back, the pause after each scan is this multiple of the scan's duration, capped at `restMsMax`. */
-const restFactor = 9;
-const restMsMax = 10_000;
+/** When rescans are needed back to back, the pause after each scan is this multiple of the scan's duration, capped at `pauseMsMax`. */
+const pauseFactor = 9;
+const pauseMsMax = 10_000;
 /** The maximum number of tracked keys. Each uses about 200 bytes. */
 const keysMax = 1_000_000;
 
-export class ExpiredKeys implements KeyNewsListener {
+export class ExpiryTracker implements KeyChangeListener {
   readonly #server: Server;
-  readonly #options: ExpiredKeysOptions;
+  readonly #options: ExpiryTrackerOptions;
   /** The keys that have not expired yet. */
   readonly #deadlines: KeyDeadlines;
   /** The expiry time of each key that is due, until its expiry has been confirmed and announced. */
   readonly #due = new Map<string, number>();
-  #followsAll = false;
+  #isTracking = false;
   #isScanning = false;
   /** The next scan must cover all keys written at or after this timestamp. Undefined if no scan is pending. */
-  #dueFromMs: number | undefined;
+  #pendingScanFromMs: number | undefined;
 
-  constructor(server: Server, options: ExpiredKeysOptions) {
+  constructor(server: Server, options: ExpiryTrackerOptions) {
     this.#server = server;
     this.#options = options;
     this.#deadlines = new KeyDeadlines({
@@ -64,49 +64,49 @@ export class ExpiredKeys implements KeyNewsListener {
       after: (delayMs, callback) => server.after(delayMs, callback),
       onDue: (name, atMs) => {
         this.#due.set(name, atMs);
-        void this.#look(name, atMs);
+        void this.#confirmExpiry(name, atMs);
       },
     });
     server.node.messages.subscribe('nodes', channel, {
       receive: ({ content }) => {
         const [key, atMs] = JSON.parse(Buffer.from(content).toString()) as [string, number];
-        if ((this.#due.get(key) ?? this.#deadlines.get(key)) === atMs) this.#forget(key);
+        if ((this.#due.get(key) ?? this.#deadlines.get(key)) === atMs) this.#untrack(key);
       },
     });
   }
 
-  /** Starts or stops tracking the expiries of all keys, according to `isWanted`. */
-  follow(isWanted = this.#options.isWanted()): void {
-    if (isWanted === this.#followsAll) return;
-    this.#followsAll = isWanted;
-    if (!isWanted) {
+  /** Starts or stops tracking the expiries of all keys, according to `shouldTrack`. */
+  updateTracking(shouldTrack = this.#options.shouldTrack()): void {
+    if (shouldTrack === this.#isTracking) return;
+    this.#isTracking = shouldTrack;
+    if (!shouldTrack) {
       this.#deadlines.clear();
       this.#due.clear();
-      return this.#server.node.messages.keyNews.end(this);
+      return this.#server.node.messages.keyNotifications.end(this);
     }
-    void this.#server.node.messages.keyNews.listen(this);
+    void this.#server.node.messages.keyNotifications.listen(this);
     this.onGap(0);
   }
 
   onChange(key: Uint8Array, expiresAtMs: number | undefined): void {
-    if (expiresAtMs === undefined || expiresAtMs === 0) this.#forget(keyText(keyBytes(key)));
-    else this.#expect(key, expiresAtMs);
+    if (expiresAtMs === undefined || expiresAtMs === 0) this.#untrack(keyText(keyBytes(key)));
+    else this.#track(key, expiresAtMs);
   }
 
   onGap(fromMs: number): void {
-    this.#dueFromMs = Math.min(fromMs, this.#dueFromMs ?? Infinity);
-    if (!this.#isScanning) void this.#scanWhileDue();
+    this.#pendingScanFromMs = Math.min(fromMs, this.#pendingScanFromMs ?? Infinity);
+    if (!this.#isScanning) void this.#scanWhilePending();
   }
 
   /** Tracks a key, and schedules a check at its expiry time. */
-  #expect(key: Uint8Array, expiresAtMs: number): void {
+  #track(key: Uint8Array, expiresAtMs: number): void {
     const name = keyText(keyBytes(key));
-    if (!this.#followsAll || this.#due.get(name) === expiresAtMs) return;
+    if (!this.#isTracking || this.#due.get(name) === expiresAtMs) return;
     this.#due.delete(name);
     if (!this.#isFull || this.#deadlines.get(name) !== undefined) this.#deadlines.set(name, expiresAtMs);
   }
 
-  #forget(name: string): void {
+  #untrack(name: string): void {
     this.#deadlines.delete(name);
     this.#due.delete(name);
   }
@@ -116,24 +116,23 @@ export class ExpiredKeys implements KeyNewsListener {
   }
 
   /** Confirms with a quorum read that a key has expired, since a write through another node may have changed its value or expiry. */
-  async #look(name: string, atMs: number): Promise<void> {
+  async #confirmExpiry(name: string, atMs: number): Promise<void> {
     const key = Buffer.from(name, 'latin1');
     const read = await this.#server.node.get({ key });
     if (this.#due.get(name) !== atMs) return;
     if (read.kind === 'unavailable') {
-      this.#server.after(retryMs, () => void this.#look(name, atMs));
+      this.#server.after(retryMs, () => void this.#confirmExpiry(name, atMs));
       return;
     }
-    const isGone = read.kind === 'missing' && read.digest?.tombstone !== true;
-    if (!isGone) {
+    const isExpired = read.kind === 'missing' && read.digest?.tombstone !== true;
+    if (!isExpired) {
       this.#due.delete(name);
-      if (read.kind === 'found' && read.version.expiresAtMs !== 0)
-        this.#expect(key, read.version.expiresAtMs);
+      if (read.kind === 'found' && read.version.expiresAtMs !== 0) this.#track(key, read.version.expiresAtMs);
       return;
     }
-    const { onExpired, isEventWanted } = this.#options;
+    const { onExpired, isEventEnabled } = this.#options;
     onExpired(key);
-    if (isEventWanted()) this.#announceByRank(name, atMs);
+    if (isEventEnabled()) this.#announceByRank(name, atMs);
     else this.#due.delete(name);
   }
 
@@ -141,38 +140,40 @@ export class ExpiredKeys implements KeyNewsListener {
     const { node, after, wallNow } = this.#server;
     const key = Buffer.from(name, 'latin1');
     const up = new Set(node.peers().flatMap((peer) => (peer.up ? [peer.id] : [])));
-    const owners = node.placementOf(key).owners.filter((owner) => owner === node.id || up.has(owner));
-    const rank = owners.includes(node.id) ? owners.indexOf(node.id) : owners.length;
+    const replicaIds = node
+      .placementOf(key)
+      .owners.filter((replicaId) => replicaId === node.id || up.has(replicaId));
+    const rank = replicaIds.includes(node.id) ? replicaIds.indexOf(node.id) : replicaIds.length;
     // If this node has stalled, another node may already have raised the event. Wait longer, so that the other node's announcement can
     // arrive.
     const isLate = wallNow() - atMs > delayPerRankMs / 2;
-    const tell = (): void => {
+    const emit = (): void => {
       if (this.#due.get(name) !== atMs) return;
       const content = Buffer.from(JSON.stringify([name, atMs]));
-      void node.messages.publish({ channel, content, isSharded: false, isForNodes: true });
-      this.#options.tell(key);
+      void node.messages.publish({ channel, content, isSharded: false, isInternal: true });
+      this.#options.emit(key);
     };
-    if (rank === 0 && !isLate) tell();
-    else after(delayPerRankMs * rank + (isLate ? delayPerRankMs / 2 : 0), tell);
+    if (rank === 0 && !isLate) emit();
+    else after(delayPerRankMs * rank + (isLate ? delayPerRankMs / 2 : 0), emit);
   }
 
-  get #isDue(): boolean {
-    return this.#dueFromMs !== undefined;
+  get #isScanPending(): boolean {
+    return this.#pendingScanFromMs !== undefined;
   }
 
   /**
    * Scans until no scan is pending. If notifications are missed during a scan, another scan follows, because the first scan may already
    * have passed the changed keys.
    */
-  async #scanWhileDue(): Promise<void> {
+  async #scanWhilePending(): Promise<void> {
     const { wallNow } = this.#server;
     this.#isScanning = true;
-    while (this.#dueFromMs !== undefined && this.#followsAll) {
-      const [fromMs, beganAtMs] = [this.#dueFromMs, wallNow()];
-      this.#dueFromMs = undefined;
+    while (this.#pendingScanFromMs !== undefined && this.#isTracking) {
+      const [fromMs, startedAtMs] = [this.#pendingScanFromMs, wallNow()];
+      this.#pendingScanFromMs = undefined;
       await this.#scan(fromMs);
-      const restMs = Math.min(restMsMax, Math.max(0, restFactor * (wallNow() - beganAtMs)));
-      if (fromMs > 0 && this.#isDue) await this.#sleep(restMs);
+      const pauseMs = Math.min(pauseMsMax, Math.max(0, pauseFactor * (wallNow() - startedAtMs)));
+      if (fromMs > 0 && this.#isScanPending) await this.#sleep(pauseMs);
     }
     this.#isScanning = false;
   }
@@ -184,12 +185,12 @@ export class ExpiredKeys implements KeyNewsListener {
   async #scan(expiringFromMs: number): Promise<void> {
     const request = { expiringFromMs, limit: clientLimits.keysPageMax, splitsGroups: true };
     let from: ScanPosition | undefined = { high: 0, low: 0 };
-    while (from !== undefined && this.#followsAll && !this.#isFull) {
+    while (from !== undefined && this.#isTracking && !this.#isFull) {
       const page: ScanOutcome = await this.#server.node.scan({ ...request, from });
       if (page.kind === 'page') {
         const nowMs = this.#server.wallNow();
         for (const { key, digest } of page.entries) {
-          if (!digest.tombstone && digest.expiresAtMs > nowMs) this.#expect(key, digest.expiresAtMs);
+          if (!digest.tombstone && digest.expiresAtMs > nowMs) this.#track(key, digest.expiresAtMs);
         }
         from = page.next;
       }

@@ -13,12 +13,12 @@ import { keptPrefix } from '../databases/database.ts';
 
 /** The flags of the event classes, in the order in which Redis' `CONFIG GET` lists them. */
 const classes = 'g $ l s h z x e t d'.split(' ');
-const known = [...classes, 'n', 'K', 'E', 'm'];
+const allFlags = [...classes, 'n', 'K', 'E', 'm'];
 
 const genericEvents = /^(?:del|expire|persist|restore|rename_from|rename_to|move_from|move_to|copy_to)$/;
 const stringEvents = /^(?:set|append|incrby|incrbyfloat|setrange|setbit|pfadd)$/;
 
-function classOf(event: string): string {
+function classifyEvent(event: string): string {
   if (event === 'expired') return 'x';
   if (event === 'evicted') return 'e';
   if (genericEvents.test(event)) return 'g';
@@ -37,21 +37,21 @@ const retryMs = 1_000;
  * How long to wait before rereading the setting after the watch on its key fires. The delay limits the read rate when the key is stored in
  * one record with other keys (a key group). In that case the watch may fire immediately, and also fires when any of those keys changes.
  */
-const newsMs = 100;
+const reloadDelayMs = 100;
 
 interface Server {
   readonly node: NodeApi;
   readonly after: (delayMs: number, callback: () => void) => () => void;
 }
 
-export class KeyEvents {
+export class KeyspaceEvents {
   readonly #server: Server;
   /** Called whenever `flags` is assigned. */
   readonly #onFlags: () => void;
   #flags = '';
   /** Whether any events are enabled. */
-  isOn = false;
-  #endWatch = (): void => {};
+  isEnabled = false;
+  #unwatch = (): void => {};
 
   constructor(server: Server, onFlags: () => void) {
     this.#server = server;
@@ -59,40 +59,40 @@ export class KeyEvents {
   }
 
   /** Loads the stored setting, and reloads it whenever a client changes it on any node. */
-  async follow(): Promise<void> {
+  async watchSetting(): Promise<void> {
     const { node, after } = this.#server;
     // Don't read without a quorum: the failure would be counted as a failed client request.
     const read = node.readiness().read ? await node.get({ key: settingKey }) : undefined;
-    this.#endWatch();
+    this.#unwatch();
     if (read === undefined || read.kind === 'unavailable') {
-      this.#endWatch = after(retryMs, () => void this.follow());
+      this.#unwatch = after(retryMs, () => void this.watchSetting());
       return;
     }
     this.flags = read.kind === 'found' ? Buffer.from(read.version.value).toString('latin1') : '';
-    let endWait: (() => void) | undefined;
-    const endWatch = node.watch(settingKey, newestVersionOf(read), () => {
-      endWait ??= after(newsMs, () => void this.follow());
+    let cancelTimer: (() => void) | undefined;
+    const unwatch = node.watch(settingKey, newestVersionOf(read), () => {
+      cancelTimer ??= after(reloadDelayMs, () => void this.watchSetting());
     });
-    this.#endWatch = () => {
-      endWatch();
-      endWait?.();
+    this.#unwatch = () => {
+      unwatch();
+      cancelTimer?.();
     };
   }
 
   /** Stores the setting for all nodes. On this node it takes effect immediately. */
-  async change(flags: string): Promise<WriteOutcome> {
+  async storeFlags(flags: string): Promise<WriteOutcome> {
     const outcome = await this.#server.node.put({ key: settingKey, value: Buffer.from(flags) });
     if (outcome.kind === 'stored') this.flags = flags;
     return outcome;
   }
 
   stop(): void {
-    this.#endWatch();
+    this.#unwatch();
   }
 
   /** Whether the flags enable this event. */
-  tells(event: 'expired' | 'evicted'): boolean {
-    return this.#flags.includes(classOf(event)) && /[KE]/.test(this.#flags);
+  isEventEnabled(event: 'expired' | 'evicted'): boolean {
+    return this.#flags.includes(classifyEvent(event)) && /[KE]/.test(this.#flags);
   }
 
   /** The flags as `CONFIG GET` shows them. */
@@ -102,24 +102,24 @@ export class KeyEvents {
   }
 
   /** Whether the string contains only flags that Redis accepts. */
-  static areFlags(flags: string): boolean {
+  static isValidFlags(flags: string): boolean {
     return /^[Ag$lshzxetdnKEm]*$/.test(flags);
   }
 
   set flags(flags: string) {
-    const wanted = flags.replace('A', () => classes.join(''));
-    this.#flags = known.filter((flag) => wanted.includes(flag)).join('');
-    this.isOn = this.#flags !== '';
+    const expanded = flags.replace('A', () => classes.join(''));
+    this.#flags = allFlags.filter((flag) => expanded.includes(flag)).join('');
+    this.isEnabled = this.#flags !== '';
     this.#onFlags();
   }
 
   /**
    * Publishes the events of a key. `key` is the name that clients use in `database`, not the internal name under which the key is stored.
    */
-  tell(key: Uint8Array, events: readonly string[], database: number): void {
-    if (!this.isOn) return;
+  emit(key: Uint8Array, events: readonly string[], database: number): void {
+    if (!this.isEnabled) return;
     for (const event of events) {
-      if (!this.#flags.includes(classOf(event))) continue;
+      if (!this.#flags.includes(classifyEvent(event))) continue;
       if (this.#flags.includes('K')) this.#publish(`__keyspace@${database}__:`, key, Buffer.from(event));
       if (this.#flags.includes('E')) this.#publish(`__keyevent@${database}__:`, Buffer.from(event), key);
     }

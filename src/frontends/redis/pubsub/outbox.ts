@@ -3,7 +3,7 @@
  * clients.
  */
 
-import type { ChannelMessage } from '../../../protocol/channel-messages.ts';
+import type { ChannelMessage } from '../../../protocol/pubsub-messages.ts';
 import type { MessagesApi } from '../../../replica/pubsub/message-exchange.ts';
 import { CommandError } from '../protocol/reply.ts';
 import { callText, type Monitors, type WatchedServer } from '../admin/monitors.ts';
@@ -12,7 +12,7 @@ import type { ShownCall } from '../admin/shown-words.ts';
 /** The client that runs the transaction or script. */
 interface Publisher {
   mayUseChannel(channel: Uint8Array): boolean;
-  readonly node: { readonly messages: Pick<MessagesApi, 'publish' | 'reachHere'> };
+  readonly node: { readonly messages: Pick<MessagesApi, 'publish' | 'countLocalReceivers'> };
   /** The server, for reporting to `MONITOR` clients. Absent in contexts that cannot run commands, such as loading a function library. */
   readonly server?: WatchedServer & { readonly monitors: Monitors };
 }
@@ -22,7 +22,7 @@ const callsMax = 1_000;
 
 export class Outbox {
   readonly #session: Publisher;
-  readonly #waiting: ChannelMessage[] = [];
+  readonly #messages: ChannelMessage[] = [];
   readonly #calls: string[] = [];
 
   constructor(session: Publisher) {
@@ -36,13 +36,13 @@ export class Outbox {
   add(message: ChannelMessage): number {
     if (!this.#session.mayUseChannel(message.channel))
       throw new CommandError('NOPERM No permissions to access a channel');
-    const reach = this.#session.node.messages.reachHere(message);
-    this.#waiting.push(message);
-    return reach;
+    const receiverCount = this.#session.node.messages.countLocalReceivers(message);
+    this.#messages.push(message);
+    return receiverCount;
   }
 
   /** Buffers a command that a script has run, for `MONITOR`. */
-  noteCall(call: ShownCall): void {
+  recordCall(call: ShownCall): void {
     if (this.#calls.length < callsMax) this.#calls.push(callText(call));
   }
 
@@ -50,6 +50,6 @@ export class Outbox {
   send(): readonly Promise<number>[] {
     const { server } = this.#session;
     for (const call of this.#calls) server?.monitors.tell({ server, address: 'lua' }, call);
-    return this.#waiting.map((message) => this.#session.node.messages.publish(message));
+    return this.#messages.map((message) => this.#session.node.messages.publish(message));
   }
 }

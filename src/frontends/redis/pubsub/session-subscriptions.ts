@@ -1,26 +1,26 @@
 /** The pub/sub subscriptions of one connection, and the delivery of messages to them. */
 
 import { keyBytes, keyText } from '../../../core/record/key-bytes.ts';
-import type { ChannelMessage, SubscriptionKind } from '../../../protocol/channel-messages.ts';
+import type { ChannelMessage, SubscriptionKind } from '../../../protocol/pubsub-messages.ts';
 import type { MessagesApi } from '../../../replica/pubsub/message-exchange.ts';
 import type { Subscriber } from '../../../replica/pubsub/subscriptions.ts';
 import { textReply, type Reply } from '../protocol/reply.ts';
 import type { Connection } from '../cluster/cluster-clients.ts';
 import { isSentinelChannel } from '../sentinel/sentinel-channels.ts';
-import type { EventShares } from './event-shares.ts';
+import type { EventPartitioner } from './event-shares.ts';
 import type { User } from '../../access/users.ts';
 
 /** The connection that owns the subscriptions. */
-interface Listener extends Connection {
+interface SubscriberSession extends Connection {
   readonly node: { readonly messages: Pick<MessagesApi, 'subscribe' | 'unsubscribe'> };
-  readonly server: Connection['server'] & { readonly eventShares: EventShares };
+  readonly server: Connection['server'] & { readonly eventPartitioner: EventPartitioner };
   push(reply: Reply): void;
   hangUp(reason: string): void;
-  has(right: (user: User) => boolean): boolean;
+  isPermitted(check: (user: User) => boolean): boolean;
 }
 
 export class SessionSubscriptions implements Subscriber {
-  readonly #session: Listener;
+  readonly #session: SubscriberSession;
   /** The subscribed channels and patterns of each kind, keyed by their name as a latin1 string. */
   readonly #names: Readonly<Record<SubscriptionKind, Map<string, Buffer>>> = {
     channels: new Map(),
@@ -31,7 +31,7 @@ export class SessionSubscriptions implements Subscriber {
   /** The number of subscriptions of all kinds. */
   total = 0;
 
-  constructor(session: Listener) {
+  constructor(session: SubscriberSession) {
     this.#session = session;
   }
 
@@ -39,16 +39,16 @@ export class SessionSubscriptions implements Subscriber {
     return this.#names[kind].size;
   }
 
-  namesOf(kind: SubscriptionKind): Buffer[] {
+  listNames(kind: SubscriptionKind): Buffer[] {
     return [...this.#names[kind].values()];
   }
 
   isAllowed(kind: SubscriptionKind, name: Uint8Array): boolean {
-    return this.#hasRight(kind, name) || isSentinelChannel(kind, name);
+    return this.#hasPermission(kind, name) || isSentinelChannel(kind, name);
   }
 
-  #hasRight(kind: SubscriptionKind, name: Uint8Array): boolean {
-    return this.#session.has((user) =>
+  #hasPermission(kind: SubscriptionKind, name: Uint8Array): boolean {
+    return this.#session.isPermitted((user) =>
       kind === 'patterns' ? user.mayUsePattern(name) : user.mayUseChannel(name),
     );
   }
@@ -61,19 +61,19 @@ export class SessionSubscriptions implements Subscriber {
     this.total -= names.size;
     names.set(keyText(keyBytes(name)), Buffer.from(name));
     this.total += names.size;
-    if (kind !== 'shards') this.#session.server.eventShares.add(this.#session, kind, name);
+    if (kind !== 'shards') this.#session.server.eventPartitioner.add(this.#session, kind, name);
   }
 
   remove(kind: SubscriptionKind, name: Buffer): void {
     if (!this.#names[kind].delete(keyText(keyBytes(name)))) return;
     this.total--;
     this.#session.node.messages.unsubscribe(kind, name, this);
-    if (kind !== 'shards') this.#session.server.eventShares.remove(this.#session, kind, name);
+    if (kind !== 'shards') this.#session.server.eventPartitioner.remove(this.#session, kind, name);
   }
 
   clear(): void {
     for (const kind of ['channels', 'patterns', 'shards'] as const) {
-      for (const name of this.namesOf(kind)) this.remove(kind, name);
+      for (const name of this.listNames(kind)) this.remove(kind, name);
     }
   }
 
@@ -81,11 +81,11 @@ export class SessionSubscriptions implements Subscriber {
     const { channel, content, isSharded } = message;
     // The user's permission may have been revoked since the subscription began. Check it on delivery, as a subscriber may never send
     // another request.
-    if (!this.#hasRight(pattern === undefined ? 'channels' : 'patterns', pattern ?? channel)) {
+    if (!this.#hasPermission(pattern === undefined ? 'channels' : 'patterns', pattern ?? channel)) {
       if (isSentinelChannel(isSharded ? 'shards' : 'channels', pattern ?? channel)) return;
       return this.#session.hangUp('not_allowed');
     }
-    if (!this.#session.server.eventShares.isFor(this.#session, message, pattern)) return;
+    if (!this.#session.server.eventPartitioner.shouldDeliver(this.#session, message, pattern)) return;
     const kind = pattern === undefined ? (isSharded ? 'smessage' : 'message') : 'pmessage';
     const parts = pattern === undefined ? [channel, content] : [pattern, channel, content];
     const items = [textReply(kind), ...parts.map((value): Reply => ({ kind: 'bulk', value }))];

@@ -208,7 +208,7 @@ export class ScriptMachine {
     if (call.isReadOnly && isChange) {
       throw new CommandError('ERR Write commands are not allowed from read-only scripts.');
     }
-    if (cell.operation.isWatched === true) cell.outbox.noteCall({ command, words });
+    if (cell.operation.isWatched === true) cell.outbox.recordCall({ command, words });
     const { anywhere, onKey, event, keyAt } = command;
     if (cell.operation.requireOrder !== undefined && !isIndependent(cell, command, words))
       cell.operation.requireOrder();

@@ -142,8 +142,8 @@ function describe(session: SentinelSession): Reply {
     laddr: session.localAddress,
     name: session.name,
     age: Math.max(0, Math.floor((server.node.wallNow() - session.connectedAtMs) / 1_000)),
-    sub: subscriptions.namesOf('channels').length,
-    psub: subscriptions.namesOf('patterns').length,
+    sub: subscriptions.listNames('channels').length,
+    psub: subscriptions.listNames('patterns').length,
     user: session.presentUser?.name ?? 'default',
     resp: session.protocol,
     'lib-name': session.libraryName,
@@ -171,7 +171,7 @@ function subscribe(session: SentinelSession, words: Words): Reply {
 function unsubscribe(session: SentinelSession, words: Words): Reply {
   const command = optionOf(words[0]);
   const kind = kindOf(command);
-  const names = words.length > 1 ? words.slice(1) : session.subscriptions.namesOf(kind);
+  const names = words.length > 1 ? words.slice(1) : session.subscriptions.listNames(kind);
   const replies = names.map((name) => {
     session.subscriptions.remove(kind, name);
     return confirmation(session, command, name);

@@ -4,7 +4,7 @@
  * that another client has published.
  */
 
-import type { SubscriptionKind } from '../../../protocol/channel-messages.ts';
+import type { SubscriptionKind } from '../../../protocol/pubsub-messages.ts';
 
 /**
  * The channel names. Clients subscribe to several channels in one command, and fail if any of them is rejected. The last three entries are

@@ -1,6 +1,6 @@
 /** The state of one connection to the Sentinel port, and the state that all its connections share. */
 
-import type { SubscriptionKind } from '../../../protocol/channel-messages.ts';
+import type { SubscriptionKind } from '../../../protocol/pubsub-messages.ts';
 import type { NodeApi } from '../../../replica/node-api.ts';
 import type { Access } from '../../access/access.ts';
 import type { User } from '../../access/users.ts';
@@ -89,7 +89,7 @@ class EventSubscriptions {
     return this.#names.channels.size + this.#names.patterns.size;
   }
 
-  namesOf(kind: SubscriptionKind): Buffer[] {
+  listNames(kind: SubscriptionKind): Buffer[] {
     return [...this.#names[kind]].map((name) => Buffer.from(name, 'latin1'));
   }
 

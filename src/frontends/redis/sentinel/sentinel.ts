@@ -8,7 +8,7 @@
  */
 
 import { matchesGlob } from '../../../core/keys/glob.ts';
-import type { SubscriptionKind } from '../../../protocol/channel-messages.ts';
+import type { SubscriptionKind } from '../../../protocol/pubsub-messages.ts';
 import type { MasterApi } from '../../../replica/advertised-node/master-tracker.ts';
 import type { ClusterMember } from '../cluster/cluster-slots.ts';
 import { reachable, type ClientRoute } from '../cluster/member-address.ts';
@@ -16,7 +16,7 @@ import { textReply, type Reply } from '../protocol/reply.ts';
 import { isSentinelChannel } from './sentinel-channels.ts';
 
 export interface SentinelClient extends ClientRoute {
-  readonly subscriptions: { readonly total: number; namesOf(kind: SubscriptionKind): readonly Buffer[] };
+  readonly subscriptions: { readonly total: number; listNames(kind: SubscriptionKind): readonly Buffer[] };
   push(reply: Reply): void;
   hangUp(reason: string): void;
 }
@@ -141,7 +141,7 @@ export class Sentinel {
   #disconnectClients(): void {
     for (const client of this.#server.sessions) {
       const listens = (['channels', 'patterns'] as const).some((kind) =>
-        client.subscriptions.namesOf(kind).some((name) => isSentinelChannel(kind, name)),
+        client.subscriptions.listNames(kind).some((name) => isSentinelChannel(kind, name)),
       );
       if (!listens && !this.#askers.has(client)) client.hangUp('failover');
     }
@@ -164,10 +164,10 @@ function addressOf(member: ClusterMember, client: SentinelClient): string {
 function send(client: SentinelClient, channel: string, text: string): void {
   const name = Buffer.from(channel);
   const event = [textReply(channel), textReply(text)];
-  if (client.subscriptions.namesOf('channels').some((each) => each.equals(name))) {
+  if (client.subscriptions.listNames('channels').some((each) => each.equals(name))) {
     client.push({ kind: 'push', items: [textReply('message'), ...event] });
   }
-  for (const value of client.subscriptions.namesOf('patterns')) {
+  for (const value of client.subscriptions.listNames('patterns')) {
     if (!matchesGlob(value, name)) continue;
     client.push({ kind: 'push', items: [textReply('pmessage'), { kind: 'bulk', value }, ...event] });
   }

@@ -7,12 +7,12 @@
  */
 
 import { keyBytes, keyText } from '../../../core/record/key-bytes.ts';
-import type { KeyNewsListener } from '../../../replica/pubsub/key-notifications.ts';
+import type { KeyChangeListener } from '../../../replica/pubsub/key-notifications.ts';
 import type { NodeApi } from '../../../replica/node-api.ts';
 import type { Users } from '../../access/users.ts';
 import { nextFieldExpiryMs } from '../../values/field-expiry.ts';
 import { databases, nameIn } from '../databases/database.ts';
-import type { ExpiredKeys } from '../pubsub/expired-keys.ts';
+import type { ExpiryTracker } from '../pubsub/expired-keys.ts';
 import { KeyDeadlines } from '../pubsub/key-deadlines.ts';
 import {
   arrayReply,
@@ -29,7 +29,7 @@ export interface TrackedClient {
   readonly protocol: ProtocolVersion;
   readonly subscriptions: { readonly total: number };
   push(reply: Reply): void;
-  storedKeyOf(key: Uint8Array): Uint8Array;
+  toStoredKey(key: Uint8Array): Uint8Array;
   userOf(users: Users): { mayRead(key: Uint8Array): boolean } | undefined;
 }
 
@@ -46,23 +46,23 @@ export interface TrackingSettings {
   readonly redirect: number;
 }
 
-interface Tracked extends TrackingSettings {
+interface TrackingState extends TrackingSettings {
   /** The setting of `CLIENT CACHING` for the next command. */
   caching: 'yes' | 'no' | undefined;
   isRedirectBroken: boolean;
   /** The commands queued since `MULTI`. */
   queued: TrackedCall[];
   /** With `NOLOOP`, the keys of the client's writes in flight. */
-  readonly changing: string[];
+  readonly writesInFlight: string[];
   /** In `BCAST` mode, the key names to send in the next batched invalidation. */
-  due: Buffer[];
+  pendingNames: Buffer[];
 }
 
 interface Server {
   readonly node: NodeApi;
   readonly sessions: ReadonlySet<TrackedClient>;
   readonly access: { readonly users: Users | undefined };
-  readonly expiredKeys: ExpiredKeys;
+  readonly expiryTracker: ExpiryTracker;
   readonly after: (delayMs: number, callback: () => void) => () => void;
 }
 
@@ -74,7 +74,7 @@ export interface TrackedCall {
 }
 
 /** An invalidation that is redirected (`REDIRECT`) to a connection on another node. */
-interface Redirected {
+interface RedirectedInvalidation {
   readonly to: number;
   /** The key names as latin1 strings; null means all keys. */
   readonly names: readonly string[] | null;
@@ -84,9 +84,9 @@ const channel = Buffer.from('redirected-keys');
 /** The maximum number of tracked keys. When it is exceeded, the oldest key is invalidated, as with Redis' `tracking-table-max-keys`. */
 const keysMax = 200_000;
 
-export class ClientTracking implements KeyNewsListener {
+export class ClientTracking implements KeyChangeListener {
   readonly #server: Server;
-  readonly #clients = new Map<TrackedClient, Tracked>();
+  readonly #clients = new Map<TrackedClient, TrackingState>();
   /**
    * The tracking table, oldest key first. For each stored key, it lists the clients that have read the key, and the key name that each
    * client used.
@@ -95,7 +95,7 @@ export class ClientTracking implements KeyNewsListener {
   /** For each key in the tracking table, the time at which the key or one of its hash fields expires. */
   readonly #expiries: KeyDeadlines;
   /** This node's subscription to change notifications; undefined if it is not subscribed. Resolves when the subscription is active. */
-  #listening: Promise<void> | undefined;
+  #subscription: Promise<void> | undefined;
 
   /** The number of tracking clients. */
   size = 0;
@@ -109,7 +109,7 @@ export class ClientTracking implements KeyNewsListener {
     });
     server.node.messages.subscribe('nodes', channel, {
       receive: ({ content }) => {
-        const { to, names } = JSON.parse(Buffer.from(content).toString()) as Redirected;
+        const { to, names } = JSON.parse(Buffer.from(content).toString()) as RedirectedInvalidation;
         return this.#redirect(
           to,
           names?.map((name) => Buffer.from(name, 'latin1')),
@@ -123,89 +123,89 @@ export class ClientTracking implements KeyNewsListener {
     return [...this.#clients.values()].some(({ mode }) => mode === 'bcast');
   }
 
-  of(client: TrackedClient): Readonly<Tracked> | undefined {
+  getState(client: TrackedClient): Readonly<TrackingState> | undefined {
     return this.#clients.get(client);
   }
 
-  async begin(client: TrackedClient, settings: TrackingSettings): Promise<void> {
+  async enable(client: TrackedClient, settings: TrackingSettings): Promise<void> {
     this.#clients.set(client, {
       ...settings,
       caching: undefined,
       isRedirectBroken: false,
       queued: [],
-      changing: [],
-      due: [],
+      writesInFlight: [],
+      pendingNames: [],
     });
     this.size = this.#clients.size;
     if (settings.mode !== 'bcast') return;
-    this.#server.expiredKeys.follow();
-    await this.#listen();
+    this.#server.expiryTracker.updateTracking();
+    await this.#subscribe();
   }
 
-  end(client: TrackedClient): void {
+  disable(client: TrackedClient): void {
     if (!this.#clients.delete(client)) return;
     this.size = this.#clients.size;
-    this.#server.expiredKeys.follow();
+    this.#server.expiryTracker.updateTracking();
     for (const [key, readers] of this.#readers) {
       if (readers.delete(client) && readers.size === 0) this.#untrack(key);
     }
     if (this.size > 0) return;
-    this.#server.node.messages.keyNews.end(this);
-    this.#listening = undefined;
+    this.#server.node.messages.keyNotifications.end(this);
+    this.#subscription = undefined;
   }
 
   setCaching(client: TrackedClient, caching: 'yes' | 'no'): void {
-    const tracked = this.#clients.get(client);
-    if (tracked !== undefined) tracked.caching = caching;
+    const state = this.#clients.get(client);
+    if (state !== undefined) state.caching = caching;
   }
 
   /** Records a call that is queued for `EXEC`. */
-  queue(client: TrackedClient, call: TrackedCall): void {
+  recordQueued(client: TrackedClient, call: TrackedCall): void {
     this.#clients.get(client)?.queued.push(call);
   }
 
   /** Runs a client's command, and tracks the keys that it reads. */
   run(client: TrackedClient, call: TrackedCall, run: () => Reply | Promise<Reply>): Reply | Promise<Reply> {
-    const tracked = this.#clients.get(client);
-    if (tracked === undefined) return run();
+    const state = this.#clients.get(client);
+    if (state === undefined) return run();
     const { name } = call;
-    const calls = name === 'exec' ? tracked.queued : [call];
-    const { mode, caching, isNoLoop } = tracked;
-    const isNoted =
+    const calls = name === 'exec' ? state.queued : [call];
+    const { mode, caching, isNoLoop } = state;
+    const shouldTrack =
       mode === 'read' || (mode === 'optin' && caching === 'yes') || (mode === 'optout' && caching !== 'no');
     // `CLIENT CACHING` applies to a whole transaction.
-    if (!/^(?:client|multi)$/.test(name)) tracked.caching = undefined;
-    if (/^(?:multi|exec|discard)$/.test(name)) tracked.queued = [];
-    const keysOf = (access: TrackedCall['access']): readonly Buffer[] =>
-      calls.flatMap((one) => (one.access === access ? one.keys : []));
-    const read = isNoted ? keysOf('read') : [];
-    const changed = isNoLoop ? keysOf('write') : [];
+    if (!/^(?:client|multi)$/.test(name)) state.caching = undefined;
+    if (/^(?:multi|exec|discard)$/.test(name)) state.queued = [];
+    const keysByAccess = (access: TrackedCall['access']): readonly Buffer[] =>
+      calls.flatMap((queuedCall) => (queuedCall.access === access ? queuedCall.keys : []));
+    const read = shouldTrack ? keysByAccess('read') : [];
+    const changed = isNoLoop ? keysByAccess('write') : [];
     if (read.length + changed.length === 0) return run();
-    return this.#runNoting(client, { read, changed }, run);
+    return this.#runTracked(client, { read, changed }, run);
   }
 
-  async #runNoting(
+  async #runTracked(
     client: TrackedClient,
     { read, changed }: { readonly read: readonly Buffer[]; readonly changed: readonly Buffer[] },
     run: () => Reply | Promise<Reply>,
   ): Promise<Reply> {
-    const changing = this.#clients.get(client)?.changing ?? [];
-    const own = changed.map((key) => nameOf(client.storedKeyOf(key)));
-    if (read.length > 0) await this.#listen();
-    for (const key of read) this.#note(client, key);
-    for (const key of own) this.#readers.get(key)?.delete(client);
-    changing.push(...own);
-    const beganMs = this.#server.node.wallNow();
+    const writesInFlight = this.#clients.get(client)?.writesInFlight ?? [];
+    const writtenKeys = changed.map((key) => toMapKey(client.toStoredKey(key)));
+    if (read.length > 0) await this.#subscribe();
+    for (const key of read) this.#trackRead(client, key);
+    for (const key of writtenKeys) this.#readers.get(key)?.delete(client);
+    writesInFlight.push(...writtenKeys);
+    const startedAtMs = this.#server.node.wallNow();
     try {
       return await run();
     } finally {
-      for (const key of own) changing.splice(changing.indexOf(key), 1);
-      for (const key of read) void this.#expect(client.storedKeyOf(key), beganMs);
+      for (const key of writtenKeys) writesInFlight.splice(writesInFlight.indexOf(key), 1);
+      for (const key of read) void this.#scheduleExpiry(client.toStoredKey(key), startedAtMs);
     }
   }
 
-  #note(client: TrackedClient, key: Buffer): void {
-    const stored = nameOf(client.storedKeyOf(key));
+  #trackRead(client: TrackedClient, key: Buffer): void {
+    const stored = toMapKey(client.toStoredKey(key));
     const readers = this.#readers.get(stored) ?? new Map<TrackedClient, string>();
     // The key is a view into the request buffer. It is copied as a string, since a small `Buffer` would keep its whole 8 KiB pool alive.
     this.#readers.set(stored, readers.set(client, key.toString('latin1')));
@@ -214,37 +214,37 @@ export class ClientTracking implements KeyNewsListener {
   }
 
   /** Schedules invalidations for the key's expiry and, if it is a hash, for the first field expiry after `readAtMs`. */
-  async #expect(key: Uint8Array, readAtMs: number): Promise<void> {
+  async #scheduleExpiry(key: Uint8Array, readAtMs: number): Promise<void> {
     const read = await this.#server.node.get({ key });
     // The key may have expired since the client read it.
     const version = read.kind === 'found' ? read.version : read.kind === 'missing' ? read.digest : undefined;
     const expiresAtMs = version?.expiresAtMs ?? 0;
-    if (read.kind === 'unavailable') this.#invalidateAt(nameOf(key), readAtMs);
-    else if (expiresAtMs > readAtMs) this.#invalidateAt(nameOf(key), expiresAtMs);
+    if (read.kind === 'unavailable') this.#invalidateAt(toMapKey(key), readAtMs);
+    else if (expiresAtMs > readAtMs) this.#invalidateAt(toMapKey(key), expiresAtMs);
     const fieldMs = await nextFieldExpiryMs(this.#server.node, read, readAtMs);
-    if (fieldMs !== 0) this.#invalidateAt(nameOf(key), fieldMs);
+    if (fieldMs !== 0) this.#invalidateAt(toMapKey(key), fieldMs);
   }
 
   #invalidateAt(key: string, atMs: number): void {
     if (this.#readers.has(key) && atMs < (this.#expiries.get(key) ?? Infinity)) this.#expiries.set(key, atMs);
   }
 
-  async #listen(): Promise<void> {
-    await (this.#listening ??= this.#server.node.messages.keyNews.listen(this));
+  async #subscribe(): Promise<void> {
+    await (this.#subscription ??= this.#server.node.messages.keyNotifications.listen(this));
   }
 
   onChange(key: Uint8Array): void {
-    this.#invalidate(nameOf(key));
-    for (const [client, tracked] of this.#clients) {
-      if (tracked.mode !== 'bcast' || tracked.changing.includes(nameOf(key))) continue;
+    this.#invalidate(toMapKey(key));
+    for (const [client, state] of this.#clients) {
+      if (state.mode !== 'bcast' || state.writesInFlight.includes(toMapKey(key))) continue;
       // As in Redis, a broadcast covers all databases.
       const name = databases.map((database) => nameIn(database, key)).find((found) => found !== undefined);
-      const isWanted =
-        tracked.prefixes.length === 0 || tracked.prefixes.some((prefix) => startsWith(name, prefix));
-      if (name === undefined || !isWanted) continue;
-      if (!this.#mayHearOf(client, key)) continue;
-      tracked.due.push(Buffer.from(name));
-      if (tracked.due.length === 1) this.#server.after(0, () => this.#sendDue(client, tracked));
+      const matchesPrefix =
+        state.prefixes.length === 0 || state.prefixes.some((prefix) => startsWith(name, prefix));
+      if (name === undefined || !matchesPrefix) continue;
+      if (!this.#mayRead(client, key)) continue;
+      state.pendingNames.push(Buffer.from(name));
+      if (state.pendingNames.length === 1) this.#server.after(0, () => this.#sendPending(client, state));
     }
   }
 
@@ -252,13 +252,13 @@ export class ClientTracking implements KeyNewsListener {
     this.#readers.clear();
     this.#expiries.clear();
     const { users } = this.#server.access;
-    for (const [client, tracked] of this.#clients) {
-      if (users === undefined || client.userOf(users) !== undefined) this.#send(client, tracked, undefined);
+    for (const [client, state] of this.#clients) {
+      if (users === undefined || client.userOf(users) !== undefined) this.#send(client, state, undefined);
     }
   }
 
   /** Whether the client may still read the key. Its permissions may have changed since it last read the key. */
-  #mayHearOf(client: TrackedClient, key: Uint8Array): boolean {
+  #mayRead(client: TrackedClient, key: Uint8Array): boolean {
     const { users } = this.#server.access;
     return users === undefined || client.userOf(users)?.mayRead(key) === true;
   }
@@ -272,32 +272,40 @@ export class ClientTracking implements KeyNewsListener {
     const readers = this.#readers.get(key);
     this.#untrack(key);
     for (const [client, name] of readers ?? []) {
-      const tracked = this.#clients.get(client);
-      const isTold = tracked !== undefined && this.#mayHearOf(client, Buffer.from(key, 'latin1'));
-      if (isTold) this.#send(client, tracked, [Buffer.from(name, 'latin1')]);
+      const state = this.#clients.get(client);
+      const shouldNotify = state !== undefined && this.#mayRead(client, Buffer.from(key, 'latin1'));
+      if (shouldNotify) this.#send(client, state, [Buffer.from(name, 'latin1')]);
     }
   }
 
-  #sendDue(client: TrackedClient, tracked: Tracked): void {
-    const names = tracked.due;
-    tracked.due = [];
-    if (this.#clients.get(client) === tracked) this.#send(client, tracked, names);
+  #sendPending(client: TrackedClient, state: TrackingState): void {
+    const names = state.pendingNames;
+    state.pendingNames = [];
+    if (this.#clients.get(client) === state) this.#send(client, state, names);
   }
 
   /** Sends an invalidation for `names`, or for all keys if undefined. */
-  #send(client: TrackedClient, tracked: Tracked, names: readonly Buffer[] | undefined): void {
-    const { redirect } = tracked;
+  #send(client: TrackedClient, state: TrackingState, names: readonly Buffer[] | undefined): void {
+    const { redirect } = state;
     if (redirect === 0) {
-      if (client.protocol === 3) client.push(invalidation(names));
+      if (client.protocol === 3) client.push(invalidationReply(names));
       return;
     }
     if (this.#redirect(redirect, names)) return;
-    const news: Redirected = { to: redirect, names: names?.map((name) => name.toString('latin1')) ?? null };
-    const content = Buffer.from(JSON.stringify(news));
-    const told = this.#server.node.messages.publish({ channel, content, isSharded: false, isForNodes: true });
-    void told.then((clients) => {
+    const message: RedirectedInvalidation = {
+      to: redirect,
+      names: names?.map((name) => name.toString('latin1')) ?? null,
+    };
+    const content = Buffer.from(JSON.stringify(message));
+    const delivery = this.#server.node.messages.publish({
+      channel,
+      content,
+      isSharded: false,
+      isInternal: true,
+    });
+    void delivery.then((clients) => {
       if (clients > 0) return;
-      tracked.isRedirectBroken = true;
+      state.isRedirectBroken = true;
       const items = [textReply('tracking-redir-broken'), integerReply(redirect)];
       if (client.protocol === 3) client.push({ kind: 'push', items });
     });
@@ -306,7 +314,7 @@ export class ClientTracking implements KeyNewsListener {
   /** Delivers an invalidation to the connection with id `to`. Returns false if that connection is not on this node. */
   #redirect(to: number, names: readonly Buffer[] | undefined): boolean {
     const target = [...this.#server.sessions].find(({ id }) => id === to);
-    if (target?.protocol === 3) target.push(invalidation(names));
+    if (target?.protocol === 3) target.push(invalidationReply(names));
     // RESP2 has no push type, so the invalidation is sent as a pub/sub message, and only to a subscribed connection.
     else if (target !== undefined && target.subscriptions.total > 0) {
       const items = [textReply('message'), textReply('__redis__:invalidate'), keysReply(names)];
@@ -316,7 +324,7 @@ export class ClientTracking implements KeyNewsListener {
   }
 }
 
-function invalidation(names: readonly Buffer[] | undefined): Reply {
+function invalidationReply(names: readonly Buffer[] | undefined): Reply {
   return { kind: 'push', items: [textReply('invalidate'), keysReply(names)] };
 }
 
@@ -324,10 +332,10 @@ function keysReply(names: readonly Buffer[] | undefined): Reply {
   return names === undefined ? nullReply : arrayReply(names.map((value) => ({ kind: 'bulk', value })));
 }
 
-function nameOf(key: Uint8Array): string {
+function toMapKey(key: Uint8Array): string {
   return keyText(keyBytes(key));
 }
 
-function startsWith(bytes: Uint8Array | undefined, start: Uint8Array): boolean {
-  return bytes !== undefined && Buffer.from(bytes.subarray(0, start.length)).equals(start);
+function startsWith(bytes: Uint8Array | undefined, prefix: Uint8Array): boolean {
+  return bytes !== undefined && Buffer.from(bytes.subarray(0, prefix.length)).equals(prefix);
 }

@@ -1,40 +1,40 @@
 /** Wires up the components that notify clients about keys: keyspace notifications, expiry detection and client tracking. */
 
 import { databases, nameIn } from '../databases/database.ts';
-import { evictedKeys } from '../pubsub/evicted-keys.ts';
-import { ExpiredKeys } from '../pubsub/expired-keys.ts';
-import { KeyEvents } from '../pubsub/key-events.ts';
+import { createEvictionListener } from '../pubsub/evicted-keys.ts';
+import { ExpiryTracker } from '../pubsub/expired-keys.ts';
+import { KeyspaceEvents } from '../pubsub/key-events.ts';
 import { ClientTracking } from './client-tracking.ts';
 
-type Server = Omit<ConstructorParameters<typeof ClientTracking>[0], 'expiredKeys'> &
-  ConstructorParameters<typeof ExpiredKeys>[0] &
-  ConstructorParameters<typeof KeyEvents>[0];
+type Server = Omit<ConstructorParameters<typeof ClientTracking>[0], 'expiryTracker'> &
+  ConstructorParameters<typeof ExpiryTracker>[0] &
+  ConstructorParameters<typeof KeyspaceEvents>[0];
 
-export interface KeyFollowers {
-  readonly keyEvents: KeyEvents;
-  readonly expiredKeys: ExpiredKeys;
+export interface KeyNotifiers {
+  readonly keyspaceEvents: KeyspaceEvents;
+  readonly expiryTracker: ExpiryTracker;
   readonly tracking: ClientTracking;
 }
 
-export function keyFollowersOf(server: Server): KeyFollowers {
-  const keyEvents = new KeyEvents(server, () => expiredKeys.follow());
-  const tell = (key: Uint8Array, event: string): void => {
+export function createKeyNotifiers(server: Server): KeyNotifiers {
+  const keyspaceEvents = new KeyspaceEvents(server, () => expiryTracker.updateTracking());
+  const emit = (key: Uint8Array, event: string): void => {
     for (const database of databases) {
       const name = nameIn(database, key);
-      if (name !== undefined) keyEvents.tell(name, [event], database.index);
+      if (name !== undefined) keyspaceEvents.emit(name, [event], database.index);
     }
   };
-  const expiredKeys = new ExpiredKeys(server, {
-    isWanted: () => keyEvents.tells('expired') || tracking.isBroadcasting,
+  const expiryTracker = new ExpiryTracker(server, {
+    shouldTrack: () => keyspaceEvents.isEventEnabled('expired') || tracking.isBroadcasting,
     onExpired: (key) => tracking.onChange(key),
-    isEventWanted: () => keyEvents.tells('expired'),
-    tell: (key) => tell(key, 'expired'),
+    isEventEnabled: () => keyspaceEvents.isEventEnabled('expired'),
+    emit: (key) => emit(key, 'expired'),
   });
   const { node, sessions, access, after } = server;
-  node.messages.keyNews.goneKeys = evictedKeys(node, {
-    isWanted: () => keyEvents.tells('evicted'),
-    tell: (key) => tell(key, 'evicted'),
+  node.messages.keyNotifications.goneKeys = createEvictionListener(node, {
+    isWanted: () => keyspaceEvents.isEventEnabled('evicted'),
+    emit: (key) => emit(key, 'evicted'),
   });
-  const tracking = new ClientTracking({ node, sessions, access, after, expiredKeys });
-  return { keyEvents, expiredKeys, tracking };
+  const tracking = new ClientTracking({ node, sessions, access, after, expiryTracker });
+  return { keyspaceEvents, expiryTracker, tracking };
 }

@@ -18,7 +18,7 @@ import type { TrackedCall, TrackingSettings } from './client-tracking.ts';
 type Mode = TrackingSettings['mode'];
 
 /** Extracts a command's name, access type and keys for tracking. */
-export function trackedCallOf({ command, words }: Call): TrackedCall {
+export function toTrackedCall({ command, words }: Call): TrackedCall {
   const [flag] = command.flags;
   const access = flag === 'readonly' ? 'read' : flag === 'write' ? 'write' : undefined;
   return { name: command.name, access, keys: access === undefined ? [] : keysOf(command, words) };
@@ -27,29 +27,31 @@ export function trackedCallOf({ command, words }: Call): TrackedCall {
 export async function track(session: Session, words: Words): Promise<Reply> {
   const { tracking } = session.server;
   const setting = optionOf(words[2]);
-  const options = optionsOf(words.slice(3));
+  const options = parseTrackingOptions(words.slice(3));
   if (options.redirect !== 0 && !(await isConnected(session, options.redirect))) {
-    throw refused('The client ID you want redirect to does not exist');
+    throw trackingError('The client ID you want redirect to does not exist');
   }
   if (!/^(?:on|off)$/.test(setting)) throw syntaxError();
   if (setting === 'off') {
-    tracking.end(session);
+    tracking.disable(session);
     return okReply;
   }
-  const { isBroadcast, optsIn, optsOut, prefixes } = options;
-  const present = tracking.of(session);
-  if (prefixes.length > 0 && !isBroadcast) throw refused('PREFIX option requires BCAST mode to be enabled');
-  if (present !== undefined && (present.mode === 'bcast') !== isBroadcast)
-    throw otherMode('BCAST mode on/off');
-  if (isBroadcast && (optsIn || optsOut)) throw refused('OPTIN and OPTOUT are not compatible with BCAST');
-  if (optsIn && optsOut) throw refused("You can't specify both OPTIN mode and OPTOUT mode");
-  if ((optsIn && present?.mode === 'optout') || (optsOut && present?.mode === 'optin')) {
-    throw otherMode('OPTIN/OPTOUT mode');
+  const { isBroadcast, isOptIn, isOptOut, prefixes } = options;
+  const current = tracking.getState(session);
+  if (prefixes.length > 0 && !isBroadcast)
+    throw trackingError('PREFIX option requires BCAST mode to be enabled');
+  if (current !== undefined && (current.mode === 'bcast') !== isBroadcast)
+    throw modeSwitchError('BCAST mode on/off');
+  if (isBroadcast && (isOptIn || isOptOut))
+    throw trackingError('OPTIN and OPTOUT are not compatible with BCAST');
+  if (isOptIn && isOptOut) throw trackingError("You can't specify both OPTIN mode and OPTOUT mode");
+  if ((isOptIn && current?.mode === 'optout') || (isOptOut && current?.mode === 'optin')) {
+    throw modeSwitchError('OPTIN/OPTOUT mode');
   }
-  const known = present?.prefixes ?? [];
-  checkOverlaps(prefixes, known);
-  const mode: Mode = isBroadcast ? 'bcast' : optsIn ? 'optin' : optsOut ? 'optout' : 'read';
-  await tracking.begin(session, { ...options, mode, prefixes: [...known, ...prefixes] });
+  const existingPrefixes = current?.prefixes ?? [];
+  checkOverlaps(prefixes, existingPrefixes);
+  const mode: Mode = isBroadcast ? 'bcast' : isOptIn ? 'optin' : isOptOut ? 'optout' : 'read';
+  await tracking.enable(session, { ...options, mode, prefixes: [...existingPrefixes, ...prefixes] });
   return okReply;
 }
 
@@ -62,10 +64,10 @@ async function isConnected({ server }: Session, id: number): Promise<boolean> {
   return lines.some((line) => line !== '');
 }
 
-function optionsOf(words: Words): Pick<TrackingSettings, 'prefixes' | 'isNoLoop' | 'redirect'> & {
+function parseTrackingOptions(words: Words): Pick<TrackingSettings, 'prefixes' | 'isNoLoop' | 'redirect'> & {
   readonly isBroadcast: boolean;
-  readonly optsIn: boolean;
-  readonly optsOut: boolean;
+  readonly isOptIn: boolean;
+  readonly isOptOut: boolean;
 } {
   const prefixes: Buffer[] = [];
   const flags = new Set<string>();
@@ -74,7 +76,7 @@ function optionsOf(words: Words): Pick<TrackingSettings, 'prefixes' | 'isNoLoop'
     const option = optionOf(words[index]);
     const value = words[index + 1];
     if (option === 'redirect' && value !== undefined) {
-      if (redirect !== 0) throw refused('A client can only redirect to a single other client');
+      if (redirect !== 0) throw trackingError('A client can only redirect to a single other client');
       redirect = integerOf(value);
       index++;
     } else if (option === 'prefix' && value !== undefined) {
@@ -88,40 +90,40 @@ function optionsOf(words: Words): Pick<TrackingSettings, 'prefixes' | 'isNoLoop'
     redirect,
     isNoLoop: flags.has('noloop'),
     isBroadcast: flags.has('bcast'),
-    optsIn: flags.has('optin'),
-    optsOut: flags.has('optout'),
+    isOptIn: flags.has('optin'),
+    isOptOut: flags.has('optout'),
   };
 }
 
-function refused(reason: string): CommandError {
+function trackingError(reason: string): CommandError {
   return new CommandError(`ERR ${reason}`);
 }
 
-function otherMode(mode: string): CommandError {
-  return refused(
+function modeSwitchError(mode: string): CommandError {
+  return trackingError(
     `You can't switch ${mode} before disabling tracking for this client, and then re-enabling it with a different mode.`,
   );
 }
 
 /** Rejects overlapping prefixes. A key that matched two prefixes would be invalidated twice. */
-function checkOverlaps(prefixes: Words, known: Words): void {
-  const overlaps = (one: Buffer, other: Buffer): boolean => {
-    const length = Math.min(one.length, other.length);
-    return one.subarray(0, length).equals(other.subarray(0, length));
+function checkOverlaps(prefixes: Words, existingPrefixes: Words): void {
+  const overlaps = (left: Buffer, other: Buffer): boolean => {
+    const length = Math.min(left.length, other.length);
+    return left.subarray(0, length).equals(other.subarray(0, length));
   };
   const rule = 'Prefixes for a single client must not overlap.';
   for (const [index, prefix] of prefixes.entries()) {
-    const existing = known.find((other) => overlaps(prefix, other));
+    const existing = existingPrefixes.find((other) => overlaps(prefix, other));
     if (existing !== undefined) {
       throw new CommandError(
         `ERR Prefix '${prefix.toString('latin1')}' overlaps with an existing prefix '${existing.toString('latin1')}'. ${rule}`,
         'latin1',
       );
     }
-    const given = prefixes.slice(index + 1).find((other) => overlaps(prefix, other));
-    if (given !== undefined) {
+    const overlapping = prefixes.slice(index + 1).find((other) => overlaps(prefix, other));
+    if (overlapping !== undefined) {
       throw new CommandError(
-        `ERR Prefix '${prefix.toString('latin1')}' overlaps with another provided prefix '${given.toString('latin1')}'. ${rule}`,
+        `ERR Prefix '${prefix.toString('latin1')}' overlaps with another provided prefix '${overlapping.toString('latin1')}'. ${rule}`,
         'latin1',
       );
     }
@@ -131,43 +133,43 @@ function checkOverlaps(prefixes: Words, known: Words): void {
 /** `CLIENT CACHING`: sets whether the keys of the next command are tracked. */
 export function setCaching(session: Session, words: Words): Reply {
   const { tracking } = session.server;
-  const mode = tracking.of(session)?.mode;
+  const mode = tracking.getState(session)?.mode;
   if (mode === undefined) {
-    throw refused(
+    throw trackingError(
       'CLIENT CACHING can be called only when the client is in tracking mode with OPTIN or OPTOUT mode enabled',
     );
   }
   const caching = optionOf(words[2]);
   if (caching !== 'yes' && caching !== 'no') throw syntaxError();
-  const wanted = caching === 'yes' ? 'optin' : 'optout';
-  if (mode !== wanted) {
-    const names = `${caching.toUpperCase()} is only valid when tracking is enabled in ${wanted.toUpperCase()}`;
-    throw refused(`CLIENT CACHING ${names} mode.`);
+  const requiredMode = caching === 'yes' ? 'optin' : 'optout';
+  if (mode !== requiredMode) {
+    const names = `${caching.toUpperCase()} is only valid when tracking is enabled in ${requiredMode.toUpperCase()}`;
+    throw trackingError(`CLIENT CACHING ${names} mode.`);
   }
   tracking.setCaching(session, caching);
   return okReply;
 }
 
 export function trackingInfo(session: Session): Reply {
-  const tracked = session.server.tracking.of(session);
+  const state = session.server.tracking.getState(session);
   const flags =
-    tracked === undefined
+    state === undefined
       ? ['off']
       : [
           'on',
-          ...(tracked.mode === 'read' ? [] : [tracked.mode]),
-          ...(tracked.caching === undefined ? [] : [`caching-${tracked.caching}`]),
-          ...(tracked.isNoLoop ? ['noloop'] : []),
-          ...(tracked.isRedirectBroken ? ['broken_redirect'] : []),
+          ...(state.mode === 'read' ? [] : [state.mode]),
+          ...(state.caching === undefined ? [] : [`caching-${state.caching}`]),
+          ...(state.isNoLoop ? ['noloop'] : []),
+          ...(state.isRedirectBroken ? ['broken_redirect'] : []),
         ];
   return mapReply({
     flags: { kind: 'set', items: flags.map(textReply) },
-    redirect: integerReply(redirectOf(session)),
-    prefixes: arrayReply((tracked?.prefixes ?? []).map((value) => ({ kind: 'bulk', value }))),
+    redirect: integerReply(getRedirectId(session)),
+    prefixes: arrayReply((state?.prefixes ?? []).map((value) => ({ kind: 'bulk', value }))),
   });
 }
 
 /** The id of the connection that receives this client's invalidations. Returns 0 if they are not redirected, and -1 if tracking is off. */
-export function redirectOf(session: Session): number {
-  return session.server.tracking.of(session)?.redirect ?? -1;
+export function getRedirectId(session: Session): number {
+  return session.server.tracking.getState(session)?.redirect ?? -1;
 }

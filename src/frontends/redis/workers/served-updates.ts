@@ -36,8 +36,8 @@ export function serveWorkerUpdates(server: ServerView, { isSimulated = false } =
   const sessions = new ForwardedSessions(server);
   server.node.workers?.serve(updatesService, async (content, client) => {
     const { header, parts } = decodeForwarded<UpdatesHead>(content);
-    const { keyEvents } = server;
-    if (header.events !== (keyEvents.isOn ? keyEvents.flags : '')) {
+    const { keyspaceEvents } = server;
+    if (header.events !== (keyspaceEvents.isEnabled ? keyspaceEvents.flags : '')) {
       const results = header.steps.map(() => 'declined' as const);
       return encodeForwarded<ResultsHead>({ header: { acknowledged: undefined, results }, parts: [] });
     }

@@ -49,7 +49,7 @@ export function routeUpdate(
 
 /** The stored key of the record that holds a key. */
 function recordOf(session: Session, key: Buffer): Uint8Array {
-  const stored = session.storedKeyOf(key);
+  const stored = session.toStoredKey(key);
   return session.node.groupOf(stored) ?? stored;
 }
 
@@ -134,7 +134,7 @@ class UpdateRouter {
    */
   #mayForward(): boolean {
     const { server, isGone } = this.#session;
-    const isTracking = server.tracking.size > 0 && server.tracking.of(this.#session) !== undefined;
+    const isTracking = server.tracking.size > 0 && server.tracking.getState(this.#session) !== undefined;
     return !isTracking && !isGone && !server.replyBudget.isOverdrawn;
   }
 
@@ -201,12 +201,12 @@ class UpdateRouter {
   /** Resolves to one result for each update, or to none if the whole message was declined. */
   async #exchange({ worker, updates }: Message): Promise<readonly (Reply | 'declined' | 'too early')[]> {
     const session = this.#session;
-    const { keyEvents } = session.server;
+    const { keyspaceEvents } = session.server;
     const { header, parts } = encodeOperations(session, updates);
     const early = updates.flatMap(({ entry }, at) =>
       entry.update.earlier?.areRunning() === true ? [at] : [],
     );
-    const events = keyEvents.isOn ? keyEvents.flags : '';
+    const events = keyspaceEvents.isEnabled ? keyspaceEvents.flags : '';
     const content = encodeForwarded<UpdatesHead>({ header: { ...header, events, early }, parts });
     const answer = await this.#workers.send(worker, {
       service: updatesService,

@@ -11,17 +11,17 @@
 import { unwrapSerial } from '../../core/clock/serial-number.ts';
 
 /** The position of a message in its sender's order; see `PublishRequest`. */
-export interface MessagePlace {
+export interface MessagePosition {
   readonly stream: number;
   readonly number: number;
 }
 
-export class MessageOrder<Item> {
+export class ReorderBuffer<Item> {
   readonly #first: number;
   #stream: number;
   #next: number;
   /** The buffered out-of-order items, by sequence number. */
-  readonly #held = new Map<number, Item>();
+  readonly #buffered = new Map<number, Item>();
 
   /** Streams, and the messages of each stream, are numbered from `start + 1`. */
   constructor(start = 0) {
@@ -30,7 +30,7 @@ export class MessageOrder<Item> {
   }
 
   /** The full sequence number of a message within its stream. */
-  numberOf({ stream, number }: MessagePlace): number {
+  unwrapNumber({ stream, number }: MessagePosition): number {
     return unwrapSerial(
       number,
       unwrapSerial(stream, this.#stream) === this.#stream ? this.#next : this.#first,
@@ -38,43 +38,47 @@ export class MessageOrder<Item> {
   }
 
   /** The number of buffered out-of-order items. */
-  get waiting(): number {
-    return this.#held.size;
+  get bufferedCount(): number {
+    return this.#buffered.size;
   }
 
   /**
    * Accepts an item, and returns the items that can now be delivered, in order. Buffers the item if a predecessor is missing. Drops the
    * item if it is a duplicate or has already been skipped.
    */
-  take(place: MessagePlace, item: Item): Item[] {
-    const [stream, number] = [unwrapSerial(place.stream, this.#stream), this.numberOf(place)];
+  accept(position: MessagePosition, item: Item): Item[] {
+    const [stream, number] = [unwrapSerial(position.stream, this.#stream), this.unwrapNumber(position)];
     if (stream < this.#stream) return [];
-    const before = stream > this.#stream ? this.giveUp() : [];
+    const flushed = stream > this.#stream ? this.skipGaps() : [];
     if (stream > this.#stream) {
       this.#stream = stream;
       this.#next = this.#first;
     }
-    if (number < this.#next) return before;
-    this.#held.set(number, item);
-    return [...before, ...this.#ready()];
+    if (number < this.#next) return flushed;
+    this.#buffered.set(number, item);
+    return [...flushed, ...this.#drainReady()];
   }
 
   /** Skips the missing messages, and returns all buffered items in order. */
-  giveUp(): Item[] {
-    const [...numbers] = this.#held.keys();
+  skipGaps(): Item[] {
+    const [...numbers] = this.#buffered.keys();
     const items: Item[] = [];
     for (const number of numbers.sort((left, right) => left - right)) {
-      if (!this.#held.has(number)) continue;
+      if (!this.#buffered.has(number)) continue;
       this.#next = number;
-      items.push(...this.#ready());
+      items.push(...this.#drainReady());
     }
     return items;
   }
 
-  #ready(): Item[] {
+  #drainReady(): Item[] {
     const items: Item[] = [];
-    for (let item = this.#held.get(this.#next); item !== undefined; item = this.#held.get(this.#next)) {
-      this.#held.delete(this.#next++);
+    for (
+      let item = this.#buffered.get(this.#next);
+      item !== undefined;
+      item = this.#buffered.get(this.#next)
+    ) {
+      this.#buffered.delete(this.#next++);
       items.push(item);
     }
     return items;

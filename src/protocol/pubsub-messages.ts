@@ -25,7 +25,7 @@ export interface ChannelMessage {
    * True for an internal message, which one node's frontend broadcasts to the frontends of all nodes. Clients can neither send nor receive
    * internal messages.
    */
-  readonly isForNodes?: boolean;
+  readonly isInternal?: boolean;
 }
 
 /** The kind of a subscription: one channel, all channels whose names match a pattern, or one sharded channel. */
@@ -35,7 +35,7 @@ export type SubscriptionKind = 'channels' | 'patterns' | 'shards';
  * The flags of a `publish` request. compat(0.1.0): that release treats either flag as "sharded", and finds no subscribers for internal
  * messages.
  */
-const flagOf = { sharded: 1, forNodes: 2 } as const;
+const publishFlags = { sharded: 1, internal: 2 } as const;
 
 export interface PublishRequest {
   readonly kind: 'publish';
@@ -76,26 +76,30 @@ interface PublishReply {
 export type ChannelReply = PublishReply | SubscriptionsReply;
 
 /** The epoch in the headers of these messages. */
-export const everyEpoch = 0;
+export const anyEpoch = 0;
 
-const kinds = { publish: 32, ask: 33, subscriptions: 161 } as const;
+const kinds = { publish: 32, subscriptionsRequest: 33, subscriptions: 161 } as const;
 const encoder = new TextEncoder();
 
 /**
  * Returns the content of a large pub/sub message, or undefined for a small message. Large content is not copied into the frame: the
  * transport sends it right after the frame.
  */
-export function longContentOf({ content }: ChannelMessage): Uint8Array | undefined {
+export function largeContent({ content }: ChannelMessage): Uint8Array | undefined {
   return content.length > limits.peerFragmentBytes ? content : undefined;
 }
 
-export const publishRequest: MessageForm<PublishRequest> = {
+export const publishRequestCodec: MessageForm<PublishRequest> = {
   kind: 'publish',
   number: kinds.publish,
   encode: (header, { stream, number, message }) => {
-    const { channel, isSharded, isForNodes = false } = message;
-    const flags = isForNodes ? flagOf.sharded | flagOf.forNodes : isSharded ? flagOf.sharded : 0;
-    const content = longContentOf(message) === undefined ? message.content : new Uint8Array(0);
+    const { channel, isSharded, isInternal = false } = message;
+    const flags = isInternal
+      ? publishFlags.sharded | publishFlags.internal
+      : isSharded
+        ? publishFlags.sharded
+        : 0;
+    const content = largeContent(message) === undefined ? message.content : new Uint8Array(0);
     const bytes = 11 + channel.length + content.length;
     const writer = beginFrame(header, kinds.publish, bytes).uint32(stream).uint32(number);
     return writer.uint8(flags).uint16(channel.length).bytes(channel).bytes(content).frame;
@@ -104,24 +108,24 @@ export const publishRequest: MessageForm<PublishRequest> = {
     const reader = bodyReader(frame);
     const [stream, number] = [reader.uint32(), reader.uint32()];
     const flags = reader.uint8();
-    const isForNodes = (flags & flagOf.forNodes) !== 0;
-    const isSharded = !isForNodes && (flags & flagOf.sharded) !== 0;
+    const isInternal = (flags & publishFlags.internal) !== 0;
+    const isSharded = !isInternal && (flags & publishFlags.sharded) !== 0;
     const channel = reader.bytes(reader.uint16());
     const content = reader.bytes(reader.restBytes);
-    const message = { channel, content, isSharded, ...(isForNodes ? { isForNodes } : {}) };
+    const message = { channel, content, isSharded, ...(isInternal ? { isInternal } : {}) };
     return { kind: 'publish', stream, number, message };
   },
 };
 
-export const publishReplies = formsOf<PublishReply>({ published: [160, { deliveries: uint32 }] });
+export const publishReplyCodecs = formsOf<PublishReply>({ published: [160, { deliveries: uint32 }] });
 
-export const subscriptionsRequest: MessageForm<SubscriptionsRequest> = {
+export const subscriptionsRequestCodec: MessageForm<SubscriptionsRequest> = {
   kind: 'subscriptions',
-  number: kinds.ask,
+  number: kinds.subscriptionsRequest,
   encode: (header, request) => {
-    const { kind: _, timeoutMs, ...question } = request;
-    const text = encoder.encode(JSON.stringify(question));
-    return beginFrame(header, kinds.ask, 4 + text.length)
+    const { kind: _, timeoutMs, ...query } = request;
+    const text = encoder.encode(JSON.stringify(query));
+    return beginFrame(header, kinds.subscriptionsRequest, 4 + text.length)
       .uint32(timeoutMs)
       .bytes(text).frame;
   },
@@ -142,12 +146,12 @@ export const subscriptionsRequest: MessageForm<SubscriptionsRequest> = {
   },
 };
 
-export const subscriptionsReply: MessageForm<SubscriptionsReply> = {
+export const subscriptionsReplyCodec: MessageForm<SubscriptionsReply> = {
   kind: 'subscriptions',
   number: kinds.subscriptions,
   encode: (header, reply) => {
-    const { kind: _, ...answer } = reply;
-    const text = encoder.encode(JSON.stringify(answer));
+    const { kind: _, ...body } = reply;
+    const text = encoder.encode(JSON.stringify(body));
     return beginFrame(header, kinds.subscriptions, text.length).bytes(text).frame;
   },
   decode: (frame) => {
