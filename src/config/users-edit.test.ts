@@ -3,10 +3,10 @@ import { chmod, chown, mkdtemp, readdir, readFile, rm, stat, writeFile } from 'n
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
-import { tokenHashOf } from '../frontends/access/password-hash.ts';
+import { hashToken } from '../frontends/access/password-hash.ts';
 import { changeUsers, readUsers, type StoredUser } from './users-edit.ts';
 
-const token = tokenHashOf('a');
+const token = hashToken('a');
 const nodes = { nodes: [{ id: 'n1', addr: '127.0.0.1:9001' }], n: 1, r: 1, w: 1 };
 
 async function nodesFileWith(context: TestContext, users: unknown): Promise<string> {

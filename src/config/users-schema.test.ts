@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { tokenHashOf } from '../frontends/access/password-hash.ts';
+import { hashToken } from '../frontends/access/password-hash.ts';
 import { checkUsers } from './users-schema.ts';
 import { parseNodesFile } from './nodes-file.ts';
 
-const token = tokenHashOf('a');
+const token = hashToken('a');
 
 test('each mistake about users is refused with the field, its value and what is allowed', () => {
   const nodes = [{ id: 'n1', addr: '127.0.0.1:9001' }];

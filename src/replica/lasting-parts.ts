@@ -49,7 +49,7 @@ export function createLastingParts(
   const { messages, keyWatch } = createMessaging(options, {
     ...{ clock, observer, nodeClock, health, suspicion },
     peers: () => listPeers(epoch().config),
-    replicasOf: (token) => pipeline().coordinator.holdersOf(token).replicaIds,
+    replicasOf: (token) => pipeline().coordinator.replicaSetOf(token).replicaIds,
   });
   const regions = createRegionPeers(options, {
     ...{ clock, observer, nodeClock, heartbeat },
@@ -116,7 +116,7 @@ function createWorkerRequests(
     health: liveness.health,
     suspicion: liveness.suspicion,
     clockReading: () => nodeClock.last,
-    standstill: () => pipeline().coordinator.standstill,
+    standstill: () => pipeline().coordinator.stallDetector,
   });
 }
 

@@ -360,7 +360,7 @@ export interface AdmissionApi {
   /** True if so many requests are queued that frontends should stop reading from connections with a pending request. */
   readonly isSaturated: boolean;
   /** Calls `listener` with the number of times that this process has stalled: once immediately, and again after each stall. */
-  followStalls(listener: (stalls: number) => void): void;
+  watchStalls(listener: (stalls: number) => void): void;
   /**
    * True if the client has disconnected, and may have sent its request before or during a recent stall of this process. Such a request must
    * not be executed, because the client may since have written a newer value through another node.

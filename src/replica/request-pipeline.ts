@@ -34,7 +34,7 @@ export class RequestPipeline {
   constructor(options: NodeOptions, { lasting, tenure, node, isClusterNew }: PipelineParts) {
     const { store, groupKeys, keyWatch, nodeClock } = lasting;
     const writer = { nodeContext: tenure().nodeContext, actor: options.identity.actor };
-    const coordinator = new Coordinator({ ...writer, groupKeys, ofGroups: () => this.groups.requests });
+    const coordinator = new Coordinator({ ...writer, groupKeys, groupRequests: () => this.groups.requests });
     const updates = new AtomicUpdates({ ...writer, coordinator, homes: store.homes });
     this.coordinator = coordinator;
     this.#updates = updates;

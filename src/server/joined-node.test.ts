@@ -9,7 +9,7 @@ import type { NodeId } from '../core/config.ts';
 import { limits } from '../core/limits.ts';
 import { FileDisk } from '../platform/disk/file-disk.ts';
 import { ClusterFile } from '../storage/node-files/cluster-file.ts';
-import { newToken, tokenHashOf } from '../frontends/access/password-hash.ts';
+import { generateToken, hashToken } from '../frontends/access/password-hash.ts';
 import type { JoinTerms } from '../frontends/http/admin/members-routes.ts';
 import { serveSettings, type ServeOptions, type ServeSettings } from './serve-settings.ts';
 import { keepJoined, readJoined } from './joined-node.ts';
@@ -156,7 +156,7 @@ test('a node without the users of its cluster neither joins nor starts', async (
     serve({ listen }),
     /this cluster uses authentication .* same nodes file as the members/,
   );
-  const users = { alice: { admin: true, token: tokenHashOf(newToken()) } };
+  const users = { alice: { admin: true, token: hashToken(generateToken()) } };
   const config = await writeNodesFile(folder, { users });
   assert.equal((await serve({ listen, config })).users?.entries[0]?.name, 'alice');
   await assert.rejects(serve({ listen }), /n4 needs the nodes file of the cluster/);

@@ -5,13 +5,13 @@ import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
 import { withoutLinux } from '../../test/support/skips.ts';
 import { Access } from '../frontends/access/access.ts';
-import { tokenHashOf } from '../frontends/access/password-hash.ts';
+import { hashToken } from '../frontends/access/password-hash.ts';
 import { silentObserver, type Observer } from '../ports/observer.ts';
 import { UsersWatch } from './users-watch.ts';
 
 const nodes = { nodes: [{ id: 'n1', addr: '127.0.0.1:9001' }], n: 1, r: 1, w: 1 };
-const alice = { token: tokenHashOf('a'), write: ['cart/'] };
-const bob = { token: tokenHashOf('b'), admin: true };
+const alice = { token: hashToken('a'), write: ['cart/'] };
+const bob = { token: hashToken('b'), admin: true };
 
 function watchOf(
   context: TestContext,

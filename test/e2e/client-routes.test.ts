@@ -4,13 +4,13 @@ import assert from 'node:assert/strict';
 import { after, before, describe, test } from 'node:test';
 
 import { startCluster, type TestCluster } from '../../src/testing/test-cluster.ts';
-import { tokenHashOf } from '../../src/frontends/access/password-hash.ts';
+import { hashToken } from '../../src/frontends/access/password-hash.ts';
 import { boundMs } from './wait-bound.ts';
 
 describe('a node', () => {
   let cluster: TestCluster;
   before(async () => {
-    const users = { default: { admin: true }, ada: { token: tokenHashOf('ada'), read: ['cart/'] } };
+    const users = { default: { admin: true }, ada: { token: hashToken('ada'), read: ['cart/'] } };
     cluster = await startCluster({ nodes: 1, settings: { users, timing: { requestTimeoutMs: 30_000 } } });
   });
   after(() => cluster?.close());

@@ -17,7 +17,7 @@ import { withoutProgram } from '../support/skips.ts';
 import { logPathOf } from '../../src/server/local-cluster/node-log.ts';
 import { ThrowawayCluster } from '../../src/testing/throwaway-cluster.ts';
 import { waitUntil } from '../../src/program/wait-until.ts';
-import { hashPassword, tokenHashOf } from '../../src/frontends/access/password-hash.ts';
+import { hashPassword, hashToken } from '../../src/frontends/access/password-hash.ts';
 import { boundMs } from './wait-bound.ts';
 import { repositoryRoot, runCommand } from './run-command.ts';
 
@@ -38,7 +38,7 @@ describe('nodes that speak TLS with clients and with each other', () => {
       settings: {
         peerTls: { ca: forPeers('ca.crt'), cert: forPeers('{id}.crt'), key: forPeers('{id}.key') },
         tls: { ca: fixture('ca.crt'), cert: 'node.crt', key: 'node.key' },
-        users: { alice: { password, write: ['cart/'] }, ops: { token: tokenHashOf('ops'), admin: true } },
+        users: { alice: { password, write: ['cart/'] }, ops: { token: hashToken('ops'), admin: true } },
       },
     });
     await install('node');

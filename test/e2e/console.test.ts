@@ -11,7 +11,7 @@ import { Queue } from 'bullmq';
 import type { Browser, BrowserContextOptions, Locator, Page } from 'playwright-core';
 import { startCluster, type TestCluster } from '../../src/testing/test-cluster.ts';
 import { waitUntil } from '../../src/program/wait-until.ts';
-import { tokenHashOf } from '../../src/frontends/access/password-hash.ts';
+import { hashToken } from '../../src/frontends/access/password-hash.ts';
 import { accessibilityFaults, withoutBrowser, openPage, startBrowser } from './browser.ts';
 import { boundMs } from './wait-bound.ts';
 
@@ -25,7 +25,7 @@ describe('the console', { skip: withoutBrowser() }, () => {
   before(async () => {
     const users = {
       default: { admin: true },
-      reports: { token: tokenHashOf('reports'), read: ['board:', 'orders'] },
+      reports: { token: hashToken('reports'), read: ['board:', 'orders'] },
     };
     const settings = {
       siblings: ['notes/'],

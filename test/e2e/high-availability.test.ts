@@ -15,7 +15,7 @@ import { firstOfFreePorts, freePorts } from '../../src/server/local-cluster/free
 import { processesOf } from '../../src/server/local-cluster/local-cluster.ts';
 import { ThrowawayCluster } from '../../src/testing/throwaway-cluster.ts';
 import { waitUntil } from '../../src/program/wait-until.ts';
-import { tokenHashOf } from '../../src/frontends/access/password-hash.ts';
+import { hashToken } from '../../src/frontends/access/password-hash.ts';
 import { missing, withoutLinux, withoutProgram } from '../support/skips.ts';
 import {
   python,
@@ -200,7 +200,7 @@ describe('high availability', { skip, concurrency: true }, () => {
       addr: `${host}:${port}`,
     }));
     nodes[0] = { ...nodes[0], workers: 2, peerAddr: `${host}:${await firstOfFreePorts(2)}` };
-    const users = { app: { token: tokenHashOf('secret'), write: [''] } };
+    const users = { app: { token: hashToken('secret'), write: [''] } };
     const cluster = await ThrowawayCluster.create({
       nodes: 3,
       settings: { nodes, users, tls: { ca, cert, key } },

@@ -9,7 +9,7 @@ import { text } from 'node:stream/consumers';
 import { test } from 'node:test';
 import { Redis } from 'ioredis';
 
-import { tokenHashOf } from '../../src/frontends/access/password-hash.ts';
+import { hashToken } from '../../src/frontends/access/password-hash.ts';
 import { waitUntil } from '../../src/program/wait-until.ts';
 import { firstOfFreePorts, freePorts } from '../../src/server/local-cluster/free-ports.ts';
 import { ThrowawayCluster } from '../../src/testing/throwaway-cluster.ts';
@@ -35,8 +35,8 @@ test(
     const nodes: object[] = ports.map((port, index) => ({ id: `n${index + 1}`, addr: `${host}:${port}` }));
     nodes[0] = { ...nodes[0], workers: 2, peerAddr: `${host}:${await firstOfFreePorts(2)}` };
     const users = {
-      app: { token: tokenHashOf('app'), write: [''], channels: [''] },
-      ops: { token: tokenHashOf('ops'), admin: true },
+      app: { token: hashToken('app'), write: [''], channels: [''] },
+      ops: { token: hashToken('ops'), admin: true },
     };
     const cluster = await ThrowawayCluster.create({
       nodes: 3,

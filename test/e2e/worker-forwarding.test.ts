@@ -5,7 +5,7 @@ import { createConnection } from 'node:net';
 import { after, before, test } from 'node:test';
 import { Redis } from 'ioredis';
 
-import { tokenHashOf } from '../../src/frontends/access/password-hash.ts';
+import { hashToken } from '../../src/frontends/access/password-hash.ts';
 import { waitUntil } from '../../src/program/wait-until.ts';
 import { firstOfFreePorts, freePorts } from '../../src/server/local-cluster/free-ports.ts';
 import { ThrowawayCluster } from '../../src/testing/throwaway-cluster.ts';
@@ -34,8 +34,8 @@ before(async () => {
     workers: 2,
   }));
   const users = {
-    ops: { token: tokenHashOf('ops-token'), admin: true, read: [''], write: [''] },
-    shop: { token: tokenHashOf('shop-token'), read: ['shop:'], write: ['shop:'] },
+    ops: { token: hashToken('ops-token'), admin: true, read: [''], write: [''] },
+    shop: { token: hashToken('shop-token'), read: ['shop:'], write: ['shop:'] },
   };
   const settings = { nodes, users, groups: ['{}'], n: 2, r: 1, w: 2 };
   cluster = await ThrowawayCluster.create({ nodes: 2, settings });

@@ -162,7 +162,7 @@ test('KEYS and SCAN with a literal first segment read only its keys, in any data
 test('writes of one client that wait too long for their group are refused, and counted', () =>
   playOnStage({ groups: ['{}'], valueBytesMax: 1_024 }, async (stage) => {
     for (const number of [2, 3]) stage.slowDown(number, 400);
-    const client = { isGone: false };
+    const client = { isDisconnected: false };
     const put = (key: string) => stage.node(1).put({ key: bytes(key), value: someValue, client });
     let outcomes: Awaited<ReturnType<typeof put>>[] = [];
     const tookMs = await stage.timeMs(async () => {

@@ -8,7 +8,7 @@ import { buffer } from 'node:stream/consumers';
 import { Command } from 'commander';
 
 import { errorMessageOf } from '../../core/errors.ts';
-import { hashPassword, newToken, tokenHashOf } from '../../frontends/access/password-hash.ts';
+import { hashPassword, generateToken, hashToken } from '../../frontends/access/password-hash.ts';
 import { defaultUser } from '../../frontends/access/users.ts';
 import { decodeWrittenText } from '../../platform/written-text.ts';
 import { defaultConfigPath } from '../../config/nodes-file-choice.ts';
@@ -92,7 +92,7 @@ async function add(given: string, options: AddOptions): Promise<void> {
   };
   const stored = await readUsers(into);
   refuseTwice(stored);
-  const token = options.token === true ? newToken() : undefined;
+  const token = options.token === true ? generateToken() : undefined;
   const secret = await secretOf(name, options, token);
   const user: StoredUser = {
     ...secret,
@@ -124,7 +124,7 @@ async function secretOf(
   { password }: AddOptions,
   token: string | undefined,
 ): Promise<Pick<StoredUser, 'password' | 'token'>> {
-  if (token !== undefined) return { token: tokenHashOf(token) };
+  if (token !== undefined) return { token: hashToken(token) };
   if (password) return { password: (await hashPassword(await passwordFor(name))).text };
   if (name === defaultUser) return {};
   throw new UsageFailure(

@@ -6,7 +6,7 @@ import { test, type TestContext } from 'node:test';
 
 import { temporaryFolder } from '../../../test/support/frontends/stored-node.ts';
 import { withoutPosix, withoutProgram } from '../../../test/support/skips.ts';
-import { tokenHashOf } from '../../frontends/access/password-hash.ts';
+import { hashToken } from '../../frontends/access/password-hash.ts';
 import { credentialProblems } from '../../platform/tls/peer-certificate.ts';
 import { readNodesFile } from '../../config/nodes-file.ts';
 import { namesIn, splitCertificates } from './authority.ts';
@@ -58,11 +58,11 @@ test('each machine gets files that its node accepts, and no key but its own', { 
     assert.equal(statSync(join(folder, path)).mode & 0o077, 0, path);
   assert.deepEqual(JSON.parse(read('a/users.json')), {
     admin: {
-      token: tokenHashOf(read('admin.env').trim().replace('MINI_DYNAMO_USER=admin:', '')),
+      token: hashToken(read('admin.env').trim().replace('MINI_DYNAMO_USER=admin:', '')),
       admin: true,
     },
-    app: { token: tokenHashOf(read('app.token').trim()), write: [''], channels: [''] },
-    monitor: { token: tokenHashOf(read('monitor.token').trim()), monitor: true },
+    app: { token: hashToken(read('app.token').trim()), write: [''], channels: [''] },
+    monitor: { token: hashToken(read('monitor.token').trim()), monitor: true },
   });
 });
 

@@ -14,7 +14,7 @@ import { mkdir, readdir, readFile, rename, writeFile } from 'node:fs/promises';
 import { isIP } from 'node:net';
 import { dirname, join } from 'node:path';
 
-import { newToken, tokenHashOf } from '../../frontends/access/password-hash.ts';
+import { generateToken, hashToken } from '../../frontends/access/password-hash.ts';
 import { formatAddress, type Address } from '../../program/address.ts';
 import { loginVariable } from '../../program/api-client/login.ts';
 import { clientAddressOf, quorumFor, startedNodes } from '../../config/cluster-settings.ts';
@@ -61,11 +61,11 @@ export async function createCluster(
   const nodesText = nodesFileText(clusterName, machines);
   parseNodesFile(nodesText, 'nodes.json');
   const authority = await createAuthority(clusterName);
-  const [admin, app, monitor] = [newToken(), newToken(), newToken()];
+  const [admin, app, monitor] = [generateToken(), generateToken(), generateToken()];
   const users = {
-    admin: { token: tokenHashOf(admin), admin: true },
-    app: { token: tokenHashOf(app), write: [''], channels: [''] },
-    monitor: { token: tokenHashOf(monitor), monitor: true },
+    admin: { token: hashToken(admin), admin: true },
+    app: { token: hashToken(app), write: [''], channels: [''] },
+    monitor: { token: hashToken(monitor), monitor: true },
   };
   const shared = {
     'nodes.json': nodesText,

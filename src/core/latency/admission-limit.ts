@@ -39,20 +39,20 @@ export const admissionBounds: AdmissionBounds = {
 
 /** The target latency as a multiple of the baseline. */
 const targetFactor = 3;
-/** Maximum target latency, unless `leastTargetFactor` times the baseline is higher. */
+/** Maximum target latency, unless `targetFactorMin` times the baseline is higher. */
 const targetMsCeiling = 250;
-const leastTargetFactor = 1.25;
+const targetFactorMin = 1.25;
 /** The limit shrinks by at most 30% per window, because a single pause can inflate the window's average latency. */
-const shrinkMin = 0.7;
-/** Growth factors of the limit: `far` applies while latency is below half of the target, and `near` otherwise. */
-const growth = { far: 1.25, near: 1.1 };
+const shrinkFactorMin = 0.7;
+/** Growth factors of the limit: `fast` applies while latency is below half of the target, and `slow` otherwise. */
+const growth = { fast: 1.25, slow: 1.1 };
 /** The weight of a sample that raises the baseline. It is small because a single pause can inflate a window's average latency. */
-const usualWeightUp = 0.1;
+const baselineRiseWeight = 0.1;
 
 export class AdmissionLimit {
   readonly #bounds: AdmissionBounds;
   #value: number;
-  #usualMs: number | undefined;
+  #baselineMs: number | undefined;
 
   constructor(bounds: AdmissionBounds = admissionBounds) {
     this.#bounds = bounds;
@@ -65,43 +65,43 @@ export class AdmissionLimit {
   }
 
   /** The baseline: latency with few requests in flight. Undefined until it is measured. */
-  get usualMs(): number | undefined {
-    return this.#usualMs;
+  get baselineMs(): number | undefined {
+    return this.#baselineMs;
   }
 
   /** The target for the average latency. */
   get targetMs(): number {
-    const usualMs = this.#usualMs ?? 0;
-    const ceilingMs = Math.max(targetMsCeiling, leastTargetFactor * usualMs);
-    return Math.min(ceilingMs, Math.max(this.#bounds.targetMsMin, targetFactor * usualMs));
+    const baselineMs = this.#baselineMs ?? 0;
+    const ceilingMs = Math.max(targetMsCeiling, targetFactorMin * baselineMs);
+    return Math.min(ceilingMs, Math.max(this.#bounds.targetMsMin, targetFactor * baselineMs));
   }
 
   /** Adapts the limit to the measurements of one window. */
   endWindow({ averageMs, inFlightMax }: AdmissionWindow): void {
     const { min } = this.#bounds;
-    const wasReached = inFlightMax >= this.value;
+    const wasLimitReached = inFlightMax >= this.value;
     if (averageMs === undefined) {
-      if (wasReached) this.#set(this.#value * growth.far);
+      if (wasLimitReached) this.#set(this.#value * growth.fast);
       return;
     }
-    const areFew = inFlightMax <= min;
-    this.#learnUsual(averageMs, areFew);
+    const isLightLoad = inFlightMax <= min;
+    this.#updateBaseline(averageMs, isLightLoad);
     const { targetMs } = this;
     if (averageMs > targetMs) {
       // With few requests in flight, high latency is not caused by load, so the limit is left unchanged.
-      if (!areFew) {
-        this.#set(Math.min(this.#value, inFlightMax) * Math.max(shrinkMin, targetMs / averageMs));
+      if (!isLightLoad) {
+        this.#set(Math.min(this.#value, inFlightMax) * Math.max(shrinkFactorMin, targetMs / averageMs));
       }
-    } else if (wasReached) {
-      this.#set(this.#value * (averageMs < targetMs / 2 ? growth.far : growth.near) + 1);
+    } else if (wasLimitReached) {
+      this.#set(this.#value * (averageMs < targetMs / 2 ? growth.fast : growth.slow) + 1);
     }
   }
 
-  #learnUsual(averageMs: number, areFew: boolean): void {
-    const usualMs = this.#usualMs ?? (areFew ? averageMs : undefined);
-    if (usualMs === undefined) return;
-    if (averageMs < usualMs) this.#usualMs = averageMs;
-    else if (areFew) this.#usualMs = usualMs + usualWeightUp * (averageMs - usualMs);
+  #updateBaseline(averageMs: number, isLightLoad: boolean): void {
+    const baselineMs = this.#baselineMs ?? (isLightLoad ? averageMs : undefined);
+    if (baselineMs === undefined) return;
+    if (averageMs < baselineMs) this.#baselineMs = averageMs;
+    else if (isLightLoad) this.#baselineMs = baselineMs + baselineRiseWeight * (averageMs - baselineMs);
   }
 
   #set(value: number): void {

@@ -6,8 +6,8 @@
 
 import type { Observer } from '../../ports/observer.ts';
 import { clientLimits } from '../client-limits.ts';
-import { sourceOf } from './failure-count.ts';
-import { PasswordCheck, type Credentials, type Login } from './password-check.ts';
+import { toRateLimitSource } from './failure-count.ts';
+import { PasswordChecker, type Credentials, type LoginResult } from './password-check.ts';
 import type { Permission } from './permission.ts';
 import type { User, Users } from './users.ts';
 
@@ -29,33 +29,33 @@ export interface RefusedRequest {
 }
 
 /** Describes an administrative action for the audit log. It must not contain keys. */
-export interface Act {
+export interface AuditedAction {
   /** The user name; undefined if authentication is disabled. */
   readonly user: string | undefined;
   readonly address: string;
   /** The text after "<user> asked for " in the log message. */
-  readonly act: string;
+  readonly action: string;
 }
 
 export class Access {
   #users: Users | undefined;
   /** True if authentication is disabled, so that every client has full access. */
-  isOpen: boolean;
-  readonly #onChange = new Set<() => void>();
+  isAuthDisabled: boolean;
+  readonly #listeners = new Set<() => void>();
   readonly #observer: Observer;
   readonly #now: () => number;
-  readonly #passwords: PasswordCheck;
+  readonly #passwords: PasswordChecker;
   /**
    * For each kind of refusal, the time of its last log entry and the number of occurrences since then. Ordered by that time, oldest first.
    */
-  readonly #logged = new Map<string, { readonly atMs: number; count: number }>();
+  readonly #loggedRefusals = new Map<string, { readonly atMs: number; count: number }>();
 
   constructor({ users, observer, now = () => performance.now() }: AccessOptions) {
     this.#users = users;
-    this.isOpen = users === undefined;
+    this.isAuthDisabled = users === undefined;
     this.#observer = observer;
     this.#now = now;
-    this.#passwords = new PasswordCheck(now);
+    this.#passwords = new PasswordChecker(now);
   }
 
   /** The current users. They are replaced when the users file changes. */
@@ -65,68 +65,77 @@ export class Access {
 
   set users(users: Users | undefined) {
     this.#users = users;
-    this.isOpen = users === undefined;
-    for (const judgeAgain of this.#onChange) judgeAgain();
+    this.isAuthDisabled = users === undefined;
+    for (const listener of this.#listeners) listener();
   }
 
   /** Registers a callback that runs whenever the users change. Returns a function that unregisters it. */
-  onChange(judgeAgain: () => void): () => void {
-    this.#onChange.add(judgeAgain);
-    return () => void this.#onChange.delete(judgeAgain);
+  onChange(listener: () => void): () => void {
+    this.#listeners.add(listener);
+    return () => void this.#listeners.delete(listener);
   }
 
   /** Creates an `Access` with a different set of users, and the same log and clock. */
-  with(users: Users | undefined): Access {
+  withUsers(users: Users | undefined): Access {
     return new Access({ users, observer: this.#observer, now: this.#now });
   }
 
   /** Authenticates a client: synchronously if the result is cached, otherwise after a password check. Logs failures. */
-  login(users: Users, credentials: Credentials, address: string): Login | Promise<Login> {
+  login(users: Users, credentials: Credentials, address: string): LoginResult | Promise<LoginResult> {
     const login = this.#passwords.login(users, credentials, address);
-    const noted = (result: Login): Login => {
-      if (result.kind !== 'known') {
-        this.refused({ user: credentials.name, address, reason: `login ${reasons[result.kind]}` });
+    const logFailure = (result: LoginResult): LoginResult => {
+      if (result.kind !== 'authenticated') {
+        this.recordRefusal({
+          user: credentials.name,
+          address,
+          reason: `login ${loginFailureReasons[result.kind]}`,
+        });
       }
       return result;
     };
-    return login instanceof Promise ? login.then(noted) : noted(login);
+    return login instanceof Promise ? login.then(logFailure) : logFailure(login);
   }
 
   /** Writes an audit log entry before an action that changes, deletes or copies the whole store. */
-  asked({ user, address, act }: Act): void {
-    this.#observer.log('info', 'operator.asked', `${user ?? 'an unauthenticated client'} asked for ${act}`, {
-      address,
-    });
+  audit({ user, address, action }: AuditedAction): void {
+    this.#observer.log(
+      'info',
+      'operator.asked',
+      `${user ?? 'an unauthenticated client'} asked for ${action}`,
+      {
+        address,
+      },
+    );
   }
 
   /** Counts a refusal, and logs it unless the same refusal was logged recently. */
-  refused({ user, address, reason }: RefusedRequest): void {
+  recordRefusal({ user, address, reason }: RefusedRequest): void {
     this.#observer.count('access.refused');
     // Treat all unknown user names as one, and group IPv6 addresses by network. Otherwise a client could flood the log by varying its name
     // or address.
-    const known = user !== undefined && this.users?.named(user) !== undefined ? user : '';
-    const source = JSON.stringify([known, sourceOf(address), reason]);
+    const knownUser = user !== undefined && this.users?.findByName(user) !== undefined ? user : '';
+    const source = JSON.stringify([knownUser, toRateLimitSource(address), reason]);
     const nowMs = this.#now();
-    const last = this.#logged.get(source);
+    const last = this.#loggedRefusals.get(source);
     if (last !== undefined && nowMs - last.atMs < clientLimits.refusalLogMs) {
       last.count++;
       return;
     }
-    this.#logged.delete(source);
-    if (this.#logged.size >= clientLimits.refusalsLoggedMax) {
-      const [oldest = ''] = this.#logged.keys();
-      this.#logged.delete(oldest);
+    this.#loggedRefusals.delete(source);
+    if (this.#loggedRefusals.size >= clientLimits.refusalsLoggedMax) {
+      const [oldest = ''] = this.#loggedRefusals.keys();
+      this.#loggedRefusals.delete(oldest);
     }
-    this.#logged.set(source, { atMs: nowMs, count: 0 });
-    const who = user === undefined ? 'an unauthenticated client' : JSON.stringify(user.slice(0, 64));
-    this.#observer.log('warn', 'access.refused', `${who} was refused: ${reason}`, {
+    this.#loggedRefusals.set(source, { atMs: nowMs, count: 0 });
+    const userLabel = user === undefined ? 'an unauthenticated client' : JSON.stringify(user.slice(0, 64));
+    this.#observer.log('warn', 'access.refused', `${userLabel} was refused: ${reason}`, {
       address,
       ...(last === undefined || last.count === 0 ? {} : { unlogged: last.count }),
     });
   }
 }
 
-const reasons = {
+const loginFailureReasons = {
   wrong: 'with a wrong name or password',
   blocked: 'after too many wrong passwords from this address',
   busy: 'while too many password checks are queued',
@@ -145,9 +154,9 @@ export function isAllowed(
     case 'read':
       return keys.every((key) => user.mayRead(key));
     case 'write':
-      return keys.length === 0 ? user.mayWriteSome : keys.every((key) => user.mayWrite(key));
+      return keys.length === 0 ? user.mayWriteAny : keys.every((key) => user.mayWrite(key));
     case 'script':
-      return (user.mayWriteSome || !user.isForStrangers) && keys.every((key) => user.mayRead(key));
+      return (user.mayWriteAny || !user.isForStrangers) && keys.every((key) => user.mayRead(key));
     case 'monitor':
       return user.isMonitor;
     case 'admin':

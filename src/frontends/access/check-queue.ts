@@ -6,13 +6,13 @@
  */
 
 export class CheckQueue {
-  readonly #atOnceMax: number;
+  readonly #concurrencyMax: number;
   /** The queued checks for each address. The first entry is the next address to be served. */
   readonly #waiting = new Map<string, (() => Promise<void>)[]>();
   #running = 0;
 
-  constructor(atOnceMax: number) {
-    this.#atOnceMax = atOnceMax;
+  constructor(concurrencyMax: number) {
+    this.#concurrencyMax = concurrencyMax;
   }
 
   /** Queues `check`, and resolves or rejects with its result. */
@@ -21,13 +21,13 @@ export class CheckQueue {
       const checks = this.#waiting.get(source) ?? [];
       checks.push(() => check().then(resolve, reject));
       this.#waiting.set(source, checks);
-      this.#next();
+      this.#startNext();
     });
   }
 
-  #next(): void {
+  #startNext(): void {
     const [first] = this.#waiting;
-    if (first === undefined || this.#running >= this.#atOnceMax) return;
+    if (first === undefined || this.#running >= this.#concurrencyMax) return;
     const [source, checks] = first;
     const check = checks.shift();
     this.#waiting.delete(source);
@@ -35,7 +35,7 @@ export class CheckQueue {
     this.#running++;
     void check?.().then(() => {
       this.#running--;
-      this.#next();
+      this.#startNext();
     });
   }
 }

@@ -8,9 +8,9 @@ interface Failures {
   count: number;
 }
 
-export class FailureCount {
+export class FailureCounter {
   readonly #now: () => number;
-  /** The failures of each address or IPv6 network (see `sourceOf`), oldest first. */
+  /** The failures of each address or IPv6 network (see `toRateLimitSource`), oldest first. */
   readonly #bySource = new Map<string, Failures>();
 
   constructor(now: () => number) {
@@ -18,15 +18,15 @@ export class FailureCount {
   }
 
   /** Returns how long an address must wait before it may try another password; 0 if it is not blocked. */
-  waitMsOf(address: string): number {
-    const failures = this.#recentOf(sourceOf(address));
+  remainingBlockMs(address: string): number {
+    const failures = this.#findRecent(toRateLimitSource(address));
     if (failures === undefined || failures.count < clientLimits.loginFailuresMax) return 0;
     return failures.sinceMs + clientLimits.loginWindowMs - this.#now();
   }
 
   add(address: string): void {
-    const source = sourceOf(address);
-    const failures = this.#recentOf(source);
+    const source = toRateLimitSource(address);
+    const failures = this.#findRecent(source);
     if (failures !== undefined) {
       failures.count++;
       return;
@@ -38,7 +38,7 @@ export class FailureCount {
     this.#bySource.set(source, { sinceMs: this.#now(), count: 1 });
   }
 
-  #recentOf(source: string): Failures | undefined {
+  #findRecent(source: string): Failures | undefined {
     const failures = this.#bySource.get(source);
     if (failures === undefined) return undefined;
     if (this.#now() - failures.sinceMs < clientLimits.loginWindowMs) return failures;
@@ -51,16 +51,16 @@ export class FailureCount {
  * Returns the source by which a client is rate-limited: its IPv4 address, or the /64 prefix of its IPv6 address. A single client may
  * control all addresses in a /64.
  */
-export function sourceOf(address: string): string {
+export function toRateLimitSource(address: string): string {
   if (!isIPv6(address)) return address;
   const mapped = /^::ffff:(\d+(?:\.\d+){3})$/i.exec(address)?.[1];
   if (mapped !== undefined) return mapped;
   const [head = '', tail] = address.replace(/%.*$/, '').split('::');
   const groups = head === '' ? [] : head.split(':');
   // Expand `::`, since the zero groups that it abbreviates may be among the first four groups.
-  const after = tail === undefined || tail === '' ? [] : tail.split(':');
-  const zeros = tail === undefined ? 0 : 8 - groups.length - after.length;
-  return [...groups, ...new Array<string>(zeros).fill('0'), ...after]
+  const tailGroups = tail === undefined || tail === '' ? [] : tail.split(':');
+  const zeros = tail === undefined ? 0 : 8 - groups.length - tailGroups.length;
+  return [...groups, ...new Array<string>(zeros).fill('0'), ...tailGroups]
     .slice(0, 4)
     .map((group) => group.toLowerCase().replace(/^0+(?=.)/, ''))
     .join(':');

@@ -21,13 +21,14 @@ export interface PasswordHash {
 }
 
 /** OWASP's recommended scrypt parameters for 16 MiB of memory. One hash takes a quarter of a second on one core. */
-const usualCost: PasswordHash['cost'] = { ln: 14, r: 8, p: 5 };
+const defaultCost: PasswordHash['cost'] = { ln: 14, r: 8, p: 5 };
 /** Maximum memory for checking one hash. A users file with a more expensive hash is rejected, since any client can trigger a check. */
 const bytesMax = 256 * 1024 * 1024;
-const repetitionsMax = 16;
+const parallelismMax = 16;
 const hashBytes = 32;
-const form = /^\$scrypt\$ln=(\d{1,2}),r=(\d{1,2}),p=(\d{1,2})\$([A-Za-z0-9+/]{11,86})\$([A-Za-z0-9+/]{43})$/;
-const tokenForm = /^\$sha256\$[A-Za-z0-9+/]{43}$/;
+const hashPattern =
+  /^\$scrypt\$ln=(\d{1,2}),r=(\d{1,2}),p=(\d{1,2})\$([A-Za-z0-9+/]{11,86})\$([A-Za-z0-9+/]{43})$/;
+const tokenHashPattern = /^\$sha256\$[A-Za-z0-9+/]{43}$/;
 
 const derive: (
   password: string,
@@ -37,52 +38,52 @@ const derive: (
 ) => Promise<Buffer> = promisify(scrypt);
 
 /** Hashes a password with a new random salt, off the event loop. */
-export async function hashPassword(password: string, cost = usualCost): Promise<PasswordHash> {
+export async function hashPassword(password: string, cost = defaultCost): Promise<PasswordHash> {
   const salt = randomBytes(16);
-  const hash = await hashOf(password, cost, salt);
+  const hash = await deriveHash(password, cost, salt);
   const { ln, r, p } = cost;
-  const text = `$scrypt$ln=${ln},r=${r},p=${p}$${plainBase64(salt)}$${plainBase64(hash)}`;
+  const text = `$scrypt$ln=${ln},r=${r},p=${p}$${toUnpaddedBase64(salt)}$${toUnpaddedBase64(hash)}`;
   return { text, cost, salt, hash };
 }
 
 /** Parses a stored hash; undefined if the text is malformed or its cost exceeds the limits. */
 export function parsePasswordHash(text: string): PasswordHash | undefined {
-  const [, ln, r, p, salt = '', hash = ''] = form.exec(text) ?? [];
+  const [, ln, r, p, salt = '', hash = ''] = hashPattern.exec(text) ?? [];
   const cost = { ln: Number(ln), r: Number(r), p: Number(p) };
-  const isPossible = cost.ln > 0 && cost.r > 0 && cost.p > 0 && cost.p <= repetitionsMax;
-  if (!isPossible || lengthOf(cost) > bytesMax) return undefined;
+  const isValid = cost.ln > 0 && cost.r > 0 && cost.p > 0 && cost.p <= parallelismMax;
+  if (!isValid || computeMemoryBytes(cost) > bytesMax) return undefined;
   return { text, cost, salt: Buffer.from(salt, 'base64'), hash: Buffer.from(hash, 'base64') };
 }
 
 /** Whether a password matches the hash. The comparison takes constant time. */
-export async function isPassword(password: string, { cost, salt, hash }: PasswordHash): Promise<boolean> {
-  return timingSafeEqual(await hashOf(password, cost, salt), hash);
+export async function verifyPassword(password: string, { cost, salt, hash }: PasswordHash): Promise<boolean> {
+  return timingSafeEqual(await deriveHash(password, cost, salt), hash);
 }
 
 /** Generates a token. Its prefix lets secret scanners recognise it. */
-export function newToken(): string {
+export function generateToken(): string {
   return `mdt_${randomBytes(32).toString('base64url')}`;
 }
 
 /** The stored form of a token. The hash is unsalted, so it can be used to look up the token's user. */
-export function tokenHashOf(token: string): string {
+export function hashToken(token: string): string {
   return `$sha256$${createHash('sha256').update(token).digest('base64').replaceAll('=', '')}`;
 }
 
 export function isTokenHash(text: string): boolean {
-  return tokenForm.test(text);
+  return tokenHashPattern.test(text);
 }
 
-function hashOf(password: string, cost: PasswordHash['cost'], salt: Buffer): Promise<Buffer> {
+function deriveHash(password: string, cost: PasswordHash['cost'], salt: Buffer): Promise<Buffer> {
   const { ln, r, p } = cost;
   // Normalise, so that a password matches whether the keyboard produces é as one code point or as two.
   return derive(password.normalize('NFC'), salt, hashBytes, { N: 2 ** ln, r, p, maxmem: 2 * bytesMax });
 }
 
-function lengthOf({ ln, r }: PasswordHash['cost']): number {
+function computeMemoryBytes({ ln, r }: PasswordHash['cost']): number {
   return 128 * r * 2 ** ln;
 }
 
-function plainBase64(bytes: Buffer): string {
+function toUnpaddedBase64(bytes: Buffer): string {
   return bytes.toString('base64').replaceAll('=', '');
 }

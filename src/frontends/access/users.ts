@@ -12,7 +12,7 @@ import type { PasswordHash } from './password-hash.ts';
 export interface UserEntry {
   readonly name: string;
   readonly password?: PasswordHash | undefined;
-  /** The hash of the user's generated token; see `tokenHashOf`. */
+  /** The hash of the user's generated token; see `hashToken`. */
   readonly token?: string | undefined;
   /** `read` lists the key prefixes that the user may read, and `write` those that the user may write. The empty prefix matches all keys. */
   readonly read: readonly string[];
@@ -41,43 +41,43 @@ export class User {
 
   constructor(entry: UserEntry) {
     const { name, password, token, read, write, channels = [], isMonitor, isAdmin } = entry;
-    const bytesOf = (prefix: string): Uint8Array => new TextEncoder().encode(prefix);
+    const encode = (prefix: string): Uint8Array => new TextEncoder().encode(prefix);
     this.name = name;
     this.isMonitor = isMonitor || isAdmin;
     this.isAdmin = isAdmin;
     this.password = password;
     this.token = token;
-    this.#writable = (isAdmin ? [''] : write).map(bytesOf);
-    this.#readable = [...this.#writable, ...read.map(bytesOf)];
-    this.#channels = (isAdmin ? [''] : channels).map(bytesOf);
-    const isKnown = password !== undefined || token !== undefined;
+    this.#writable = (isAdmin ? [''] : write).map(encode);
+    this.#readable = [...this.#writable, ...read.map(encode)];
+    this.#channels = (isAdmin ? [''] : channels).map(encode);
+    const hasSecret = password !== undefined || token !== undefined;
     // The empty placeholder token shows that the user must authenticate. No secret matches it.
-    this.rights = { name, read, write, channels, isMonitor, isAdmin, ...(isKnown ? { token: '' } : {}) };
+    this.rights = { name, read, write, channels, isMonitor, isAdmin, ...(hasSecret ? { token: '' } : {}) };
   }
 
   mayRead(key: Uint8Array): boolean {
-    return beginsWithOne(key, this.#readable);
+    return hasAnyPrefix(key, this.#readable);
   }
 
   mayWrite(key: Uint8Array): boolean {
-    return beginsWithOne(key, this.#writable);
+    return hasAnyPrefix(key, this.#writable);
   }
 
   /** Whether the user may publish to a channel and subscribe to it. */
   mayUseChannel(channel: Uint8Array): boolean {
-    return beginsWithOne(channel, this.#channels);
+    return hasAnyPrefix(channel, this.#channels);
   }
 
   /** Whether the user may use every channel that the pattern can match. */
   mayUsePattern(pattern: Uint8Array): boolean {
-    return beginsWithOne(literalStartOf(pattern), this.#channels);
+    return hasAnyPrefix(literalStartOf(pattern), this.#channels);
   }
 
   get mayReadAll(): boolean {
     return this.#readable.some(({ length }) => length === 0);
   }
 
-  get mayWriteSome(): boolean {
+  get mayWriteAny(): boolean {
     return this.#writable.length > 0;
   }
 
@@ -87,7 +87,7 @@ export class User {
   }
 
   /** Whether both users have the same password and token, so that an earlier authentication stays valid. */
-  hasSecretsOf(other: User): boolean {
+  hasSameSecrets(other: User): boolean {
     return this.password?.text === other.password?.text && this.token === other.token;
   }
 }
@@ -105,15 +105,15 @@ export class Users {
     const users = entries.map((entry) => new User(entry));
     this.#byName = new Map(users.map((user) => [user.name, user]));
     this.#byToken = new Map(users.flatMap((user) => (user.token === undefined ? [] : [[user.token, user]])));
-    const user = this.named(defaultUser);
+    const user = this.findByName(defaultUser);
     this.anonymous = user?.isForStrangers === true ? user : undefined;
   }
 
-  named(name: string): User | undefined {
+  findByName(name: string): User | undefined {
     return this.#byName.get(name);
   }
 
-  withToken(hash: string): User | undefined {
+  findByToken(hash: string): User | undefined {
     return this.#byToken.get(hash);
   }
 
@@ -121,13 +121,13 @@ export class Users {
    * Returns the current entry of a user who authenticated earlier; undefined if the user was removed or their password or token has
    * changed.
    */
-  presentOf(user: User): User | undefined {
-    const present = this.#byName.get(user.name);
-    return present === user || present?.hasSecretsOf(user) === true ? present : undefined;
+  findCurrent(user: User): User | undefined {
+    const current = this.#byName.get(user.name);
+    return current === user || current?.hasSameSecrets(user) === true ? current : undefined;
   }
 }
 
-function beginsWithOne(key: Uint8Array, prefixes: readonly Uint8Array[]): boolean {
+function hasAnyPrefix(key: Uint8Array, prefixes: readonly Uint8Array[]): boolean {
   return prefixes.some(
     (prefix) => prefix.length <= key.length && equalRanges(key, 0, prefix, 0, prefix.length),
   );

@@ -40,9 +40,9 @@ for (const { name, requests } of ways) {
     client.send(Buffer.concat(requests));
     await until(() => reads.waiting() === requests.length);
     const waiting = harness.node.gets.map((get) => get.client);
-    assert.ok(waiting.every((one) => one?.isGone === false));
+    assert.ok(waiting.every((one) => one?.isDisconnected === false));
     client.close();
-    await until(() => waiting.every((one) => one?.isGone === true));
+    await until(() => waiting.every((one) => one?.isDisconnected === true));
   });
 }
 
@@ -55,9 +55,9 @@ test('waiting requests see that their client has disconnected: Redis', async (t)
   // The node has also read one of its own settings.
   const waiting = harness.node.gets.flatMap(({ client: asker }) => asker ?? []);
   assert.equal(waiting.length, 2);
-  assert.ok(waiting.every((one) => !one.isGone));
+  assert.ok(waiting.every((one) => !one.isDisconnected));
   client.close();
-  await until(() => waiting.every((one) => one.isGone));
+  await until(() => waiting.every((one) => one.isDisconnected));
 });
 
 test('on a crowded node pipelined HTTP requests start one by one, and none is lost', async (t) => {

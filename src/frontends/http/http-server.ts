@@ -14,7 +14,7 @@ import type { User } from '../access/users.ts';
 import type { CommandsByHttp } from '../operations/redis-gateway.ts';
 import { createNodeAccess, type NodeAccess } from '../operations/execute-operation.ts';
 import { clientLimits } from '../client-limits.ts';
-import { processReplyBudget, type ReplyBudget } from '../memory/reply-budget.ts';
+import { getProcessReplyBudget, type ReplyBudget } from '../memory/reply-budget.ts';
 import { requestMemoryOf, type RequestMemory } from '../recent/request-memory.ts';
 import type { Observer } from '../../ports/observer.ts';
 import type { Tracing } from '../../ports/tracing.ts';
@@ -233,7 +233,7 @@ function withDefaults(
     copies: undefined,
     redis: undefined,
     heap: heapBudgetsFor(config.limits?.heapBytes),
-    replyBudget: processReplyBudget(),
+    replyBudget: getProcessReplyBudget(),
     partsCounters: () => ({}),
     paths: { log: '', snapshot: '', hints: '' },
     others: unreachable,

@@ -23,7 +23,7 @@ import { keyTreeRoute } from './keys/key-tree-route.ts';
 import { commandsRoutes } from './commands/commands-route.ts';
 import { recentRoutes } from './monitoring/recent-routes.ts';
 import type { CommandsByHttp } from '../operations/redis-gateway.ts';
-import { meteredRead, type ReadMeter } from '../memory/metered-read.ts';
+import { runMeteredRead, type ReadMeter } from '../memory/metered-read.ts';
 import type { ReplyBudget } from '../memory/reply-budget.ts';
 import { nextSlice } from '../operations/time-slices.ts';
 import type { RequestMemory } from '../recent/request-memory.ts';
@@ -202,7 +202,7 @@ export class OperatorRoutes {
       // Member ids and addresses are safe to log; other bodies may contain keys.
       const what = route.name.includes(' /cluster/') && body !== null ? ` ${JSON.stringify(body)}` : '';
       const [user, address] = [reply.user?.name, reply.remoteAddress];
-      this.#options.access.asked({ user, address, act: `${route.name}${what.slice(0, 500)}` });
+      this.#options.access.audit({ user, address, action: `${route.name}${what.slice(0, 500)}` });
     }
     const handle = async (meter?: ReadMeter): Promise<Answer | undefined> => {
       if (meter !== undefined) await nextSlice();
@@ -210,7 +210,7 @@ export class OperatorRoutes {
       meter?.require(answer?.body?.length ?? 0);
       return answer;
     };
-    const answer = await (listings.has(route.name) ? meteredRead(reply.reservation, handle) : handle());
+    const answer = await (listings.has(route.name) ? runMeteredRead(reply.reservation, handle) : handle());
     if (answer !== undefined) send(reply, answer);
   }
 

@@ -133,7 +133,7 @@ export class MessageStreams {
   #areAllowed(reply: ClientReply, { channels, patterns }: Names): boolean {
     const { users } = this.#options.access;
     if (users === undefined) return true;
-    const user = reply.user && users.presentOf(reply.user);
+    const user = reply.user && users.findCurrent(reply.user);
     return (
       user !== undefined &&
       channels.every((channel) => user.mayUseChannel(channel)) &&

@@ -6,12 +6,12 @@ import { DelegatingPageLoader, type PageLoader } from '../../replica/pages/tree-
 import type { ReadMemoryBudget } from '../../replica/requests/api/request-outcomes.ts';
 import type { Reservation } from './reservation.ts';
 
-const deferred = { code: 'OVERLOADED', message: 'the read has to wait for memory' } as const;
+const deferral = { code: 'OVERLOADED', message: 'the read has to wait for memory' } as const;
 
 /** The memory of one attempt. */
 export class ReadMeter implements ReadMemoryBudget {
   /** If the attempt is void, the memory that the next attempt needs; otherwise 0. */
-  wantedBytes = 0;
+  neededBytes = 0;
   readonly #reservation: Reservation;
   #readBytes = 0;
   #replyBytes = 0;
@@ -23,7 +23,7 @@ export class ReadMeter implements ReadMemoryBudget {
   admit(_subject: Token | 'pages', bytes: number): ReturnType<ReadMemoryBudget['admit']> {
     this.#readBytes = Math.max(this.#readBytes, bytes);
     try {
-      return this.#cover(1) ? undefined : deferred;
+      return this.#tryReserve(1) ? undefined : deferral;
     } catch (error) {
       return { code: errorCodeOf(error), message: errorMessageOf(error) };
     }
@@ -32,11 +32,12 @@ export class ReadMeter implements ReadMemoryBudget {
   /** Reserves `bytes` for the reply, or throws. `growing` means that the reply may need more, so a wait asks for twice as much. */
   require(bytes: number, growing?: 'growing'): void {
     this.#replyBytes = Math.max(this.#replyBytes, bytes);
-    if (!this.#cover(growing === undefined ? 1 : 2)) throw new StoreError(deferred.code, deferred.message);
+    if (!this.#tryReserve(growing === undefined ? 1 : 2))
+      throw new StoreError(deferral.code, deferral.message);
   }
 
   /** Wraps the pages of a large collection, so that each load is reserved first. */
-  loading(pages: PageLoader): PageLoader {
+  meterPages(pages: PageLoader): PageLoader {
     const load = (): Promise<boolean> => {
       this.#readBytes = Math.max(this.#readBytes, pages.bytes ?? 0);
       this.require(0, 'growing');
@@ -45,38 +46,38 @@ export class ReadMeter implements ReadMemoryBudget {
     return new DelegatingPageLoader(() => pages.hasMissing, load);
   }
 
-  #cover(growth: number): boolean {
+  #tryReserve(growth: number): boolean {
     const bytes = Math.max(this.#readBytes, this.#replyBytes);
-    if (this.wantedBytes === 0 && this.#reservation.cover(bytes)) return true;
-    this.wantedBytes = Math.min(growth * bytes, this.#reservation.account.budget.limits.requestBytesMax);
+    if (this.neededBytes === 0 && this.#reservation.tryGrow(bytes)) return true;
+    this.neededBytes = Math.min(growth * bytes, this.#reservation.account.budget.limits.requestBytesMax);
     return false;
   }
 }
 
 /** Resolves to the result of the first attempt that had enough memory. Rejects with `OVERLOADED` if none is free within the timeout. */
-export async function meteredRead<Result>(
+export async function runMeteredRead<Result>(
   reservation: Reservation,
   attempt: (meter: ReadMeter) => Promise<Result>,
   timeoutMs?: number,
 ): Promise<Result> {
   for (;;) {
     const meter = new ReadMeter(reservation);
-    const done = await attemptWith(meter, attempt);
-    if (done !== undefined) return done.result;
-    await reservation.wait(meter.wantedBytes, { timeoutMs });
+    const outcome = await runAttempt(meter, attempt);
+    if (outcome !== undefined) return outcome.result;
+    await reservation.wait(meter.neededBytes, { timeoutMs });
   }
 }
 
 /** Drops the result of a void attempt, so that it is not referenced during the wait. */
-async function attemptWith<Result>(
+async function runAttempt<Result>(
   meter: ReadMeter,
   attempt: (meter: ReadMeter) => Promise<Result>,
 ): Promise<{ readonly result: Result } | undefined> {
   try {
     const result = await attempt(meter);
-    return meter.wantedBytes === 0 ? { result } : undefined;
+    return meter.neededBytes === 0 ? { result } : undefined;
   } catch (error) {
-    if (meter.wantedBytes === 0) throw error;
+    if (meter.neededBytes === 0) throw error;
     return undefined;
   }
 }
@@ -93,17 +94,19 @@ export async function readSummaries<Key, Summary>(
   const readSmall = async (key: Key): Promise<{ readonly summary: Summary } | undefined> => {
     let isLarge = false;
     try {
-      return { summary: await read(key, { admit: () => ((isLarge = true), deferred) }) };
+      return { summary: await read(key, { admit: () => ((isLarge = true), deferral) }) };
     } catch (error) {
       if (!isLarge) throw error;
       return undefined;
     }
   };
-  const small = await Promise.all(keys.map(readSmall));
+  const smallResults = await Promise.all(keys.map(readSmall));
   const summaries: Summary[] = [];
-  for (const [at, key] of keys.entries()) {
-    const known = small[at];
-    summaries.push(known ? known.summary : await meteredRead(reservation, (meter) => read(key, meter)));
+  for (const [index, key] of keys.entries()) {
+    const smallResult = smallResults[index];
+    summaries.push(
+      smallResult ? smallResult.summary : await runMeteredRead(reservation, (meter) => read(key, meter)),
+    );
   }
   reservation.release();
   return summaries;

@@ -34,7 +34,7 @@ export interface BudgetWaiter {
  * Derives the limits from the memory of a process. Large replies are kept outside the heap, but what is built from them is not. The share
  * of the cgroup is small, because sent replies stay in memory until the next garbage collection.
  */
-export function replyLimitsFor({ heapBytes, totalBytes }: ProcessMemory): ReplyLimits {
+export function computeReplyLimits({ heapBytes, totalBytes }: ProcessMemory): ReplyLimits {
   return {
     bytesMax: Math.floor(Math.min(heapBytes / 2, totalBytes / 8, clientLimits.replyBudgetBytesMax)),
     requestBytesMax: Math.floor(
@@ -44,17 +44,17 @@ export function replyLimitsFor({ heapBytes, totalBytes }: ProcessMemory): ReplyL
   };
 }
 
-let ofProcess: ReplyBudget | undefined;
+let sharedBudget: ReplyBudget | undefined;
 
 /** The budget of this process. */
-export function processReplyBudget(): ReplyBudget {
-  return (ofProcess ??= new ReplyBudget(replyLimitsFor(readProcessMemory())));
+export function getProcessReplyBudget(): ReplyBudget {
+  return (sharedBudget ??= new ReplyBudget(computeReplyLimits(readProcessMemory())));
 }
 
 export class ReplyBudget {
   readonly limits: ReplyLimits;
   /** The most that one connection may hold of each pool. A single reply may take more of the main pool. */
-  readonly shareBytes: number;
+  readonly connectionBytesMax: number;
   readonly #spareBytesMax: number;
   readonly #mainBytesMax: number;
   readonly #waiters: BudgetWaiter[] = [];
@@ -66,14 +66,14 @@ export class ReplyBudget {
     this.limits = limits;
     this.#spareBytesMax = limits.bytesMax / 4;
     this.#mainBytesMax = limits.bytesMax * (3 / 4);
-    this.shareBytes = Math.min(limits.bytesMax / 8, clientLimits.clientOutputBytesMax);
+    this.connectionBytesMax = Math.min(limits.bytesMax / 8, clientLimits.clientOutputBytesMax);
   }
 
   get reservedBytes(): number {
     return this.#mainBytes + this.#spareBytes;
   }
 
-  get waiting(): number {
+  get waiterCount(): number {
     return this.#waiters.length;
   }
 
@@ -83,12 +83,12 @@ export class ReplyBudget {
   }
 
   /** The free bytes of the spare pool; negative if it is overdrawn. */
-  get spareRoom(): number {
+  get spareFreeBytes(): number {
     return this.#spareBytesMax - this.#spareBytes;
   }
 
   /** Whether a request that holds `heldBytes` of the main pool may take `bytes` more now. Only a holder may pass the waiters. */
-  hasMainRoom(bytes: number, heldBytes: number): boolean {
+  hasMainCapacity(bytes: number, heldBytes: number): boolean {
     return (heldBytes > 0 || this.#waiters.length === 0) && this.#fits(bytes, heldBytes);
   }
 
@@ -109,15 +109,15 @@ export class ReplyBudget {
 
   /** Queues a waiter, which may be granted before this call returns. */
   enqueue(waiter: BudgetWaiter): void {
-    const before = this.#waiters.findLastIndex(({ ticket }) => ticket <= waiter.ticket);
-    this.#waiters.splice(before + 1, 0, waiter);
+    const previousIndex = this.#waiters.findLastIndex(({ ticket }) => ticket <= waiter.ticket);
+    this.#waiters.splice(previousIndex + 1, 0, waiter);
     this.#grant();
   }
 
   /** Removes a waiter that has not been granted. */
   dequeue(waiter: BudgetWaiter): void {
-    const at = this.#waiters.indexOf(waiter);
-    if (at >= 0) this.#waiters.splice(at, 1);
+    const index = this.#waiters.indexOf(waiter);
+    if (index >= 0) this.#waiters.splice(index, 1);
     this.#grant();
   }
 

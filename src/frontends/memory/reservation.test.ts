@@ -3,19 +3,19 @@ import { test } from 'node:test';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import fc from 'fast-check';
 import { budgetOf, exhaust } from '../../../test/support/frontends/reply-budgets.ts';
-import { replyLimitsFor, type ReplyBudget } from './reply-budget.ts';
-import { alwaysInTurn, ReplyAccount, Reservation, type ReplyTurn } from './reservation.ts';
+import { computeReplyLimits, type ReplyBudget } from './reply-budget.ts';
+import { alwaysNext, ReplyAccount, Reservation, type ReplyOrder } from './reservation.ts';
 
 const mebibyte = 2 ** 20;
-const behind: ReplyTurn = { isInTurn: false, whenInTurn: () => undefined };
+const behind: ReplyOrder = { isNext: false, whenNext: () => undefined };
 
-function ofNewClient(budget: ReplyBudget, turn = alwaysInTurn): Reservation {
+function ofNewClient(budget: ReplyBudget, turn = alwaysNext): Reservation {
   return new Reservation(new ReplyAccount(budget), turn);
 }
 
 test('the budget follows the smaller of the heap limit and the cgroup limit', () => {
   const sizeFor = (heap: number, total: number): number =>
-    replyLimitsFor({ heapBytes: heap * mebibyte, totalBytes: total * mebibyte }).bytesMax / mebibyte;
+    computeReplyLimits({ heapBytes: heap * mebibyte, totalBytes: total * mebibyte }).bytesMax / mebibyte;
   assert.deepEqual(
     [sizeFor(256, Infinity), sizeFor(1_024, 2_048), sizeFor(4_096, Infinity)],
     [128, 256, 512],
@@ -24,40 +24,40 @@ test('the budget follows the smaller of the heap limit and the cgroup limit', ()
 
 test('a lone request may exceed the budget, up to the limit for one request', () => {
   const reservation = ofNewClient(budgetOf(mebibyte));
-  assert.equal(reservation.cover(2 * mebibyte), true);
-  assert.equal(reservation.cover(100 * mebibyte), true);
-  assert.throws(() => reservation.cover(129 * mebibyte), { code: 'VALUE_TOO_LARGE' });
+  assert.equal(reservation.tryGrow(2 * mebibyte), true);
+  assert.equal(reservation.tryGrow(100 * mebibyte), true);
+  assert.throws(() => reservation.tryGrow(129 * mebibyte), { code: 'VALUE_TOO_LARGE' });
 });
 
 test('a small reply never waits for other clients', () => {
   const budget = budgetOf(mebibyte);
   exhaust(budget);
-  assert.equal(ofNewClient(budget).cover(64 * 1024), true);
-  assert.equal(ofNewClient(budget, behind).cover(64 * 1024), true);
-  assert.equal(ofNewClient(budget).cover(mebibyte), false);
+  assert.equal(ofNewClient(budget).tryGrow(64 * 1024), true);
+  assert.equal(ofNewClient(budget, behind).tryGrow(64 * 1024), true);
+  assert.equal(ofNewClient(budget).tryGrow(mebibyte), false);
 });
 
 test('requests ahead of their turn take at most the share of their connection, and none of the main pool', () => {
   const budget = budgetOf(64 * mebibyte);
   const account = new ReplyAccount(budget);
-  const covered = Array.from({ length: 100 }, () => new Reservation(account, behind).cover(mebibyte));
+  const covered = Array.from({ length: 100 }, () => new Reservation(account, behind).tryGrow(mebibyte));
   assert.equal(covered.filter(Boolean).length, 8);
-  assert.equal(ofNewClient(budget).cover(48 * mebibyte), true);
+  assert.equal(ofNewClient(budget).tryGrow(48 * mebibyte), true);
 });
 
 test('waiters are served in order, hold nothing meanwhile, and are not overtaken by later large requests', async () => {
   const budget = budgetOf(64 * mebibyte);
   const [holder, first, second] = [ofNewClient(budget), ofNewClient(budget), ofNewClient(budget)];
-  holder.cover(30 * mebibyte);
-  first.cover(5 * mebibyte);
+  holder.tryGrow(30 * mebibyte);
+  first.tryGrow(5 * mebibyte);
   const served: string[] = [];
   const waits = [first.wait(40 * mebibyte).then(() => served.push('first'))];
   await nextTurn();
   assert.equal(budget.reservedBytes, 30 * mebibyte);
-  assert.equal(second.cover(10 * mebibyte), false);
+  assert.equal(second.tryGrow(10 * mebibyte), false);
   waits.push(second.wait(10 * mebibyte).then(() => served.push('second')));
   const modest = ofNewClient(budget);
-  assert.equal(modest.cover(mebibyte), true, 'a modest reply passes the queue');
+  assert.equal(modest.tryGrow(mebibyte), true, 'a modest reply passes the queue');
   await nextTurn();
   holder.release();
   await waits[0];
@@ -77,17 +77,19 @@ test('a waiter is refused at its deadline, or when its connection closes, and le
   leaving.account.close();
   free();
   await assert.rejects(waiting, { code: 'OVERLOADED' });
-  assert.deepEqual([budget.waiting, budget.reservedBytes], [0, 0]);
+  assert.deepEqual([budget.waiterCount, budget.reservedBytes], [0, 0]);
 });
 
 test('a request that holds its lump never waits', async () => {
   const budget = budgetOf(64 * mebibyte);
   const [compound, other] = [ofNewClient(budget), ofNewClient(budget)];
   compound.lumpBytes = 24 * mebibyte;
-  assert.equal(compound.cover(10 * mebibyte), true);
-  assert.equal(other.cover(24 * mebibyte), true);
-  assert.equal(compound.cover(24 * mebibyte), true);
-  await assert.rejects(compound.wait(40 * mebibyte, { keptBytes: 24 * mebibyte }), { code: 'OVERLOADED' });
+  assert.equal(compound.tryGrow(10 * mebibyte), true);
+  assert.equal(other.tryGrow(24 * mebibyte), true);
+  assert.equal(compound.tryGrow(24 * mebibyte), true);
+  await assert.rejects(compound.wait(40 * mebibyte, { retainedBytes: 24 * mebibyte }), {
+    code: 'OVERLOADED',
+  });
 });
 
 test('requests that grow, wait and leave in any order all finish, and return all memory', async () => {
@@ -102,13 +104,13 @@ test('requests that grow, wait and leave in any order all finish, and return all
         const reservation = ofNewClient(budget);
         if (leaves) setImmediate(() => reservation.account.close());
         for (const bytes of sizes) {
-          if (!reservation.cover(bytes)) await reservation.wait(bytes).catch(() => assert.ok(leaves));
+          if (!reservation.tryGrow(bytes)) await reservation.wait(bytes).catch(() => assert.ok(leaves));
           await nextTurn();
         }
         reservation.release();
       };
       await Promise.all(requests.map(run));
-      assert.deepEqual([budget.waiting, budget.reservedBytes], [0, 0]);
+      assert.deepEqual([budget.waiterCount, budget.reservedBytes], [0, 0]);
     }),
   );
 });

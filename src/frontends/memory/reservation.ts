@@ -1,7 +1,7 @@
 /**
  * What a connection (`ReplyAccount`) and each of its requests (`Reservation`) hold of the reply budget (reply-budget.ts).
  *
- * A request calls `cover` before it reads or builds anything large. If that fails, the request discards its work, calls `wait`, and starts
+ * A request calls `tryGrow` before it reads or builds anything large. If that fails, the request discards its work, calls `wait`, and starts
  * again. So a waiting request holds no key and none of the memory that others wait for. A reservation lasts until its reply has been handed
  * to the kernel, or its connection closes.
  */
@@ -14,15 +14,15 @@ import type { BudgetWaiter, ReplyBudget } from './reply-budget.ts';
 const { replyUncountedBytesMax, replySmallBytesMax, replySmallBytesPerConnection } = clientLimits;
 
 /** A request's place in the reply order of its connection. */
-export interface ReplyTurn {
+export interface ReplyOrder {
   /** Whether all earlier replies of the connection have been written to the socket. */
-  readonly isInTurn: boolean;
+  readonly isNext: boolean;
   /** Calls `callback` once the request is in turn, and the client is reading. If the connection closes, it may never be called. */
-  whenInTurn(callback: () => void): void;
+  whenNext(callback: () => void): void;
 }
 
 /** The turn of a request that has its connection to itself. */
-export const alwaysInTurn: ReplyTurn = { isInTurn: true, whenInTurn: (callback) => callback() };
+export const alwaysNext: ReplyOrder = { isNext: true, whenNext: (callback) => callback() };
 
 export class ReplyAccount {
   readonly budget: ReplyBudget;
@@ -30,7 +30,7 @@ export class ReplyAccount {
   spareBytes = 0;
   isClosed = false;
   /** The functions that abort the waits of this connection's requests. */
-  readonly waits = new Set<() => void>();
+  readonly waitAborts = new Set<() => void>();
 
   constructor(budget: ReplyBudget) {
     this.budget = budget;
@@ -41,10 +41,10 @@ export class ReplyAccount {
   }
 
   /** How many more bytes of small replies this connection can hold before they have to wait for its earlier replies. */
-  get spareRoom(): number {
-    const { shareBytes, spareRoom } = this.budget;
-    const ofBudget = Math.min(shareBytes - this.spareBytes, spareRoom);
-    return Math.max(ofBudget, replySmallBytesPerConnection - this.spareBytes);
+  get spareFreeBytes(): number {
+    const { connectionBytesMax, spareFreeBytes } = this.budget;
+    const budgetFreeBytes = Math.min(connectionBytesMax - this.spareBytes, spareFreeBytes);
+    return Math.max(budgetFreeBytes, replySmallBytesPerConnection - this.spareBytes);
   }
 
   /** Takes bytes from the pools unconditionally. Negative amounts return them. Does nothing once the account is closed. */
@@ -59,7 +59,7 @@ export class ReplyAccount {
   close(): void {
     if (this.isClosed) return;
     this.isClosed = true;
-    for (const abort of this.waits) abort();
+    for (const abort of this.waitAborts) abort();
     this.budget.add(-this.mainBytes, -this.spareBytes);
   }
 }
@@ -71,7 +71,7 @@ export class Reservation {
    * that, it never waits.
    */
   lumpBytes = 0;
-  readonly #turn: ReplyTurn;
+  readonly #replyOrder: ReplyOrder;
   #mainBytes = 0;
   #spareBytes = 0;
   /** The place in the queue and the monotonic deadline, set by the first wait. */
@@ -79,9 +79,9 @@ export class Reservation {
   #deadlineMs = 0;
   #lastWait: Promise<void> | undefined;
 
-  constructor(account: ReplyAccount, turn: ReplyTurn) {
+  constructor(account: ReplyAccount, replyOrder: ReplyOrder) {
     this.account = account;
-    this.#turn = turn;
+    this.#replyOrder = replyOrder;
   }
 
   get bytes(): number {
@@ -92,32 +92,34 @@ export class Reservation {
    * Grows the reservation to `bytes` without waiting. Returns false if the request must wait. Throws `VALUE_TOO_LARGE` if no request may
    * reserve that much.
    */
-  cover(bytes: number): boolean {
-    const more = bytes - this.bytes;
-    if (more <= 0 || bytes <= replyUncountedBytesMax) return true;
+  tryGrow(bytes: number): boolean {
+    const extraBytes = bytes - this.bytes;
+    if (extraBytes <= 0 || bytes <= replyUncountedBytesMax) return true;
     const { account } = this;
     const { budget } = account;
-    if (bytes > budget.limits.requestBytesMax) throw tooLarge(budget);
+    if (bytes > budget.limits.requestBytesMax) throw tooLargeError(budget);
     if (account.isClosed) return false;
-    const { isInTurn } = this.#turn;
-    if (isInTurn && bytes <= replySmallBytesMax) return this.#add(0, more);
-    if (isInTurn && this.lumpBytes === 0 && this.#takeMain(more)) return true;
-    if (more <= account.spareRoom) return this.#add(0, more);
-    return isInTurn && this.lumpBytes > 0 && this.#takeMain(Math.max(more, this.lumpBytes - this.#mainBytes));
+    const { isNext } = this.#replyOrder;
+    if (isNext && bytes <= replySmallBytesMax) return this.#add(0, extraBytes);
+    if (isNext && this.lumpBytes === 0 && this.#takeMain(extraBytes)) return true;
+    if (extraBytes <= account.spareFreeBytes) return this.#add(0, extraBytes);
+    return (
+      isNext && this.lumpBytes > 0 && this.#takeMain(Math.max(extraBytes, this.lumpBytes - this.#mainBytes))
+    );
   }
 
   #takeMain(bytes: number): boolean {
     const { budget, mainBytes } = this.account;
-    const isWithinShare = mainBytes === this.#mainBytes || mainBytes + bytes <= budget.shareBytes;
-    return isWithinShare && budget.hasMainRoom(bytes, this.#mainBytes) && this.#add(bytes, 0);
+    const isWithinShare = mainBytes === this.#mainBytes || mainBytes + bytes <= budget.connectionBytesMax;
+    return isWithinShare && budget.hasMainCapacity(bytes, this.#mainBytes) && this.#add(bytes, 0);
   }
 
   /** Sets the reservation to `bytes`, even if that overdraws the budget. Use it for a reply that exists and must be sent. */
   resize(bytes: number): void {
-    const counted = bytes <= replyUncountedBytesMax ? 0 : bytes;
-    if (counted === this.bytes) return;
-    const mainBytes = counted <= replySmallBytesMax ? 0 : Math.min(this.#mainBytes, counted);
-    this.#add(mainBytes - this.#mainBytes, counted - mainBytes - this.#spareBytes);
+    const countedBytes = bytes <= replyUncountedBytesMax ? 0 : bytes;
+    if (countedBytes === this.bytes) return;
+    const mainBytes = countedBytes <= replySmallBytesMax ? 0 : Math.min(this.#mainBytes, countedBytes);
+    this.#add(mainBytes - this.#mainBytes, countedBytes - mainBytes - this.#spareBytes);
   }
 
   release(): void {
@@ -125,7 +127,7 @@ export class Reservation {
   }
 
   /**
-   * Waits for the request's turn, and then until the reservation covers `bytes`. The request keeps only `keptBytes` meanwhile: the replies
+   * Waits for the request's turn, and then until the reservation covers `bytes`. The request keeps only `retainedBytes` meanwhile: the replies
    * of commands that it has already executed. Rejects with `OVERLOADED` at the deadline, or when the connection closes.
    */
   wait(bytes: number, options: WaitOptions = {}): Promise<void> {
@@ -134,28 +136,28 @@ export class Reservation {
     return (this.#lastWait = this.#lastWait?.then(wait, wait) ?? wait());
   }
 
-  async #wait(bytes: number, { keptBytes = 0, timeoutMs }: WaitOptions): Promise<void> {
+  async #wait(bytes: number, { retainedBytes = 0, timeoutMs }: WaitOptions): Promise<void> {
     const { budget } = this.account;
-    const hasLump = this.lumpBytes > 0 && this.#mainBytes > 0;
-    if (!hasLump) this.resize(keptBytes);
-    await this.#until((resolve) => this.#turn.whenInTurn(resolve));
-    if (this.cover(bytes)) return;
+    const hasUpfront = this.lumpBytes > 0 && this.#mainBytes > 0;
+    if (!hasUpfront) this.resize(retainedBytes);
+    await this.#waitFor((resolve) => this.#replyOrder.whenNext(resolve));
+    if (this.tryGrow(bytes)) return;
     if (this.#ticket === 0) {
       this.#ticket = budget.nextTicket();
       this.#deadlineMs = performance.now() + (timeoutMs ?? budget.limits.waitMsMax);
     }
-    if (this.#mainBytes > 0 || !(await this.#isGranted(Math.max(bytes - this.bytes, this.lumpBytes)))) {
-      throw noMemory();
+    if (this.#mainBytes > 0 || !(await this.#waitForGrant(Math.max(bytes - this.bytes, this.lumpBytes)))) {
+      throw outOfMemoryError();
     }
   }
 
   /** Queues for `bytes` of the main pool. Resolves to false at the deadline. */
-  async #isGranted(bytes: number): Promise<boolean> {
+  async #waitForGrant(bytes: number): Promise<boolean> {
     const { account } = this;
     let waiter: BudgetWaiter | undefined;
     let timer: NodeJS.Timeout | undefined;
     try {
-      await this.#until((resolve) => {
+      await this.#waitFor((resolve) => {
         const onGranted = (): void => {
           this.#add(bytes, 0);
           resolve();
@@ -171,17 +173,17 @@ export class Reservation {
   }
 
   /** Resolves when `start` calls its argument. Rejects if the connection closes first. */
-  async #until(start: (resolve: () => void) => void): Promise<void> {
+  async #waitFor(start: (resolve: () => void) => void): Promise<void> {
     const { account } = this;
     let wake = (): void => undefined;
     if (!account.isClosed) {
       await new Promise<void>((resolve) => {
-        account.waits.add((wake = resolve));
+        account.waitAborts.add((wake = resolve));
         start(resolve);
       });
     }
-    account.waits.delete(wake);
-    if (account.isClosed) throw noMemory();
+    account.waitAborts.delete(wake);
+    if (account.isClosed) throw outOfMemoryError();
   }
 
   #add(mainBytes: number, spareBytes: number): true {
@@ -193,19 +195,19 @@ export class Reservation {
 }
 
 export interface WaitOptions {
-  readonly keptBytes?: number;
+  readonly retainedBytes?: number;
   /** The request's own timeout, if it has one. It starts at the first wait for other clients' memory. */
   readonly timeoutMs?: number | undefined;
 }
 
-function noMemory(): StoreError {
+function outOfMemoryError(): StoreError {
   const message =
     'this node has no memory for a large reply, because other replies are still being built or sent. ' +
     'The request was not executed; try again later, or use another node';
   return new StoreError('OVERLOADED', message, { retryable: true });
 }
 
-function tooLarge({ limits }: ReplyBudget): StoreError {
+function tooLargeError({ limits }: ReplyBudget): StoreError {
   const limit = sizeText(limits.requestBytesMax - (limits.requestBytesMax % 2 ** 20));
   const message = `this request needs more than the ${limit} of memory that this node allows for one request; request fewer elements at once`;
   return new StoreError('VALUE_TOO_LARGE', message);

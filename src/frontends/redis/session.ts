@@ -184,12 +184,12 @@ export class Session implements WaitingClient {
   /** If set, the connection closes after replying to the current command and all earlier ones. */
   closing = false;
   /** Whether the client has closed its side of the connection. If so, its queued requests may be skipped. */
-  isGone = false;
+  isDisconnected = false;
   /**
    * The number of process stalls (freezes) known to have ended before the client's latest input was sent. The connection updates this
    * count.
    */
-  sentAfterStalls: number | undefined = undefined;
+  stallCountAtSend: number | undefined = undefined;
   readonly isFarAway: boolean;
   /** For a client in another region, the version id that the client wrote to each stored key. Undefined for a local client. */
   readonly changed: Map<string, Dot> | undefined;
@@ -257,7 +257,7 @@ export class Session implements WaitingClient {
 
   /** Looks up this connection's user in the current `users`; undefined if the user is unknown. */
   userOf(users: Users): User | undefined {
-    return this.user === undefined ? users.anonymous : users.presentOf(this.user);
+    return this.user === undefined ? users.anonymous : users.findCurrent(this.user);
   }
 
   /** Whether the connection's current user passes a permission check. Always true if no users are configured. */
@@ -330,7 +330,7 @@ export class Session implements WaitingClient {
 
   /** Called when the client has closed its side of the connection. */
   leave(): void {
-    this.isGone = true;
+    this.isDisconnected = true;
     this.waiter?.leave();
     this.onLeave?.();
   }

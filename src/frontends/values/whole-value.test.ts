@@ -31,7 +31,7 @@ test('a collection that is converted part by part waits for memory, and equals o
     await until(() => replyBudget.reservedBytes === 0);
     const free = exhaust(replyBudget);
     const waiting = http.request(...request);
-    await until(() => replyBudget.waiting === 1);
+    await until(() => replyBudget.waiterCount === 1);
     free();
     return (await waiting).body;
   };

@@ -107,7 +107,7 @@ class PartReader {
   /** Runs `read` on the collection, loading the pages that it needs. */
   async read<Result>(read: (collection: Collection) => Result): Promise<Result> {
     const pages = this.#pages;
-    const done = await withPages(this.#meter.loading(pages), () => {
+    const done = await withPages(this.#meter.meterPages(pages), () => {
       const value = longValueOf({ trees: pages.trees, contentType: this.#contentType });
       return value.kind === 'string' ? undefined : { result: read(value) };
     });

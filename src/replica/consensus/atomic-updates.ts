@@ -70,7 +70,7 @@ export class AtomicUpdates implements Consensus {
   #phases: PaxosPhases;
   readonly #queues: KeyQueues<PendingUpdate>;
   readonly #updateContext: UpdateContext;
-  readonly #replicaSetOf = (token: Token): ReplicaSet => this.#coordinator.holdersOf(token);
+  readonly #replicaSetOf = (token: Token): ReplicaSet => this.#coordinator.replicaSetOf(token);
   readonly #ledgers = new TransactionLedgers({
     nodeContext: () => this.#nodeContext,
     replicaSetOf: this.#replicaSetOf,
@@ -185,7 +185,7 @@ export class AtomicUpdates implements Consensus {
     if (siblingKeys.has(bytes)) return siblingsRefusal;
     const quorum = Math.min(config.quorum.n, this.#phases.quorums.prepare);
     const problem = validateUpdateHome(this.#homes.homeOf(bytes));
-    return problem ?? this.#coordinator.problemWith(bytes, quorum) ?? validateKey(bytes);
+    return problem ?? this.#coordinator.validate(bytes, quorum) ?? validateKey(bytes);
   }
 
   async completePlainWrite(
@@ -201,7 +201,11 @@ export class AtomicUpdates implements Consensus {
       if (groupKeys.has(write)) throw new StoreError('BAD_REQUEST', 'the key now belongs to a key group');
       return { mutation, result: undefined };
     };
-    const client = { isGone: false, waitsUntilMs: write.client?.waitsUntilMs, span: write.span };
+    const client = {
+      isDisconnected: false,
+      clientDeadlineMs: write.client?.clientDeadlineMs,
+      span: write.span,
+    };
     const request = toMultiKeyRequest({
       key: copyOf(keyOf(write)),
       decide,
@@ -341,7 +345,7 @@ export class AtomicUpdates implements Consensus {
   /** Reads a key from a majority of its replicas. It bypasses admission control, since the update has already been admitted. */
   #read({ source: key }: NamedKey): Promise<ReadOutcome> {
     const { config } = this.#nodeContext;
-    const send = (): void => this.#coordinator.readWithin(this.#reads.splice(0));
+    const send = (): void => this.#coordinator.readAdmitted(this.#reads.splice(0));
     if (this.#reads.length === 0) void Promise.resolve().then(() => this.#coordinator.flushAfter(send));
     return new Promise((resolve) =>
       this.#reads.push(

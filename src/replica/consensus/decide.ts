@@ -308,7 +308,7 @@ function apply(
 ): Outcome | 'unfinished' | undefined {
   const { request, records } = update;
   const { states, time, dot } = applying;
-  if (nodeContext.nodeClock.nextMs > (request.client?.waitsUntilMs ?? Infinity)) {
+  if (nodeContext.nodeClock.nextMs > (request.client?.clientDeadlineMs ?? Infinity)) {
     update.missingKeys = [];
     return { kind: 'refused', ...deadlineRefusal };
   }

@@ -382,7 +382,7 @@ test('an update whose client deadline has passed is not applied, even under an e
   await scripted.increment();
   scripted.clock.advance(100);
   const late = await scripted.increment([], {
-    client: { isGone: false, waitsUntilMs: scripted.clock.wallNow() - 1 },
+    client: { isDisconnected: false, clientDeadlineMs: scripted.clock.wallNow() - 1 },
   });
   assert.equal(late.kind, 'refused');
   assert.equal(scripted.value, '1');

@@ -160,7 +160,7 @@ test('a read that fetches pages from peers continues during a membership change'
 test(
   'the last of the pipelined writes of a client wins, and each has its own version',
   played(async ({ node }) => {
-    const client = { isGone: false };
+    const client = { isDisconnected: false };
     const outcomes: WriteOutcome[] = await new Promise((resolve) => {
       const got: WriteOutcome[] = [];
       const writes = Array.from({ length: 40 }, (_, number) =>
@@ -191,7 +191,7 @@ test(
   'a client may send any number of writes at once',
   played(async ({ node }) => {
     const count = 5_000;
-    const client = { isGone: false };
+    const client = { isDisconnected: false };
     const outcomes: WriteOutcome[] = await new Promise((resolve) => {
       const got: WriteOutcome[] = [];
       // Adjacent keys are written far apart in time, so later writes change most pages.

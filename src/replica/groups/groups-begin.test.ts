@@ -104,7 +104,7 @@ for (const [what, stop, goOn] of [
 
 test('the last write of a client wins, even if the group of the key was enabled in between', () =>
   playOnStage({ groups: ['{}'] }, async ({ node, world }) => {
-    const client = { isGone: false };
+    const client = { isDisconnected: false };
     const outcomes: Promise<WriteOutcome>[] = [];
     // From then on the key is under consensus.
     const mutation = { kind: 'put', value: bytes('0') } as const;
@@ -131,10 +131,10 @@ test('a write that must first migrate its key does not overwrite a later write o
       key,
       value: bytes('first'),
       expiresAtMs: 2 ** 44,
-      client: { isGone: false },
+      client: { isDisconnected: false },
     });
     await world.sleep(100);
-    const later = node(1).put({ key, value: bytes('later'), client: { isGone: false } });
+    const later = node(1).put({ key, value: bytes('later'), client: { isDisconnected: false } });
     assert.deepEqual([(await first).kind, (await later).kind], ['stored', 'stored']);
     assert.equal(textOf(await node(3).get({ key })), 'later');
   }));

@@ -187,12 +187,12 @@ export class ForwardedRequests {
 }
 
 class ForwardedClient implements RemoteClient {
-  isGone = false;
+  isDisconnected = false;
   onGone = (): void => undefined;
 
   disconnect(): void {
-    if (this.isGone) return;
-    this.isGone = true;
+    if (this.isDisconnected) return;
+    this.isDisconnected = true;
     this.onGone();
   }
 }

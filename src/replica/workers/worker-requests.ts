@@ -29,7 +29,7 @@ import type { PeerSuspicion } from '../peers/liveness/peer-suspicion.ts';
 import { RemoteCalls } from '../peers/rpc/remote-calls.ts';
 import { regionLimits } from '../regions/region-limits.ts';
 import type { WaitingClient } from '../requests/admission/admission-gate.ts';
-import type { Standstill } from '../requests/admission/stall-detector.ts';
+import type { StallDetector } from '../requests/admission/stall-detector.ts';
 
 /** A declined request has changed nothing. */
 export type WorkerAnswer =
@@ -63,7 +63,7 @@ interface WorkerRequestsOptions {
   readonly suspicion: Pick<PeerSuspicion, 'isSuspect'>;
   readonly terms: () => { readonly config: NodeConfig; readonly placement: { readonly level: number } };
   readonly replicasOf: (key: Uint8Array) => readonly NodeId[];
-  readonly standstill: () => Pick<Standstill, 'endsRead' | 'isAbandoned'>;
+  readonly standstill: () => Pick<StallDetector, 'waitForPendingEofs' | 'isAbandoned'>;
 }
 
 /**
@@ -114,7 +114,7 @@ export class WorkerRequests implements WorkersApi {
   async send(worker: NodeId, request: WorkerRequest): Promise<WorkerAnswer> {
     const { observer, standstill } = this.#options;
     // After a stall, the request may come from a client that has long given up. The local path refuses such a request.
-    const reading = standstill().endsRead();
+    const reading = standstill().waitForPendingEofs();
     if (reading !== undefined) await reading;
     const answer = standstill().isAbandoned(request.client)
       ? 'not sent'

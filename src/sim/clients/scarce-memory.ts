@@ -3,7 +3,7 @@
 import { StoreError } from '../../core/errors.ts';
 import { clientLimits } from '../../frontends/client-limits.ts';
 import { ReplyBudget } from '../../frontends/memory/reply-budget.ts';
-import { alwaysInTurn, ReplyAccount, Reservation } from '../../frontends/memory/reservation.ts';
+import { alwaysNext, ReplyAccount, Reservation } from '../../frontends/memory/reservation.ts';
 import type { Session } from '../../frontends/redis/session.ts';
 import type { SimRandom } from '../kernel/sim-random.ts';
 import type { World } from '../kernel/simulation.ts';
@@ -32,13 +32,13 @@ class ScarceReservation extends Reservation {
 
   constructor(session: Session, world: World, random: SimRandom) {
     const budget = new ReplyBudget({ bytesMax: Infinity, requestBytesMax: Infinity, waitMsMax });
-    super(new ReplyAccount(budget), alwaysInTurn);
+    super(new ReplyAccount(budget), alwaysNext);
     this.#session = session;
     this.#world = world;
     this.#random = random;
   }
 
-  override cover(bytes: number): boolean {
+  override tryGrow(bytes: number): boolean {
     if (bytes > this.#grantedBytes && this.#random.below(deferredOneIn) === 0) return false;
     this.#grantedBytes = Math.max(this.#grantedBytes, bytes);
     return true;

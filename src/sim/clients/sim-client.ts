@@ -142,7 +142,7 @@ export class SimClient {
     request: (api: NodeApi, client: WaitingClient) => Promise<Outcome>,
   ): Promise<Outcome | NoAnswer> {
     const { scheduler } = this.#world;
-    const connection = { isGone: false };
+    const connection = { isDisconnected: false };
     return new Promise((resolve, reject) => {
       let isSent = false;
       let forgetNode: () => void = () => undefined;
@@ -153,7 +153,7 @@ export class SimClient {
       };
       const cancelTimeout = scheduler.after(this.#timeoutMicros, () => {
         settle({ kind: isSent ? 'lost' : 'not-sent' });
-        node.scope?.enter(() => (connection.isGone = true));
+        node.scope?.enter(() => (connection.isDisconnected = true));
       });
       scheduler.after(this.#travelMicros(), () => {
         const { api, scope } = node;

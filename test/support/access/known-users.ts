@@ -1,7 +1,7 @@
 /** Users for the tests of the HTTP and Redis frontends. They authenticate with tokens, which are fast to verify. */
 
 import { Access } from '../../../src/frontends/access/access.ts';
-import { tokenHashOf } from '../../../src/frontends/access/password-hash.ts';
+import { hashToken } from '../../../src/frontends/access/password-hash.ts';
 import { Users, type UserEntry } from '../../../src/frontends/access/users.ts';
 
 export type Rights = Partial<Pick<UserEntry, 'read' | 'write' | 'channels' | 'isMonitor' | 'isAdmin'>>;
@@ -17,7 +17,7 @@ export function usersWith(rights: Readonly<Record<string, Rights>>): Users {
         channels,
         isMonitor,
         isAdmin,
-        token: name === 'default' ? undefined : tokenHashOf(`${name}-token`),
+        token: name === 'default' ? undefined : hashToken(`${name}-token`),
       }),
     ),
   );

@@ -51,9 +51,9 @@ export class DistantHome {
     if (this.answer !== undefined || carryOut === undefined) {
       return this.answer ?? { kind: 'refused', code: 'NOT_READY', message: 'nobody serves' };
     }
-    const client = { isGone: false, onGone: () => {} };
+    const client = { isDisconnected: false, onGone: () => {} };
     request.signal?.addEventListener('abort', () => {
-      client.isGone = true;
+      client.isDisconnected = true;
       client.onGone();
     });
     const content = await carryOut(request.content.slice(), client);

@@ -411,7 +411,7 @@ export class MemoryNode implements NodeApi {
 
   isAbandoned: NodeApi['isAbandoned'] = () => false;
 
-  followStalls(listener: (stalls: number) => void): void {
+  watchStalls(listener: (stalls: number) => void): void {
     this.onStall = listener;
   }
 
@@ -543,7 +543,7 @@ export class MemoryNode implements NodeApi {
   }
 
   admission(): AdmissionStatus {
-    const latencies = { averageMs: 3.25, usualMs: 1.5, targetMs: 20 };
+    const latencies = { averageMs: 3.25, baselineMs: 1.5, targetMs: 20 };
     return { limit: 256, inFlight: 12, queued: 3, oldestMs: 4.5, ...latencies };
   }
 

@@ -1,7 +1,7 @@
 /** Small reply budgets for tests. */
 
 import { ReplyBudget } from '../../../src/frontends/memory/reply-budget.ts';
-import { alwaysInTurn, ReplyAccount, Reservation } from '../../../src/frontends/memory/reservation.ts';
+import { alwaysNext, ReplyAccount, Reservation } from '../../../src/frontends/memory/reservation.ts';
 
 export function budgetOf(bytesMax: number, waitMsMax = 60_000): ReplyBudget {
   return new ReplyBudget({ bytesMax, requestBytesMax: 128 << 20, waitMsMax });
@@ -10,7 +10,7 @@ export function budgetOf(bytesMax: number, waitMsMax = 60_000): ReplyBudget {
 /** Takes both pools of a budget, as other clients would. Returns the function that frees them. */
 export function exhaust(budget: ReplyBudget): () => void {
   const account = new ReplyAccount(budget);
-  new Reservation(account, alwaysInTurn).cover(budget.limits.bytesMax);
-  account.add(0, budget.spareRoom);
+  new Reservation(account, alwaysNext).tryGrow(budget.limits.bytesMax);
+  account.add(0, budget.spareFreeBytes);
   return () => account.close();
 }

@@ -10,7 +10,7 @@
 
 import type { IncomingHttpHeaders } from 'node:http';
 import { isAllowed, type Access } from '../../access/access.ts';
-import { textOfSecret, type Credentials, type Login } from '../../access/password-check.ts';
+import { decodeSecret, type Credentials, type LoginResult } from '../../access/password-check.ts';
 import type { Permission } from '../../access/permission.ts';
 import type { User, Users } from '../../access/users.ts';
 import { isRedisPath, refuseUndone, type ErrorReply } from '../connection/error-reply.ts';
@@ -51,7 +51,7 @@ export function admitRequest(
     // These paths contain keys and values, so only their prefix is logged.
     const path = isKeyPath(target.path) ? '/kv/' : isRedisPath(target.path) ? '/redis' : target.path;
     const reason = `${method} ${needed === undefined ? '(unknown route)' : path} without permission`;
-    access.refused({ user: user?.name, address: remoteAddress, reason });
+    access.recordRefusal({ user: user?.name, address: remoteAddress, reason });
     // Send 401 rather than 403 to an unauthenticated client, since logging in may give it the permission.
     if (user === undefined || user === users.anonymous) return refuseUndone(exchange, loginWanted);
     refuseUndone(exchange, {
@@ -59,8 +59,8 @@ export function admitRequest(
       message: `${user.name} ${lacks[permission]}`,
     });
   }
-  function receive(login: Login): void {
-    if (login.kind === 'known') judge(login.user);
+  function receive(login: LoginResult): void {
+    if (login.kind === 'authenticated') judge(login.user);
     else refuseUndone(exchange, refusalOf(login));
   }
 
@@ -115,7 +115,7 @@ const loginWanted: ErrorReply = {
   message: 'authentication required: send a name and password (Basic), or a token (Bearer)',
 };
 
-function refusalOf(login: Exclude<Login, { readonly kind: 'known' }>): ErrorReply {
+function refusalOf(login: Exclude<LoginResult, { readonly kind: 'authenticated' }>): ErrorReply {
   switch (login.kind) {
     case 'wrong':
       return { code: 'LOGIN_REQUIRED', message: 'the name, password or token is wrong' };
@@ -155,7 +155,7 @@ function credentialsOf(authorization: string): Credentials | undefined {
   const [, scheme = '', value = ''] = /^([A-Za-z]+) +(\S+) *$/.exec(authorization) ?? [];
   if (scheme.toLowerCase() === 'bearer') return { name: undefined, secret: value };
   if (scheme.toLowerCase() !== 'basic') return undefined;
-  const text = textOfSecret(Buffer.from(value, 'base64'));
+  const text = decodeSecret(Buffer.from(value, 'base64'));
   const colon = text.indexOf(':');
   return colon < 0 ? undefined : { name: text.slice(0, colon), secret: text.slice(colon + 1) };
 }

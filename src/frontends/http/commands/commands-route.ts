@@ -55,7 +55,7 @@ export function commandsRoutes(
       return command;
     });
     // Do not run the commands after the client's deadline, since it may already have retried through another node.
-    if (wallNow() > (reply.waitsUntilMs ?? Infinity))
+    if (wallNow() > (reply.clientDeadlineMs ?? Infinity))
       throw new StoreError(deadlineRefusal.code, deadlineRefusal.message);
     const { user, remoteAddress: address, reservation } = reply;
     const replies = await redis.run({ calls, areTogether, user, address, reservation });

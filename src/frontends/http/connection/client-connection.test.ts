@@ -242,7 +242,7 @@ async function withFullBudget(t: TestContext, limits: { readonly readStallMs: nu
 test('a large read waits while unread replies fill the budget; small reads and writes do not', async (t) => {
   const { harness, replyBudget, client, valueBytes } = await withFullBudget(t, { readStallMs: 60_000 });
   const waiting = harness.request('GET', '/kv/a');
-  await until(() => replyBudget.waiting === 1);
+  await until(() => replyBudget.waiterCount === 1);
   assert.equal((await harness.request('GET', '/kv/small')).status, 200);
   assert.equal((await harness.request('PUT', '/kv/a', { body: 'x' })).status, 204);
   client.socket.resume();
@@ -258,7 +258,7 @@ test('a read that waits for memory is refused at its timeout', async (t) => {
     refused.body.toString(),
     /no memory for a large reply[^]*OVERLOADED|OVERLOADED[^]*no memory for a large reply/,
   );
-  assert.equal(replyBudget.waiting, 0);
+  assert.equal(replyBudget.waiterCount, 0);
 });
 
 test('a client that holds memory and reads nothing is disconnected early, but only if another request waits', async (t) => {

@@ -85,7 +85,7 @@ export class ReadStall {
   isTooLong(): boolean {
     const { limits, replyBudget } = this.#context;
     this.#stalledMs += this.#socket.timeout ?? 0;
-    if (replyBudget.waiting > 0 || this.#stalledMs >= limits.stallMs) return true;
+    if (replyBudget.waiterCount > 0 || this.#stalledMs >= limits.stallMs) return true;
     this.#socket.setTimeout(this.#periodMs);
     return false;
   }

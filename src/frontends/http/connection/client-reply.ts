@@ -10,7 +10,7 @@ import { assert } from '../../../core/errors.ts';
 import type { Token } from '../../../core/ring/token.ts';
 import type { User } from '../../access/users.ts';
 import { clientLimits } from '../../client-limits.ts';
-import { Reservation, type ReplyAccount, type ReplyTurn } from '../../memory/reservation.ts';
+import { Reservation, type ReplyAccount, type ReplyOrder } from '../../memory/reservation.ts';
 import { admitBody, BodyReader, type PendingBody } from './body-reader.ts';
 import { renderError, type ErrorReply } from './error-reply.ts';
 import type { IncomingBody, KeyExchange, FrontendLoad, BodyLimits } from '../kv/key-exchange.ts';
@@ -42,7 +42,7 @@ export interface ReplyConnection {
   abandon(): void;
 }
 
-export class ClientReply extends ServerResponse<IncomingMessage> implements KeyExchange, ReplyTurn {
+export class ClientReply extends ServerResponse<IncomingMessage> implements KeyExchange, ReplyOrder {
   clientConnection: ReplyConnection | undefined = undefined;
   phase: ReplyPhase = 'held';
   /** The bytes charged to the connection's output limit while this reply is in the `answered` phase. */
@@ -85,11 +85,11 @@ export class ClientReply extends ServerResponse<IncomingMessage> implements KeyE
     return undefined;
   }
 
-  get isGone(): boolean {
+  get isDisconnected(): boolean {
     return this.destroyed || this.req.socket.readableEnded;
   }
 
-  get waitsUntilMs(): number | undefined {
+  get clientDeadlineMs(): number | undefined {
     return waitsUntilMsOf(this.req.headers);
   }
 
@@ -105,12 +105,12 @@ export class ClientReply extends ServerResponse<IncomingMessage> implements KeyE
   }
 
   /** `node:http` assigns the socket to a pipelined reply once the earlier replies have been flushed. */
-  get isInTurn(): boolean {
+  get isNext(): boolean {
     return this.socket !== null;
   }
 
-  whenInTurn(callback: () => void): void {
-    if (this.isInTurn) callback();
+  whenNext(callback: () => void): void {
+    if (this.isNext) callback();
     else this.once('socket', () => callback());
   }
 

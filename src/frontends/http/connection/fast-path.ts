@@ -16,7 +16,7 @@ import { assert } from '../../../core/errors.ts';
 import type { Token } from '../../../core/ring/token.ts';
 import type { User } from '../../access/users.ts';
 import { clientLimits } from '../../client-limits.ts';
-import { alwaysInTurn, ReplyAccount, Reservation } from '../../memory/reservation.ts';
+import { alwaysNext, ReplyAccount, Reservation } from '../../memory/reservation.ts';
 import { ReadStall, replyOverheadBytes, type ConnectionContext } from './client-connection.ts';
 import { refuseUndone, renderError, type ErrorReply } from './error-reply.ts';
 import type { IncomingBody, KeyExchange } from '../kv/key-exchange.ts';
@@ -259,11 +259,11 @@ class PlainExchange implements KeyExchange {
     return this.#request.body;
   }
 
-  get isGone(): boolean {
+  get isDisconnected(): boolean {
     return !this.#lane.serves(this);
   }
 
-  get waitsUntilMs(): number | undefined {
+  get clientDeadlineMs(): number | undefined {
     return waitsUntilMsOf(this.#request.headers);
   }
 
@@ -272,7 +272,7 @@ class PlainExchange implements KeyExchange {
   }
 
   get reservation(): Reservation {
-    return (this.reserved ??= new Reservation(this.#lane.account, alwaysInTurn));
+    return (this.reserved ??= new Reservation(this.#lane.account, alwaysNext));
   }
 
   send(status: number, headers: OutgoingHttpHeader[], body: Uint8Array | string = ''): void {

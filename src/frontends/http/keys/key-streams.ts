@@ -65,7 +65,7 @@ export function keyStreamRoutes({ node, access, streams, heap }: KeyStreamsOptio
           throw badRequest('specify at least one key or prefix to watch');
         const isReadable = (key: Uint8Array): boolean => {
           const { users } = access;
-          const user = reply.user && users?.presentOf(reply.user);
+          const user = reply.user && users?.findCurrent(reply.user);
           return users === undefined || (user !== undefined && (key.length === 0 || user.mayRead(key)));
         };
         const mayRead = (): boolean => [...names, ...prefixes].every(isReadable);

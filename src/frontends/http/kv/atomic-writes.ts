@@ -80,7 +80,7 @@ export function checkAgreedOptions({ r, w, quorumMode, context, writtenAs }: Put
 }
 
 /** The client of an atomic update. */
-export type Asker = Pick<KeyExchange, 'isGone' | 'waitsUntilMs' | 'sendError'>;
+export type Asker = Pick<KeyExchange, 'isDisconnected' | 'clientDeadlineMs' | 'sendError'>;
 
 /** Runs an atomic update under consensus. On failure, sends the error to the client and resolves to undefined. */
 export async function agree<Result>(

@@ -27,12 +27,12 @@ export class SameExchange implements KeyExchange {
     this.refuse = own.refuse ?? exchange.refuse.bind(exchange);
   }
 
-  get isGone(): boolean {
-    return this.#exchange.isGone;
+  get isDisconnected(): boolean {
+    return this.#exchange.isDisconnected;
   }
 
-  get waitsUntilMs(): number | undefined {
-    return this.#exchange.waitsUntilMs;
+  get clientDeadlineMs(): number | undefined {
+    return this.#exchange.clientDeadlineMs;
   }
 
   receiveBody(load: FrontendLoad, limits: BodyLimits): IncomingBody {

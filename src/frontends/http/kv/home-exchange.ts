@@ -14,7 +14,7 @@ import type {
 import type { NodeAccess } from '../../operations/execute-operation.ts';
 import { findRemoteHome, encodeForwarded, decodeForwarded } from '../../forwarding/forwarded-message.ts';
 import type { ReplyBudget } from '../../memory/reply-budget.ts';
-import { alwaysInTurn, ReplyAccount, Reservation } from '../../memory/reservation.ts';
+import { alwaysNext, ReplyAccount, Reservation } from '../../memory/reservation.ts';
 import { waitUntilVisible, type ChangedKey } from '../../forwarding/read-your-writes.ts';
 import { latestOfEntityTags } from './entity-tag.ts';
 import { refuseUndone, renderError, type ErrorReply } from '../connection/error-reply.ts';
@@ -183,15 +183,15 @@ class DistantExchange implements KeyExchange {
     this.requestHeaders = request.headers;
     this.wholeBody = request.body;
     this.#client = request.client;
-    this.reservation = new Reservation(new ReplyAccount(request.budget), alwaysInTurn);
+    this.reservation = new Reservation(new ReplyAccount(request.budget), alwaysNext);
     this.#resolve = request.resolve;
   }
 
-  get isGone(): boolean {
-    return this.#client.isGone;
+  get isDisconnected(): boolean {
+    return this.#client.isDisconnected;
   }
 
-  get waitsUntilMs(): number | undefined {
+  get clientDeadlineMs(): number | undefined {
     return waitsUntilMsOf(this.requestHeaders);
   }
 

@@ -58,9 +58,9 @@ export interface KeyExchange {
    * Whether the client has closed its side of the connection. This nearly always means that the client has given up, so the request need
    * not be started. A reply is sent anyway, in case the client is still reading (RFC 9112, §9.6).
    */
-  readonly isGone: boolean;
+  readonly isDisconnected: boolean;
   /** The client's deadline from `X-Counts-Until`. A write is never given a timestamp after this deadline. */
-  readonly waitsUntilMs: number | undefined;
+  readonly clientDeadlineMs: number | undefined;
   /** Starts receiving a body that has not arrived yet. Throws `VALUE_TOO_LARGE` if its `Content-Length` is over the limit. */
   receiveBody(load: FrontendLoad, limits: BodyLimits): IncomingBody;
   /** The memory for the reply. `send` sets it to the size of the body, and it is released once the reply has been flushed. */

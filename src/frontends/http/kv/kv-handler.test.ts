@@ -189,11 +189,11 @@ test("a write carries its client's deadline", async (t) => {
   const put = node.put.bind(node);
   const until: unknown[] = [];
   node.requests.put = (writes) => {
-    until.push(...writes.map(({ client }) => client?.waitsUntilMs));
+    until.push(...writes.map(({ client }) => client?.clientDeadlineMs));
     for (const write of writes) write.onOutcome({ kind: 'refused', code: 'STOPPING', message: '' });
   };
   node.put = (asked) => {
-    until.push(asked.client?.waitsUntilMs);
+    until.push(asked.client?.clientDeadlineMs);
     return put(asked);
   };
   // The second goes through `node:http`.

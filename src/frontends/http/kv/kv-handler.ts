@@ -21,7 +21,7 @@ import { hasValueOf } from '../../../core/record/history.ts';
 import type { Token } from '../../../core/ring/token.ts';
 import type { Version } from '../../../core/record/record.ts';
 import { clientLimits } from '../../client-limits.ts';
-import { meteredRead, ReadMeter } from '../../memory/metered-read.ts';
+import { runMeteredRead, ReadMeter } from '../../memory/metered-read.ts';
 import { isExpiringHash } from '../../values/collection-codec.ts';
 import { checkFieldExpiry } from '../../values/field-expiry.ts';
 import { withWholeValue, type ShownRead } from '../../values/whole-value.ts';
@@ -141,7 +141,7 @@ export class KeyHandler {
   async #getNews(reply: KeyExchange, request: PutRequest, waitMs: number): Promise<void> {
     const { 'if-none-match': known } = reply.requestHeaders;
     const look = async (): Promise<Look<ReadOutcome | undefined>> => {
-      const outcome = await meteredRead(
+      const outcome = await runMeteredRead(
         reply.reservation,
         (memory) => read(this.#options, request, memory),
         request.timeoutMs,
@@ -186,7 +186,7 @@ export class KeyHandler {
         await this.#parts.send(reply, key, { found, first, meter });
         return undefined;
       };
-      const whole = await meteredRead(reply.reservation, sendPart, request.timeoutMs);
+      const whole = await runMeteredRead(reply.reservation, sendPart, request.timeoutMs);
       if (whole !== undefined) sendRead(reply, whole);
     } catch (error) {
       reply.refuse(errorReplyOf(error));
@@ -313,7 +313,7 @@ class GatheredRequest implements BatchedRead, BatchedWrite {
     this.#hasOutcome = true;
     try {
       if (!('answered' in outcome)) sendWritten(client, outcome);
-      else if ((this.#meter?.wantedBytes ?? 0) > 0) this.#sendWhole(undefined);
+      else if ((this.#meter?.neededBytes ?? 0) > 0) this.#sendWhole(undefined);
       else if (outcome.kind !== 'found' || isSmallAsStored(outcome.version)) sendRead(client, outcome);
       else this.#sendWhole(outcome);
     } catch (error) {
@@ -361,7 +361,7 @@ async function sendWhole(
     if (outcome.kind === 'found' && known !== undefined && isNamed(outcome, known)) return outcome;
     return await withWholeValue(store.node, outcome, { accept, nowMs: store.node.wallNow(), meter });
   };
-  sendRead(reply, await meteredRead(reply.reservation, attempt, request.timeoutMs));
+  sendRead(reply, await runMeteredRead(reply.reservation, attempt, request.timeoutMs));
 }
 
 /** Whether a value is sent as it is stored, and needs no reservation. */

@@ -19,7 +19,7 @@ export function judgedWhenAnswered(
   if (user === undefined || waitMsOf(exchange.requestHeaders) === 0) return exchange;
   const key = keyIn(path);
   const send: KeyExchange['send'] = (...answer) => {
-    if (key !== undefined && access.users?.presentOf(user)?.mayRead(key) === true) exchange.send(...answer);
+    if (key !== undefined && access.users?.findCurrent(user)?.mayRead(key) === true) exchange.send(...answer);
     else
       exchange.refuse({
         code: 'LOGIN_REQUIRED',

@@ -67,7 +67,7 @@ export async function readNews<Outcome>(
     for (;;) {
       isDue = false;
       const { outcome, isNews, version, expiresAtMs = 0 } = await look();
-      if (isNews || isOver || client?.isGone === true) return outcome;
+      if (isNews || isOver || client?.isDisconnected === true) return outcome;
       const expiresInMs = expiresAtMs - node.wallNow();
       if (expiresInMs > 0 && expiresInMs < waitMs) timers.push(setTimeout(lookAgain, expiresInMs));
       if (node.watchedKeyCount() < watchedKeysMax) endWatch ??= node.watch(key, version, lookAgain);

@@ -93,7 +93,7 @@ export class PartExchange {
     const pages = this.#store.node.pagesOf(found);
     meter.require(partBytesMax);
     await nextSlice();
-    const read = await withPages(pages && meter.loading(pages), () => {
+    const read = await withPages(pages && meter.meterPages(pages), () => {
       const value = longValueOf({ trees: pages?.trees ?? [], contentType });
       const size = value.kind === 'string' ? 0 : value.size;
       return { part: value.kind === 'string' || first >= size ? undefined : partFrom(value, first), size };

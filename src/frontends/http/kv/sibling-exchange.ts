@@ -17,7 +17,7 @@ import type { Sibling } from '../../../core/siblings/sibling-state.ts';
 import type { KeyRequest } from '../../../replica/requests/api/client-request.ts';
 import type { SiblingsOutcome } from '../../../replica/siblings/siblings-api.ts';
 import type { NodeAccess } from '../../operations/execute-operation.ts';
-import { meteredRead, type ReadMeter } from '../../memory/metered-read.ts';
+import { runMeteredRead, type ReadMeter } from '../../memory/metered-read.ts';
 import { shownValueOf } from '../../values/json-value.ts';
 import { entityTagOf, namesVersion } from './entity-tag.ts';
 import { errorReplyOf, qualityOf } from '../connection/error-reply.ts';
@@ -106,7 +106,7 @@ export class SiblingExchange {
       );
       return outcome;
     };
-    return meteredRead(reservation, read, request.timeoutMs);
+    return runMeteredRead(reservation, read, request.timeoutMs);
   }
 
   /** For a long poll, waits for a change. Resolves to the last read, or to undefined if the key must be read now. */

@@ -42,14 +42,14 @@ export function findWorkerForKeys(
 /** Forwards a request and relays the reply. Resolves to false if the worker has declined the request, which must then run here. */
 export async function sendToWorker(
   { node }: NodeAccess,
-  reply: RelayedExchange & Pick<KeyExchange, 'isGone'>,
+  reply: RelayedExchange & Pick<KeyExchange, 'isDisconnected'>,
   {
     worker,
     target,
     body,
   }: { readonly worker: NodeId; readonly target: RequestTarget; readonly body: Uint8Array },
 ): Promise<boolean> {
-  if (node.workers === undefined || reply.isGone) return false;
+  if (node.workers === undefined || reply.isDisconnected) return false;
   const content = encodeRequest(reply, target, body);
   const answer = await node.workers.send(worker, {
     service: httpService,

@@ -79,7 +79,7 @@ export function recentRoutes({ node, memory, others }: RecentOptions): readonly 
         admin: user?.isAdmin !== false,
         monitor: user?.isMonitor !== false,
         reads_all: user?.mayReadAll !== false,
-        writes: user?.mayWriteSome !== false,
+        writes: user?.mayWriteAny !== false,
       } satisfies UserPage),
     ),
   ];

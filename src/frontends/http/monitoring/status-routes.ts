@@ -122,7 +122,7 @@ function healthAnswer(node: NodeApi, accept: string | undefined): Answer {
 
 /** Admission control statistics: the concurrency limit, latency, and how many client requests are in flight, queued or refused. */
 export function loadJson(node: NodeApi): Record<string, unknown> {
-  const { limit, inFlight, queued, oldestMs, averageMs, usualMs, targetMs } = node.admission();
+  const { limit, inFlight, queued, oldestMs, averageMs, baselineMs, targetMs } = node.admission();
   const counters = node.counters();
   const counted = (name: string): number => counters[name] ?? 0;
   return {
@@ -132,7 +132,7 @@ export function loadJson(node: NodeApi): Record<string, unknown> {
     oldest_ms: rounded(oldestMs),
     crowded: node.isSaturated,
     average_ms: rounded(averageMs),
-    usual_ms: rounded(usualMs),
+    usual_ms: rounded(baselineMs),
     target_ms: rounded(targetMs),
     queued_total: counted('admission.queued'),
     refused_late: counted('admission.refused.late'),

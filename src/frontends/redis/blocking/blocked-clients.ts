@@ -62,7 +62,7 @@ export class Waiter implements SessionWaiter {
 
   /** Whether an element may be popped for this client. */
   get isOpen(): boolean {
-    return !this.#isAnswered && this.#last === undefined && !this.session.isGone;
+    return !this.#isAnswered && this.#last === undefined && !this.session.isDisconnected;
   }
 
   answer(reply: Reply): void {
@@ -323,7 +323,7 @@ class Queue {
       const given = taken.get(waiter);
       if (isUnknown && tried.has(waiter)) waiter.answer(problem);
       else if (given === undefined) waiter.release();
-      else if (waiter.session.isGone) {
+      else if (waiter.session.isDisconnected) {
         lost.push(given);
         waiter.answer(leftWaiting);
       } else waiter.answer(given.reply);
@@ -383,7 +383,7 @@ export class WaitingClients {
       const waiter = new Waiter(session, want, settle);
       session.waiter = waiter;
       // The client may have disconnected while an earlier command was in flight.
-      if (session.isGone) waiter.leave();
+      if (session.isDisconnected) waiter.leave();
       else void this.#wait(waiter);
     });
   }

@@ -2,7 +2,7 @@
 
 import { clientLimits } from '../../client-limits.ts';
 import { deferredReply, type OperationMeter } from '../memory/operation-meter.ts';
-import { chargedReply } from '../memory/reply-builder.ts';
+import { chargeReply } from '../memory/reply-builder.ts';
 import { CommandError, okReply, replyBytesOf, StoppedOperation, type Reply } from '../protocol/reply.ts';
 import type { Session } from '../session.ts';
 import { forEachKey } from '../engine/key-batches.ts';
@@ -29,7 +29,7 @@ export async function takeOrWait(
   const reply =
     want.join !== undefined && keys.length > 1 ? await takeAtOnce(session, want, meter) : nothingTaken;
   if (reply !== nothingTaken) return reply;
-  meter.isReading = false;
+  meter.isReadOnly = false;
   return await meter.run(() => session.server.waitingClients.take(session, meteredWant(want, meter)));
 }
 
@@ -50,7 +50,7 @@ function meteredWant(want: Want, meter: OperationMeter): Want {
       meter.restart();
       // The dry run of `XREADGROUP` does not build its reply, so deliveries can overdraw the budget. Then assume the largest reply.
       if (taken.reply === okReply && meter.isOverdrawn) meter.expectReply(clientLimits.streamReadBytesMax);
-      return { reply: chargedReply(taken.reply, meter) };
+      return { reply: chargeReply(taken.reply, meter) };
     } catch (error) {
       if (!(error instanceof StoppedOperation)) throw error;
       return { reply: error.reply };
@@ -88,9 +88,9 @@ export async function takeAtOnce(session: Session, want: Want, meter: OperationM
   return await meter.run(async () => {
     meter.restart();
     // Nothing is changed until the first update.
-    meter.isReading = true;
+    meter.isReadOnly = true;
     const taking: typeof take = async (mode, place) => {
-      meter.isReading &&= mode !== 'update';
+      meter.isReadOnly &&= mode !== 'update';
       const reply = await take(mode, place);
       hasTaken ||= mode === 'update' && reply.kind !== 'error' && reply !== nothingTaken;
       return reply;

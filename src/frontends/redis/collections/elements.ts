@@ -62,7 +62,7 @@ export function expectedBytesOf(collection: AnyCollection, count = collection.si
 export function expectedOfChoice(cell: KeyCell, collection: AnyCollection, count: number): number {
   const chosen = collection.size === 0 ? 0 : count < 0 ? -count : Math.min(count, collection.size);
   const bytes = expectedBytesOf(collection, chosen);
-  if (count > 0 && bytes > 0) cell.operation.meter?.reserveWork((chosen * elementHeapBytes) / 2);
+  if (count > 0 && bytes > 0) cell.operation.meter?.reserveScratch((chosen * elementHeapBytes) / 2);
   return bytes;
 }
 
@@ -80,7 +80,7 @@ function contentBytesOf(collection: AnyCollection): number {
 export function reserveElements(cell: KeyCell, collections: readonly AnyCollection[]): void {
   const bytesOf = (each: AnyCollection): number =>
     each.isLong ? each.size * elementHeapBytes + contentBytesOf(each) : 0;
-  cell.operation.meter?.reserveWork(collections.reduce((sum, each) => sum + bytesOf(each), 0));
+  cell.operation.meter?.reserveScratch(collections.reduce((sum, each) => sum + bytesOf(each), 0));
 }
 
 /** An array reply with one item per element, built at once. Throws `CommandError` if the reply grows too large. */
@@ -112,7 +112,7 @@ export function takenOf(elements: Iterable<BinaryText>): BinaryText[] {
 export function reserveTaken(cell: KeyCell, collection: AnyCollection, count: number): void {
   const taken = Math.min(count, collection.size);
   const bytes = expectedBytesOf(collection, taken);
-  if (bytes > 0) cell.operation.meter?.reserveWork(Math.min(bytes, bytesMax) + taken * elementHeapBytes);
+  if (bytes > 0) cell.operation.meter?.reserveScratch(Math.min(bytes, bytesMax) + taken * elementHeapBytes);
 }
 
 /** Throws `CommandError` if a reply with `count` elements would be too large even if every element were empty. */

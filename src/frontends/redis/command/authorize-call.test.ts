@@ -11,7 +11,7 @@ import {
   type RawRedisClient,
   type RedisHarness,
 } from '../../../../test/support/redis/test-harness.ts';
-import { tokenHashOf } from '../../access/password-hash.ts';
+import { hashToken } from '../../access/password-hash.ts';
 import { Users } from '../../access/users.ts';
 import { refusalOfCall } from './authorize-call.ts';
 import { keysOf, permissionOf, type Command } from './command.ts';
@@ -200,7 +200,7 @@ test('a command that declares no permission is refused even to an admin', () => 
   assert.ok(known !== undefined && users !== undefined);
   const server = { access, wallNow: () => 0 } as unknown as ServerView;
   const session = new Session({ id: 1, server, address: '', localAddress: '' });
-  session.user = users.named('ops');
+  session.user = users.findByName('ops');
   const words = ['x', 'a'].map((word) => Buffer.from(word));
   assert.equal(refusalOfCall(session, { command: known, words }), undefined);
   const refusal = refusalOfCall(session, { command: { ...known, permissions: new Map() }, words });
@@ -364,7 +364,7 @@ test('a user who is removed or gets a new secret loses access at once, even with
   assert.match(await other('EXEC'), /^-EXECABORT /);
   const renewed = usersWith(rights).entries.map((user) => ({
     ...user,
-    token: tokenHashOf(`new ${user.name}`),
+    token: hashToken(`new ${user.name}`),
   }));
   access.users = new Users(renewed);
   assert.match(await other('GET cart/1'), /^-NOAUTH /);

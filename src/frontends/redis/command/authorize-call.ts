@@ -21,7 +21,7 @@ export function refusalOfCall(session: Session, { command, words }: Call): Error
     if (session.user === undefined && isSentinelSubscription({ name, words }, session.subscriptions))
       return undefined;
     const reason = `${name.toUpperCase()} without a login`;
-    access.refused({ user: session.user?.name, address: session.host, reason });
+    access.recordRefusal({ user: session.user?.name, address: session.host, reason });
     // As in Redis, a client whose user was removed must reconnect and authenticate again.
     if (session.user !== undefined) session.closing = true;
     return loginWanted;
@@ -29,7 +29,7 @@ export function refusalOfCall(session: Session, { command, words }: Call): Error
   const keys = keysOf(command, words).map((key) => session.toStoredKey(key));
   if (isAllowed(user, permission, keys)) return undefined;
   const reason = `${name.toUpperCase()} without permission`;
-  access.refused({ user: user.name, address: session.host, reason });
+  access.recordRefusal({ user: user.name, address: session.host, reason });
   const isForKey = permission === 'write' ? keys.length > 0 : keys.some((key) => !user.mayRead(key));
   return errorReply(
     isForKey

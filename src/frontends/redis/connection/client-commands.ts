@@ -148,7 +148,7 @@ function throwForNone({ access }: ServerView, words: Words): void {
   if (words.length === 3) throw new CommandError('ERR No such client');
   const user = words.find((_, index) => index % 2 === 1 && optionOf(words[index - 1]) === 'user');
   const name = user?.toString('latin1') ?? defaultUser;
-  if (name !== defaultUser && access.users?.named(name) === undefined)
+  if (name !== defaultUser && access.users?.findByName(name) === undefined)
     throw new CommandError(`ERR No such user '${quotedOf(user, 128)}'`, 'latin1');
 }
 

@@ -1,7 +1,7 @@
 /** `AUTH`: authenticates a connection. Users are defined in the nodes file, see `docs/operations/security.md#users`. */
 
 import type { Access } from '../../access/access.ts';
-import { textOfSecret } from '../../access/password-check.ts';
+import { decodeSecret } from '../../access/password-check.ts';
 import { defaultUser, type User } from '../../access/users.ts';
 import type { Command } from '../command/command.ts';
 import { optionOf, quotedOf, syntaxError, type Words } from '../command/command-args.ts';
@@ -38,7 +38,7 @@ export const loginCommands: readonly Command[] = [
 export function logIn(session: LoginClient, words: Words): Reply | Promise<Reply> {
   const { access } = session.server;
   const { users } = access;
-  const name = words.length === 1 ? defaultUser : textOfSecret(words[0]);
+  const name = words.length === 1 ? defaultUser : decodeSecret(words[0]);
   if (users === undefined || users.anonymous !== undefined) {
     if (words.length === 1) {
       throw new CommandError(
@@ -52,10 +52,10 @@ export function logIn(session: LoginClient, words: Words): Reply | Promise<Reply
     }
   }
   if (users === undefined) throw wrongPassword();
-  const login = access.login(users, { name, secret: textOfSecret(words.at(-1)) }, session.host);
+  const login = access.login(users, { name, secret: decodeSecret(words.at(-1)) }, session.host);
   const receive = (result: Awaited<typeof login>): Reply => {
     switch (result.kind) {
-      case 'known':
+      case 'authenticated':
         session.user = result.user;
         return okReply;
       case 'wrong':

@@ -10,7 +10,7 @@ import { refusalOfCall } from '../command/authorize-call.ts';
 import { commandOf } from '../command/command-table.ts';
 import { keysOf, type Call, type Command } from '../command/command.ts';
 import { optionOf } from '../command/command-args.ts';
-import { offHeap } from '../memory/reply-builder.ts';
+import { moveOffHeap } from '../memory/reply-builder.ts';
 import { ReplyEncoder } from '../protocol/reply-encoder.ts';
 import { CommandError, errorReply, type Reply } from '../protocol/reply.ts';
 import { runNestedCall } from '../engine/run-call.ts';
@@ -32,7 +32,7 @@ export async function runLoneCalls(server: ServerView, request: CallsByHttp): Pr
   // Encode each array or map reply immediately. Left as an object until it is sent, the reply would take several times as much heap.
   const running = calls.map((words) => ({
     words,
-    run: async () => offHeap(await runOne(session, words), 2),
+    run: async () => moveOffHeap(await runOne(session, words), 2),
   }));
   const replies = areTogether
     ? [await runTogether(session, calls, slices).catch(replyOfThrown)]

@@ -15,7 +15,7 @@
 
 import { limits } from '../../../core/limits.ts';
 import type { Token } from '../../../core/ring/token.ts';
-import type { ReplyTurn } from '../../memory/reservation.ts';
+import type { ReplyOrder } from '../../memory/reservation.ts';
 import type { PendingReply } from './pending-reply.ts';
 
 export class PendingQueue {
@@ -173,7 +173,7 @@ export class PendingQueue {
 }
 
 /** The turn of a request to send its reply, which comes when the request reaches the head of its queue. */
-export class TurnInQueue implements ReplyTurn {
+export class TurnInQueue implements ReplyOrder {
   readonly #pending: PendingReply;
   readonly #queue: PendingQueue;
   readonly #checkSoon: () => void;
@@ -185,11 +185,11 @@ export class TurnInQueue implements ReplyTurn {
     this.#checkSoon = checkSoon;
   }
 
-  get isInTurn(): boolean {
+  get isNext(): boolean {
     return this.#queue.head === this.#pending;
   }
 
-  whenInTurn(callback: () => void): void {
+  whenNext(callback: () => void): void {
     this.#pending.onTurn = callback;
     this.#checkSoon();
   }

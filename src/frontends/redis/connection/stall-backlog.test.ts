@@ -11,7 +11,7 @@ test(
     const change = node.changeRecords.bind(node);
     let stallCountAtSend: number | undefined;
     node.changeRecords = (request) => {
-      stallCountAtSend = request.client?.sentAfterStalls;
+      stallCountAtSend = request.client?.stallCountAtSend;
       return change(request);
     };
     const client = await connect();

@@ -23,8 +23,8 @@ export class StallBacklog {
   /** The number of stalls whose backlog has been fully read. Any input that is read from now on was sent after these stalls. */
   drained = 0;
 
-  constructor(node: Pick<AdmissionApi, 'followStalls'>) {
-    node.followStalls((stalls) => {
+  constructor(node: Pick<AdmissionApi, 'watchStalls'>) {
+    node.watchStalls((stalls) => {
       if (stalls > this.drained) void this.#drain(stalls);
     });
   }

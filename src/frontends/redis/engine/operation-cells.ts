@@ -217,7 +217,7 @@ export class OperationCells implements OperationOfCells {
       throw new CommandError(
         `ERR "${quotedOf(Buffer.from(storedKey), 128)}" keeps siblings (concurrent versions), so it cannot be updated or read atomically`,
       );
-    if (!server.access.isOpen && path !== 'no key') this.#checkUse(storedKey);
+    if (!server.access.isAuthDisabled && path !== 'no key') this.#checkUse(storedKey);
     return { storedKey, cell: new KeyCell(this.#getStored(storedKey), this, { name, database }) };
   }
 
@@ -246,7 +246,7 @@ export class OperationCells implements OperationOfCells {
   #changeOf({ storedKey: key, cell }: OperationCell): CellChange | undefined {
     const { change: mutation } = cell;
     if (mutation.kind === 'keep') return undefined;
-    if (!this.#operation.server.access.isOpen) this.#checkWrite(key);
+    if (!this.#operation.server.access.isAuthDisabled) this.#checkWrite(key);
     return { key, mutation, cell };
   }
 
@@ -290,7 +290,7 @@ export class OperationCells implements OperationOfCells {
     const deniedSession = this.#operation.sessions.find((session) => !session.isPermitted(isAllowed));
     if (deniedSession === undefined) return;
     const reason = `"${quotedOf(Buffer.from(key), 128)}" without permission`;
-    this.#operation.server.access.refused({
+    this.#operation.server.access.recordRefusal({
       user: deniedSession.user?.name,
       address: deniedSession.host,
       reason,

@@ -189,8 +189,8 @@ class UpdateQueue implements OperationRequest<readonly Reply[]>, OperationListen
     for (const { session } of this.#waiting.slice(sessions.length)) {
       // After this process has stalled (been frozen), a new batch waits until the node knows which connections closed during the stall. A
       // request must not bypass that check by joining a running batch.
-      const { sentAfterStalls } = session;
-      if (this.#server.node.isAbandoned({ isGone: true, sentAfterStalls })) return;
+      const { stallCountAtSend } = session;
+      if (this.#server.node.isAbandoned({ isDisconnected: true, stallCountAtSend })) return;
       sessions.push(session);
     }
   }

@@ -189,7 +189,7 @@ test('updates of one key by many clients share a batch until it is evaluated, an
     const at = gone.push(false) - 1;
     begun[at]?.resolve();
     await end[at]?.promise;
-    gone[at] = request.client?.isGone === true;
+    gone[at] = request.client?.isDisconnected === true;
     return await change(request);
   };
   const clients = await Promise.all(Array.from({ length: 20 }, () => harness.connect()));

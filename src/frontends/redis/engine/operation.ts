@@ -197,7 +197,7 @@ export class RedisOperation<Result> implements Operation<RunResult<Result>>, Ope
     const { server, sessions } = this;
     const listings = new Map(this.listings);
     // All clients of a batch have the same user, so the keys can be listed on behalf of any of them.
-    const session = sessions.find(({ isGone }) => !isGone) ?? sessions[0];
+    const session = sessions.find(({ isDisconnected }) => !isDisconnected) ?? sessions[0];
     if (session === undefined || listings.size >= listingsMax) return listener.resolve(tooManyListingsReply);
     const listing = await listKeys(session, query).catch(replyOfThrown);
     if ('kind' in listing) return listener.resolve(listing);
@@ -207,12 +207,12 @@ export class RedisOperation<Result> implements Operation<RunResult<Result>>, Ope
   }
 
   /** Whether all clients have disconnected. */
-  get isGone(): boolean {
-    return this.sessions.length > 0 && this.sessions.every((session) => session.isGone);
+  get isDisconnected(): boolean {
+    return this.sessions.length > 0 && this.sessions.every((session) => session.isDisconnected);
   }
 
-  get sentAfterStalls(): number {
-    return this.sessions.reduce((latest, { sentAfterStalls = 0 }) => Math.max(latest, sentAfterStalls), 0);
+  get stallCountAtSend(): number {
+    return this.sessions.reduce((latest, { stallCountAtSend = 0 }) => Math.max(latest, stallCountAtSend), 0);
   }
 
   /** Whether the declared keys, and the keys that the last run accessed, are all stored in one record. */

@@ -8,7 +8,7 @@ import { inElementParts } from './element-chunks.ts';
 import { forwardCall, forwardWithoutBlocking } from '../home/sent-calls.ts';
 import type { KeyCell, OperationOfCells, Repeated } from './key-cell.ts';
 import { OperationMeter } from '../memory/operation-meter.ts';
-import { chargedReply, meteredReply } from '../memory/reply-builder.ts';
+import { chargeReply, meterReply } from '../memory/reply-builder.ts';
 import { Outbox } from '../pubsub/outbox.ts';
 import { planCall, planOperation, type Plan, type OperationPlan } from './plan.ts';
 import { CommandError, integerReply, nullReply, okReply, type Reply } from '../protocol/reply.ts';
@@ -132,7 +132,7 @@ const fastArgsMax = 64;
 /** Makes a read wait for a time slice if the current tick is already long. Many clients may send slow reads at the same moment. */
 function withYield(work: Repeated, meter: OperationMeter): Repeated {
   return (cell) =>
-    meter.isReading && meter.isOfRealClient && isTickLong() ? runAfterYield(work, cell) : work(cell);
+    meter.isReadOnly && meter.hasRealClient && isTickLong() ? runAfterYield(work, cell) : work(cell);
 }
 
 function* runAfterYield(work: Repeated, cell: KeyCell): Parts<Reply> {
@@ -143,8 +143,8 @@ function* runAfterYield(work: Repeated, cell: KeyCell): Parts<Reply> {
 
 /** Runs a read-only command without keys, such as `KEYS`. Its size is known only afterwards, so a reply without memory is discarded. */
 function runListing(session: Session, { command, words }: Call, meter: OperationMeter): Promise<Reply> {
-  meter.isReading = true;
-  return meter.run(async () => chargedReply((await command.run?.(session, words)) ?? nullReply, meter));
+  meter.isReadOnly = true;
+  return meter.run(async () => chargeReply((await command.run?.(session, words)) ?? nullReply, meter));
 }
 
 /** Runs a call or a transaction as one operation, and again whenever it has been deferred for lack of memory. */
@@ -174,13 +174,13 @@ function runWithKeys(
   const { kind: mode, keys, queue } = plan;
   const { server } = session;
   const isQueued = queue !== undefined && (mode === 'update' || isQueueBusy(server, queue));
-  meter.isReading = !isQueued && (mode === 'read' || mode === 'plain read');
+  meter.isReadOnly = !isQueued && (mode === 'read' || mode === 'plain read');
   if (isQueued) return enqueueUpdate(session, queue, { keys, work });
   const result = runOperation(server, [session], {
     mode,
     keys,
     work,
-    options: meter.isReading ? { memory: meter } : undefined,
+    options: meter.isReadOnly ? { memory: meter } : undefined,
   });
   if (mode === 'update' && keys.length > 0) return result;
   return result.catch((error: unknown) => {
@@ -198,12 +198,12 @@ export function runOnCell(cell: KeyCell, call: Call): MaybeParts<Reply> {
   if (onKey !== undefined) {
     if (elements !== undefined) return inElementParts(cell, call, onKey);
     const reply = cell.during(event, onKey, words);
-    return isTiny(reply) ? reply : meteredReply(reply, meter);
+    return isTiny(reply) ? reply : meterReply(reply, meter);
   }
   const work = script ?? anywhere;
   if (work === undefined) throw new CommandError(`ERR ${name} is not allowed in a transaction or script`);
   return afterParts(work(cell, words), (reply) =>
-    meter === undefined || isTiny(reply) ? reply : chargedReply(reply, meter),
+    meter === undefined || isTiny(reply) ? reply : chargeReply(reply, meter),
   );
 }
 

@@ -52,7 +52,7 @@ export function runPlainly(
   const { name, keys: { step = 1 } = {} } = call.command;
   if ((call.words.length - 1) % step !== 0) throw wrongArguments(name);
   if (mode !== 'plain read') return runBatches(session, call, mode);
-  meter.isReading = true;
+  meter.isReadOnly = true;
   return meter.run(() => runBatches(session, call, mode, meter));
 }
 
@@ -94,7 +94,7 @@ async function runBatches(
     });
     const known = byKey === 'all' ? ` (${stored} of ${count} keys are known to be set)` : '';
     if (reply.kind === 'error') throw new CommandError(reply.text + known);
-    meter?.forgetReads();
+    meter?.releaseReads();
     if (reply.kind === 'integer') sum += Number(reply.value);
     if (reply.kind === 'array') for (const value of reply.items) values.add(value);
     // Reserve for the remaining keys early, so that little is read in vain if the command has to wait.

@@ -280,7 +280,7 @@ function foundIn(cell: KeyCell, wanted: Search): readonly Found[] {
     const distance = distanceBetween(centre, place);
     if (isWithin(area, { centre, place, distance })) found.push({ ...place, member, score, distance });
     if (isAny && found.length === count) break;
-    if (found.length % 1_024 === 0) cell.operation.meter?.reserveWork(found.length * foundHeapBytes);
+    if (found.length % 1_024 === 0) cell.operation.meter?.reserveScratch(found.length * foundHeapBytes);
   }
   // `COUNT` returns the nearest members, unless `ANY` is given.
   if (order !== undefined || (count < Infinity && !isAny)) {

@@ -80,7 +80,7 @@ test('a user who is removed while blocked in another region receives nothing mor
     assert.ok(near !== undefined && far !== undefined);
     const { access } = near.session.server;
     access.users = usersWith({ ada: { write: ['jobs'] } });
-    near.session.user = access.users.named('ada');
+    near.session.user = access.users.findByName('ada');
     const waiting = near.ask('BLPOP jobs 0');
     await world.sleep(second);
     access.users = usersWith({ ada: { write: ['jobs'] }, bob: {} });

@@ -227,7 +227,7 @@ async function sendBlocking(
       }),
   };
   // The client may have disconnected while an earlier command was in flight.
-  if (session.isGone) return [leftWaiting];
+  if (session.isDisconnected) return [leftWaiting];
   const { access } = session.server;
   // The home region uses the permissions that were sent with the call. So this node must recheck the call if the permissions change while
   // it is blocked.

@@ -12,7 +12,7 @@ import type { Access } from '../../access/access.ts';
 import { Users } from '../../access/users.ts';
 import { regionLimits } from '../../../replica/regions/region-limits.ts';
 import { encodeForwarded, decodeForwarded } from '../../forwarding/forwarded-message.ts';
-import { alwaysInTurn, ReplyAccount, Reservation } from '../../memory/reservation.ts';
+import { alwaysNext, ReplyAccount, Reservation } from '../../memory/reservation.ts';
 import type { Call } from '../command/command.ts';
 import { commandOf } from '../command/command-table.ts';
 import { CallsAside, type CallAside } from '../connection/calls-aside.ts';
@@ -48,7 +48,7 @@ export function serveForwardedCalls(server: ServerView): void {
     const session = sessions.open(header, client);
     // `run` stops starting calls once the replies are too large. The sending node resends the calls that got no reply.
     const account = new ReplyAccount(server.replyBudget);
-    session.request = { reservation: new Reservation(account, alwaysInTurn), order: 0, usedBytes: 0 };
+    session.request = { reservation: new Reservation(account, alwaysNext), order: 0, usedBytes: 0 };
     const results = await new CallsAside(session)
       .run(decodeCalls(session, header, parts))
       .finally(() => account.close());
@@ -79,9 +79,9 @@ export class ForwardedSessions {
     const options = { address: 'another region:0', localAddress: '', isFarAway: true };
     const session = new Session({ id: head.client, server, ...options });
     session.protocol = head.protocol;
-    session.user = head.rights && server.access.users?.named(head.rights.name);
+    session.user = head.rights && server.access.users?.findByName(head.rights.name);
     client.onGone = () => session.leave();
-    if (client.isGone) session.leave();
+    if (client.isDisconnected) session.leave();
     return session;
   }
 
@@ -91,7 +91,7 @@ export class ForwardedSessions {
     if (rights === undefined && server.access.users === undefined) return server;
     const name = JSON.stringify(rights ?? null);
     const context =
-      contexts.get(name) ?? withAccess(server, server.access.with(rights && new Users([rights])));
+      contexts.get(name) ?? withAccess(server, server.access.withUsers(rights && new Users([rights])));
     if (contexts.size >= contextsMax) contexts.clear();
     contexts.set(name, context);
     return context;

@@ -28,7 +28,7 @@ export const dumpCommands: readonly Command[] = [
 function dump({ value, operation }: KeyCell): Reply {
   if (value === undefined) return nullReply;
   // The payload is copied twice while it is assembled.
-  if (value.kind !== 'string' && value.isLong) operation.meter?.reserveWork(2 * storedBytesOf(value));
+  if (value.kind !== 'string' && value.isLong) operation.meter?.reserveScratch(2 * storedBytesOf(value));
   return { kind: 'bulk', value: dumpOf(value) };
 }
 

@@ -52,10 +52,10 @@ async function flush(session: Session, words: readonly Buffer[], name: string): 
   const { access, database } = session.server;
   const isAll = name === 'FLUSHALL';
   const user = access.users && session.userOf(access.users)?.name;
-  access.asked({
+  access.audit({
     user,
     address: session.host,
-    act: `${name}, which deletes all keys${isAll ? '' : ` of database ${database.index}`}`,
+    action: `${name}, which deletes all keys${isAll ? '' : ` of database ${database.index}`}`,
   });
   let deleted = 0;
   const server = isAll ? inFirstDatabase(session.server) : session.server;

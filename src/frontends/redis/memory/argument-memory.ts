@@ -7,67 +7,67 @@
 import { clientLimits } from '../../client-limits.ts';
 import { heapLimitBytes } from '../../memory/process-memory.ts';
 import { ReplyBudget } from '../../memory/reply-budget.ts';
-import { ReplyAccount, Reservation, type ReplyTurn } from '../../memory/reservation.ts';
+import { ReplyAccount, Reservation, type ReplyOrder } from '../../memory/reservation.ts';
 
 /** The heap of one argument: its `Buffer` object, and the copies that a command makes while it runs. */
 const argumentHeapBytes = 192;
-const noMemory =
+const noMemoryMessage =
   'BUSY this node has no memory for the arguments of a long request, which was not executed; try again later';
 
-let ofProcess: ReplyBudget | undefined;
+let sharedBudget: ReplyBudget | undefined;
 
-export function processArgumentBudget(): ReplyBudget {
+export function getProcessArgumentBudget(): ReplyBudget {
   const limits = {
     bytesMax: heapLimitBytes() / 4,
     requestBytesMax: Infinity,
     waitMsMax: clientLimits.replyWaitMsMax,
   };
-  return (ofProcess ??= new ReplyBudget(limits));
+  return (sharedBudget ??= new ReplyBudget(limits));
 }
 
 /** The argument memory of one connection. */
-export class ArgumentMemory implements ReplyTurn {
+export class ArgumentMemory implements ReplyOrder {
   readonly #account: ReplyAccount;
   readonly #queue: { readonly running: number };
-  readonly #onWaited: (refusal?: string) => void;
+  readonly #onWaitEnd: (refusal?: string) => void;
   /** The reservation of the request that is being parsed. */
   #reservation: Reservation | undefined;
   #isWaiting = false;
 
-  /** `onWaited` is called when `admits` is worth calling again, or with the error for a request that has waited too long. */
+  /** `onWaitEnd` is called when `tryAdmit` is worth calling again, or with the error for a request that has waited too long. */
   constructor(
     budget: ReplyBudget,
     queue: { readonly running: number },
-    onWaited: (refusal?: string) => void,
+    onWaitEnd: (refusal?: string) => void,
   ) {
     this.#account = new ReplyAccount(budget);
     this.#queue = queue;
-    this.#onWaited = onWaited;
+    this.#onWaitEnd = onWaitEnd;
   }
 
   /** A request waits for other connections only once the earlier requests of its own connection have finished. */
-  get isInTurn(): boolean {
+  get isNext(): boolean {
     return this.#queue.running === 0;
   }
 
-  whenInTurn(callback: () => void): void {
+  whenNext(callback: () => void): void {
     callback();
   }
 
   /** Whether a request with `count` arguments may be parsed now. */
-  admits(count: number): boolean {
+  tryAdmit(count: number): boolean {
     if (this.#isWaiting) return false;
     const reservation = (this.#reservation ??= new Reservation(this.#account, this));
-    if (reservation.cover(count * argumentHeapBytes)) return true;
-    if (!this.isInTurn) return false;
+    if (reservation.tryGrow(count * argumentHeapBytes)) return true;
+    if (!this.isNext) return false;
     this.#isWaiting = true;
-    const end = (refusal?: string): void => {
+    const finishWait = (refusal?: string): void => {
       this.#isWaiting = false;
-      this.#onWaited(refusal);
+      this.#onWaitEnd(refusal);
     };
     reservation.wait(count * argumentHeapBytes).then(
-      () => end(),
-      () => end(noMemory),
+      () => finishWait(),
+      () => finishWait(noMemoryMessage),
     );
     return false;
   }

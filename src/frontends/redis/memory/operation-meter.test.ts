@@ -61,7 +61,7 @@ test('every kind of large reply waits for the budget, is then the same reply, an
     await until(() => replyBudget.reservedBytes === 0);
     const free = exhaust(replyBudget);
     const waiting = ask(client, command);
-    await until(() => replyBudget.waiting === 1);
+    await until(() => replyBudget.waiterCount === 1);
     assert.equal(await ask(other, 'HGET hash f1'), items[1], 'a small reply does not wait');
     assert.equal(await ask(other, 'LSET list 0 ' + items[0]), 'OK', 'the waiting command holds no key');
     free();
@@ -83,7 +83,7 @@ test('an update that waits for memory takes effect once, and later updates of it
         : multibulk('EVAL', "return redis.call('LPOP', KEYS[1])", '1', key);
     const free = exhaust(replyBudget);
     client.send(Buffer.concat([later, first, later, later]));
-    await until(() => replyBudget.waiting === 1);
+    await until(() => replyBudget.waiterCount === 1);
     assert.equal(await harness.ask('LLEN', key), ':399\r\n');
     free();
     const replies = (await client.replies(4)).map(valueOfReply);
@@ -117,7 +117,7 @@ test('a client that pipelines large reads and never reads holds only its share',
   await until(() => harness.sockets.at(-1)?.writableNeedDrain === true);
   assert.deepEqual(await ask(client, 'LRANGE list 0 -1'), items);
   assert.equal(harness.counts.get('redis.disconnected.not_reading'), undefined);
-  await until(() => replyBudget.reservedBytes <= 2 * replyBudget.shareBytes);
+  await until(() => replyBudget.reservedBytes <= 2 * replyBudget.connectionBytesMax);
   slow.close();
   await until(() => replyBudget.reservedBytes === 0);
 });
@@ -131,7 +131,7 @@ test('a long request is parsed only once its arguments have memory', async (cont
       multibulk('SCARD', 'many'),
     ]),
   );
-  await until(() => argumentBudget.waiting === 1);
+  await until(() => argumentBudget.waiterCount === 1);
   assert.equal(await harness.ask('SADD', 'few', ...items.slice(0, 100)), ':100\r\n');
   free();
   assert.deepEqual([await next(client), await next(client)], [5_000, 5_000]);

@@ -48,27 +48,27 @@ interface MeteredCell {
 
 /** The result of a deferred run. It never reaches a client. */
 export const deferredReply = errorReply('ERR the command has to wait for memory');
-const noMemory = { code: 'OVERLOADED', message: deferredReply.text } as const;
+const noMemoryRefusal = { code: 'OVERLOADED', message: deferredReply.text } as const;
 
-let meters = 0;
+let meterCount = 0;
 
 export class OperationMeter implements ReadMemoryBudget {
   /** Whether the operation only reads. Such an operation holds no key, so it can pause at no cost to others. */
-  isReading = false;
+  isReadOnly = false;
   /** Whether the current attempt is void. */
   isDeferred = false;
   readonly #client: MeteredClient;
   readonly #request: MeteredRequest | undefined;
-  readonly #order = meters++;
+  readonly #order = meterCount++;
   /** The sizes of the large records and the pages that were read. */
   #loaded: Map<number | 'pages', number> | undefined;
   #loadedBytes = 0;
   /** The replies and the temporary data of the current run. */
   #replyBytes = 0;
-  #workBytes = 0;
+  #scratchBytes = 0;
   /** This operation's part of `MeteredRequest.usedBytes`. */
   #usedBytes = 0;
-  #wantedBytes = 0;
+  #neededBytes = 0;
   /** Resumes this operation, if it is waiting for earlier deferred operations. */
   #wake: (() => void) | undefined;
 
@@ -81,7 +81,7 @@ export class OperationMeter implements ReadMemoryBudget {
     return this.#client.protocol;
   }
 
-  get isOfRealClient(): boolean {
+  get hasRealClient(): boolean {
     return this.#request !== undefined && this.#request.isSimulated !== true;
   }
 
@@ -101,37 +101,39 @@ export class OperationMeter implements ReadMemoryBudget {
     if (this.#request === undefined) return attempt();
     return attempt().then(
       (reply) => {
-        if (this.#mustRepeat(reply)) return this.#repeat(attempt);
-        this.#end();
+        if (this.#shouldRetry(reply)) return this.#retry(attempt);
+        this.#finish();
         return reply;
       },
       (error: unknown) => {
-        if (this.isDeferred && this.isReading) return this.#repeat(attempt);
-        this.#end();
+        if (this.isDeferred && this.isReadOnly) return this.#retry(attempt);
+        this.#finish();
         throw error;
       },
     );
   }
 
   /** An update is repeated only if the store confirms that the aborted run is its result. An earlier run may have been committed. */
-  #mustRepeat(reply: Reply): boolean {
+  #shouldRetry(reply: Reply): boolean {
     return (
-      this.isDeferred && (this.isReading || (reply.kind === 'error' && reply.text === deferredReply.text))
+      this.isDeferred && (this.isReadOnly || (reply.kind === 'error' && reply.text === deferredReply.text))
     );
   }
 
-  async #repeat(attempt: () => Promise<Reply>): Promise<Reply> {
+  async #retry(attempt: () => Promise<Reply>): Promise<Reply> {
     const request = this.#request;
-    this.forgetReads();
+    this.releaseReads();
     this.restart();
-    this.#count();
+    this.#updateUsage();
     try {
       while (this.#client.deferred[0] !== this) await new Promise<void>((wake) => (this.#wake = wake));
       const { usedBytes = 0, reservation } = request ?? {};
       const bytesMax = reservation?.account.budget.limits.requestBytesMax ?? 0;
-      await reservation?.wait(Math.min(usedBytes + this.#wantedBytes, bytesMax), { keptBytes: usedBytes });
+      await reservation?.wait(Math.min(usedBytes + this.#neededBytes, bytesMax), {
+        retainedBytes: usedBytes,
+      });
     } catch (error) {
-      this.#end();
+      this.#finish();
       throw error;
     }
     this.isDeferred = false;
@@ -139,23 +141,23 @@ export class OperationMeter implements ReadMemoryBudget {
   }
 
   /** Keeps only the charge for the reply, and lets the next deferred operation resume. */
-  #end(): void {
+  #finish(): void {
     if (this.#usedBytes > this.#replyBytes) {
-      this.forgetReads();
-      this.#workBytes = 0;
-      this.#count();
+      this.releaseReads();
+      this.#scratchBytes = 0;
+      this.#updateUsage();
     }
     const { deferred } = this.#client;
-    const at = deferred.length === 0 ? -1 : deferred.indexOf(this);
-    if (at < 0) return;
-    deferred.splice(at, 1);
+    const index = deferred.length === 0 ? -1 : deferred.indexOf(this);
+    if (index < 0) return;
+    deferred.splice(index, 1);
     const [next] = deferred;
     if (next !== undefined) next.#wake?.();
   }
 
   /** Starts a run of `work`, unless the operation is deferred. The charges of earlier runs are dropped. */
   begin<Cell extends MeteredCell>(cell: Cell, work: (cell: Cell) => MaybeParts<Reply>): MaybeParts<Reply> {
-    if (this.#mustYield()) return deferredReply;
+    if (this.#shouldDefer()) return deferredReply;
     this.restart();
     cell.operation.meter = this;
     return work(cell);
@@ -163,26 +165,26 @@ export class OperationMeter implements ReadMemoryBudget {
 
   /** Drops the charges of the current run, but keeps the reservation for the next run. */
   restart(): void {
-    this.#replyBytes = this.#workBytes = 0;
+    this.#replyBytes = this.#scratchBytes = 0;
   }
 
   /** Drops the charges of the current run, and returns their memory to the budget. */
   release(): void {
-    if (this.#usedBytes === 0 && this.#wantedBytes === 0) return;
+    if (this.#usedBytes === 0 && this.#neededBytes === 0) return;
     this.restart();
-    this.#count();
+    this.#updateUsage();
     this.#request?.reservation.resize(this.#request.usedBytes);
   }
 
-  #mustYield(): boolean {
+  #shouldDefer(): boolean {
     const first = this.#client.deferred[0];
     if (first !== undefined && first.#isBefore(this)) this.#defer(0);
     return this.isDeferred;
   }
 
   #isBefore(other: OperationMeter): boolean {
-    const [own, others] = [this.#request?.order ?? 0, other.#request?.order ?? 0];
-    return own === others ? this.#order < other.#order : own < others;
+    const [order, otherOrder] = [this.#request?.order ?? 0, other.#request?.order ?? 0];
+    return order === otherOrder ? this.#order < other.#order : order < otherOrder;
   }
 
   admit(subject: Token | 'pages', bytes: number): ReturnType<ReadMemoryBudget['admit']> {
@@ -192,19 +194,21 @@ export class OperationMeter implements ReadMemoryBudget {
     loaded.set(name, bytes);
     try {
       // Pages are loaded in several rounds, so ask for more than the next round needs.
-      return this.#cover(0, subject === 'pages' && this.#isGrowing ? 2 : 1) ? undefined : noMemory;
+      return this.#reserveOrDefer(0, subject === 'pages' && this.#isRetry ? 2 : 1)
+        ? undefined
+        : noMemoryRefusal;
     } catch (error) {
       return { code: errorCodeOf(error), message: errorMessageOf(error) };
     }
   }
 
   /** Whether an earlier attempt already had a reservation, which turned out to be too small. */
-  get #isGrowing(): boolean {
-    return this.#wantedBytes > 0;
+  get #isRetry(): boolean {
+    return this.#neededBytes > 0;
   }
 
   /** Drops the charge for the records and pages that were read. */
-  forgetReads(): void {
+  releaseReads(): void {
     this.#loaded = undefined;
     this.#loadedBytes = 0;
   }
@@ -221,15 +225,15 @@ export class OperationMeter implements ReadMemoryBudget {
   }
 
   /** Reserves memory for temporary data, such as the members of a set that is being sorted. The largest amount of a run counts. */
-  reserveWork(bytes: number): void {
-    if (bytes <= this.#workBytes) return;
-    this.#workBytes = bytes;
-    this.#require(0, this.#isGrowing ? 2 : 1);
+  reserveScratch(bytes: number): void {
+    if (bytes <= this.#scratchBytes) return;
+    this.#scratchBytes = bytes;
+    this.#require(0, this.#isRetry ? 2 : 1);
   }
 
   #require(expectedBytes: number, growth: number): void {
     try {
-      if (this.#cover(expectedBytes, growth)) return;
+      if (this.#reserveOrDefer(expectedBytes, growth)) return;
     } catch (error) {
       throw new StoppedOperation(new CommandError(`ERR ${errorMessageOf(error)}`));
     }
@@ -237,28 +241,28 @@ export class OperationMeter implements ReadMemoryBudget {
   }
 
   /** Grows the reservation, or defers the operation until `growth` times its current need is free. */
-  #cover(expectedBytes: number, growth: number): boolean {
+  #reserveOrDefer(expectedBytes: number, growth: number): boolean {
     const request = this.#request;
     if (request === undefined) return true;
-    this.#count();
-    const bytes = Math.max(this.#loadedBytes, this.#replyBytes + expectedBytes) + this.#workBytes;
+    this.#updateUsage();
+    const bytes = Math.max(this.#loadedBytes, this.#replyBytes + expectedBytes) + this.#scratchBytes;
     const total = request.usedBytes - this.#usedBytes + bytes;
-    if (!this.isDeferred && (total <= replyUncountedBytesMax || request.reservation.cover(total)))
+    if (!this.isDeferred && (total <= replyUncountedBytesMax || request.reservation.tryGrow(total)))
       return true;
     this.#defer(Math.min(growth * bytes, bytes + clientOutputBytesMax));
     return false;
   }
 
   /** A reply mostly consists of views of what was read, so only the larger of the two counts. */
-  #count(): void {
-    const bytes = Math.max(this.#loadedBytes, this.#replyBytes) + this.#workBytes;
+  #updateUsage(): void {
+    const bytes = Math.max(this.#loadedBytes, this.#replyBytes) + this.#scratchBytes;
     if (this.#request !== undefined) this.#request.usedBytes += bytes - this.#usedBytes;
     this.#usedBytes = bytes;
   }
 
-  #defer(wantedBytes: number): void {
+  #defer(neededBytes: number): void {
     this.isDeferred = true;
-    this.#wantedBytes = Math.max(this.#wantedBytes, wantedBytes);
+    this.#neededBytes = Math.max(this.#neededBytes, neededBytes);
     const { deferred } = this.#client;
     if (!deferred.includes(this))
       deferred.splice(deferred.findLastIndex((other) => other.#isBefore(this)) + 1, 0, this);

@@ -6,7 +6,7 @@ import { elementReply, lazyReply } from '../collections/elements.ts';
 import { ReplyEncoder } from '../protocol/reply-encoder.ts';
 import type { ProtocolVersion, Reply } from '../protocol/reply.ts';
 import { OperationMeter } from './operation-meter.ts';
-import { meteredReply } from './reply-builder.ts';
+import { meterReply } from './reply-builder.ts';
 
 function bytesOf(reply: Reply, protocol: ProtocolVersion): Buffer {
   const encoder = new ReplyEncoder();
@@ -19,7 +19,7 @@ function build(
   lazy: Reply,
   protocol: ProtocolVersion = 2,
 ): { readonly reply: Reply; readonly pauses: number } {
-  const work = meteredReply(lazy, new OperationMeter({ protocol, request: undefined, deferred: [] }));
+  const work = meterReply(lazy, new OperationMeter({ protocol, request: undefined, deferred: [] }));
   if (!isInParts(work)) return { reply: work, pauses: 0 };
   for (let pauses = 0; ; pauses++) {
     const part = work.next();

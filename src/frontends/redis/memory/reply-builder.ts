@@ -21,38 +21,38 @@ const { replyUncountedBytesMax, redisOutputSlabBytes, clientOutputBytesMax } = c
 /** The size of the items that are encoded together, by `replyBytesOf`. Producing and encoding them takes a few milliseconds at most. */
 const pageBytes = 64 * 1024;
 /** A reply that is expected to be larger than this waits for a time slice before its first page, since many may start in one tick. */
-const promptBytesMax = 8 * 1024;
+const immediateBytesMax = 8 * 1024;
 /** The heap that one reply object takes. A reply with less content than this is not worth encoding. */
 const objectBytes = 128;
 
 /** Used only within one synchronous call at a time. */
 const encoder = new ReplyEncoder();
 
-type Encoded = Extract<Reply, { readonly kind: 'chunks' }>;
+type ChunkedReply = Extract<Reply, { readonly kind: 'chunks' }>;
 
 /** Charges the reply of a command to its operation, and returns it in the form in which it is kept until it is sent. */
-export function meteredReply(reply: Reply, meter: OperationMeter | undefined): MaybeParts<Reply> {
+export function meterReply(reply: Reply, meter: OperationMeter | undefined): MaybeParts<Reply> {
   if (reply.kind === 'lazy') return buildLazy(reply, meter);
-  return meter === undefined ? reply : chargedReply(reply, meter);
+  return meter === undefined ? reply : chargeReply(reply, meter);
 }
 
-/** Like `meteredReply`, for a reply that is not lazy. */
-export function chargedReply(reply: Reply, meter: OperationMeter): Reply {
+/** Like `meterReply`, for a reply that is not lazy. */
+export function chargeReply(reply: Reply, meter: OperationMeter): Reply {
   // An encoded reply was charged by its builder.
   if (reply.kind === 'chunks') return reply;
   const bytes = replyBytesOf(reply);
-  const isKept = bytes <= objectBytes || meter.replyBytes + bytes <= replyUncountedBytesMax;
+  const staysOnHeap = bytes <= objectBytes || meter.replyBytes + bytes <= replyUncountedBytesMax;
   meter.chargeReply(Math.max(bytes, objectBytes), meter.replyBytes === 0 ? 'last' : undefined);
-  return isKept ? reply : offHeap(reply, meter.protocol);
+  return staysOnHeap ? reply : moveOffHeap(reply, meter.protocol);
 }
 
 /** Encodes a reply that consists of objects or strings. Other replies are returned unchanged. */
-export function offHeap(reply: Reply, protocol: ProtocolVersion): Reply {
+export function moveOffHeap(reply: Reply, protocol: ProtocolVersion): Reply {
   const isOnHeap =
     'items' in reply || 'entries' in reply || reply.kind === 'text' || reply.kind === 'verbatim';
   if (!isOnHeap) return reply;
   encoder.encode(reply, protocol);
-  return encodedOf(takeChunks());
+  return toChunkedReply(takeChunks());
 }
 
 /** Collects the items of one aggregate reply. The items of a map or of pairs alternate between names and values. */
@@ -91,7 +91,7 @@ export class ReplyBuilder {
       return aggregateOf(this.#shape, this.#items);
     this.#encodePage(meter, 'last');
     encoder.encodeHead(this.#shape, this.#encodedItems, meter.protocol);
-    return encodedOf([...takeChunks(), ...this.#chunks]);
+    return toChunkedReply([...takeChunks(), ...this.#chunks]);
   }
 
   #encodePage(meter: OperationMeter, isLast?: 'last'): void {
@@ -100,10 +100,10 @@ export class ReplyBuilder {
     const bytes = encoder.pendingBytes;
     this.#chunks.push(...takeChunks());
     this.encodedBytes += bytes;
-    const charged = this.#chargedBytes;
+    const chargedBytes = this.#chargedBytes;
     this.#items = [];
     this.#itemBytes = this.#chargedBytes = 0;
-    meter.chargeReply(bytes - charged, isLast);
+    meter.chargeReply(bytes - chargedBytes, isLast);
   }
 }
 
@@ -123,11 +123,11 @@ function buildLazy(reply: LazyReply, meter: OperationMeter | undefined): MaybePa
     }
     const built = builder.finish();
     if (count > 1 && builder.encodedBytes > clientOutputBytesMax) throw replyTooLarge();
-    return meter === undefined ? built : chargedReply(built, meter);
+    return meter === undefined ? built : chargeReply(built, meter);
   };
   if (expectedBytes > replyUncountedBytesMax) meter?.expectReply(expectedBytes);
-  const isPrompt = expectedBytes <= promptBytesMax || meter?.isReading !== true;
-  return (isPrompt ? nextPage() : undefined) ?? inPages(nextPage);
+  const isImmediate = expectedBytes <= immediateBytesMax || meter?.isReadOnly !== true;
+  return (isImmediate ? nextPage() : undefined) ?? buildPages(nextPage);
 }
 
 function addPair(builder: ReplyBuilder, [name, value]: readonly [Reply, Reply]): boolean {
@@ -135,7 +135,7 @@ function addPair(builder: ReplyBuilder, [name, value]: readonly [Reply, Reply]):
   return builder.add(value) || isFull;
 }
 
-function* inPages(nextPage: () => Reply | undefined): Parts<Reply> {
+function* buildPages(nextPage: () => Reply | undefined): Parts<Reply> {
   for (;;) {
     yield;
     const reply = nextPage();
@@ -160,6 +160,6 @@ function takeChunks(): Buffer[] {
   return chunks;
 }
 
-function encodedOf(chunks: readonly Buffer[]): Encoded {
+function toChunkedReply(chunks: readonly Buffer[]): ChunkedReply {
   return { kind: 'chunks', chunks, bytes: chunks.reduce((sum, { length }) => sum + length, 0) };
 }

@@ -145,7 +145,7 @@ function defineUnsubscribe(name: string, kind: SubscriptionKind, summary: string
 function noPermissionError(session: Session, name: string): CommandError {
   const { access } = session.server;
   const reason = `${name.toUpperCase()} without permission`;
-  access.refused({ user: session.user?.name, address: session.host, reason });
+  access.recordRefusal({ user: session.user?.name, address: session.host, reason });
   return new CommandError('NOPERM No permissions to access a channel');
 }
 

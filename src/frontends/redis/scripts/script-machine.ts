@@ -109,7 +109,7 @@ export class ScriptMachine {
       const code = ending(() => this.lua.resume());
       if (code !== 'paused') return ending(() => this.#replyAfter(code, call.script, meter));
       // Other scripts run during the pause, each in a VM of its own.
-      if (this.lua.usedBytes > unreservedBytesMax) meter?.reserveWork(this.lua.usedBytes);
+      if (this.lua.usedBytes > unreservedBytesMax) meter?.reserveScratch(this.lua.usedBytes);
       yield;
     }
   }

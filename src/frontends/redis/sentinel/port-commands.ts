@@ -75,7 +75,7 @@ export function runPortCommand(session: SentinelSession, words: Words): Reply | 
   if (words.length - 1 < least || words.length - 1 > most) throw wrongArguments(name);
   if (command.beforeLogin !== true && session.lacksLogin) {
     const reason = `${name.toUpperCase()} without a login`;
-    session.server.access.refused({ user: session.user?.name, address: session.host, reason });
+    session.server.access.recordRefusal({ user: session.user?.name, address: session.host, reason });
     throw new CommandError('NOAUTH Authentication required.');
   }
   if (command.whileListening !== true && session.isListeningOnly) {

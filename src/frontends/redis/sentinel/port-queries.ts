@@ -174,8 +174,8 @@ function failOver(session: SentinelSession, words: Words): Reply {
   const { access, node } = session.server;
   const user = session.presentUser;
   const request = { user: user?.name, address: session.host };
-  if (!access.isOpen && user?.isAdmin !== true) {
-    access.refused({ ...request, reason: 'SENTINEL FAILOVER without permission' });
+  if (!access.isAuthDisabled && user?.isAdmin !== true) {
+    access.recordRefusal({ ...request, reason: 'SENTINEL FAILOVER without permission' });
     throw new CommandError(
       user === undefined
         ? 'NOAUTH Authentication required.'
@@ -183,7 +183,7 @@ function failOver(session: SentinelSession, words: Words): Reply {
     );
   }
   ask(session, words);
-  access.asked({ ...request, act: 'a Sentinel failover' });
+  access.audit({ ...request, action: 'a Sentinel failover' });
   switch (node.master.failOver()) {
     case 'started':
       return okReply;

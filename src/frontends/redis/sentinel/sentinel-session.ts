@@ -63,12 +63,12 @@ export class SentinelSession implements SentinelClient {
   /** The connection's user among the current users; undefined if the client is unknown, or the cluster has no users. */
   get presentUser(): User | undefined {
     const { users } = this.server.access;
-    return this.user === undefined ? users?.anonymous : users?.presentOf(this.user);
+    return this.user === undefined ? users?.anonymous : users?.findCurrent(this.user);
   }
 
   /** Whether the client has to authenticate before any other command. */
   get lacksLogin(): boolean {
-    return this.server.needsLogin && !this.server.access.isOpen && this.presentUser === undefined;
+    return this.server.needsLogin && !this.server.access.isAuthDisabled && this.presentUser === undefined;
   }
 
   /** Whether only subscription commands are accepted, as for any RESP2 subscriber. */

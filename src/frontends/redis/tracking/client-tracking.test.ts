@@ -54,7 +54,7 @@ test('with BCAST a client gets invalidations for all readable keys, and for its 
     session.protocol = 3;
     const users = usersWith({ ada: { read: ['shared/'], write: ['cart/'] } });
     session.server.access.users = users;
-    session.user = users.named('ada');
+    session.user = users.findByName('ada');
     const pushed = pushedTo(reader);
     const toldOf = async (client: typeof reader): Promise<unknown[]> => {
       for (const key of ['cart/1', 'shared/1', 'secret', 'cart/{group}']) await client.ask(`SET ${key} 1`);
@@ -78,7 +78,7 @@ test('a removed user gets no more invalidations', () =>
     session.protocol = 3;
     const { access } = session.server;
     access.users = usersWith({ ada: { read: ['cart/'] } });
-    session.user = access.users.named('ada');
+    session.user = access.users.findByName('ada');
     const pushed = pushedTo(reader);
     assert.equal(await reader.ask('CLIENT TRACKING ON'), 'OK');
     for (const key of ['cart/1', 'cart/2']) await reader.ask(`GET ${key}`);

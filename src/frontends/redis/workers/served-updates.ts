@@ -9,7 +9,7 @@
 import { StoreError } from '../../../core/errors.ts';
 import { clientLimits } from '../../client-limits.ts';
 import { encodeForwarded, decodeForwarded } from '../../forwarding/forwarded-message.ts';
-import { alwaysInTurn, ReplyAccount, Reservation } from '../../memory/reservation.ts';
+import { alwaysNext, ReplyAccount, Reservation } from '../../memory/reservation.ts';
 import { decodeCalls, encodeReplies, ForwardedSessions } from '../home/served-calls.ts';
 import { ReplyEncoder } from '../protocol/reply-encoder.ts';
 import type { Reply } from '../protocol/reply.ts';
@@ -83,13 +83,13 @@ class SmallReservation extends Reservation {
   #isExhausted = false;
 
   constructor(session: Session, updates: number) {
-    super(new ReplyAccount(session.server.replyBudget), alwaysInTurn);
+    super(new ReplyAccount(session.server.replyBudget), alwaysNext);
     this.#session = session;
     this.unfinished = updates;
   }
 
-  override cover(bytes: number): boolean {
-    return bytes <= clientLimits.replySmallBytesPerConnection && super.cover(bytes);
+  override tryGrow(bytes: number): boolean {
+    return bytes <= clientLimits.replySmallBytesPerConnection && super.tryGrow(bytes);
   }
 
   /** While an update is deferred, later updates are deferred too (memory/operation-meter.ts). Wait for all, so that none overtakes it. */

@@ -133,9 +133,9 @@ class UpdateRouter {
    * knows what to do with a client that has left, and makes a request wait for reply memory.
    */
   #mayForward(): boolean {
-    const { server, isGone } = this.#session;
+    const { server, isDisconnected } = this.#session;
     const isTracking = server.tracking.size > 0 && server.tracking.getState(this.#session) !== undefined;
-    return !isTracking && !isGone && !server.replyBudget.isOverdrawn;
+    return !isTracking && !isDisconnected && !server.replyBudget.isOverdrawn;
   }
 
   /** Returns the calls in a form that another worker can run, and their size. Returns undefined if the update must run here. */

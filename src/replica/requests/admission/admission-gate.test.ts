@@ -7,7 +7,7 @@ import { murmur3 } from '../../../core/ring/partitioner.ts';
 import { ManualClock } from '../../../../test/support/sim/manual-clock.ts';
 import { AdmissionGate, type Admission } from './admission-gate.ts';
 import { createWrite } from '../api/client-request.ts';
-import { LongWrites } from './large-write-limiter.ts';
+import { LargeWriteLimiter } from './large-write-limiter.ts';
 
 const patientMs = 10_000;
 
@@ -18,7 +18,7 @@ interface Stage {
   /** Makes a request wait, and adds its outcome to `outcomes` under its name. */
   readonly wait: (
     name: string,
-    options?: { readonly client?: { isGone: boolean }; readonly waitMsMax?: number },
+    options?: { readonly client?: { isDisconnected: boolean }; readonly waitMsMax?: number },
   ) => void;
   readonly outcomes: string[];
   /** Finishes requests, and admits the queued requests that then fit. */
@@ -105,9 +105,9 @@ test('the client timeout is learned from disconnects, and the queue then switche
     const { gate, clock, wait, outcomes, settle } = stage(1);
     fill(gate, 1);
     for (let index = 0; index < gone; index++) {
-      const client = { isGone: false };
+      const client = { isDisconnected: false };
       wait(`gone ${index}`, { client });
-      client.isGone = true;
+      client.isDisconnected = true;
     }
     clock.advance(replicaLimits.admissionSweepMs);
     for (const name of ['a', 'b', 'c', 'd']) wait(name);
@@ -189,13 +189,13 @@ test('a request whose deadline has passed does not start, even below the limit',
 
 test('no request starts for a client that has disconnected', async () => {
   const { gate, wait, outcomes, counts, leave } = stage(1);
-  const client = { isGone: false };
-  const other = { isGone: false };
+  const client = { isDisconnected: false };
+  const other = { isDisconnected: false };
   fill(gate, 1);
   wait('a', { client });
   wait('b', { client: other });
   wait('c');
-  client.isGone = true;
+  client.isDisconnected = true;
   await leave();
   assert.deepEqual(outcomes, ['a client-gone', 'b']);
   assert.equal(gate.inFlight, 1);
@@ -204,10 +204,10 @@ test('no request starts for a client that has disconnected', async () => {
 
 test('a client that disconnects while it waits is noticed by the next sweep', async () => {
   const { gate, clock, wait, outcomes, settle } = stage(1);
-  const client = { isGone: false };
+  const client = { isDisconnected: false };
   fill(gate, 1);
   wait('a', { client });
-  client.isGone = true;
+  client.isDisconnected = true;
   clock.advance(replicaLimits.admissionSweepMs);
   await settle();
   assert.deepEqual(outcomes, ['a client-gone']);
@@ -219,7 +219,7 @@ test('a request beyond the queue limit is refused immediately', async () => {
   fill(gate, 1);
   for (let index = 0; index < replicaLimits.admissionQueueMax; index++) {
     wait(String(index));
-    assert.equal(gate.isCrowded, index + 1 >= replicaLimits.admissionSaturatedLength);
+    assert.equal(gate.isSaturated, index + 1 >= replicaLimits.admissionSaturatedLength);
   }
   wait('more');
   await settle();
@@ -279,23 +279,26 @@ test('the status reports the queue and the latencies', () => {
   );
   gate.leave(0, true);
   assert.equal(gate.status.averageMs, 30);
-  assert.equal(gate.status.usualMs, 30);
+  assert.equal(gate.status.baselineMs, 30);
 });
 
 test('large values are written a few at a time, in order, and not for a disconnected client', () => {
   const clock = new ManualClock();
-  const longWrites = new LongWrites(clock);
+  const longWrites = new LargeWriteLimiter(clock);
   const value = new Uint8Array(replicaLimits.largeWriteBytesMax / 2);
   const told: string[] = [];
-  const enter = (name: string, options: { timeoutMs?: number; client?: { isGone: boolean } } = {}): void => {
+  const enter = (
+    name: string,
+    options: { timeoutMs?: number; client?: { isDisconnected: boolean } } = {},
+  ): void => {
     const write = createWrite(murmur3, { key: Buffer.from(name), value, ...options }, () => undefined);
-    assert.ok(LongWrites.isLong(write));
-    longWrites.enter(write, {
-      begin: () => told.push(name),
+    assert.ok(LargeWriteLimiter.isLarge(write));
+    longWrites.acquire(write, {
+      start: () => told.push(name),
       refuse: (reason) => told.push(`${name} ${reason}`),
     });
   };
-  const client = { isGone: false };
+  const client = { isDisconnected: false };
   enter('a');
   enter('b');
   enter('c');
@@ -305,10 +308,10 @@ test('large values are written a few at a time, in order, and not for a disconne
   enter('e');
   assert.deepEqual(told.splice(0), ['a', 'b']);
   clock.advance(1_000);
-  client.isGone = true;
-  longWrites.leave(value.length);
+  client.isDisconnected = true;
+  longWrites.release(value.length);
   assert.deepEqual(told.splice(0), ['c']);
-  longWrites.leave(value.length);
+  longWrites.release(value.length);
   assert.deepEqual(told.splice(0), ['impatient too-late', 'gone client-gone', 'd']);
   longWrites.stop();
   assert.deepEqual(told, ['e stopping']);

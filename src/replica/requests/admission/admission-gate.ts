@@ -19,7 +19,7 @@
  * the limit. At most `admissionQueueMax` requests are queued.
  *
  * The gate measures latency from admission to outcome. That includes disk, peers and event-loop delay, but not time in this queue or in the
- * client's socket. It samples one request in `measuredOneIn`. Requests that failed to reach a quorum or have large values are excluded,
+ * client's socket. It samples one request in `sampleInterval`. Requests that failed to reach a quorum or have large values are excluded,
  * since their latency does not reflect the load.
  */
 
@@ -32,17 +32,17 @@ import type { Span } from '../../../ports/tracing.ts';
 /** A client that is waiting for a reply. Its fields can change, so the gate reads them again at each check. */
 export interface WaitingClient {
   /** True if the client has closed its connection, and can't get the reply. */
-  readonly isGone: boolean;
+  readonly isDisconnected: boolean;
   /**
    * The client's deadline, in wall-clock milliseconds on the nodes' clocks; undefined if it set none. The client's writes are never given a
    * timestamp later than this deadline.
    */
-  readonly waitsUntilMs?: number | undefined;
+  readonly clientDeadlineMs?: number | undefined;
   /**
    * The number of times that this process is known to have stalled and resumed (stall-detector.ts) before the client sent its request.
    * Undefined if the frontend does not know.
    */
-  readonly sentAfterStalls?: number | undefined;
+  readonly stallCountAtSend?: number | undefined;
   /** The trace span of the client's current request, if the request is traced. It is copied into each new request object. */
   readonly span?: Span | undefined;
 }
@@ -72,35 +72,35 @@ export interface AdmissionStatus {
    * undefined until measured.
    */
   readonly averageMs: number | undefined;
-  readonly usualMs: number | undefined;
+  readonly baselineMs: number | undefined;
   readonly targetMs: number;
 }
 
-interface WaitingRequest {
-  readonly sinceMs: number;
+interface QueuedRequest {
+  readonly queuedAtMs: number;
   /** The client's deadline. */
-  readonly untilMs: number;
+  readonly deadlineMs: number;
   readonly client: WaitingClient | undefined;
   readonly resolve: (admission: Admission) => void;
 }
 
 /** Looked up once here, because the value is needed for every request. */
-const { admissionSaturatedLength: crowdedFrom } = replicaLimits;
+const { admissionSaturatedLength: saturatedLength } = replicaLimits;
 /**
  * Latency is measured for one in this many requests, because reading the clock accounts for half of the gate's cost. The number is odd, so
  * that both reads and writes are measured if a client alternates between them.
  */
-const measuredOneIn = 7;
+const sampleInterval = 7;
 /**
  * The queue switches to LIFO once its oldest request has waited for this fraction of the client timeout. That request would be answered too
  * late anyway.
  */
-const lateShare = 0.8;
+const lifoThresholdFraction = 0.8;
 /**
  * Smoothing weights for the estimated client timeout. One disconnect barely changes the estimate, but a few dozen change it substantially.
  * The effect of disconnects decays within a few seconds.
  */
-const goneWeight = 0.05;
+const disconnectWeight = 0.05;
 const clientTimeoutWeight = 0.02;
 /** Marks a request whose latency is not sampled. */
 export const notMeasured = -1;
@@ -109,19 +109,19 @@ export class AdmissionGate {
   readonly #clock: Clock;
   readonly #observer: Pick<Observer, 'count'>;
   readonly #limit: AdmissionLimit;
-  #limitNow: number;
+  #effectiveLimit: number;
   #inFlight = 0;
-  /** Queued requests in order of arrival. Entries before `#first` have already been dequeued. */
-  #queue: WaitingRequest[] = [];
-  #first = 0;
+  /** Queued requests in order of arrival. Entries before `#head` have already been dequeued. */
+  #queue: QueuedRequest[] = [];
+  #head = 0;
   #cancelSweep: CancelTimer | undefined;
   /** The number of `close` calls that `open` has yet to undo. */
-  #closed = 0;
+  #closeCount = 0;
   #isStopping = false;
   // The current measurement window, and the average of the previous one.
   #windowEndsMs = 0;
   #inFlightMax = 0;
-  #begun = 0;
+  #startedCount = 0;
   #served = 0;
   #measured = 0;
   #measuredMs = 0;
@@ -137,7 +137,7 @@ export class AdmissionGate {
     this.#clock = options.clock;
     this.#observer = options.observer;
     this.#limit = options.limit ?? new AdmissionLimit();
-    this.#limitNow = this.#limit.value;
+    this.#effectiveLimit = this.#limit.value;
   }
 
   get inFlight(): number {
@@ -145,44 +145,44 @@ export class AdmissionGate {
   }
 
   get queued(): number {
-    return this.#queue.length - this.#first;
+    return this.#queue.length - this.#head;
   }
 
   /** True if the queue is so long that each connection should run only one request at a time. */
-  get isCrowded(): boolean {
-    return this.queued >= crowdedFrom;
+  get isSaturated(): boolean {
+    return this.queued >= saturatedLength;
   }
 
   get status(): AdmissionStatus {
-    const oldest = this.#queue[this.#first];
+    const oldest = this.#queue[this.#head];
     return {
-      limit: this.#limitNow,
+      limit: this.#effectiveLimit,
       inFlight: this.#inFlight,
       queued: this.queued,
-      oldestMs: oldest === undefined ? 0 : this.#clock.monotonicNow() - oldest.sinceMs,
+      oldestMs: oldest === undefined ? 0 : this.#clock.monotonicNow() - oldest.queuedAtMs,
       averageMs: this.#averageMs,
-      usualMs: this.#limit.usualMs,
+      baselineMs: this.#limit.baselineMs,
       targetMs: this.#limit.targetMs,
     };
   }
 
   /** Suspends admission: all requests are queued until each call of `close` is undone by a call of `open`. */
   close(): void {
-    this.#closed++;
-    this.#limitNow = 0;
+    this.#closeCount++;
+    this.#effectiveLimit = 0;
   }
 
   /** Undoes one `close`. Once all have been undone, admission resumes, starting with the queued requests. */
   open(): void {
-    this.#closed--;
-    if (this.#closed > 0) return;
-    this.#limitNow = this.#limit.value;
+    this.#closeCount--;
+    if (this.#closeCount > 0) return;
+    this.#effectiveLimit = this.#limit.value;
     this.#admitWaiting(this.#clock.monotonicNow());
   }
 
   /** Admits a request if there is capacity, and returns true if so. The caller must then call `leave` once. */
   tryEnter(): boolean {
-    if (this.#inFlight >= this.#limitNow) return false;
+    if (this.#inFlight >= this.#effectiveLimit) return false;
     if (++this.#inFlight > this.#inFlightMax) this.#inFlightMax = this.#inFlight;
     return true;
   }
@@ -192,23 +192,23 @@ export class AdmissionGate {
     readonly client: WaitingClient | undefined;
     readonly waitMsMax: number;
   }): Promise<Admission> {
-    if (this.#isStopping) return refusedAtOnce('stopping');
+    if (this.#isStopping) return refuseImmediately('stopping');
     if (this.queued >= replicaLimits.admissionQueueMax) {
       this.#observer.count('admission.refused.full');
-      return refusedAtOnce('full');
+      return refuseImmediately('full');
     }
     this.#observer.count('admission.queued');
-    const sinceMs = this.#clock.monotonicNow();
-    const untilMs = sinceMs + options.waitMsMax;
-    this.#sweepLater(sinceMs);
+    const queuedAtMs = this.#clock.monotonicNow();
+    const deadlineMs = queuedAtMs + options.waitMsMax;
+    this.#scheduleSweep(queuedAtMs);
     return new Promise((resolve) => {
-      this.#queue.push({ sinceMs, untilMs, client: options.client, resolve });
+      this.#queue.push({ queuedAtMs, deadlineMs, client: options.client, resolve });
     });
   }
 
   /** Call when an admitted request starts, and pass the result to `leave`. Returns the start time, or `notMeasured`. */
-  begin(): number {
-    return ++this.#begun % measuredOneIn === 0 ? this.#clock.monotonicNow() : notMeasured;
+  startSample(): number {
+    return ++this.#startedCount % sampleInterval === 0 ? this.#clock.monotonicNow() : notMeasured;
   }
 
   /** Call when a request finishes. `isTypical` is true if the request's latency reflects the load. */
@@ -234,7 +234,7 @@ export class AdmissionGate {
     this.#cancelSweep?.();
     this.#cancelSweep = undefined;
     const nowMs = this.#clock.monotonicNow();
-    for (let waiter = this.#takeOldest(); waiter !== undefined; waiter = this.#takeOldest()) {
+    for (let waiter = this.#dequeueOldest(); waiter !== undefined; waiter = this.#dequeueOldest()) {
       refuse(waiter, 'stopping', nowMs);
     }
   }
@@ -245,7 +245,7 @@ export class AdmissionGate {
     this.#clientTimeoutMs += clientTimeoutWeight * (replicaLimits.admissionWaitMsMax - this.#clientTimeoutMs);
     this.#averageMs = this.#measured === 0 ? undefined : this.#measuredMs / this.#measured;
     this.#limit.endWindow({ averageMs: this.#averageMs, inFlightMax: this.#inFlightMax });
-    if (this.#closed === 0) this.#limitNow = this.#limit.value;
+    if (this.#closeCount === 0) this.#effectiveLimit = this.#limit.value;
     this.#windowEndsMs = nowMs + replicaLimits.admissionWindowMs;
     this.#inFlightMax = this.#inFlight;
     this.#served = 0;
@@ -254,60 +254,60 @@ export class AdmissionGate {
   }
 
   #admitWaiting(nowMs: number): void {
-    while (this.#inFlight < this.#limitNow) {
-      const waiter = this.#isNewestFirst(nowMs) ? this.#takeNewest() : this.#takeOldest();
+    while (this.#inFlight < this.#effectiveLimit) {
+      const waiter = this.#isLifo(nowMs) ? this.#dequeueNewest() : this.#dequeueOldest();
       if (waiter === undefined) return;
-      if (this.#mayBegin(waiter, nowMs)) {
+      if (this.#checkOrRefuse(waiter, nowMs)) {
         this.tryEnter();
-        waiter.resolve({ kind: 'admitted', waitedMs: nowMs - waiter.sinceMs });
+        waiter.resolve({ kind: 'admitted', waitedMs: nowMs - waiter.queuedAtMs });
       }
     }
   }
 
-  #isNewestFirst(nowMs: number): boolean {
-    const oldest = this.#queue[this.#first];
-    return oldest !== undefined && nowMs - oldest.sinceMs >= lateShare * this.#clientTimeoutMs;
+  #isLifo(nowMs: number): boolean {
+    const oldest = this.#queue[this.#head];
+    return oldest !== undefined && nowMs - oldest.queuedAtMs >= lifoThresholdFraction * this.#clientTimeoutMs;
   }
 
   /**
-   * Returns true if the client is still connected, its deadline has not passed, and the request arrived after `tooOldMs`. Otherwise refuses
+   * Returns true if the client is still connected, its deadline has not passed, and the request arrived after `cutoffMs`. Otherwise refuses
    * the request.
    */
-  #mayBegin(waiter: WaitingRequest, nowMs: number, tooOldMs = Number.NEGATIVE_INFINITY): boolean {
-    if (waiter.client?.isGone === true) {
+  #checkOrRefuse(waiter: QueuedRequest, nowMs: number, cutoffMs = Number.NEGATIVE_INFINITY): boolean {
+    if (waiter.client?.isDisconnected === true) {
       this.#observer.count('admission.dropped');
-      this.#clientTimeoutMs += goneWeight * (nowMs - waiter.sinceMs - this.#clientTimeoutMs);
+      this.#clientTimeoutMs += disconnectWeight * (nowMs - waiter.queuedAtMs - this.#clientTimeoutMs);
       refuse(waiter, 'client-gone', nowMs);
       return false;
     }
-    if (nowMs < waiter.untilMs && waiter.sinceMs > tooOldMs) return true;
+    if (nowMs < waiter.deadlineMs && waiter.queuedAtMs > cutoffMs) return true;
     this.#observer.count('admission.refused.late');
-    refuse(waiter, this.#closed > 0 ? 'no-peers' : 'too-late', nowMs);
+    refuse(waiter, this.#closeCount > 0 ? 'no-peers' : 'too-late', nowMs);
     return false;
   }
 
-  #takeOldest(): WaitingRequest | undefined {
-    const waiter = this.#queue[this.#first];
+  #dequeueOldest(): QueuedRequest | undefined {
+    const waiter = this.#queue[this.#head];
     if (waiter === undefined) return undefined;
-    this.#first++;
+    this.#head++;
     // Remove the dequeued entries once they make up half of the array.
-    if (this.#first * 2 >= this.#queue.length) {
-      this.#queue.splice(0, this.#first);
-      this.#first = 0;
+    if (this.#head * 2 >= this.#queue.length) {
+      this.#queue.splice(0, this.#head);
+      this.#head = 0;
     }
     return waiter;
   }
 
-  #takeNewest(): WaitingRequest | undefined {
+  #dequeueNewest(): QueuedRequest | undefined {
     const waiter = this.#queue.pop();
     if (this.queued === 0) {
       this.#queue = [];
-      this.#first = 0;
+      this.#head = 0;
     }
     return waiter;
   }
 
-  #sweepLater(nowMs: number): void {
+  #scheduleSweep(nowMs: number): void {
     const dueMs = nowMs + replicaLimits.admissionSweepMs;
     this.#cancelSweep ??= this.#clock.startTimer(replicaLimits.admissionSweepMs, () => this.#sweep(dueMs));
   }
@@ -319,22 +319,22 @@ export class AdmissionGate {
   #sweep(dueMs: number): void {
     this.#cancelSweep = undefined;
     const nowMs = this.#clock.monotonicNow();
-    const stoodStill = nowMs - dueMs > replicaLimits.admissionSweepMs;
-    const isHeldUp = stoodStill || this.#closed > 0;
-    const tooOldMs = isHeldUp ? undefined : nowMs - replicaLimits.admissionWaitMsMax;
-    const waiting = this.#queue.slice(this.#first);
-    this.#queue = waiting.filter((waiter) => this.#mayBegin(waiter, nowMs, tooOldMs));
-    this.#first = 0;
+    const wasStalled = nowMs - dueMs > replicaLimits.admissionSweepMs;
+    const isSuspended = wasStalled || this.#closeCount > 0;
+    const cutoffMs = isSuspended ? undefined : nowMs - replicaLimits.admissionWaitMsMax;
+    const waiting = this.#queue.slice(this.#head);
+    this.#queue = waiting.filter((waiter) => this.#checkOrRefuse(waiter, nowMs, cutoffMs));
+    this.#head = 0;
     if (nowMs >= this.#windowEndsMs) this.#endWindow(nowMs);
     this.#admitWaiting(nowMs);
-    if (this.queued > 0) this.#sweepLater(nowMs);
+    if (this.queued > 0) this.#scheduleSweep(nowMs);
   }
 }
 
-function refuse(waiter: WaitingRequest, reason: RefusalReason, nowMs: number): void {
-  waiter.resolve({ kind: 'refused', reason, waitedMs: nowMs - waiter.sinceMs });
+function refuse(waiter: QueuedRequest, reason: RefusalReason, nowMs: number): void {
+  waiter.resolve({ kind: 'refused', reason, waitedMs: nowMs - waiter.queuedAtMs });
 }
 
-function refusedAtOnce(reason: RefusalReason): Promise<Admission> {
+function refuseImmediately(reason: RefusalReason): Promise<Admission> {
   return Promise.resolve({ kind: 'refused', reason, waitedMs: 0 });
 }

@@ -12,28 +12,28 @@ import type { Clock } from '../../../ports/clock.ts';
 import type { RefusalReason } from './admission-gate.ts';
 import type { WriteRequest } from '../api/client-request.ts';
 
-/** Exactly one callback is called, once: `begin` when the write is admitted, otherwise `refuse`. */
+/** Exactly one callback is called, once: `start` when the write is admitted, otherwise `refuse`. */
 interface AdmissionCallbacks {
-  readonly begin: () => void;
+  readonly start: () => void;
   readonly refuse: (reason: RefusalReason) => void;
 }
 
 interface QueuedWrite extends AdmissionCallbacks {
   readonly bytes: number;
   readonly client: WriteRequest['client'];
-  readonly untilMs: number;
+  readonly deadlineMs: number;
 }
 
-export class LongWrites {
+export class LargeWriteLimiter {
   readonly #clock: Clock;
   readonly #queue: QueuedWrite[] = [];
-  #bytesUnderWay = 0;
+  #bytesInFlight = 0;
 
   constructor(clock: Clock) {
     this.#clock = clock;
   }
 
-  static isLong({ value }: WriteRequest): boolean {
+  static isLarge({ value }: WriteRequest): boolean {
     return value.length > limits.batchBytesMax;
   }
 
@@ -41,17 +41,17 @@ export class LongWrites {
     return this.#queue.length;
   }
 
-  /** Queues a write, which may be admitted before this call returns. After `begin` has been called, the caller must call `leave` once. */
-  enter({ value, client, options }: WriteRequest, callbacks: AdmissionCallbacks): void {
+  /** Queues a write, which may be admitted before this call returns. After `start` has been called, the caller must call `release` once. */
+  acquire({ value, client, options }: WriteRequest, callbacks: AdmissionCallbacks): void {
     const waitMsMax = options?.timeoutMs ?? replicaLimits.largeWriteWaitMsMax;
-    const untilMs = this.#clock.monotonicNow() + waitMsMax;
-    this.#queue.push({ ...callbacks, client, untilMs, bytes: value.length });
-    if (this.#queue.length === 1) this.#beginNext();
+    const deadlineMs = this.#clock.monotonicNow() + waitMsMax;
+    this.#queue.push({ ...callbacks, client, deadlineMs, bytes: value.length });
+    if (this.#queue.length === 1) this.#startNext();
   }
 
-  leave(bytes: number): void {
-    this.#bytesUnderWay -= bytes;
-    this.#beginNext();
+  release(bytes: number): void {
+    this.#bytesInFlight -= bytes;
+    this.#startNext();
   }
 
   /** Refuses all waiting writes. */
@@ -59,16 +59,16 @@ export class LongWrites {
     for (const { refuse } of this.#queue.splice(0)) refuse('stopping');
   }
 
-  #beginNext(): void {
+  #startNext(): void {
     for (let next = this.#queue[0]; next !== undefined; next = this.#queue[0]) {
-      const bytes = this.#bytesUnderWay + next.bytes;
-      if (this.#bytesUnderWay > 0 && bytes > replicaLimits.largeWriteBytesMax) return;
+      const bytes = this.#bytesInFlight + next.bytes;
+      if (this.#bytesInFlight > 0 && bytes > replicaLimits.largeWriteBytesMax) return;
       this.#queue.shift();
-      if (next.client?.isGone === true) next.refuse('client-gone');
-      else if (this.#clock.monotonicNow() >= next.untilMs) next.refuse('too-late');
+      if (next.client?.isDisconnected === true) next.refuse('client-gone');
+      else if (this.#clock.monotonicNow() >= next.deadlineMs) next.refuse('too-late');
       else {
-        this.#bytesUnderWay = bytes;
-        next.begin();
+        this.#bytesInFlight = bytes;
+        next.start();
       }
     }
   }

@@ -24,7 +24,7 @@ type Manner = 'gate' | 'none' | 'refuse-at-once';
 
 interface Client {
   readonly deadlineMs: number;
-  readonly isGone: boolean;
+  readonly isDisconnected: boolean;
 }
 
 class ModelNode {
@@ -75,7 +75,7 @@ class ModelNode {
     const beganAtMs = clock.monotonicNow();
     await this.#work(workMs);
     gate.leave(beganAtMs, true);
-    if (client.isGone) this.late++;
+    if (client.isDisconnected) this.late++;
     else {
       this.inTime++;
       this.#latencyMs += clock.monotonicNow() - sentMs;
@@ -84,7 +84,7 @@ class ModelNode {
   }
 
   async #end(client: Client): Promise<void> {
-    if (client.isGone) await this.#work(connectMs);
+    if (client.isDisconnected) await this.#work(connectMs);
     this.connections--;
   }
 
@@ -118,7 +118,7 @@ async function drive(
       const deadlineMs = clock.monotonicNow() + options.deadlineMs;
       void node.request({
         deadlineMs,
-        get isGone() {
+        get isDisconnected() {
           return clock.monotonicNow() > deadlineMs;
         },
       });

@@ -72,7 +72,7 @@ class Clients {
       key: keyOf(index),
       value: someValue,
       client: {
-        get isGone() {
+        get isDisconnected() {
           return isGone();
         },
       },

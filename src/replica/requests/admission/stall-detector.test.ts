@@ -1,23 +1,23 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { ManualClock } from '../../../../test/support/sim/manual-clock.ts';
-import { Standstill } from './stall-detector.ts';
+import { StallDetector } from './stall-detector.ts';
 
 interface Stage {
   readonly clock: ManualClock;
-  readonly standstill: Standstill;
+  readonly standstill: StallDetector;
   /** Handles a write like the coordinator, and adds its outcome to `outcomes`. */
-  readonly write: (name: string, client: { isGone: boolean }) => Promise<void>;
+  readonly write: (name: string, client: { isDisconnected: boolean }) => Promise<void>;
   readonly outcomes: string[];
   readonly pass: (ms: number) => Promise<void>;
 }
 
 function stage(): Stage {
   const clock = new ManualClock();
-  const standstill = new Standstill({ clock, observer: { count: () => undefined } });
+  const standstill = new StallDetector({ clock, observer: { count: () => undefined } });
   const outcomes: string[] = [];
-  const write = async (name: string, client: { isGone: boolean }): Promise<void> => {
-    const endsRead = standstill.endsRead();
+  const write = async (name: string, client: { isDisconnected: boolean }): Promise<void> => {
+    const endsRead = standstill.waitForPendingEofs();
     if (endsRead !== undefined) await endsRead;
     outcomes.push(standstill.isAbandoned(client) ? `${name} is left behind` : name);
   };
@@ -30,11 +30,11 @@ function stage(): Stage {
   return { clock, standstill, write, outcomes, pass };
 }
 
-const patient = { isGone: false };
+const patient = { isDisconnected: false };
 
 test('after a stall a write waits until the EOF of its connection would have been read', async () => {
   const { clock, write, outcomes, pass } = stage();
-  const impatient = { isGone: false };
+  const impatient = { isDisconnected: false };
   void write('before', patient);
   await pass(1_000);
   void write('idle', patient);
@@ -44,7 +44,7 @@ test('after a stall a write waits until the EOF of its connection would have bee
     void write('impatient', impatient);
     void write('patient', patient);
   });
-  clock.startTimer(0, () => (impatient.isGone = true));
+  clock.startTimer(0, () => (impatient.isDisconnected = true));
   clock.sleepThrough(5_000);
   assert.equal(outcomes.length, 2);
   await pass(200);
@@ -55,27 +55,27 @@ test('a connection that is accepted some time after a stall is read up to its EO
   const { clock, write, outcomes, pass } = stage();
   clock.sleepThrough(300);
   await pass(1_000);
-  const late = { isGone: false };
+  const late = { isDisconnected: false };
   void write('late', late);
-  clock.setImmediate(() => (late.isGone = true));
+  clock.setImmediate(() => (late.isDisconnected = true));
   await pass(10);
   await pass(5_000);
-  void write('half closed', { isGone: true });
+  void write('half closed', { isDisconnected: true });
   assert.deepEqual(outcomes, ['late is left behind', 'half closed']);
 });
 
 test('a request that was sent after the last stall runs although its client has disconnected', async () => {
   const { clock, standstill, pass } = stage();
   const told: number[] = [];
-  standstill.follow((stalls) => told.push(stalls));
+  standstill.subscribe((stalls) => told.push(stalls));
   clock.sleepThrough(300);
   await pass(200);
   assert.deepEqual(told, [0, 1]);
-  assert.equal(standstill.isAbandoned({ isGone: true, sentAfterStalls: 0 }), true);
-  assert.equal(standstill.isAbandoned({ isGone: true, sentAfterStalls: 1 }), false);
+  assert.equal(standstill.isAbandoned({ isDisconnected: true, stallCountAtSend: 0 }), true);
+  assert.equal(standstill.isAbandoned({ isDisconnected: true, stallCountAtSend: 1 }), false);
   clock.sleepThrough(300);
   await pass(200);
-  assert.equal(standstill.isAbandoned({ isGone: true, sentAfterStalls: 1 }), true);
+  assert.equal(standstill.isAbandoned({ isDisconnected: true, stallCountAtSend: 1 }), true);
 });
 
 test('a suspend of the machine is detected by the wall clock', async () => {
@@ -90,11 +90,11 @@ test('a suspend of the machine is detected by the wall clock', async () => {
 test('a second stall restarts the wait, and no timer runs after a stop', async () => {
   const { clock, standstill, write, outcomes, pass } = stage();
   clock.sleepThrough(1_000);
-  const impatient = { isGone: false };
+  const impatient = { isDisconnected: false };
   void write('impatient', impatient);
   clock.sleepThrough(1_000);
   await pass(40);
-  impatient.isGone = true;
+  impatient.isDisconnected = true;
   assert.deepEqual(outcomes, []);
   await pass(100);
   assert.deepEqual(outcomes, ['impatient is left behind']);

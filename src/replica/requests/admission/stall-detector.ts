@@ -17,24 +17,24 @@ import type { WaitingClient } from './admission-gate.ts';
 /** The interval at which the clock is read to detect stalls while the process is idle. */
 const tickMs = 100;
 /** The shortest gap between two clock readings that counts as a stall. A shorter gap may be caused by a burst of load or a late timer. */
-const standstillMsMin = 250;
+const stallMsMin = 250;
 /** The minimum wait after a stall. If the whole machine was paused, an EOF may arrive slightly later than the request that precedes it. */
-const readWithinMs = 50;
+const eofWaitMs = 50;
 /** The number of event-loop ticks between reading a request and reading the EOF that follows it, plus one as a margin. */
-const readWithinTurns = 3;
+const eofWaitTicks = 3;
 /** The length of the period after a stall during which writes are delayed. */
-const suspiciousMs = 5_000;
+const cautionPeriodMs = 5_000;
 
-export class Standstill {
+export class StallDetector {
   readonly #clock: Clock;
   readonly #observer: Pick<Observer, 'count'>;
   /**
    * When this process was last seen running, by the monotonic and the wall clock. Only the wall clock reveals that the machine was
    * suspended.
    */
-  #seenMs: number;
-  #seenWallMs: number;
-  #endedAtMs = Number.NEGATIVE_INFINITY;
+  #lastSeenMs: number;
+  #lastSeenWallMs: number;
+  #stallEndedAtMs = Number.NEGATIVE_INFINITY;
   #stalls = 0;
   readonly #listeners: ((stalls: number) => void)[] = [];
   #cancelTick: CancelTimer = () => undefined;
@@ -42,8 +42,8 @@ export class Standstill {
   constructor({ clock, observer }: { readonly clock: Clock; readonly observer: Pick<Observer, 'count'> }) {
     this.#clock = clock;
     this.#observer = observer;
-    this.#seenMs = clock.monotonicNow();
-    this.#seenWallMs = clock.wallNow();
+    this.#lastSeenMs = clock.monotonicNow();
+    this.#lastSeenWallMs = clock.wallNow();
     this.#tick();
   }
 
@@ -51,18 +51,20 @@ export class Standstill {
    * Returns a promise that resolves once this process has read any pending EOFs on the connections that have sent requests. Returns
    * undefined if this process has not stalled recently. Call it before giving a request its timestamp.
    */
-  endsRead(): Promise<void> | undefined {
-    this.#look();
-    return this.#isSuspicious ? this.#readOn() : undefined;
+  waitForPendingEofs(): Promise<void> | undefined {
+    this.#checkForStall();
+    return this.#hasRecentStall ? this.#drainEofs() : undefined;
   }
 
   /** True if the client has disconnected, and its request may have been sent before or during a recent stall. */
   isAbandoned(client: WaitingClient | undefined): boolean {
-    return client?.isGone === true && this.#isSuspicious && client.sentAfterStalls !== this.#stalls;
+    return (
+      client?.isDisconnected === true && this.#hasRecentStall && client.stallCountAtSend !== this.#stalls
+    );
   }
 
   /** Calls `listener` with the number of stalls so far: immediately, and after each further stall. */
-  follow(listener: (stalls: number) => void): void {
+  subscribe(listener: (stalls: number) => void): void {
     this.#listeners.push(listener);
     listener(this.#stalls);
   }
@@ -71,38 +73,38 @@ export class Standstill {
     this.#cancelTick();
   }
 
-  get #isSuspicious(): boolean {
-    return this.#seenMs - this.#endedAtMs < suspiciousMs;
+  get #hasRecentStall(): boolean {
+    return this.#lastSeenMs - this.#stallEndedAtMs < cautionPeriodMs;
   }
 
   #tick(): void {
     this.#cancelTick = this.#clock.startTimer(tickMs, () => {
-      this.#look();
+      this.#checkForStall();
       this.#tick();
     });
   }
 
-  #look(): void {
+  #checkForStall(): void {
     const [nowMs, wallMs] = [this.#clock.monotonicNow(), this.#clock.wallNow()];
-    const stoodMs = Math.max(nowMs - this.#seenMs, wallMs - this.#seenWallMs);
-    this.#seenMs = nowMs;
-    this.#seenWallMs = wallMs;
-    if (stoodMs < standstillMsMin) return;
-    this.#endedAtMs = nowMs;
+    const gapMs = Math.max(nowMs - this.#lastSeenMs, wallMs - this.#lastSeenWallMs);
+    this.#lastSeenMs = nowMs;
+    this.#lastSeenWallMs = wallMs;
+    if (gapMs < stallMsMin) return;
+    this.#stallEndedAtMs = nowMs;
     this.#observer.count('standstills');
     this.#stalls++;
     for (const listener of this.#listeners) listener(this.#stalls);
   }
 
-  async #readOn(): Promise<void> {
-    let endedAtMs;
+  async #drainEofs(): Promise<void> {
+    let stallEndedAtMs;
     do {
-      endedAtMs = this.#endedAtMs;
-      const leftMs = endedAtMs + readWithinMs - this.#seenMs;
-      if (leftMs > 0) await sleep(this.#clock, leftMs);
-      for (let turn = 0; turn < readWithinTurns; turn++) await yieldToEventLoop(this.#clock);
+      stallEndedAtMs = this.#stallEndedAtMs;
+      const remainingMs = stallEndedAtMs + eofWaitMs - this.#lastSeenMs;
+      if (remainingMs > 0) await sleep(this.#clock, remainingMs);
+      for (let tick = 0; tick < eofWaitTicks; tick++) await yieldToEventLoop(this.#clock);
       // The process may have stalled again.
-      this.#look();
-    } while (endedAtMs !== this.#endedAtMs);
+      this.#checkForStall();
+    } while (stallEndedAtMs !== this.#stallEndedAtMs);
   }
 }

@@ -378,7 +378,7 @@ test('requests beyond the concurrency limit are queued, and all are answered', (
 
 test('the last write of a client to a key wins, even if the writes are queued', () =>
   playOnStage({}, async ({ world, node }) => {
-    const client = { isGone: false };
+    const client = { isDisconnected: false };
     const waiting = limits.admissionLimitStart - 5;
     // Nothing is stored before the concurrency limit is reached. The remaining writes wait until the queue switches to LIFO.
     const others = put(node(1), putsOf(waiting));
@@ -400,7 +400,10 @@ test('a write gets no timestamp after the deadline of its client, with or withou
   playOnStage({}, async (stage) => {
     const node = stage.node(1);
     const key = keyOf(1);
-    const waiting = (ms: number): WaitingClient => ({ isGone: false, waitsUntilMs: node.wallNow() + ms });
+    const waiting = (ms: number): WaitingClient => ({
+      isDisconnected: false,
+      clientDeadlineMs: node.wallNow() + ms,
+    });
     const decide = (): Decision<undefined> => ({
       mutation: { kind: 'put', value: encoder.encode('agreed') },
       result: undefined,

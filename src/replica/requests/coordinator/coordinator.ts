@@ -24,12 +24,12 @@ import {
 import type { ClientRequest, ClientRequests, ReadRequest, WriteRequest } from '../api/client-request.ts';
 import type { LocalResponder } from './coordinate-scan.ts';
 import type { NodeContext } from '../../node-context.ts';
-import { LongWrites } from '../admission/large-write-limiter.ts';
+import { LargeWriteLimiter } from '../admission/large-write-limiter.ts';
 import { RequestDurations } from './request-durations.ts';
 import type { ReadOutcome, ScanOutcome, ScanRequest, WriteOutcome } from '../api/request-outcomes.ts';
 import type { ReplicaSet } from '../../../core/ring/quorum.ts';
 import { RequestSender, type OnRequestDone } from './request-sender.ts';
-import { Standstill } from '../admission/stall-detector.ts';
+import { StallDetector } from '../admission/stall-detector.ts';
 import { validateKey, validateVersion, toRefusal, type Refusal } from '../api/write-validation.ts';
 
 /** Reads of values above this size are excluded from latency sampling, because they are slow regardless of the load. */
@@ -37,7 +37,7 @@ const typicalValueBytesMax = limits.sampledReplyBytesMax;
 const { keyBytesMax } = limits;
 
 /** The fraction of its timeout that a request may spend waiting for admission. */
-const waitShare = 0.5;
+const admissionWaitFraction = 0.5;
 
 interface QueuedRequest<Request> {
   readonly request: Request;
@@ -52,12 +52,12 @@ class RequestQueue<Request extends ClientRequest<never>> {
   readonly admitted: Request[] = [];
   waitedMs = 0;
   /** The requests that are still queued, by client, in order of arrival. */
-  readonly #ofClients = new Map<Request['client'], QueuedRequest<Request>[]>();
+  readonly #byClient = new Map<Request['client'], QueuedRequest<Request>[]>();
 
   add(waiter: QueuedRequest<Request>): void {
-    const ofClient = this.#ofClients.get(waiter.request.client);
-    if (ofClient === undefined) this.#ofClients.set(waiter.request.client, [waiter]);
-    else ofClient.push(waiter);
+    const clientQueue = this.#byClient.get(waiter.request.client);
+    if (clientQueue === undefined) this.#byClient.set(waiter.request.client, [waiter]);
+    else clientQueue.push(waiter);
   }
 
   /**
@@ -65,17 +65,18 @@ class RequestQueue<Request extends ClientRequest<never>> {
    * write to a key must win. So an admission applies to the client's oldest queued request for that key, and a refusal applies to the
    * newest.
    */
-  take(
+  dequeue(
     { request: { client, token } }: QueuedRequest<Request>,
     which: 'first' | 'last',
   ): QueuedRequest<Request> | undefined {
-    const ofClient = this.#ofClients.get(client) ?? [];
-    const isOfKey = ({ request }: QueuedRequest<Request>): boolean =>
+    const clientQueue = this.#byClient.get(client) ?? [];
+    const hasSameKey = ({ request }: QueuedRequest<Request>): boolean =>
       request.token.low === token.low && request.token.high === token.high;
-    const index = which === 'first' ? ofClient.findIndex(isOfKey) : ofClient.findLastIndex(isOfKey);
-    const [taken] = ofClient.splice(index, 1);
-    if (ofClient.length === 0) this.#ofClients.delete(client);
-    return taken;
+    const index =
+      which === 'first' ? clientQueue.findIndex(hasSameKey) : clientQueue.findLastIndex(hasSameKey);
+    const [dequeued] = clientQueue.splice(index, 1);
+    if (clientQueue.length === 0) this.#byClient.delete(client);
+    return dequeued;
   }
 }
 
@@ -87,57 +88,57 @@ export interface CoordinatorOptions {
    * Returns the handler for key groups (sets of keys that are stored as one unit). A pending request is passed to it if the request's key
    * joins a group.
    */
-  readonly ofGroups: () => Pick<ClientRequests, 'get' | 'put'>;
+  readonly groupRequests: () => Pick<ClientRequests, 'get' | 'put'>;
 }
 
 export class Coordinator implements ClientRequests {
   /** Admission control for all client requests. */
   readonly gate: AdmissionGate;
-  readonly standstill: Standstill;
+  readonly stallDetector: StallDetector;
   readonly durations = new RequestDurations();
   #nodeContext: NodeContext;
   readonly #sender: RequestSender;
-  readonly #refusals: ReturnType<typeof refusalsOf>;
-  readonly #longWrites: LongWrites;
-  readonly #ofGroups: CoordinatorOptions['ofGroups'];
+  readonly #refusals: ReturnType<typeof createAdmissionRefusals>;
+  readonly #largeWrites: LargeWriteLimiter;
+  readonly #groupRequests: CoordinatorOptions['groupRequests'];
   readonly #reads = new RequestQueue<ReadRequest>();
   readonly #writes = new RequestQueue<WriteRequest>();
   /** The number of scan pages that are being read or are waiting, and the functions that start the waiting ones. */
   #scans = 0;
   readonly #waitingScans: (() => void)[] = [];
-  #isBeginDue = false;
+  #isStartScheduled = false;
   /**
    * Resolves once the writes that are waiting for their timestamps have been sent. Later writes wait for this promise, to stay in order.
    */
-  #unstamped: Promise<void> | undefined;
+  #pendingSend: Promise<void> | undefined;
   #stopping = false;
 
-  constructor({ nodeContext, actor, groupKeys, ofGroups }: CoordinatorOptions) {
+  constructor({ nodeContext, actor, groupKeys, groupRequests }: CoordinatorOptions) {
     this.#nodeContext = nodeContext;
-    this.#ofGroups = ofGroups;
+    this.#groupRequests = groupRequests;
     this.gate = new AdmissionGate(nodeContext);
-    this.standstill = new Standstill(nodeContext);
-    this.#longWrites = new LongWrites(nodeContext.clock);
+    this.stallDetector = new StallDetector(nodeContext);
+    this.#largeWrites = new LargeWriteLimiter(nodeContext.clock);
     this.#sender = new RequestSender(nodeContext, actor, groupKeys);
-    this.#refusals = refusalsOf(nodeContext.config.id);
+    this.#refusals = createAdmissionRefusals(nodeContext.config.id);
   }
 
   /** The number of client requests that have not been answered yet. */
   get inFlight(): number {
-    return this.gate.inFlight + this.gate.queued + this.#longWrites.queued;
+    return this.gate.inFlight + this.gate.queued + this.#largeWrites.queued;
   }
 
   get(reads: readonly ReadRequest[]): void {
-    this.#beginReads(
-      reads.filter((read) => this.#mayRead(read)),
+    this.#startReads(
+      reads.filter((read) => this.#admitRead(read)),
       0,
     );
   }
 
   /** Performs reads on behalf of a request that has already been admitted, bypassing admission control. */
-  readWithin(reads: readonly ReadRequest[]): void {
+  readAdmitted(reads: readonly ReadRequest[]): void {
     this.#sender.sendReads(reads, 0, (read, outcome) => {
-      if (outcome === undefined) this.#ofGroups().get([read]);
+      if (outcome === undefined) this.#groupRequests().get([read]);
       else read.onOutcome(outcome);
     });
   }
@@ -145,9 +146,9 @@ export class Coordinator implements ClientRequests {
   /** Submits writes. If one client writes a key several times, its last write wins, even if its earlier writes were queued. */
   put(writes: readonly WriteRequest[]): void {
     // Start the writes that were admitted earlier, so that they get the earlier timestamps.
-    this.#beginAdmitted();
-    this.#beginWrites(
-      writes.filter((write) => this.#mayWrite(write)),
+    this.#startAdmitted();
+    this.#startWrites(
+      writes.filter((write) => this.#admitWrite(write)),
       0,
     );
   }
@@ -170,17 +171,18 @@ export class Coordinator implements ClientRequests {
 
   #checkAfterStall(client: WaitingClient | undefined): MaybePromise<Refusal | undefined> {
     return (
-      this.standstill.endsRead()?.then(this.#refuseIfGone.bind(this, client)) ?? this.#refuseIfGone(client)
+      this.stallDetector.waitForPendingEofs()?.then(this.#refuseIfGone.bind(this, client)) ??
+      this.#refuseIfGone(client)
     );
   }
 
   #refuseIfGone(client: WaitingClient | undefined): Refusal | undefined {
-    if (!this.standstill.isAbandoned(client)) return undefined;
+    if (!this.stallDetector.isAbandoned(client)) return undefined;
     this.gate.leave(notMeasured, false);
     return this.#refusals['client-gone'];
   }
 
-  holdersOf(token: Token): ReplicaSet {
+  replicaSetOf(token: Token): ReplicaSet {
     return this.#sender.replicaSetOf(token);
   }
 
@@ -194,26 +196,26 @@ export class Coordinator implements ClientRequests {
     this.#sender.moveTo(nodeContext);
   }
 
-  /** Reads one page of a cluster-wide scan. `own` serves the scan requests that are addressed to this node. */
-  async scan(request: ScanRequest, own: () => LocalResponder): Promise<ScanOutcome> {
+  /** Reads one page of a cluster-wide scan. `local` serves the scan requests that are addressed to this node. */
+  async scan(request: ScanRequest, local: () => LocalResponder): Promise<ScanOutcome> {
     if (this.#scans++ >= replicaLimits.scanPagesInFlightMax)
       await new Promise<void>((start) => this.#waitingScans.push(start));
     try {
-      return await this.#scan(request, own);
+      return await this.#scan(request, local);
     } finally {
       this.#scans--;
       this.#waitingScans.shift()?.();
     }
   }
 
-  async #scan(request: ScanRequest, own: () => LocalResponder): Promise<ScanOutcome> {
+  async #scan(request: ScanRequest, local: () => LocalResponder): Promise<ScanOutcome> {
     const { config, clock } = this.#nodeContext;
     const { r = config.quorum.r, timeoutMs = config.timing.requestTimeoutMs, client } = request;
-    const untilMs = clock.monotonicNow() + timeoutMs;
-    const refusal = await this.enter(client, waitShare * timeoutMs);
+    const deadlineMs = clock.monotonicNow() + timeoutMs;
+    const refusal = await this.enter(client, admissionWaitFraction * timeoutMs);
     if (refusal !== undefined) return { kind: 'unavailable', answered: 0, required: r, ...refusal };
     try {
-      return await this.#sender.scan({ ...request, r }, own, untilMs);
+      return await this.#sender.scan({ ...request, r }, local, deadlineMs);
     } finally {
       this.gate.leave(notMeasured, false);
     }
@@ -222,16 +224,16 @@ export class Coordinator implements ClientRequests {
   /** Refuses new and waiting requests. */
   stop(): void {
     this.#stopping = true;
-    this.standstill.stop();
+    this.stallDetector.stop();
     this.#sender.stop();
-    this.#longWrites.stop();
+    this.#largeWrites.stop();
     this.gate.stop();
   }
 
   /** Returns true if the read starts now. Otherwise it has been refused or queued. */
-  #mayRead(read: ReadRequest): boolean {
+  #admitRead(read: ReadRequest): boolean {
     const r = read.options?.r ?? this.#nodeContext.config.quorum.r;
-    const problem = this.problemWith(read, r, 'r');
+    const problem = this.validate(read, r, 'r');
     if (problem === undefined && this.gate.tryEnter()) return true;
     const refuse = (reason: Refusal): void =>
       read.onOutcome({ kind: 'unavailable', answered: 0, required: r, ...reason });
@@ -241,43 +243,39 @@ export class Coordinator implements ClientRequests {
   }
 
   /** Returns true if the write starts now. Otherwise it has been refused or queued. */
-  #mayWrite(write: WriteRequest): boolean {
+  #admitWrite(write: WriteRequest): boolean {
     const { config } = this.#nodeContext;
     const w = write.options?.w ?? config.quorum.w;
-    const problem = this.problemWith(write, w, 'w') ?? validateKey(write) ?? validateVersion(config, write);
-    const isLong = LongWrites.isLong(write);
-    if (problem === undefined && !isLong && this.gate.tryEnter()) return true;
+    const problem = this.validate(write, w, 'w') ?? validateKey(write) ?? validateVersion(config, write);
+    const isLarge = LargeWriteLimiter.isLarge(write);
+    if (problem === undefined && !isLarge && this.gate.tryEnter()) return true;
     const refuse = (reason: Refusal): void => write.onOutcome({ kind: 'refused', ...reason });
     const waiter = { request: write, refuse, quorum: w };
     if (problem !== undefined) refuse(problem);
-    else if (isLong) this.#waitWithLong(waiter);
+    else if (isLarge) this.#queueLargeWrite(waiter);
     else this.#waitForAdmission(this.#writes, waiter);
     return false;
   }
 
   /** Queues a large write behind earlier large writes. */
-  #waitWithLong(waiter: QueuedRequest<WriteRequest>): void {
+  #queueLargeWrite(waiter: QueuedRequest<WriteRequest>): void {
     const { request: write, refuse } = waiter;
     const { length } = write.value;
-    const refuseBegun = (reason: Refusal): void => {
+    const refuseAndRelease = (reason: Refusal): void => {
       refuse(reason);
-      this.#longWrites.leave(length);
+      this.#largeWrites.release(length);
     };
-    this.#longWrites.enter(write, {
-      begin: () => {
-        if (this.gate.tryEnter()) this.#beginWrites([write], 0);
-        else this.#waitForAdmission(this.#writes, { ...waiter, refuse: refuseBegun });
+    this.#largeWrites.acquire(write, {
+      start: () => {
+        if (this.gate.tryEnter()) this.#startWrites([write], 0);
+        else this.#waitForAdmission(this.#writes, { ...waiter, refuse: refuseAndRelease });
       },
       refuse: (reason) => refuse(this.#refusalFor(reason)),
     });
   }
 
   /** Returns the reason why this node must refuse the request regardless of its load, or undefined if there is none. */
-  problemWith(
-    request: Pick<TokenKey, 'keyLength'>,
-    quorum: number,
-    name = 'the quorum',
-  ): Refusal | undefined {
+  validate(request: Pick<TokenKey, 'keyLength'>, quorum: number, name = 'the quorum'): Refusal | undefined {
     const { n } = this.#nodeContext.config.quorum;
     if (this.#stopping) return this.#refusals.stopping;
     if (request.keyLength === 0) return { code: 'MISSING_KEY', message: 'missing key' };
@@ -287,71 +285,73 @@ export class Coordinator implements ClientRequests {
     if (!Number.isInteger(quorum) || quorum < 1 || quorum > n) {
       return { code: 'BAD_REQUEST', message: `${name} must be a whole number from 1 to ${n}` };
     }
-    return this.#isOutOfReach(quorum) ? this.#withoutPeers : undefined;
+    return this.#isQuorumUnreachable(quorum) ? this.#noPeersRefusal : undefined;
   }
 
   #refusalFor(reason: RefusalReason): Refusal {
-    return reason === 'no-peers' ? this.#withoutPeers : this.#refusals[reason];
+    return reason === 'no-peers' ? this.#noPeersRefusal : this.#refusals[reason];
   }
 
   /** The error to return when this node has reached too few peers since it started. */
-  get #withoutPeers(): Refusal {
+  get #noPeersRefusal(): Refusal {
     const { config, isUp } = this.#nodeContext;
     const missing = config.members.map(({ id }) => id).filter((id) => !isUp(id));
-    const who = missing.length === 0 ? 'enough other nodes' : missing.join(', ');
-    const message = `${config.id} has not reached ${who} since it started; the request was not executed. Try another node, or start the missing nodes`;
+    const missingText = missing.length === 0 ? 'enough other nodes' : missing.join(', ');
+    const message = `${config.id} has not reached ${missingText} since it started; the request was not executed. Try another node, or start the missing nodes`;
     return { code: 'NOT_READY', message };
   }
 
-  #isOutOfReach(quorum: number): boolean {
+  #isQuorumUnreachable(quorum: number): boolean {
     return this.#nodeContext.serving?.isQuorumUnreachable(quorum) === true;
   }
 
   /** Queues a request for admission. Requests that are admitted in the same tick start together. */
   #waitForAdmission<Request extends ClientRequest<never>>(
-    waiting: RequestQueue<Request>,
+    queue: RequestQueue<Request>,
     waiter: QueuedRequest<Request>,
   ): void {
     const { request } = waiter;
     const timeoutMs = request.options?.timeoutMs ?? this.#nodeContext.config.timing.requestTimeoutMs;
-    waiting.add(waiter);
-    void this.gate.wait({ client: request.client, waitMsMax: waitShare * timeoutMs }).then((admission) => {
-      if (admission.kind === 'refused') {
-        waiting.take(waiter, 'last')?.refuse(this.#refusalFor(admission.reason));
-        return;
-      }
-      const first = waiting.take(waiter, 'first');
-      if (first !== undefined && this.#isOutOfReach(first.quorum)) {
-        // While the request waited, it turned out that too few peers are reachable.
-        this.gate.leave(notMeasured, false);
-        first.refuse(this.#withoutPeers);
-        return;
-      }
-      if (first !== undefined) waiting.admitted.push(first.request);
-      waiting.waitedMs = Math.max(waiting.waitedMs, admission.waitedMs);
-      if (this.#isBeginDue) return;
-      this.#isBeginDue = true;
-      this.#nodeContext.clock.setImmediate(() => {
-        this.#isBeginDue = false;
-        this.#beginAdmitted();
+    queue.add(waiter);
+    void this.gate
+      .wait({ client: request.client, waitMsMax: admissionWaitFraction * timeoutMs })
+      .then((admission) => {
+        if (admission.kind === 'refused') {
+          queue.dequeue(waiter, 'last')?.refuse(this.#refusalFor(admission.reason));
+          return;
+        }
+        const first = queue.dequeue(waiter, 'first');
+        if (first !== undefined && this.#isQuorumUnreachable(first.quorum)) {
+          // While the request waited, it turned out that too few peers are reachable.
+          this.gate.leave(notMeasured, false);
+          first.refuse(this.#noPeersRefusal);
+          return;
+        }
+        if (first !== undefined) queue.admitted.push(first.request);
+        queue.waitedMs = Math.max(queue.waitedMs, admission.waitedMs);
+        if (this.#isStartScheduled) return;
+        this.#isStartScheduled = true;
+        this.#nodeContext.clock.setImmediate(() => {
+          this.#isStartScheduled = false;
+          this.#startAdmitted();
+        });
       });
-    });
   }
 
   /** Starts all admitted requests. */
-  #beginAdmitted(): void {
+  #startAdmitted(): void {
     const [reads, writes] = [this.#reads, this.#writes];
-    if (reads.admitted.length > 0) this.#beginReads(reads.admitted.splice(0), reads.waitedMs);
-    if (writes.admitted.length > 0) this.#beginWrites(writes.admitted.splice(0), writes.waitedMs);
+    if (reads.admitted.length > 0) this.#startReads(reads.admitted.splice(0), reads.waitedMs);
+    if (writes.admitted.length > 0) this.#startWrites(writes.admitted.splice(0), writes.waitedMs);
     reads.waitedMs = writes.waitedMs = 0;
   }
 
-  #beginReads(reads: readonly ReadRequest[], waitedMs: number): void {
+  #startReads(reads: readonly ReadRequest[], waitedMs: number): void {
     if (reads.length === 0) return;
-    const end = this.#endOf(readIsTypical, this.durations.forRead, waitedMs);
+    const finish = this.#createFinisher(isTypicalRead, this.durations.forRead, waitedMs);
     this.#sender.sendReads(reads, waitedMs, (read, outcome) => {
-      end(read, outcome && this.#shown(outcome));
-      if (outcome === undefined) this.#ofGroups().get([read]);
+      finish(read, outcome && this.#chooseSibling(outcome));
+      if (outcome === undefined) this.#groupRequests().get([read]);
     });
   }
 
@@ -359,7 +359,7 @@ export class Coordinator implements ClientRequests {
    * If the key has siblings (concurrent values), picks one of them as the result of an ordinary read. `outcome.record` still holds them
    * all.
    */
-  #shown(outcome: ReadOutcome): ReadOutcome {
+  #chooseSibling(outcome: ReadOutcome): ReadOutcome {
     if (outcome.kind !== 'found' || outcome.record === undefined || !holdsSiblings(outcome.record))
       return outcome;
     const { record, answered, required } = outcome;
@@ -367,51 +367,53 @@ export class Coordinator implements ClientRequests {
     return { kind: 'found', version, record, answered, required };
   }
 
-  #beginWrites(writes: readonly WriteRequest[], waitedMs: number): void {
+  #startWrites(writes: readonly WriteRequest[], waitedMs: number): void {
     if (writes.length === 0) return;
-    const end = this.#endOf(writeIsTypical, this.durations.forWrite, waitedMs);
+    const finish = this.#createFinisher(isTypicalWrite, this.durations.forWrite, waitedMs);
     const onOutcome: OnRequestDone<WriteRequest, WriteOutcome> = (write, outcome) => {
-      const longBytes = LongWrites.isLong(write) ? write.value.length : 0;
-      end(write, outcome);
-      if (longBytes > 0) this.#longWrites.leave(longBytes);
-      if (outcome === undefined) this.#ofGroups().put([write]);
+      const largeBytes = LargeWriteLimiter.isLarge(write) ? write.value.length : 0;
+      finish(write, outcome);
+      if (largeBytes > 0) this.#largeWrites.release(largeBytes);
+      if (outcome === undefined) this.#groupRequests().put([write]);
     };
     const reserved = this.#nodeContext.nodeClock.reserve();
     // The node persists an upper bound on the timestamps that it issues. Check for a process stall only after that disk write, since the
     // process may also stall during it.
     const ready =
-      reserved === undefined ? this.standstill.endsRead() : reserved.then(() => this.standstill.endsRead());
-    if (ready === undefined && this.#unstamped === undefined) {
+      reserved === undefined
+        ? this.stallDetector.waitForPendingEofs()
+        : reserved.then(() => this.stallDetector.waitForPendingEofs());
+    if (ready === undefined && this.#pendingSend === undefined) {
       this.#sender.sendWrites(writes, waitedMs, onOutcome);
       return;
     }
     const send = (): void => {
-      const isAbandoned = ({ client }: WriteRequest): boolean => this.standstill.isAbandoned(client);
+      const isAbandoned = ({ client }: WriteRequest): boolean => this.stallDetector.isAbandoned(client);
       for (const write of writes.filter(isAbandoned)) {
         onOutcome(write, { kind: 'refused', ...this.#refusals['client-gone'] });
       }
-      const present = writes.filter((write) => !isAbandoned(write));
-      this.#sender.sendWrites(present, waitedMs, onOutcome);
+      const connected = writes.filter((write) => !isAbandoned(write));
+      this.#sender.sendWrites(connected, waitedMs, onOutcome);
     };
-    const sent = Promise.all([ready, this.#unstamped]).then(send, (error: unknown) => {
+    const sent = Promise.all([ready, this.#pendingSend]).then(send, (error: unknown) => {
       for (const write of writes) onOutcome(write, { kind: 'refused', ...toRefusal(error) });
     });
-    this.#unstamped = sent;
+    this.#pendingSend = sent;
     void sent.then(() => {
-      if (this.#unstamped === sent) this.#unstamped = undefined;
+      if (this.#pendingSend === sent) this.#pendingSend = undefined;
     });
   }
 
   /**
    * Returns the callback that finishes each request of a batch. The callback releases the request's admission slot and delivers the
-   * outcome, if there is one. If the batch is sampled, `durationsOf` selects the histogram for its latency.
+   * outcome, if there is one. If the batch is sampled, `histogramFor` selects the histogram for its latency.
    */
-  #endOf<Outcome>(
+  #createFinisher<Outcome>(
     isTypical: (outcome: Outcome) => boolean,
-    durationsOf: (outcome: Outcome) => Durations,
+    histogramFor: (outcome: Outcome) => Durations,
     waitedMs: number,
   ): OnRequestDone<ClientRequest<Outcome>, Outcome> {
-    const startedAtMs = this.gate.begin();
+    const startedAtMs = this.gate.startSample();
     const { clock } = this.#nodeContext;
     return (request, outcome) => {
       if (outcome === undefined) {
@@ -419,7 +421,7 @@ export class Coordinator implements ClientRequests {
         return;
       }
       if (startedAtMs !== notMeasured)
-        durationsOf(outcome).add(clock.monotonicNow() - startedAtMs + waitedMs);
+        histogramFor(outcome).add(clock.monotonicNow() - startedAtMs + waitedMs);
       this.gate.leave(startedAtMs, isTypical(outcome));
       request.onOutcome(outcome);
     };
@@ -427,7 +429,9 @@ export class Coordinator implements ClientRequests {
 }
 
 /** The errors that admission control returns to clients, by refusal reason. */
-function refusalsOf(node: NodeId): Readonly<Record<Exclude<RefusalReason, 'no-peers'>, Refusal>> {
+function createAdmissionRefusals(
+  node: NodeId,
+): Readonly<Record<Exclude<RefusalReason, 'no-peers'>, Refusal>> {
   const advice = 'Try another node, or retry later with backoff';
   return {
     'too-late': {
@@ -444,11 +448,11 @@ function refusalsOf(node: NodeId): Readonly<Record<Exclude<RefusalReason, 'no-pe
 }
 
 /** True if the latency of this outcome reflects the load. */
-function writeIsTypical(outcome: WriteOutcome): boolean {
+function isTypicalWrite(outcome: WriteOutcome): boolean {
   return outcome.kind === 'stored';
 }
 
-function readIsTypical(outcome: ReadOutcome): boolean {
+function isTypicalRead(outcome: ReadOutcome): boolean {
   if (outcome.kind !== 'found') return outcome.kind === 'missing';
   const { record } = outcome;
   const valueBytes = record === undefined ? outcome.version.value.length : valueBytesOf(record);

@@ -270,7 +270,7 @@ export class RequestSender {
     };
     const batches = new RouteBatches(startBatch);
     const isLate = ({ client }: WriteRequest): boolean =>
-      client?.waitsUntilMs !== undefined && nodeClock.nextMs > client.waitsUntilMs;
+      client?.clientDeadlineMs !== undefined && nodeClock.nextMs > client.clientDeadlineMs;
     for (const write of writes) {
       if (this.#isInGroup(write)) {
         onDone(write, undefined);
