@@ -18,7 +18,7 @@ import { joinHere } from '../src/server/local-cluster/join-here.ts';
 import { processesOf } from '../src/server/local-cluster/local-cluster.ts';
 import { waitUntil } from '../src/program/wait-until.ts';
 import { errorMessageOf } from '../src/core/errors.ts';
-import { figuresSchema } from '../src/frontends/http/monitoring/cluster-routes.ts';
+import { statsSchema } from '../src/frontends/http/monitoring/cluster-routes.ts';
 import { countMs, latencies, percentilesOf } from './latencies.ts';
 import { Started, textOf } from './server-process.ts';
 import { redisClient, startStore } from './suite/store-cluster.ts';
@@ -157,7 +157,7 @@ async function isInSync(id: string): Promise<boolean> {
   );
   const figures = (await Promise.all(pages)).flatMap((page) =>
     // A node that has just started refuses the request.
-    page.includes('"witness"') ? [figuresSchema.parse(JSON.parse(page))] : [],
+    page.includes('"witness"') ? [statsSchema.parse(JSON.parse(page))] : [],
   );
   const own = figures.find((each) => each.id === id);
   return (

@@ -3,14 +3,14 @@
 import { useEffect, useState } from 'preact/hooks';
 import type {
   CachesPage,
-  ClusterFigures,
+  ClusterStats,
   RequestsPage,
   UserPage,
 } from '../src/frontends/http/console/console-schemas.ts';
 import { Absence, ask, Refusal } from './node.ts';
 import { rest } from './reading.ts';
 
-export type Member = ClusterFigures['members'][number];
+export type Member = ClusterStats['members'][number];
 export type NotedRequest = RequestsPage['failed'][number];
 
 export interface Readiness {
@@ -22,7 +22,7 @@ export interface Readiness {
 /** The latest cluster state and request lists received from the node. */
 export interface Seen {
   /** The cluster state. Undefined before the first reply, or if the user lacks the monitor permission. */
-  readonly cluster: ClusterFigures | undefined;
+  readonly cluster: ClusterStats | undefined;
   readonly requests: RequestsPage;
   readonly caches: CachesPage['caches'];
   readonly person: UserPage | undefined;
@@ -70,7 +70,7 @@ async function look(last: Seen): Promise<Seen> {
   try {
     const person = last.person ?? (await ask<UserPage>('user', inTime));
     const [cluster, requests, { caches }, ready] = await Promise.all([
-      person.monitor ? ask<ClusterFigures>('debug/cluster', inTime) : undefined,
+      person.monitor ? ask<ClusterStats>('debug/cluster', inTime) : undefined,
       ask<RequestsPage>('debug/requests', inTime),
       person.monitor ? ask<CachesPage>('debug/persist', inTime) : { caches: [] },
       person.monitor ? undefined : readiness(),

@@ -2,7 +2,7 @@
 
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
-import type { ClusterFigures } from '../src/frontends/http/console/console-schemas.ts';
+import type { ClusterStats } from '../src/frontends/http/console/console-schemas.ts';
 import type { Member, Seen } from './cluster.ts';
 import { failedCount } from './failure-counts.ts';
 import { Table } from './table.tsx';
@@ -73,7 +73,7 @@ function Health({ seen }: { readonly seen: Seen }): JSX.Element {
 }
 
 /** The current request rate and average latency across all nodes. */
-function loadOf({ members }: ClusterFigures): string {
+function loadOf({ members }: ClusterStats): string {
   const latest = members.flatMap(({ recent }) => {
     const rate = recent?.requests.at(-1);
     return rate === undefined ? [] : [{ rate, answerMs: recent?.answer_ms.at(-1) ?? 0 }];
@@ -85,7 +85,7 @@ function loadOf({ members }: ClusterFigures): string {
   return answerMs === 0 ? requests : `${requests}, ${Number(answerMs.toPrecision(2))} ms average latency`;
 }
 
-function Nodes({ cluster, seen }: { readonly cluster: ClusterFigures; readonly seen: Seen }): JSX.Element {
+function Nodes({ cluster, seen }: { readonly cluster: ClusterStats; readonly seen: Seen }): JSX.Element {
   const { quorum, siblings, cluster_level: level } = cluster;
   const programs = [...new Set(cluster.members.flatMap(({ program }) => program ?? []))];
   const prefixes = siblings.map((entry) => (typeof entry === 'string' ? entry : entry.prefix));

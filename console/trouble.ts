@@ -3,7 +3,7 @@
  * sense on its own, for a reader in a hurry.
  */
 
-import type { ClusterFigures, RequestsPage } from '../src/frontends/http/console/console-schemas.ts';
+import type { ClusterStats, RequestsPage } from '../src/frontends/http/console/console-schemas.ts';
 import type { Member, NotedRequest, Readiness, Seen } from './cluster.ts';
 import { failedCount } from './failure-counts.ts';
 import { nameOf } from './key-names.ts';
@@ -136,7 +136,7 @@ function ownAbsence({ cluster, atMs }: Seen): Trouble {
   };
 }
 
-function whatIsDown({ members, quorum: { n, r, w }, read, write }: ClusterFigures): Trouble['what'] {
+function whatIsDown({ members, quorum: { n, r, w }, read, write }: ClusterStats): Trouble['what'] {
   const down = members.filter(({ state }) => state === 'down');
   const up = members.filter(({ state }) => state !== 'down').map(({ id }) => id);
   const shortestMs = Math.min(...down.map(({ silent_ms: ms }) => ms ?? Infinity));
@@ -154,7 +154,7 @@ function whatIsDown({ members, quorum: { n, r, w }, read, write }: ClusterFigure
   };
 }
 
-function howToStart({ members }: ClusterFigures): Trouble['todo'] {
+function howToStart({ members }: ClusterStats): Trouble['todo'] {
   const down = members.filter(({ state }) => state === 'down');
   const [first] = down;
   const host = hostOf(first?.url ?? null);
@@ -199,7 +199,7 @@ function nextOf(remarks: readonly string[]): Trouble['todo'] {
   };
 }
 
-function hurtOf(page: RequestsPage, cluster: ClusterFigures | undefined): Trouble['hurt'] {
+function hurtOf(page: RequestsPage, cluster: ClusterStats | undefined): Trouble['hurt'] {
   const { failed, failed_last_minute: count } = page;
   if (count === 0)
     return {
@@ -227,7 +227,7 @@ function hurtOf(page: RequestsPage, cluster: ClusterFigures | undefined): Troubl
 function hurtClient(
   client: string,
   requests: readonly NotedRequest[],
-  cluster: ClusterFigures | undefined,
+  cluster: ClusterStats | undefined,
   { nowMs, isLowerBound }: { readonly nowMs: number; readonly isLowerBound: boolean },
 ): Hurt {
   const seconds = Array.from({ length: 60 }, () => 0);
@@ -264,7 +264,7 @@ function branchOf(requests: readonly NotedRequest[]): string {
 }
 
 /** Advice for requests whose quorum is larger than the number of nodes that are up. */
-function quorumAdvice(requests: readonly NotedRequest[], { members }: ClusterFigures): string | undefined {
+function quorumAdvice(requests: readonly NotedRequest[], { members }: ClusterStats): string | undefined {
   const up = members.filter(({ state }) => state !== 'down').length;
   const [, letter, count] = /[?&]([rw])=(\d+)/.exec(requests[0]?.request ?? '') ?? [];
   if (count === undefined || Number(count) <= up) return undefined;

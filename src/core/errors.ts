@@ -104,7 +104,7 @@ export function badRequest(message: string): StoreError {
 }
 
 /** Returns a `StoreError` unchanged. Wraps any other error in a `StoreError` with the code `INTERNAL`. */
-export function storeErrorOf(error: unknown): StoreError {
+export function toStoreError(error: unknown): StoreError {
   return error instanceof StoreError
     ? error
     : new StoreError('INTERNAL', errorMessageOf(error), { cause: error });

@@ -18,11 +18,11 @@ const packages = [
   '@opentelemetry/exporter-trace-otlp-http',
 ];
 /** Maximum wait for an unresponsive collector when the process exits. */
-const lastSpansMs = 2_000;
-const traceparentForm = /^(?!ff)[\da-f]{2}-([\da-f]{32})-([\da-f]{16})-([\da-f]{2})(?:$|-)/;
+const flushTimeoutMs = 2_000;
+const traceparentPattern = /^(?!ff)[\da-f]{2}-([\da-f]{32})-([\da-f]{16})-([\da-f]{2})(?:$|-)/;
 
 /** A tracer that must be stopped before the process exits. */
-export interface OpenTracing extends Tracing {
+export interface StoppableTracing extends Tracing {
   /** Flushes the remaining spans and shuts down. */
   stop(): Promise<void>;
 }
@@ -33,7 +33,7 @@ export interface TracedNode {
 }
 
 /** Whether the environment variables enable tracing. */
-export function isTracingWanted(environment: NodeJS.ProcessEnv): boolean {
+export function isTracingEnabled(environment: NodeJS.ProcessEnv): boolean {
   const isOff =
     environment['OTEL_SDK_DISABLED']?.toLowerCase() === 'true' ||
     environment['OTEL_TRACES_EXPORTER']?.toLowerCase() === 'none';
@@ -43,7 +43,10 @@ export function isTracingWanted(environment: NodeJS.ProcessEnv): boolean {
 }
 
 /** Starts exporting spans. If the packages are not installed, logs a warning and returns undefined. */
-export async function openTracing(node: TracedNode, observer: Observer): Promise<OpenTracing | undefined> {
+export async function startTracing(
+  node: TracedNode,
+  observer: Observer,
+): Promise<StoppableTracing | undefined> {
   try {
     const [api, { detectResources, envDetector, resourceFromAttributes }, sdk, { OTLPTraceExporter }] =
       await Promise.all([
@@ -52,17 +55,17 @@ export async function openTracing(node: TracedNode, observer: Observer): Promise
         import('@opentelemetry/sdk-trace-node'),
         import('@opentelemetry/exporter-trace-otlp-http'),
       ]);
-    const own = resourceFromAttributes({
+    const resource = resourceFromAttributes({
       'service.name': 'mini-dynamo',
       'service.version': node.version,
       'service.instance.id': node.id,
     });
-    const exporter = reporting(new OTLPTraceExporter(), observer);
+    const exporter = withFailureLogging(new OTLPTraceExporter(), observer);
     const provider = new sdk.NodeTracerProvider({
-      resource: own.merge(detectResources({ detectors: [envDetector] })),
+      resource: resource.merge(detectResources({ detectors: [envDetector] })),
       spanProcessors: [new sdk.BatchSpanProcessor(exporter)],
     });
-    return new CollectedTracing(api, provider);
+    return new OtelTracing(api, provider);
   } catch (error) {
     const message = `tracing is disabled: ${errorMessageOf(error)}. Run: npm install ${packages.join(' ')}`;
     observer.log('warn', 'traces.off', message);
@@ -71,22 +74,22 @@ export async function openTracing(node: TracedNode, observer: Observer): Promise
 }
 
 /** Logs when a collector stops accepting spans, and when it accepts them again. */
-function reporting(exporter: SpanExporter, observer: Observer): SpanExporter {
-  let isRefused = false;
+function withFailureLogging(exporter: SpanExporter, observer: Observer): SpanExporter {
+  let isFailing = false;
   return {
     export: (spans, onResult) => {
       exporter.export(spans, (result) => {
         const { error } = result;
-        if (error !== undefined && !isRefused) {
+        if (error !== undefined && !isFailing) {
           observer.log(
             'warn',
             'traces.not-sent',
             `cannot send traces to the collector: ${errorMessageOf(error)}`,
           );
-        } else if (error === undefined && isRefused) {
+        } else if (error === undefined && isFailing) {
           observer.log('info', 'traces.sent-again', 'the collector accepts traces again');
         }
-        isRefused = error !== undefined;
+        isFailing = error !== undefined;
         onResult(result);
       });
     },
@@ -94,7 +97,7 @@ function reporting(exporter: SpanExporter, observer: Observer): SpanExporter {
   };
 }
 
-class CollectedTracing implements OpenTracing {
+class OtelTracing implements StoppableTracing {
   readonly #api: typeof Api;
   readonly #provider: NodeTracerProvider;
   readonly #tracer: Api.Tracer;
@@ -105,12 +108,12 @@ class CollectedTracing implements OpenTracing {
     this.#tracer = provider.getTracer('mini-dynamo');
   }
 
-  answer(
+  startServerSpan(
     name: string,
-    { of, fields }: { readonly of: string | undefined; readonly fields?: SpanFields },
+    { parent, fields }: { readonly parent: string | undefined; readonly fields?: SpanFields },
   ): Span | undefined {
     const { SpanKind, ROOT_CONTEXT, trace } = this.#api;
-    const [, traceId, spanId, flags = ''] = traceparentForm.exec(of ?? '') ?? [];
+    const [, traceId, spanId, flags = ''] = traceparentPattern.exec(parent ?? '') ?? [];
     const context =
       traceId === undefined || spanId === undefined
         ? ROOT_CONTEXT
@@ -121,16 +124,16 @@ class CollectedTracing implements OpenTracing {
             traceFlags: Number.parseInt(flags, 16),
           });
     const span = this.#tracer.startSpan(name, { kind: SpanKind.SERVER, attributes: { ...fields } }, context);
-    return span.isRecording() ? new CollectedSpan(this.#api, this.#tracer, span) : undefined;
+    return span.isRecording() ? new OtelSpan(this.#api, this.#tracer, span) : undefined;
   }
 
   async stop(): Promise<void> {
-    const sent = this.#provider.shutdown().catch(() => undefined);
-    await Promise.race([sent, delay(lastSpansMs, undefined, { ref: false })]);
+    const flushed = this.#provider.shutdown().catch(() => undefined);
+    await Promise.race([flushed, delay(flushTimeoutMs, undefined, { ref: false })]);
   }
 }
 
-class CollectedSpan implements Span {
+class OtelSpan implements Span {
   readonly #api: typeof Api;
   readonly #tracer: Api.Tracer;
   readonly #span: Api.Span;
@@ -146,11 +149,11 @@ class CollectedSpan implements Span {
     return `00-${traceId}-${spanId}-${traceFlags.toString(16).padStart(2, '0')}`;
   }
 
-  ask(name: string, fields: SpanFields = {}): Span {
+  startClientSpan(name: string, fields: SpanFields = {}): Span {
     const { SpanKind, ROOT_CONTEXT, trace } = this.#api;
     const options = { kind: SpanKind.CLIENT, attributes: { ...fields } };
     const span = this.#tracer.startSpan(name, options, trace.setSpan(ROOT_CONTEXT, this.#span));
-    return new CollectedSpan(this.#api, this.#tracer, span);
+    return new OtelSpan(this.#api, this.#tracer, span);
   }
 
   end({ fields, problem }: Parameters<Span['end']>[0] = {}): void {

@@ -7,30 +7,30 @@
 
 import { statfs } from 'node:fs/promises';
 import { monitorEventLoopDelay } from 'node:perf_hooks';
-import { Durations } from '../core/latency/latency-histogram.ts';
-import type { ProcessFigures } from '../frontends/http/monitoring/metric-table.ts';
+import { LatencyHistogram } from '../core/latency/latency-histogram.ts';
+import type { ProcessStats } from '../frontends/http/monitoring/metric-table.ts';
 import type { CancelTimer, Clock } from '../ports/clock.ts';
 
 /**
  * Sampling interval of the event loop monitor. The delays that it reports include this interval. A shorter interval would wake an idle node
  * more often.
  */
-const sampleEveryMs = 50;
+const sampleIntervalMs = 50;
 const windowMs = 1_000;
 /** Timeout for `statfs`. If the call takes longer, for example because an NFS server is down, the disk metrics are omitted. */
-const diskAnswersWithinMs = 1_000;
+const statfsTimeoutMs = 1_000;
 
-type Disk = ProcessFigures['disk'];
+type DiskStats = ProcessStats['disk'];
 
 export class ProcessMeter {
   readonly #clock: Clock;
   readonly #directory: string;
   readonly #startedWallMs: number;
-  readonly #monitor = monitorEventLoopDelay({ resolution: sampleEveryMs });
-  readonly #eventLoopDelays = new Durations();
+  readonly #monitor = monitorEventLoopDelay({ resolution: sampleIntervalMs });
+  readonly #eventLoopDelays = new LatencyHistogram();
   #cancelWindow: CancelTimer;
   /** The `statfs` call in flight. Only one is allowed at a time, because each call blocks a thread while the disk hangs. */
-  #asked: Promise<Disk> | undefined;
+  #pendingStatfs: Promise<DiskStats> | undefined;
 
   /** Starts monitoring the event loop, until `stop` is called. */
   constructor(options: { readonly clock: Clock; readonly directory: string }) {
@@ -41,7 +41,7 @@ export class ProcessMeter {
     this.#cancelWindow = this.#clock.startTimer(windowMs, () => this.#endWindow());
   }
 
-  async read(): Promise<Omit<ProcessFigures, 'connections' | 'version'>> {
+  async read(): Promise<Omit<ProcessStats, 'connections' | 'version'>> {
     const { rss, heapUsed, external } = process.memoryUsage();
     const { user, system } = process.cpuUsage();
     return {
@@ -52,7 +52,7 @@ export class ProcessMeter {
       heapBytes: heapUsed,
       externalBytes: external,
       eventLoopDelays: this.#eventLoopDelays,
-      disk: await this.#disk(),
+      disk: await this.#readDiskStats(),
     };
   }
 
@@ -63,22 +63,22 @@ export class ProcessMeter {
 
   #endWindow(): void {
     // `max` is 0 if no sample was taken in this window.
-    this.#eventLoopDelays.add(Math.max(0, this.#monitor.max / 1e6 - sampleEveryMs));
+    this.#eventLoopDelays.add(Math.max(0, this.#monitor.max / 1e6 - sampleIntervalMs));
     this.#monitor.reset();
     this.#cancelWindow = this.#clock.startTimer(windowMs, () => this.#endWindow());
   }
 
-  #disk(): Promise<Disk> {
-    this.#asked ??= statfs(this.#directory)
+  #readDiskStats(): Promise<DiskStats> {
+    this.#pendingStatfs ??= statfs(this.#directory)
       .then(
         ({ bsize, blocks, bavail }) => ({ sizeBytes: blocks * bsize, freeBytes: bavail * bsize }),
         () => undefined,
       )
-      .finally(() => (this.#asked = undefined));
-    const asked = this.#asked;
+      .finally(() => (this.#pendingStatfs = undefined));
+    const pending = this.#pendingStatfs;
     return new Promise((resolve) => {
-      const cancel = this.#clock.startTimer(diskAnswersWithinMs, () => resolve(undefined));
-      void asked.then((disk) => {
+      const cancel = this.#clock.startTimer(statfsTimeoutMs, () => resolve(undefined));
+      void pending.then((disk) => {
         cancel();
         resolve(disk);
       });

@@ -35,7 +35,7 @@ export class SystemClock implements Clock {
   startTimer(delayMs: number, callback: () => void): CancelTimer {
     const isQueued = delayMs > 0 && delayMs <= queuedDelayMsMax;
     return isQueued
-      ? this.#queueOf(Math.ceil(delayMs)).start(callback)
+      ? this.#getQueue(Math.ceil(delayMs)).start(callback)
       : this.#startTimeout(delayMs, callback);
   }
 
@@ -55,7 +55,7 @@ export class SystemClock implements Clock {
     setImmediate(callback);
   }
 
-  #queueOf(delayMs: number): DelayQueue {
+  #getQueue(delayMs: number): DelayQueue {
     let queue = this.#queues.get(delayMs);
     if (queue === undefined) {
       queue = new DelayQueue(delayMs, this.#time);

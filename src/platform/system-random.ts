@@ -6,25 +6,25 @@
 import { randomFillSync } from 'node:crypto';
 import { checkBound, type Random } from '../ports/random.ts';
 
-const wordsPerDraw = 1024;
-const wordValues = 0x1_0000_0000;
+const wordsPerBatch = 1024;
+const wordRange = 0x1_0000_0000;
 
 export class SystemRandom implements Random {
-  readonly #words = new Uint32Array(wordsPerDraw);
-  #next = wordsPerDraw;
+  readonly #words = new Uint32Array(wordsPerBatch);
+  #next = wordsPerBatch;
 
   /** Avoids modulo bias by rejection sampling: discards random 32-bit values at or above the largest multiple of `bound` that fits. */
   below(bound: number): number {
     checkBound(bound);
-    const fairBelow = wordValues - (wordValues % bound);
+    const unbiasedLimit = wordRange - (wordRange % bound);
     for (;;) {
       const word = this.#nextWord();
-      if (word < fairBelow) return word % bound;
+      if (word < unbiasedLimit) return word % bound;
     }
   }
 
   #nextWord(): number {
-    if (this.#next === wordsPerDraw) {
+    if (this.#next === wordsPerBatch) {
       randomFillSync(this.#words);
       this.#next = 0;
     }

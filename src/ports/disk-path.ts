@@ -14,8 +14,8 @@ const pathLengthMax = 1024;
 export function checkDiskPath(path: string): string {
   if (path === '') return path;
   // A NUL truncates the path in C, and backslashes and drive letters are special on Windows.
-  const isPlain = path.length <= pathLengthMax && /^[\x20-\x7e]+$/.test(path) && !/[\\:]/.test(path);
-  if (!isPlain || path.split('/').some((part) => part === '' || part === '.' || part === '..')) {
+  const isPortable = path.length <= pathLengthMax && /^[\x20-\x7e]+$/.test(path) && !/[\\:]/.test(path);
+  if (!isPortable || path.split('/').some((part) => part === '' || part === '.' || part === '..')) {
     throw new StoreError(
       'BAD_REQUEST',
       `${JSON.stringify(path.slice(0, 100))} is not a path inside the data directory: use printable ASCII ` +

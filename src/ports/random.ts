@@ -11,6 +11,6 @@ export interface Random {
 
 /** Asserts that `bound` is valid. Every implementation of `Random` calls this, so that simulations catch invalid bounds too. */
 export function checkBound(bound: number): void {
-  const isRight = Number.isInteger(bound) && bound >= 1 && bound <= 2 ** 32;
-  assert(isRight, `the bound must be an integer from 1 to 2^32, but is ${bound}`);
+  const isValid = Number.isInteger(bound) && bound >= 1 && bound <= 2 ** 32;
+  assert(isValid, `the bound must be an integer from 1 to 2^32, but is ${bound}`);
 }

@@ -10,18 +10,18 @@ export type SpanFields = Readonly<Record<string, string | number>>;
 export interface Span {
   readonly traceparent: string;
   /** Starts a child span for an RPC to another node. */
-  ask(name: string, fields?: SpanFields): Span;
+  startClientSpan(name: string, fields?: SpanFields): Span;
   /** Ends the span. If the operation failed, `problem` is the reason. */
   end(result?: { readonly fields?: SpanFields; readonly problem?: string | undefined }): void;
 }
 
 export interface Tracing {
   /**
-   * Starts a span for an incoming request from a client or another node. `options.of` is the `traceparent` of the parent span, if the
+   * Starts a span for an incoming request from a client or another node. `options.parent` is the `traceparent` of the parent span, if the
    * request has one. Returns undefined if the request is not traced.
    */
-  answer(
+  startServerSpan(
     name: string,
-    options: { readonly of: string | undefined; readonly fields?: SpanFields },
+    options: { readonly parent: string | undefined; readonly fields?: SpanFields },
   ): Span | undefined;
 }

@@ -135,7 +135,7 @@ export class EpochState {
   readonly floor: FloorAdvancer;
   readonly tracer: KeyTracer;
   /** False if the peer has reported that it can't store records durably. */
-  readonly takesRecords: (node: NodeId) => boolean;
+  readonly isWritable: (node: NodeId) => boolean;
   readonly antiEntropyRequests: AntiEntropyRequests;
   readonly handler: RequestHandler;
   readonly handoff: HintedHandoff;
@@ -237,8 +237,8 @@ export class EpochState {
       silentMs,
       remoteRegions: regions,
     });
-    const tracer = (this.tracer = new KeyTracer({ nodeContext, store, vouching: authority }));
-    this.takesRecords = (node) => health.conditionOf(node)?.takesRecords !== false;
+    const tracer = (this.tracer = new KeyTracer({ nodeContext, store, authority }));
+    this.isWritable = (node) => health.conditionOf(node)?.takesRecords !== false;
     this.antiEntropyRequests = new AntiEntropyRequests({ ...services, antiEntropy, merkle, tracer });
     this.handler = new RequestHandler({
       ...services,

@@ -30,7 +30,7 @@ import type { KeyTrace } from './operator/key-trace.ts';
 import type { PageLoader, TreePages } from './pages/tree-pages.ts';
 import type { RegionsApi } from './regions/regions-api.ts';
 import type { Readiness } from './operator/readiness.ts';
-import type { SafeToStopStatus } from './operator/spare-check.ts';
+import type { SafeToStopStatus } from './operator/safe-to-stop.ts';
 import type {
   UpdateOutcome,
   UpdateRequest,

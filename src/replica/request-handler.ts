@@ -125,7 +125,10 @@ export class RequestHandler {
       const span =
         traceparent === undefined
           ? undefined
-          : tracing?.answer(request.kind, { of: traceparent, fields: { 'mini_dynamo.peer': from.id } });
+          : tracing?.startServerSpan(request.kind, {
+              parent: traceparent,
+              fields: { 'mini_dynamo.peer': from.id },
+            });
       this.#respond(from, message, ageMs, span);
     } catch (error) {
       observer.count('frames.refused');

@@ -5,7 +5,7 @@
 
 import { StoreError } from '../core/errors.ts';
 import { FileDisk } from '../platform/disk/file-disk.ts';
-import { isTracingWanted, openTracing } from '../platform/open-telemetry.ts';
+import { isTracingEnabled, startTracing } from '../platform/open-telemetry.ts';
 import { StoreCopies } from '../platform/disk/store-copies.ts';
 import { SystemClock } from '../platform/system-clock.ts';
 import { SystemRandom } from '../platform/system-random.ts';
@@ -56,8 +56,8 @@ export async function composeNode(settings: ServeSettings, options: ComposeOptio
   const clock = new SystemClock();
   const random = new SystemRandom();
   const checksum = zlibChecksum;
-  const tracing = isTracingWanted(process.env)
-    ? await openTracing({ id: config.id, version: packageVersion() }, observer)
+  const tracing = isTracingEnabled(process.env)
+    ? await startTracing({ id: config.id, version: packageVersion() }, observer)
     : undefined;
   const copies = new StoreCopies(dataDirectory);
   const disk = new FileDisk({ root: dataDirectory, onLockLost: onFatal });

@@ -13,9 +13,9 @@ import { programLimits } from '../program/program-limits.ts';
 import { initialVersion, type ClusterRecord } from '../core/ring/cluster-record.ts';
 import { Access } from '../frontends/access/access.ts';
 import { Users } from '../frontends/access/users.ts';
-import { figuresSchema, type OtherMembers } from '../frontends/http/monitoring/cluster-routes.ts';
+import { statsSchema, type PeerHttpClient } from '../frontends/http/monitoring/cluster-routes.ts';
 import { createHttpFrontend } from '../frontends/http/http-server.ts';
-import type { ProcessFigures } from '../frontends/http/monitoring/metric-table.ts';
+import type { ProcessStats } from '../frontends/http/monitoring/metric-table.ts';
 import { isLoopbackName } from '../frontends/http/access/cross-origin-guard.ts';
 import type { PeerTlsStatus } from '../frontends/http/monitoring/status-routes.ts';
 import type { JoinTerms } from '../frontends/http/admin/members-routes.ts';
@@ -219,9 +219,9 @@ export class NodePorts {
         paths: pathsOf(settings),
         peerTls: peerTlsStatus(this.#peerTls, transport),
         clientTls: this.#clientTls,
-        partsCounters: () => counters.readAll(),
+        componentCounters: () => counters.readAll(),
         allowedOrigins: settings.allowedOrigins,
-        processFigures: () => figuresOf({ meter, copies: this.#options.copies }, version, openPorts),
+        processStats: () => figuresOf({ meter, copies: this.#options.copies }, version, openPorts),
         loopbackNames: loopbackNamesOf(settings),
         access,
         others: otherMembers(nodes, dataDirectory),
@@ -330,7 +330,7 @@ async function figuresOf(
   { meter, copies }: { readonly meter: ProcessMeter; readonly copies: StoreCopies },
   version: string,
   ports: readonly SharedPort[],
-): Promise<ProcessFigures> {
+): Promise<ProcessStats> {
   const connections = ports.reduce((sum, port) => sum + port.connections, 0);
   return { ...(await meter.read()), version, connections, lastBackupWallMs: await copies.lastBackupWallMs() };
 }
@@ -378,9 +378,9 @@ function redisMembers(nodes: readonly ClusterNode[]): RedisFrontendConfig['membe
 }
 
 /** Fetches the debug pages of the other members over HTTP, from their client addresses. */
-function otherMembers(nodes: () => readonly ClusterNode[], dataDirectory: string): OtherMembers {
+function otherMembers(nodes: () => readonly ClusterNode[], dataDirectory: string): PeerHttpClient {
   const addressOf = (id: NodeId): Address | undefined => nodes().find((node) => node.id === id)?.address;
-  const pageOf: OtherMembers['pageOf'] = async (id, path, authorization = '') => {
+  const pageOf: PeerHttpClient['fetchJson'] = async (id, path, authorization = '') => {
     const address = addressOf(id);
     if (address === undefined) return undefined;
     const headers = { accept: 'application/json', authorization };
@@ -393,10 +393,10 @@ function otherMembers(nodes: () => readonly ClusterNode[], dataDirectory: string
       const address = addressOf(id);
       return address === undefined ? undefined : urlOf(address);
     },
-    startOf: (id) => startOf(id, { nodes: nodes(), dataDirectory }),
-    pageOf,
-    figuresOf: async (id, authorization) =>
-      figuresSchema.safeParse(await pageOf(id, '/debug/figures', authorization)).data,
+    startCommandFor: (id) => startOf(id, { nodes: nodes(), dataDirectory }),
+    fetchJson: pageOf,
+    getStats: async (id, authorization) =>
+      statsSchema.safeParse(await pageOf(id, '/debug/figures', authorization)).data,
   };
 }
 

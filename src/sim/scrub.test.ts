@@ -81,7 +81,7 @@ describe('a record that is corrupt on one disk', () => {
       }
       const why = await rotten.api?.operator.traceKey(bytes('key-17'));
       assert.equal(why?.isInSync, true);
-      const own = why.nodes.find(({ id }) => id === rotten.id)?.answer?.copy?.arrival;
+      const own = why.nodes.find(({ id }) => id === rotten.id)?.reply?.copy?.arrival;
       assert.equal(own?.path, 'anti-entropy');
       const again = await rotten.api?.operator.scrub();
       assert.equal(again?.corrupt, 0);

@@ -138,8 +138,8 @@ export const togetherMutations: readonly Mutation[] = [
     name: 'refused-record-of-a-run-is-not-copied',
     guarantee: 'refused records of a run are not in the log, where a replay would resurrect them',
     file: 'src/storage/write/appender.ts',
-    find: 'copy.close();\n      group.decide(at, storeErrorOf(error));',
-    replace: 'group.decide(at, storeErrorOf(error));',
+    find: 'copy.close();\n      group.decide(at, toStoreError(error));',
+    replace: 'group.decide(at, toStoreError(error));',
     tests: ['src/storage/log-store-contract.test.ts'],
   },
   {

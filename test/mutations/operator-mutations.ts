@@ -6,18 +6,18 @@ export const operatorMutations: readonly Mutation[] = [
   {
     name: 'spare-needs-disks-with-room',
     guarantee: 'no node is called spare while the disk of another one is full',
-    file: 'src/replica/operator/spare-check.ts',
+    file: 'src/replica/operator/safe-to-stop.ts',
     find: 'if (!takesRecords)',
     replace: 'if (timeoutMs < 0)',
-    tests: ['src/replica/operator/spare-check.test.ts'],
+    tests: ['src/replica/operator/safe-to-stop.test.ts'],
   },
   {
     name: 'spare-needs-quick-disks',
     guarantee: 'no node is called spare while the disk of another one is slow, even if that disk is idle',
-    file: 'src/replica/operator/spare-check.ts',
+    file: 'src/replica/operator/safe-to-stop.ts',
     find: 'if (hasSlowDisk === true) return [slowDisk];',
     replace: '',
-    tests: ['src/replica/operator/spare-check.test.ts'],
+    tests: ['src/replica/operator/safe-to-stop.test.ts'],
   },
   {
     name: 'slow-disk-is-told',
@@ -25,7 +25,7 @@ export const operatorMutations: readonly Mutation[] = [
     file: 'src/replica/operator/node-status.ts',
     find: 'if (slowCommitMs === undefined) return undefined;',
     replace: 'if (slowCommitMs !== -1) return undefined;',
-    tests: ['src/replica/operator/spare-check.test.ts'],
+    tests: ['src/replica/operator/safe-to-stop.test.ts'],
   },
   {
     name: 'slow-disk-and-stamps',
@@ -87,8 +87,8 @@ export const operatorMutations: readonly Mutation[] = [
     name: 'level-needs-every-owner',
     guarantee: 'a key is reported as in sync only if every replica can read its version',
     file: 'src/replica/operator/key-trace.ts',
-    find: 'if (answer === undefined || answer.failure !== undefined) return false;',
-    replace: 'if (answer === undefined) return true;',
+    find: 'if (reply === undefined || reply.failure !== undefined) return false;',
+    replace: 'if (reply === undefined) return true;',
     tests: ['src/replica/operator/key-trace.test.ts'],
   },
 ];

@@ -207,7 +207,7 @@ export const redisMutations: readonly Mutation[] = [
     name: 'redis-requests-bound',
     guarantee: 'the requests of all Redis connections together have a bound',
     file: 'src/frontends/redis/connection/redis-connection.ts',
-    find: 'if (isMore && requestBytes > modestBytes && figures.requestBytes > limits.requestBytesTotalMax) {',
+    find: 'if (isMore && requestBytes > modestBytes && stats.requestBytes > limits.requestBytesTotalMax) {',
     replace: 'if (requestBytes < 0) {',
     tests: [connections],
   },

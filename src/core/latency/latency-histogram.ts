@@ -6,29 +6,29 @@
 import { outOfRange } from '../errors.ts';
 
 /** Upper bounds of the buckets in milliseconds. They range from an in-memory read to the longest wait for a quorum. */
-export const durationBoundsMs: readonly number[] = [
+export const latencyBucketsMs: readonly number[] = [
   0.5, 1, 2.5, 5, 10, 25, 50, 100, 250, 500, 1_000, 2_500, 5_000,
 ];
 
-export class Durations {
+export class LatencyHistogram {
   /** One count per bucket, then the count of durations above the last bound, then the sum of all durations in milliseconds. */
-  readonly #figures = new Float64Array(durationBoundsMs.length + 2);
+  readonly #values = new Float64Array(latencyBucketsMs.length + 2);
 
   add(durationMs: number): void {
     let bucket = 0;
-    while (durationMs > (durationBoundsMs[bucket] ?? Number.POSITIVE_INFINITY)) bucket++;
-    const sum = this.#figures.length - 1;
-    this.#figures[bucket] = (this.#figures[bucket] ?? outOfRange()) + 1;
-    this.#figures[sum] = (this.#figures[sum] ?? outOfRange()) + durationMs;
+    while (durationMs > (latencyBucketsMs[bucket] ?? Number.POSITIVE_INFINITY)) bucket++;
+    const sumIndex = this.#values.length - 1;
+    this.#values[bucket] = (this.#values[bucket] ?? outOfRange()) + 1;
+    this.#values[sumIndex] = (this.#values[sumIndex] ?? outOfRange()) + durationMs;
   }
 
   /** The cumulative count for each bucket, followed by the total count. */
   get cumulative(): readonly number[] {
     let total = 0;
-    return Array.from(this.#figures.subarray(0, -1), (count) => (total += count));
+    return Array.from(this.#values.subarray(0, -1), (count) => (total += count));
   }
 
   get sumMs(): number {
-    return this.#figures.at(-1) ?? 0;
+    return this.#values.at(-1) ?? 0;
   }
 }

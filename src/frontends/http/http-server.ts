@@ -21,7 +21,7 @@ import type { Tracing } from '../../ports/tracing.ts';
 import type { NodeApi } from '../../replica/node-api.ts';
 import { corsHeadersFor, preflightHeadersFor } from './access/cors.ts';
 import type { CopiesOfStore } from './admin/backup-routes.ts';
-import type { OtherMembers } from './monitoring/cluster-routes.ts';
+import type { PeerHttpClient } from './monitoring/cluster-routes.ts';
 import type { PipelineLimits } from './connection/client-connection.ts';
 import type { ClientReply } from './connection/client-reply.ts';
 import {
@@ -36,7 +36,7 @@ import { heapBudgetsFor } from './connection/heap-budget.ts';
 import { isKeyPath, parseTarget, type RequestTarget } from './kv/key-path.ts';
 import type { KeyExchange, FrontendLoad } from './kv/key-exchange.ts';
 import { KeyHandler } from './kv/kv-handler.ts';
-import type { ProcessFigures } from './monitoring/metric-table.ts';
+import type { ProcessStats } from './monitoring/metric-table.ts';
 import { NotedReplies } from './kv/recorded-replies.ts';
 import { OperatorRoutes, type OperatorOptions } from './operator-routes.ts';
 import type { JoinTerms } from './admin/members-routes.ts';
@@ -58,9 +58,9 @@ export interface HttpFrontendConfig {
   /** The status of the certificate presented to clients; undefined when clients connect without TLS. */
   readonly clientTls?: ClientTlsStatus | undefined;
   /** Returns the counters of components outside the node, such as the network transport; none by default. */
-  readonly partsCounters?: () => Readonly<Record<string, number>>;
+  readonly componentCounters?: () => Readonly<Record<string, number>>;
   /** Returns process statistics for `/metrics`; none by default. */
-  readonly processFigures?: () => Promise<ProcessFigures>;
+  readonly processStats?: () => Promise<ProcessStats>;
   /** The node's configured host names if it listens only on loopback; otherwise undefined. */
   readonly loopbackNames?: readonly string[] | undefined;
   /** The origins allowed to make cross-origin requests, normalised by `parseOrigin`; none by default. */
@@ -68,7 +68,7 @@ export interface HttpFrontendConfig {
   /** Authentication and permissions; open to all clients by default. */
   readonly access?: Access;
   /** A client for the HTTP routes of the other cluster members; by default they are unreachable. */
-  readonly others?: OtherMembers;
+  readonly others?: PeerHttpClient;
   /** Collects trace spans for key requests; tracing is off by default. */
   readonly tracing?: Tracing | undefined;
   /** Manages the node's backup copies. Without this option there are no backup routes. */
@@ -229,12 +229,12 @@ function withDefaults(
   return {
     peerTls: undefined,
     clientTls: undefined,
-    processFigures: undefined,
+    processStats: undefined,
     copies: undefined,
     redis: undefined,
     heap: heapBudgetsFor(config.limits?.heapBytes),
     replyBudget: getProcessReplyBudget(),
-    partsCounters: () => ({}),
+    componentCounters: () => ({}),
     paths: { log: '', snapshot: '', hints: '' },
     others: unreachable,
     access: new Access({ observer }),
@@ -261,10 +261,10 @@ function targetOf(exchange: Pick<KeyExchange, 'refuse'>, url: string): RequestTa
   }
 }
 
-const unreachable: OtherMembers = {
+const unreachable: PeerHttpClient = {
   urlOf: () => undefined,
-  figuresOf: () => Promise.resolve(undefined),
-  pageOf: () => Promise.resolve(undefined),
+  getStats: () => Promise.resolve(undefined),
+  fetchJson: () => Promise.resolve(undefined),
 };
 const serverMethods = ['GET', 'HEAD', 'PUT', 'DELETE', 'POST', 'OPTIONS'];
 /** The methods that the server recognises. Any other method gets 501; a recognised method that the path does not allow gets 405. */

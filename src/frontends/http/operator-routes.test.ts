@@ -568,7 +568,7 @@ test('/debug/peers shows the expiry of the certificates and the encrypted peers'
   const sources = {
     peerTls: () => tls,
     clientTls: { certificateExpiresMs: 5_000 },
-    partsCounters: () => ({ 'peers.refused': 3 }),
+    componentCounters: () => ({ 'peers.refused': 3 }),
   };
   const harness = await startHarness(t, sources);
   const page = JSON.stringify(await get(harness, '/debug/peers'));

@@ -15,7 +15,7 @@ import { backupRoutes, type CopiesOfStore } from './admin/backup-routes.ts';
 import { checkedInput } from './checked-input.ts';
 import type { FrontendLoad } from './kv/key-exchange.ts';
 import type { ClientReply } from './connection/client-reply.ts';
-import { clusterRoutes, type OtherMembers } from './monitoring/cluster-routes.ts';
+import { clusterRoutes, type PeerHttpClient } from './monitoring/cluster-routes.ts';
 import { consoleRoutes } from './console/console-routes.ts';
 import { errorReplyOf, httpStatusOf, refuseUndone, type ErrorReply } from './connection/error-reply.ts';
 import { keyAboutRoute } from './keys/key-about-route.ts';
@@ -39,7 +39,7 @@ import { maintenanceRoutes } from './admin/maintenance-routes.ts';
 import { membersRoutes, type JoinTerms } from './admin/members-routes.ts';
 import { regionsRoutes } from './admin/regions-routes.ts';
 import { messageRoutes, MessageStreams } from './pubsub-routes.ts';
-import type { ProcessFigures } from './monitoring/metric-table.ts';
+import type { ProcessStats } from './monitoring/metric-table.ts';
 import { openApiRoutes } from './openapi/openapi.ts';
 import { RecentLoad } from './monitoring/recent-load.ts';
 import { togetherRoute } from './keys/transaction-route.ts';
@@ -64,9 +64,9 @@ export interface OperatorOptions {
   readonly paths: PersistencePaths;
   readonly peerTls: (() => PeerTlsStatus) | undefined;
   readonly clientTls: ClientTlsStatus | undefined;
-  readonly partsCounters: () => Readonly<Record<string, number>>;
-  readonly processFigures: (() => Promise<ProcessFigures>) | undefined;
-  readonly others: OtherMembers;
+  readonly componentCounters: () => Readonly<Record<string, number>>;
+  readonly processStats: (() => Promise<ProcessStats>) | undefined;
+  readonly others: PeerHttpClient;
   readonly copies: CopiesOfStore | undefined;
   readonly joinTerms: JoinTerms;
   readonly memory: RequestMemory;
@@ -125,7 +125,7 @@ export class OperatorRoutes {
       ...inspectionRoutes({ local: node.local, valueBytesMax }),
       ...maintenanceRoutes(node),
       ...(copies === undefined ? [] : backupRoutes(node, copies)),
-      ...openApiRoutes(() => this.routes, options.processFigures),
+      ...openApiRoutes(() => this.routes, options.processStats),
     ];
     for (const route of routes) {
       const [method = '', path = ''] = route.name.split(' ');

@@ -36,8 +36,8 @@ import type { EventPartitioner } from './pubsub/event-shares.ts';
 import type { ClientPause } from './connection/client-pause.ts';
 import type { KeyNotifiers } from './tracking/key-followers.ts';
 import type { Sentinel } from './sentinel/sentinel.ts';
-import type { CommandFigures } from './admin/command-stats.ts';
-import type { KeySample } from './admin/key-sample.ts';
+import type { CommandStats } from './admin/command-stats.ts';
+import type { KeySampler } from './admin/key-sample.ts';
 import type { Monitors } from './admin/monitors.ts';
 import type { RecentRates } from './admin/recent-rates.ts';
 import type { RequestMemory } from '../recent/request-memory.ts';
@@ -76,10 +76,10 @@ export interface ServerView extends NodeAccess, KeyNotifiers {
   readonly replyBudget: ReplyBudget;
   readonly startedAtMs: number;
   readonly sessions: ReadonlySet<Session>;
-  readonly figures: ServerFigures;
+  readonly figures: ServerStats;
   readonly lastRead: LastRead;
   readonly scanPlaces: ScanPlaces;
-  readonly keySample: KeySample;
+  readonly keySample: KeySampler;
   readonly waitingClients: {
     /** Blocks the client. Resolves to the reply once one of the keys has data for the client, or the timeout expires. */
     take(session: Session, want: Want): Promise<Reply>;
@@ -125,7 +125,7 @@ export interface SessionWaiter {
 }
 
 /** Statistics for `INFO`. */
-export interface ServerFigures {
+export interface ServerStats {
   connectionsReceived: number;
   commandsProcessed: number;
   /** Total bytes received from and sent to all clients. */
@@ -138,7 +138,7 @@ export interface ServerFigures {
   requestBytes: number;
   /** Bytes of replies that clients have not read yet. */
   replyBytes: number;
-  readonly commands: CommandFigures;
+  readonly commands: CommandStats;
   readonly rates: RecentRates;
 }
 

@@ -6,10 +6,10 @@ import { isNodeId } from '../../core/config.ts';
 import type { ClusterRecord } from '../../core/ring/cluster-record.ts';
 import { parseClusterRecord } from '../../core/ring/cluster-record-json.ts';
 import { answerTable } from '../../frontends/http/openapi/response-table.ts';
-import { clusterFiguresSchema } from '../../frontends/http/console/console-schemas.ts';
+import { clusterStatsSchema } from '../../frontends/http/console/console-schemas.ts';
 import { checkDiskPath } from '../../ports/disk-path.ts';
 
-const { id, quorum, members } = clusterFiguresSchema.shape;
+const { id, quorum, members } = clusterStatsSchema.shape;
 
 const answers = {
   ...answerTable,

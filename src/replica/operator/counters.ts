@@ -3,20 +3,20 @@
 import type { LogFields, LogLevel, Observer } from '../../ports/observer.ts';
 
 export class Counters implements Observer {
-  readonly #next: Observer;
+  readonly #inner: Observer;
   readonly #values = new Map<string, number>();
 
-  constructor(next: Observer) {
-    this.#next = next;
+  constructor(inner: Observer) {
+    this.#inner = inner;
   }
 
   log(level: LogLevel, event: string, message: string, fields?: LogFields): void {
-    this.#next.log(level, event, message, fields);
+    this.#inner.log(level, event, message, fields);
   }
 
   count(counter: string, by = 1): void {
     this.#values.set(counter, (this.#values.get(counter) ?? 0) + by);
-    this.#next.count(counter, by);
+    this.#inner.count(counter, by);
   }
 
   /** The value of a counter; 0 if it was never incremented. */

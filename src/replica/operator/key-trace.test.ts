@@ -7,7 +7,7 @@ import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 import type { NodeId } from '../../core/config.ts';
 import type { SimNode } from '../../sim/sim-node.ts';
-import { isInSync, newestOf, type KeyTrace } from './key-trace.ts';
+import { isInSync, findNewest, type KeyTrace } from './key-trace.ts';
 import { apiOf, kill, playOnStage, second } from '../../../test/support/replica/stage-harness-contract.ts';
 
 const key = new TextEncoder().encode('cart');
@@ -19,8 +19,8 @@ async function put(node: SimNode, value = 'one'): Promise<void> {
 
 const ways = (trace: KeyTrace): Record<string, string | undefined> =>
   Object.fromEntries(
-    trace.nodes.map(({ id, state, answer }) => {
-      const arrival = answer?.copy?.arrival;
+    trace.nodes.map(({ id, state, reply }) => {
+      const arrival = reply?.copy?.arrival;
       return [id, arrival === undefined ? state : `${arrival.path} from ${arrival.from}`];
     }),
   );
@@ -50,8 +50,8 @@ describe('why', () => {
       const away = await apiOf(nodes[1]).operator.traceKey(key);
       assert.equal(away.isInSync, false);
       assert.equal(ways(away)['n3'], 'down');
-      const hints = away.nodes.flatMap(({ id, answer }) =>
-        (answer?.hints ?? []).map(({ target, copy }) => `${id} for ${target} at ${copy.digest.dot.wallMs}`),
+      const hints = away.nodes.flatMap(({ id, reply }) =>
+        (reply?.hints ?? []).map(({ target, copy }) => `${id} for ${target} at ${copy.digest.dot.wallMs}`),
       );
       assert.deepEqual(hints, [`n1 for n3 at ${away.newest?.dot.wallMs}`]);
       cluster.start(nodes[2]);
@@ -59,7 +59,7 @@ describe('why', () => {
       const back = await apiOf(nodes[2]).operator.traceKey(key);
       assert.equal(back.isInSync, true);
       assert.deepEqual(ways(back), { n1: 'write from n1', n2: 'write from n1', n3: 'handoff from n1' });
-      assert.ok(back.nodes.every(({ answer }) => answer?.hints.length === 0));
+      assert.ok(back.nodes.every(({ reply }) => reply?.hints.length === 0));
     }));
 
   test('a version fetched by anti-entropy says so until the node restarts', () =>
@@ -89,7 +89,7 @@ describe('why', () => {
       await world.sleep(5 * second);
       const before = await apiOf(nodes[1]).operator.traceKey(key);
       assert.equal(before.isInSync, false);
-      assert.equal(before.nodes.find(({ id }) => id === 'n3')?.answer?.copy, undefined);
+      assert.equal(before.nodes.find(({ id }) => id === 'n3')?.reply?.copy, undefined);
       await apiOf(nodes[1]).get({ key, r: 3 });
       await world.sleep(second);
       assert.equal(ways(await apiOf(nodes[0]).operator.traceKey(key))['n3'], 'read from n2');
@@ -111,8 +111,8 @@ test('the siblings of a key are listed, with how each arrived', () => {
     await world.sleep(second);
     const { nodes: traced, isInSync: areInSync } = await apiOf(nodes[2]).operator.traceKey(key);
     assert.equal(areInSync, true);
-    for (const { answer } of traced) {
-      const { siblings = [], arrival: last } = answer?.copy ?? {};
+    for (const { reply } of traced) {
+      const { siblings = [], arrival: last } = reply?.copy ?? {};
       assert.deepEqual([last?.path, last?.from], ['write', 'n2']);
       assert.deepEqual(
         siblings.map(({ valueBytes, arrival }) => [valueBytes, arrival?.path, arrival?.from]),
@@ -134,7 +134,7 @@ test('replicas are in sync only if all answered and hold the newest version with
   };
   const node = (checksum: number | undefined, role: 'owner' | 'fallback' = 'owner') => ({
     role,
-    answer: {
+    reply: {
       kind: 'key-trace' as const,
       vouches: true,
       failure: undefined,
@@ -145,17 +145,17 @@ test('replicas are in sync only if all answered and hold the newest version with
           : { digest: { ...digest, checksum }, valueBytes: 1, arrival: undefined, siblings: [] },
     },
   });
-  const inSync = (...nodes: Parameters<typeof isInSync>[0]): boolean => isInSync(nodes, newestOf(nodes));
+  const inSync = (...nodes: Parameters<typeof isInSync>[0]): boolean => isInSync(nodes, findNewest(nodes));
   assert.equal(inSync(node(1), node(1)), true);
   assert.equal(inSync(node(1), node(2)), false);
   assert.equal(inSync(node(1), node(undefined)), false);
   assert.equal(inSync(node(1), node(undefined, 'fallback')), true);
-  assert.equal(inSync(node(1), { role: 'owner', answer: undefined }), false);
-  const unreadable = { ...node(undefined).answer, failure: 'RECORD_CORRUPT' as const };
-  assert.equal(inSync({ role: 'owner', answer: unreadable }), false);
+  assert.equal(inSync(node(1), { role: 'owner', reply: undefined }), false);
+  const unreadable = { ...node(undefined).reply, failure: 'RECORD_CORRUPT' as const };
+  assert.equal(inSync({ role: 'owner', reply: unreadable }), false);
   const hinted = {
-    ...node(undefined).answer,
+    ...node(undefined).reply,
     hints: [{ target: 'n2' as NodeId, copy: { digest, valueBytes: 1, arrival: undefined, siblings: [] } }],
   };
-  assert.equal(inSync({ role: 'owner', answer: hinted }), false);
+  assert.equal(inSync({ role: 'owner', reply: hinted }), false);
 });

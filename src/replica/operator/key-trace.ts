@@ -26,7 +26,7 @@ export interface TracedNode {
   readonly state: 'answered' | 'down' | 'silent' | 'refused';
   /** Why the node gave no result; empty if it did. */
   readonly message: string;
-  readonly answer: KeyTraceReply | undefined;
+  readonly reply: KeyTraceReply | undefined;
 }
 
 export interface KeyTrace {
@@ -45,35 +45,41 @@ export interface KeyTrace {
 export class KeyTracer {
   readonly #nodeContext: NodeContext;
   readonly #store: Store;
-  readonly #vouching: PartitionAuthority;
+  readonly #authority: PartitionAuthority;
 
   constructor(options: {
     readonly nodeContext: NodeContext;
     readonly store: Store;
-    readonly vouching: PartitionAuthority;
+    readonly authority: PartitionAuthority;
   }) {
     this.#nodeContext = options.nodeContext;
     this.#store = options.store;
-    this.#vouching = options.vouching;
+    this.#authority = options.authority;
   }
 
   /** Traces the key on this node. An unreadable record is reported in the `failure` field instead of being thrown. */
-  async answer(key: Uint8Array): Promise<KeyTraceReply> {
+  async traceLocally(key: Uint8Array): Promise<KeyTraceReply> {
     const token = this.#nodeContext.partitioner.tokenOf(key);
     const partition = partitionOf(token, this.#nodeContext.placement.partitions);
     const hints: { target: NodeId; copy: TracedCopy }[] = [];
     for (const { target } of this.#store.hints()) {
       const record = await this.#store.findHinted(key, token, target);
-      const copy = record && (await this.#copyOf(record));
+      const copy = record && (await this.#describeCopy(record));
       if (copy !== undefined) hints.push({ target, copy });
     }
-    const vouches = this.#vouching.isAuthoritative(partition);
+    const isAuthoritative = this.#authority.isAuthoritative(partition);
     try {
       const record = await this.#store.get(key, token);
-      const copy = record && (await this.#copyOf(record));
-      return { kind: 'key-trace', vouches, failure: undefined, copy, hints };
+      const copy = record && (await this.#describeCopy(record));
+      return { kind: 'key-trace', vouches: isAuthoritative, failure: undefined, copy, hints };
     } catch (error) {
-      return { kind: 'key-trace', vouches, failure: errorCodeOf(error), copy: undefined, hints };
+      return {
+        kind: 'key-trace',
+        vouches: isAuthoritative,
+        failure: errorCodeOf(error),
+        copy: undefined,
+        hints,
+      };
     }
   }
 
@@ -85,51 +91,51 @@ export class KeyTracer {
     const replicaIds = placement.replicaIds(partition);
     const wallMs = clock.wallNow();
     const nodes = await Promise.all([
-      ...replicaIds.map((id) => this.#ask(id, 'owner', key)),
-      ...placement.fallbacks(partition).map((id) => this.#ask(id, 'fallback', key)),
+      ...replicaIds.map((id) => this.#traceOn(id, 'owner', key)),
+      ...placement.fallbacks(partition).map((id) => this.#traceOn(id, 'fallback', key)),
     ]);
-    const newest = newestOf(nodes);
+    const newest = findNewest(nodes);
     return { token, partition, nodes, newest, isInSync: isInSync(nodes, newest), wallMs };
   }
 
-  async #ask(id: NodeId, role: TracedNode['role'], key: Uint8Array): Promise<TracedNode> {
+  async #traceOn(id: NodeId, role: TracedNode['role'], key: Uint8Array): Promise<TracedNode> {
     const { calls, config, isUp } = this.#nodeContext;
-    const without = { id, role, answer: undefined } as const;
+    const noReply = { id, role, reply: undefined } as const;
     try {
       if (id === config.id) {
-        return { id, role, state: 'answered', message: '', answer: await this.answer(key) };
+        return { id, role, state: 'answered', message: '', reply: await this.traceLocally(key) };
       }
-      if (!isUp(id)) return { ...without, state: 'down', message: 'no recent heartbeat' };
+      if (!isUp(id)) return { ...noReply, state: 'down', message: 'no recent heartbeat' };
       const timeoutMs = config.timing.requestTimeoutMs;
       const result = await calls.askOne(id, { kind: 'trace-key', timeoutMs, key }, timeoutMs);
       switch (result.kind) {
         case 'key-trace':
-          return { id, role, state: 'answered', message: '', answer: result };
+          return { id, role, state: 'answered', message: '', reply: result };
         case 'refused':
-          return { ...without, state: 'refused', message: `${result.code}: ${result.message}` };
+          return { ...noReply, state: 'refused', message: `${result.code}: ${result.message}` };
         case 'unreachable':
-          return { ...without, state: 'down', message: 'it cannot be reached' };
+          return { ...noReply, state: 'down', message: 'it cannot be reached' };
         default:
-          return { ...without, state: 'silent', message: `no reply within ${limitText(timeoutMs)}` };
+          return { ...noReply, state: 'silent', message: `no reply within ${limitText(timeoutMs)}` };
       }
     } catch (error) {
-      return { ...without, state: 'refused', message: errorMessageOf(error) };
+      return { ...noReply, state: 'refused', message: errorMessageOf(error) };
     }
   }
 
   /** Describes a stored copy. Undefined if the copy is an uncommitted write intent for a key that did not exist before. */
-  async #copyOf(stored: StoredRecord): Promise<TracedCopy | undefined> {
-    const record = stored.isIntent ? await this.#resolvedRecord(stored) : stored;
+  async #describeCopy(stored: StoredRecord): Promise<TracedCopy | undefined> {
+    const record = stored.isIntent ? await this.#resolveIntent(stored) : stored;
     if (record === undefined) return undefined;
     const { dot, expiresAtMs, tombstone, checksum, value, isTree } = record.version;
-    const { checksum: checksumOf, replica } = this.#nodeContext;
-    const { siblings: joined } = record.actor === joinedActor ? siblingsOf(record) : { siblings: [] };
-    const siblings = joined.map((sibling) => ({
+    const { checksum: computeChecksum, replica } = this.#nodeContext;
+    const { siblings: merged } = record.actor === joinedActor ? siblingsOf(record) : { siblings: [] };
+    const siblings = merged.map((sibling) => ({
       digest: {
         dot: sibling.dot,
         expiresAtMs: sibling.expiresAtMs,
         tombstone: false,
-        checksum: checksumOf(sibling.value),
+        checksum: computeChecksum(sibling.value),
       },
       valueBytes: sibling.value.length,
       arrival: replica.arrivals.findWrite({ token: record.token, ...sibling.dot }),
@@ -147,12 +153,12 @@ export class KeyTracer {
   }
 
   /** Resolves a write intent to the new record if its transaction has committed, and otherwise to the previous record. */
-  async #resolvedRecord(intent: StoredRecord): Promise<StoredRecord | undefined> {
+  async #resolveIntent(intent: StoredRecord): Promise<StoredRecord | undefined> {
     const { clock, config } = this.#nodeContext;
     const { ledger, before, after } = decodeIntent(intent);
     // Use only half the request timeout, so that the reply arrives before the requesting node gives up.
-    const untilMs = clock.monotonicNow() + config.timing.requestTimeoutMs / 2;
-    const read = await readLedger(this.#nodeContext, { ledger, dot: intent.version.dot }, untilMs);
+    const deadlineMs = clock.monotonicNow() + config.timing.requestTimeoutMs / 2;
+    const read = await readLedger(this.#nodeContext, { ledger, dot: intent.version.dot }, deadlineMs);
     return read?.entry?.isCommitted === true ? after : before;
   }
 }
@@ -163,10 +169,10 @@ function bytesBelow(value: Uint8Array): number {
 }
 
 /** The latest version among all copies and hints. */
-export function newestOf(nodes: readonly Pick<TracedNode, 'answer'>[]): VersionDigest | undefined {
+export function findNewest(nodes: readonly Pick<TracedNode, 'reply'>[]): VersionDigest | undefined {
   let newest: VersionDigest | undefined;
-  for (const { answer } of nodes) {
-    const copies = [answer?.copy, ...(answer?.hints ?? []).map(({ copy }) => copy)];
+  for (const { reply } of nodes) {
+    const copies = [reply?.copy, ...(reply?.hints ?? []).map(({ copy }) => copy)];
     for (const copy of copies) {
       if (copy === undefined) continue;
       if (newest === undefined || compareVersions(copy.digest, newest) > 0) newest = copy.digest;
@@ -177,13 +183,13 @@ export function newestOf(nodes: readonly Pick<TracedNode, 'answer'>[]): VersionD
 
 /** True if the replicas are in sync: every replica replied and holds the newest version. */
 export function isInSync(
-  nodes: readonly Pick<TracedNode, 'role' | 'answer'>[],
+  nodes: readonly Pick<TracedNode, 'role' | 'reply'>[],
   newest: VersionDigest | undefined,
 ): boolean {
-  return nodes.every(({ role, answer }) => {
+  return nodes.every(({ role, reply }) => {
     if (role !== 'owner') return true;
-    if (answer === undefined || answer.failure !== undefined) return false;
-    if (newest === undefined) return answer.copy === undefined;
-    return answer.copy !== undefined && compareVersions(answer.copy.digest, newest) === 0;
+    if (reply === undefined || reply.failure !== undefined) return false;
+    if (newest === undefined) return reply.copy === undefined;
+    return reply.copy !== undefined && compareVersions(reply.copy.digest, newest) === 0;
   });
 }

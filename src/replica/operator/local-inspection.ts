@@ -13,17 +13,17 @@ import type { KeyEntry } from '../requests/api/request-outcomes.ts';
 import type { Replica } from '../replica.ts';
 
 export class NodeInspection implements LocalInspection {
-  readonly #present: () => { readonly config: NodeConfig; readonly replica: Replica };
+  readonly #current: () => { readonly config: NodeConfig; readonly replica: Replica };
   readonly #store: Store;
   readonly #checksum: Checksum;
 
   constructor(options: {
     /** A function, because the membership and the placement can change. */
-    readonly present: () => { readonly config: NodeConfig; readonly replica: Replica };
+    readonly current: () => { readonly config: NodeConfig; readonly replica: Replica };
     readonly store: Store;
     readonly checksum: Checksum;
   }) {
-    this.#present = options.present;
+    this.#current = options.current;
     this.#store = options.store;
     this.#checksum = options.checksum;
   }
@@ -33,10 +33,10 @@ export class NodeInspection implements LocalInspection {
   }
 
   async put(fields: InspectionRecord, hintFor?: string): Promise<{ readonly changed: boolean }> {
-    const { config, replica } = this.#present();
+    const { config, replica } = this.#current();
     // The writer must be a member, because the store keeps every writer id in its actor table for ever.
-    const writer = memberNamed(config, fields.writerId, 'writer_id');
-    const target = hintFor === undefined ? undefined : memberNamed(config, hintFor, 'hint_for');
+    const writer = requireMember(config, fields.writerId, 'writer_id');
+    const target = hintFor === undefined ? undefined : requireMember(config, hintFor, 'hint_for');
     const record = encodeRecord(
       {
         key: fields.key,
@@ -68,7 +68,7 @@ export class NodeInspection implements LocalInspection {
   }
 }
 
-function memberNamed(config: NodeConfig, id: string, field: string): NodeId {
+function requireMember(config: NodeConfig, id: string, field: string): NodeId {
   if (isMember(config, id)) return id;
   const members = config.members.map((member) => member.id).join(', ');
   throw new StoreError('UNKNOWN_NODE', `${field} "${id}" is not a member of this cluster (${members})`);

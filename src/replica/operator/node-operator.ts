@@ -8,18 +8,18 @@ import type { NodeContext } from '../node-context.ts';
 import type { KeyTrace, KeyTracer } from './key-trace.ts';
 import type { OperatorApi } from '../node-api.ts';
 import type { CoordinatedBackup } from '../transactions/ledger-freeze.ts';
-import { SafeToStopCheck, type SafeToStopOptions, type SafeToStopStatus } from './spare-check.ts';
+import { SafeToStopCheck, type SafeToStopOptions, type SafeToStopStatus } from './safe-to-stop.ts';
 import { repair } from '../repair/manual-repair.ts';
 import { ScrubLoop, type ScrubStatus } from '../repair/scrub-loop.ts';
 
 export interface NodeOperatorOptions extends Pick<SafeToStopOptions, 'store' | 'readinessWith'> {
   readonly store: Store;
   /** Returns the current instances of the components that are recreated whenever the placement changes. */
-  readonly present: () => {
+  readonly current: () => {
     readonly nodeContext: NodeContext;
     readonly antiEntropy: AntiEntropy;
     readonly tracer: KeyTracer;
-    readonly takesRecords: (node: NodeId) => boolean;
+    readonly isWritable: (node: NodeId) => boolean;
   };
 }
 
@@ -30,7 +30,7 @@ export class NodeOperator implements OperatorApi, CoordinatedBackup {
 
   constructor(options: NodeOperatorOptions) {
     this.#options = options;
-    const { clock, observer, config } = options.present().nodeContext;
+    const { clock, observer, config } = options.current().nodeContext;
     this.#scrubs = new ScrubLoop({ store: options.store, clock, observer, periodMs: config.scrubMs });
   }
 
@@ -45,18 +45,18 @@ export class NodeOperator implements OperatorApi, CoordinatedBackup {
   }
 
   checkSafeToStop(): Promise<SafeToStopStatus> {
-    const { store, readinessWith, present } = this.#options;
-    const { nodeContext, takesRecords } = present();
-    return new SafeToStopCheck({ store, readinessWith, nodeContext, isWritable: takesRecords }).run();
+    const { store, readinessWith, current } = this.#options;
+    const { nodeContext, isWritable } = current();
+    return new SafeToStopCheck({ store, readinessWith, nodeContext, isWritable }).run();
   }
 
   traceKey(key: Uint8Array): Promise<KeyTrace> {
-    return this.#options.present().tracer.trace(key);
+    return this.#options.current().tracer.trace(key);
   }
 
   repair(options: Parameters<OperatorApi['repair']>[0]): Promise<RepairReport> {
     return repair({
-      ...this.#options.present(),
+      ...this.#options.current(),
       partitions: options.partitions,
       onProgress: options.onProgress ?? (() => undefined),
       signal: this.#stopping.signal,
@@ -75,15 +75,15 @@ export class NodeOperator implements OperatorApi, CoordinatedBackup {
     return this.#options.store.compactNow();
   }
 
-  backup(...copy: Parameters<Store['backup']>): Promise<void> {
-    return this.#options.store.backup(...copy);
+  backup(...args: Parameters<Store['backup']>): Promise<void> {
+    return this.#options.store.backup(...args);
   }
 
-  async freezeLedgers(msMax: number): Promise<() => boolean> {
-    const { replica, clock } = this.#options.present().nodeContext;
-    const release = await replica.ledgerFreeze.freeze(clock, msMax);
+  async freezeLedgers(durationMsMax: number): Promise<() => boolean> {
+    const { replica, clock } = this.#options.current().nodeContext;
+    const release = await replica.ledgerFreeze.freeze(clock, durationMsMax);
     // A placement change replaces the `Replica`, and transaction commits are not frozen on the new instance. So report failure in that
     // case.
-    return () => release() && this.#options.present().nodeContext.replica === replica;
+    return () => release() && this.#options.current().nodeContext.replica === replica;
   }
 }

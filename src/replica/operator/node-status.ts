@@ -12,12 +12,12 @@ import type { PeerHealth } from '../peers/liveness/peer-health.ts';
 import type { PeerSuspicion } from '../peers/liveness/peer-suspicion.ts';
 import type { Counters } from './counters.ts';
 
-interface Terms {
+interface RingConfig {
   readonly config: NodeConfig;
   readonly placement: PlacementTable;
 }
 
-export function ringStatusOf({ config, placement }: Terms): RingStatus {
+export function buildRingStatus({ config, placement }: RingConfig): RingStatus {
   const { epoch, partitions } = placement;
   const counts = new Map<NodeId, number>(config.members.map((member) => [member.id, 0]));
   const firstOwners: NodeId[] = [];
@@ -30,7 +30,7 @@ export function ringStatusOf({ config, placement }: Terms): RingStatus {
   return { epoch, partitions, quorum: config.quorum, partitionsPerNode, firstOwners };
 }
 
-export function keyPlacementOf(token: Token, placement: PlacementTable): KeyPlacement {
+export function buildKeyPlacement(token: Token, placement: PlacementTable): KeyPlacement {
   const partition = partitionOf(token, placement.partitions);
   return {
     token: textOfToken(token),
@@ -40,14 +40,17 @@ export function keyPlacementOf(token: Token, placement: PlacementTable): KeyPlac
   };
 }
 
-interface PeerNews {
+interface PeerStatusSources {
   readonly health: PeerHealth;
   readonly suspicion: PeerSuspicion;
   readonly hints: ReturnType<Store['hints']>;
   readonly nowMs: number;
 }
 
-export function peerStatusOf(id: NodeId, { health, suspicion, hints, nowMs }: PeerNews): PeerStatus {
+export function buildPeerStatus(
+  id: NodeId,
+  { health, suspicion, hints, nowMs }: PeerStatusSources,
+): PeerStatus {
   return {
     id,
     up: health.isUp(id, nowMs),
@@ -60,7 +63,7 @@ export function peerStatusOf(id: NodeId, { health, suspicion, hints, nowMs }: Pe
 }
 
 /** The health error to report if the store rejects writes or is slow; otherwise undefined. */
-export function problemOfStorage({ state, reason, slowCommitMs }: StoreStatus): Health | undefined {
+export function checkStorageHealth({ state, reason, slowCommitMs }: StoreStatus): Health | undefined {
   if (state === 'open') {
     if (slowCommitMs === undefined) return undefined;
     const message = `the disk takes ${durationText(slowCommitMs)} for each write: replace it, or check what else is using it`;
@@ -72,7 +75,7 @@ export function problemOfStorage({ state, reason, slowCommitMs }: StoreStatus): 
 }
 
 /** The storage-related fields of the status that a node reports in heartbeats. */
-export function conditionOfStore(
+export function buildStorageFlags(
   store: Pick<Store, 'status' | 'homes'>,
 ): Pick<NodeCondition, 'takesRecords' | 'hasSlowDisk' | 'isMovingHomes'> {
   const { state, slowCommitMs } = store.status();
@@ -83,7 +86,7 @@ export function conditionOfStore(
   };
 }
 
-export function hintStatusOf(
+export function buildHintStatus(
   store: Pick<Store, 'hints' | 'oldestHints'>,
   counters: Pick<Counters, 'read'>,
   lastError: string,
@@ -106,8 +109,8 @@ export function hintStatusOf(
 }
 
 /** Counts the records and hints that a leaving or removed node must still hand over. Returns 0 for any other node. */
-export function recordsToHandOver(
-  { config, placement }: Terms,
+export function countRecordsToHandOver(
+  { config, placement }: RingConfig,
   { members, owners }: ClusterRecord,
   store: Pick<Store, 'hints' | 'partitionSum'>,
 ): number {

@@ -19,13 +19,13 @@ import type { AntiEntropyStatus } from '../repair/anti-entropy-status.ts';
 import type { RequestPipeline } from '../request-pipeline.ts';
 import { listPeers, type NodeServices, type EpochState } from '../epoch-state.ts';
 import {
-  conditionOfStore,
-  hintStatusOf,
-  keyPlacementOf,
-  peerStatusOf,
-  problemOfStorage,
-  recordsToHandOver,
-  ringStatusOf,
+  buildStorageFlags,
+  buildHintStatus,
+  buildKeyPlacement,
+  buildPeerStatus,
+  checkStorageHealth,
+  countRecordsToHandOver,
+  buildRingStatus,
 } from './node-status.ts';
 import { computeReadiness, type Readiness } from './readiness.ts';
 
@@ -50,7 +50,7 @@ export class StatusReporter implements StatusApi {
   }
 
   health(): Health {
-    return problemOfStorage(this.storage()) ?? this.#services.nodeClock.problem ?? { ok: true };
+    return checkStorageHealth(this.storage()) ?? this.#services.nodeClock.problem ?? { ok: true };
   }
 
   readiness(): Readiness {
@@ -88,18 +88,18 @@ export class StatusReporter implements StatusApi {
   }
 
   ring(): RingStatus {
-    return ringStatusOf(this.#epoch());
+    return buildRingStatus(this.#epoch());
   }
 
   placementOf(key: Uint8Array): KeyPlacement {
     // A key in a key group is stored in the group's record, so the key has the replicas of that record.
     const group = this.#parts.pipeline().groups.groupOf(keyBytes(key));
     const { placement, partitioner } = this.#epoch().nodeContext;
-    return keyPlacementOf(partitioner.tokenOf(group ?? key), placement);
+    return buildKeyPlacement(partitioner.tokenOf(group ?? key), placement);
   }
 
   hints(): HintStatus {
-    return hintStatusOf(this.#services.store, this.#services.observer, this.#epoch().handoff.lastError);
+    return buildHintStatus(this.#services.store, this.#services.observer, this.#epoch().handoff.lastError);
   }
 
   antiEntropy(): AntiEntropyStatus {
@@ -113,7 +113,7 @@ export class StatusReporter implements StatusApi {
   peers(): readonly PeerStatus[] {
     const { clock, health, suspicion, store } = this.#services;
     const news = { health, suspicion, nowMs: clock.monotonicNow(), hints: store.hints() };
-    return listPeers(this.#epoch().config).map((id) => peerStatusOf(id, news));
+    return listPeers(this.#epoch().config).map((id) => buildPeerStatus(id, news));
   }
 
   storage(): StoreStatus {
@@ -136,11 +136,11 @@ export class StatusReporter implements StatusApi {
       wallMs: nodeClock.reportWallTime(),
       epoch: epoch.placement.epoch,
       toFetch: epoch.authority.partitionsToFetch,
-      toHandOver: recordsToHandOver(epoch, this.#parts.membership().record, store),
+      toHandOver: countRecordsToHandOver(epoch, this.#parts.membership().record, store),
       vouches: epoch.authority.isFullyAuthoritative,
       takesMessages: true,
       ...(this.#parts.liveness.isClusterNew ? { isNew: true } : {}),
-      ...conditionOfStore(store),
+      ...buildStorageFlags(store),
       ...regions.statusFields,
     };
   }

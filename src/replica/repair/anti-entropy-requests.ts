@@ -21,7 +21,7 @@ export type OnPeerLog = (peer: PeerIdentity, logEntries: number) => void;
 export interface AntiEntropyRequestsOptions {
   readonly antiEntropy: AntiEntropy;
   readonly merkle: MerkleResponder;
-  readonly tracer: Pick<KeyTracer, 'answer'>;
+  readonly tracer: Pick<KeyTracer, 'traceLocally'>;
   readonly store: Pick<Store, 'status'>;
   readonly observer: Observer;
   readonly onPeerLog: OnPeerLog;
@@ -64,7 +64,7 @@ export class AntiEntropyRequests {
   async handle(from: NodeId, request: AntiEntropyRequest): Promise<Reply> {
     try {
       if (request.kind === 'compare-now') return this.#antiEntropy.onCompareNow(from, request);
-      if (request.kind === 'trace-key') return await this.#options.tracer.answer(request.key);
+      if (request.kind === 'trace-key') return await this.#options.tracer.traceLocally(request.key);
       return await this.#options.merkle.handle(request);
     } catch (error) {
       const code = errorCodeOf(error);

@@ -148,7 +148,7 @@ describe('a version that may have been acknowledged', () => {
       assert.deepEqual([await valueAt(n1), await valueAt(n2)], ['unreadable', 'unreadable']);
       const why = await n3.api?.operator.traceKey(key);
       assert.deepEqual(
-        why?.nodes.map(({ answer }) => answer?.failure).filter((failure) => failure !== undefined),
+        why?.nodes.map(({ reply }) => reply?.failure).filter((failure) => failure !== undefined),
         ['RECORD_CORRUPT', 'RECORD_CORRUPT'],
       );
       const unreadableAt = (node: SimNode) =>

@@ -64,7 +64,7 @@ for (const [isCommitted, value] of [
       const { node, nodes, world } = stage;
       assert.deepEqual(await valuesAt(stage, 2), [value, value]);
       const { nodes: traced, isInSync } = await node(1).operator.traceKey(keys[0]);
-      const lengths = traced.map(({ answer }) => answer?.copy?.valueBytes);
+      const lengths = traced.map(({ reply }) => reply?.copy?.valueBytes);
       assert.deepEqual([lengths, isInSync], [[3, 3, 3], true], 'operators see no open version either');
       const outcome = await node(3).update({
         key: keys[0],

@@ -15,7 +15,7 @@
 
 import type { ByteRange } from '../../core/bytes/bytes.ts';
 import type { Checksum } from '../../core/bytes/crc32.ts';
-import { Durations } from '../../core/latency/latency-histogram.ts';
+import { LatencyHistogram } from '../../core/latency/latency-histogram.ts';
 import type { EntryRun } from '../../core/record/entry-run.ts';
 import { StoreError } from '../../core/errors.ts';
 import { limits } from '../../core/limits.ts';
@@ -49,7 +49,7 @@ export interface GroupCommitOptions<Entry, Rows> {
 /** Queues batches and writes them one at a time. See `Batch` for `Entry` and `Rows`. */
 export class GroupCommit<Entry = unknown, Rows = unknown> {
   /** The durations of batch writes. */
-  readonly durations = new Durations();
+  readonly durations = new LatencyHistogram();
   readonly #options: GroupCommitOptions<Entry, Rows>;
   /** The number of bytes available for batches in an empty segment. */
   readonly #segmentRoom: number;

@@ -3,7 +3,7 @@
  * several merges that share one `Promise`.
  */
 
-import { StoreError, storeErrorOf } from '../../core/errors.ts';
+import { StoreError, toStoreError } from '../../core/errors.ts';
 import type { StoredRecord } from '../../core/record/record.ts';
 import { changed, type MergeResult } from '../store.ts';
 
@@ -67,6 +67,6 @@ export function eachRefused(
   try {
     return merge();
   } catch (error) {
-    return Promise.resolve(records.map(() => storeErrorOf(error)));
+    return Promise.resolve(records.map(() => toStoreError(error)));
   }
 }

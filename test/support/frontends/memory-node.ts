@@ -6,7 +6,7 @@
 
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { crc32 } from '../../../src/core/bytes/crc32.ts';
-import { Durations } from '../../../src/core/latency/latency-histogram.ts';
+import { LatencyHistogram } from '../../../src/core/latency/latency-histogram.ts';
 import { compareTokens, murmurHash, type Token } from '../../../src/core/ring/token.ts';
 import { murmur3 } from '../../../src/core/ring/partitioner.ts';
 import type { CachesApi } from '../../../src/replica/caches/caches-api.ts';
@@ -528,7 +528,7 @@ export class MemoryNode implements NodeApi {
       operations: 4,
       queuedBytes: 0,
       lastSyncWallMs: 5,
-      commits: new Durations(),
+      commits: new LatencyHistogram(),
       lastSnapshotWallMs: undefined,
       snapshotBytes: 0,
       compactions: 0,

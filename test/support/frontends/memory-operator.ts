@@ -29,13 +29,13 @@ export function memoryOperator(node: OperatedNode): OperatorApi {
           ? undefined
           : { digest: version, valueBytes: version.value.length, arrival, siblings: [] };
       const hints = copy === undefined ? [] : [{ target: 'n2' as NodeId, copy }];
-      const answer = { kind: 'key-trace', vouches: true, failure: undefined, copy, hints } as const;
-      const down = { state: 'down', message: 'it cannot be reached', answer: undefined } as const;
+      const reply = { kind: 'key-trace', vouches: true, failure: undefined, copy, hints } as const;
+      const down = { state: 'down', message: 'it cannot be reached', reply: undefined } as const;
       return {
         token: { high: 0x0000_00ab, low: 0xcdef_0123 },
         partition: 5,
         nodes: [
-          { id: 'n1' as NodeId, role: 'owner', state: 'answered', message: '', answer },
+          { id: 'n1' as NodeId, role: 'owner', state: 'answered', message: '', reply },
           { id: 'n2' as NodeId, role: 'owner', ...down },
         ],
         newest: version,

@@ -193,11 +193,11 @@ test("statistics are fetched from the other members with the client's credential
   const asked: (string | undefined)[] = [];
   const others = {
     urlOf: () => undefined,
-    figuresOf: (_: string, authorization?: string) => {
+    getStats: (_: string, authorization?: string) => {
       asked.push(authorization);
       return Promise.resolve(undefined);
     },
-    pageOf: () => Promise.resolve(undefined),
+    fetchJson: () => Promise.resolve(undefined),
   };
   const { request } = await startHarness(context, { access, others });
   await request('GET', '/debug/cluster', { headers: { Authorization: 'Bearer ops-token' } });

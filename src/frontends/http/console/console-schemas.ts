@@ -123,7 +123,7 @@ export const cachesSchema = z.object({
 });
 export type CachesPage = z.infer<typeof cachesSchema>;
 
-export const figuresSchema = z.object({
+export const statsSchema = z.object({
   id: z.string(),
   /** The node's release; older releases omit it. */
   program: z.string().optional(),
@@ -149,7 +149,7 @@ export const figuresSchema = z.object({
 });
 
 /** One member's entry. The statistics are absent if the member did not respond (`silent`) or is `down`. */
-const memberSchema = figuresSchema
+const memberSchema = statsSchema
   .omit({ remarks: true })
   .partial()
   .extend({
@@ -160,7 +160,7 @@ const memberSchema = figuresSchema
     silent_ms: z.number().optional(),
   });
 
-export const clusterFiguresSchema = z.object({
+export const clusterStatsSchema = z.object({
   id: z.string(),
   epoch: z.number(),
   cluster_level: z.number(),
@@ -171,4 +171,4 @@ export const clusterFiguresSchema = z.object({
   members: z.array(memberSchema),
   remarks: z.array(z.string()),
 });
-export type ClusterFigures = z.infer<typeof clusterFiguresSchema>;
+export type ClusterStats = z.infer<typeof clusterStatsSchema>;

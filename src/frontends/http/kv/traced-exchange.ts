@@ -11,8 +11,8 @@ export function tracedExchange(exchange: KeyExchange, tracing: Tracing): KeyExch
   const { traceparent } = requestHeaders;
   // Keys may be sensitive, so the span never includes the key.
   const route = '/kv/{key}';
-  const span = tracing.answer(`${method} ${route}`, {
-    of: typeof traceparent === 'string' ? traceparent : undefined,
+  const span = tracing.startServerSpan(`${method} ${route}`, {
+    parent: typeof traceparent === 'string' ? traceparent : undefined,
     fields: { 'http.request.method': method, 'http.route': route },
   });
   if (span === undefined) return exchange;

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { NodeId } from '../../../core/config.ts';
 import { startHarness } from '../../../../test/support/frontends/test-harness.ts';
-import { absenceRemarks, figuresSchema, type MemberFigures, type OtherMembers } from './cluster-routes.ts';
+import { unreachableWarnings, statsSchema, type MemberStats, type PeerHttpClient } from './cluster-routes.ts';
 
 interface ClusterPage {
   readonly quorum: object;
@@ -13,7 +13,7 @@ interface ClusterPage {
   readonly remarks: readonly string[];
 }
 
-const figures: MemberFigures = {
+const figures: MemberStats = {
   id: 'n2',
   operations: 7,
   running_ms: 9_000,
@@ -27,7 +27,7 @@ const figures: MemberFigures = {
 
 test('a node summarizes itself with the remarks of status, except those on tombstone floors', async (t) => {
   const { request } = await startHarness(t);
-  const own = figuresSchema.parse(JSON.parse(String((await request('GET', '/debug/figures')).body)));
+  const own = statsSchema.parse(JSON.parse(String((await request('GET', '/debug/figures')).body)));
   assert.deepEqual(
     {
       ...own,
@@ -57,10 +57,10 @@ test('a node summarizes itself with the remarks of status, except those on tombs
 });
 
 test('the cluster summary lists the members in order, each with its own statistics', async (t) => {
-  const others: OtherMembers = {
+  const others: PeerHttpClient = {
     urlOf: (id) => `http://${id}.test:9001`,
-    figuresOf: async () => figures,
-    pageOf: async () => undefined,
+    getStats: async () => figures,
+    fetchJson: async () => undefined,
   };
   const { node, request } = await startHarness(t, { others });
   const [peer] = node.peers();
@@ -93,20 +93,20 @@ test('the cluster summary lists the members in order, each with its own statisti
     'n10 is down, last seen 4 min ago. Next: start n10.',
   ]);
 
-  others.figuresOf = () => Promise.reject(new Error('it ended'));
+  others.getStats = () => Promise.reject(new Error('it ended'));
   assert.ok((await ask()).remarks.includes('n2 is up, but this node cannot fetch its statistics.'));
 });
 
 test('the remark on a node that is down names the nodes that store its hints', () => {
   const away = { id: 'n3' as NodeId, state: 'down' as const, silentMs: 5_000 };
   const members = [
-    { id: 'n1' as NodeId, figures: { ...figures, hints: { n3: 12 } } },
-    { id: 'n2' as NodeId, figures: { ...figures, hints: { n3: 1, n4: 9 } } },
-    { id: 'n3' as NodeId, figures: undefined },
+    { id: 'n1' as NodeId, stats: { ...figures, hints: { n3: 12 } } },
+    { id: 'n2' as NodeId, stats: { ...figures, hints: { n3: 1, n4: 9 } } },
+    { id: 'n3' as NodeId, stats: undefined },
   ];
-  assert.deepEqual(absenceRemarks(away, members), [
+  assert.deepEqual(unreachableWarnings(away, members), [
     'n3 is down. n1 keeps 12 hints for it. n2 keeps 1 hint for it. Next: start n3.',
   ]);
-  assert.match(absenceRemarks({ ...away, silentMs: 3_900_000 }, [])[0] ?? '', /last seen 1h 5m ago/);
-  assert.match(absenceRemarks({ ...away, silentMs: undefined }, [])[0] ?? '', /^n3 is down\. Next/);
+  assert.match(unreachableWarnings({ ...away, silentMs: 3_900_000 }, [])[0] ?? '', /last seen 1h 5m ago/);
+  assert.match(unreachableWarnings({ ...away, silentMs: undefined }, [])[0] ?? '', /^n3 is down\. Next/);
 });

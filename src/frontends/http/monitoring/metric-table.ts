@@ -4,13 +4,13 @@
  * `docs/operations/monitoring.md#metrics` explains them, too. The names are stable: dashboards and alerts depend on them.
  */
 
-import type { Durations } from '../../../core/latency/latency-histogram.ts';
+import type { LatencyHistogram } from '../../../core/latency/latency-histogram.ts';
 import type { CacheStatus } from '../../../replica/caches/caches-api.ts';
 import type { RegionLag } from '../../../protocol/messages.ts';
 import type { NodeApi } from '../../../replica/node-api.ts';
 
 /** Statistics of the process and its machine. */
-export interface ProcessFigures {
+export interface ProcessStats {
   readonly version: string;
   readonly runtimeVersion: string;
   readonly startedWallMs: number;
@@ -19,7 +19,7 @@ export interface ProcessFigures {
   readonly heapBytes: number;
   readonly externalBytes: number;
   /** The longest delay of the event loop in each second. */
-  readonly eventLoopDelays: Durations;
+  readonly eventLoopDelays: LatencyHistogram;
   /** Size and free space of the file system that holds the data directory; undefined if it cannot be queried. */
   readonly disk: { readonly sizeBytes: number; readonly freeBytes: number } | undefined;
   /** Open connections, including peer connections. */
@@ -31,17 +31,17 @@ export interface ProcessFigures {
 export interface MetricsSources {
   readonly node: NodeApi;
   /** Counters of components outside the node object, such as the transport. */
-  readonly partsCounters: Readonly<Record<string, number>>;
+  readonly componentCounters: Readonly<Record<string, number>>;
   /** When this node's peer certificate or its CA expires (wall-clock ms); undefined without TLS. */
   readonly certificateExpiresMs: number | undefined;
   /** When the certificate presented to clients, or its CA, expires (wall-clock ms); undefined without TLS. */
   readonly clientCertificateExpiresMs: number | undefined;
   /** Process statistics; undefined if they are not collected. */
-  readonly process: ProcessFigures | undefined;
+  readonly process: ProcessStats | undefined;
 }
 
 /** A value with its labels. */
-export type Sample = readonly [labels: Readonly<Record<string, string>>, value: number | Durations];
+export type Sample = readonly [labels: Readonly<Record<string, string>>, value: number | LatencyHistogram];
 
 export interface Metric {
   readonly name: string;
@@ -49,7 +49,7 @@ export interface Metric {
   /** The text of the `# HELP` line. */
   readonly help: string;
   /** Returns the metric's samples, or a single value without labels, or undefined to omit the metric. */
-  readonly read: (sources: MetricsSources) => readonly Sample[] | number | Durations | undefined;
+  readonly read: (sources: MetricsSources) => readonly Sample[] | number | LatencyHistogram | undefined;
 }
 
 const seconds = (ms: number | undefined): number | undefined => (ms === undefined ? undefined : ms / 1_000);
@@ -69,16 +69,16 @@ const load: readonly Metric[] = [
     type: 'counter',
     help: 'Client requests that did not reach their quorum in time, by operation.',
     read: (sources) => [
-      [{ operation: 'read' }, counted(sources, 'gets.unavailable')],
-      [{ operation: 'write' }, counted(sources, 'puts.unknown')],
-      [{ operation: 'change' }, counted(sources, 'changes.unavailable')],
+      [{ operation: 'read' }, sumCounters(sources, 'gets.unavailable')],
+      [{ operation: 'write' }, sumCounters(sources, 'puts.unknown')],
+      [{ operation: 'change' }, sumCounters(sources, 'changes.unavailable')],
     ],
   },
   {
     name: 'mini_dynamo_overload_refusals_total',
     type: 'counter',
     help: 'Client requests refused by admission control because the node was overloaded.',
-    read: (sources) => counted(sources, 'admission.refused.late', 'admission.refused.full'),
+    read: (sources) => sumCounters(sources, 'admission.refused.late', 'admission.refused.full'),
   },
   {
     name: 'mini_dynamo_admission_limit',
@@ -120,7 +120,7 @@ const load: readonly Metric[] = [
     name: 'mini_dynamo_connections_dropped_total',
     type: 'counter',
     help: 'Connections rejected because the node was at its connection limit.',
-    read: (sources) => counted(sources, 'connections.dropped'),
+    read: (sources) => sumCounters(sources, 'connections.dropped'),
   },
 ];
 
@@ -198,44 +198,44 @@ const replication: readonly Metric[] = [
     name: 'mini_dynamo_messages_published_total',
     type: 'counter',
     help: 'Pub/sub messages published by clients of this node.',
-    read: (sources) => counted(sources, 'messages.published'),
+    read: (sources) => sumCounters(sources, 'messages.published'),
   },
   {
     name: 'mini_dynamo_messages_delivered_total',
     type: 'counter',
     help: 'Pub/sub messages delivered to subscribers on this node.',
-    read: (sources) => counted(sources, 'messages.delivered'),
+    read: (sources) => sumCounters(sources, 'messages.delivered'),
   },
   {
     name: 'mini_dynamo_subscribers_cut_off_total',
     type: 'counter',
     help: 'Subscribers disconnected for not reading their messages fast enough.',
     read: (sources) =>
-      counted(sources, 'redis.disconnected.messages_not_read', 'http.disconnected.messages_not_read'),
+      sumCounters(sources, 'redis.disconnected.messages_not_read', 'http.disconnected.messages_not_read'),
   },
   {
     name: 'mini_dynamo_key_queue_timeouts_total',
     type: 'counter',
     help: 'Requests that timed out while queued behind other updates of the same key or key group.',
-    read: (sources) => counted(sources, 'key-queue.timeouts'),
+    read: (sources) => sumCounters(sources, 'key-queue.timeouts'),
   },
   {
     name: 'mini_dynamo_forwarded_updates_total',
     type: 'counter',
     help: 'Atomic updates that this worker forwarded to the worker of its node that is a replica, and that were answered.',
-    read: (sources) => counted(sources, 'workers.forwarded'),
+    read: (sources) => sumCounters(sources, 'workers.forwarded'),
   },
   {
     name: 'mini_dynamo_agreement_rounds_total',
     type: 'counter',
     help: 'Paxos rounds coordinated by this node that needed a prepare phase.',
-    read: (sources) => counted(sources, 'agreement.rounds'),
+    read: (sources) => sumCounters(sources, 'agreement.rounds'),
   },
   {
     name: 'mini_dynamo_agreement_claims_refused_total',
     type: 'counter',
     help: 'Paxos rounds that failed because too few replicas replied with a promise in time.',
-    read: (sources) => counted(sources, 'agreement.claims-refused'),
+    read: (sources) => sumCounters(sources, 'agreement.claims-refused'),
   },
   {
     name: 'mini_dynamo_peer_certificate_expires_timestamp_seconds',
@@ -265,13 +265,13 @@ const regions: readonly Metric[] = [
     name: 'mini_dynamo_region_behind_seconds',
     type: 'gauge',
     help: 'Upper bound on the replication lag of each region; +Inf during its initial sync.',
-    read: ({ node }) => lagsOf(node).map(([region, { ms }]) => [{ region }, ms / 1_000]),
+    read: ({ node }) => regionLags(node).map(([region, { ms }]) => [{ region }, ms / 1_000]),
   },
   {
     name: 'mini_dynamo_region_behind_partitions',
     type: 'gauge',
     help: 'Partitions whose replication lag is more than a few seconds, by region.',
-    read: ({ node }) => lagsOf(node).map(([region, { partitions }]) => [{ region }, partitions]),
+    read: ({ node }) => regionLags(node).map(([region, { partitions }]) => [{ region }, partitions]),
   },
 ];
 
@@ -298,14 +298,14 @@ const machine: readonly Metric[] = [
     name: 'mini_dynamo_cache_limit_bytes',
     type: 'gauge',
     help: 'Size limit for the keys and values of each cache, by key prefix; all nodes report the same value.',
-    read: ({ node }) => cachesIn(node).map(({ prefix, bytes }) => [{ prefix }, bytes]),
+    read: ({ node }) => cacheStatuses(node).map(({ prefix, bytes }) => [{ prefix }, bytes]),
   },
   {
     name: 'mini_dynamo_cache_used_bytes',
     type: 'gauge',
     help: 'Cluster-wide size of each cache, counting each key once; all nodes report the same value.',
     read: ({ node }) =>
-      cachesIn(node).flatMap(({ prefix, usedBytes }) =>
+      cacheStatuses(node).flatMap(({ prefix, usedBytes }) =>
         usedBytes === undefined ? [] : [[{ prefix }, usedBytes] as const],
       ),
   },
@@ -378,8 +378,8 @@ const events: Metric = {
   name: 'mini_dynamo_events_total',
   type: 'counter',
   help: 'Internal events since startup, by name; an event appears after its first occurrence.',
-  read: ({ node, partsCounters }) =>
-    Object.entries({ ...partsCounters, ...node.counters() })
+  read: ({ node, componentCounters }) =>
+    Object.entries({ ...componentCounters, ...node.counters() })
       .sort(([left], [right]) => (left < right ? -1 : 1))
       .map(([event, value]) => [{ event }, value]),
 };
@@ -387,7 +387,7 @@ const events: Metric = {
 export const metrics: readonly Metric[] = [...load, ...replication, ...regions, ...machine, events];
 
 /** The replication lag of each region for which a lag has been reported. */
-function lagsOf({ members }: NodeApi): readonly (readonly [region: string, lag: RegionLag])[] {
+function regionLags({ members }: NodeApi): readonly (readonly [region: string, lag: RegionLag])[] {
   const { here = '' } = members.regions.regions ?? {};
   return members.regions
     .status()
@@ -397,12 +397,12 @@ function lagsOf({ members }: NodeApi): readonly (readonly [region: string, lag: 
     ]);
 }
 
-function cachesIn(node: NodeApi): readonly CacheStatus[] {
+function cacheStatuses(node: NodeApi): readonly CacheStatus[] {
   return node.caches?.status().caches ?? [];
 }
 
-function counted({ node, partsCounters }: MetricsSources, ...names: readonly string[]): number {
-  const counters = { ...partsCounters, ...node.counters() };
+function sumCounters({ node, componentCounters }: MetricsSources, ...names: readonly string[]): number {
+  const counters = { ...componentCounters, ...node.counters() };
   return names.reduce((sum, name) => sum + (counters[name] ?? 0), 0);
 }
 

@@ -2,11 +2,11 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { MemoryNode } from '../../../../test/support/frontends/memory-node.ts';
 import type { NodeId } from '../../../core/config.ts';
-import { Durations } from '../../../core/latency/latency-histogram.ts';
-import { metrics, type MetricsSources, type ProcessFigures } from './metric-table.ts';
-import { metricsText } from './metrics-text.ts';
+import { LatencyHistogram } from '../../../core/latency/latency-histogram.ts';
+import { metrics, type MetricsSources, type ProcessStats } from './metric-table.ts';
+import { renderMetrics } from './metrics-text.ts';
 
-const processFigures: ProcessFigures = {
+const processStats: ProcessStats = {
   version: '1.2.3',
   runtimeVersion: '26.0.0',
   startedWallMs: 1_699_999_000_000,
@@ -15,13 +15,13 @@ const processFigures: ProcessFigures = {
   heapBytes: 200,
   externalBytes: 100,
   connections: 9,
-  eventLoopDelays: new Durations(),
+  eventLoopDelays: new LatencyHistogram(),
   disk: { sizeBytes: 5_000, freeBytes: 4_000 },
 };
 
 function linesOf(node: MemoryNode, sources: Partial<MetricsSources> = {}): readonly string[] {
   const certificates = { certificateExpiresMs: undefined, clientCertificateExpiresMs: undefined };
-  return metricsText({ node, partsCounters: {}, ...certificates, process: processFigures, ...sources })
+  return renderMetrics({ node, componentCounters: {}, ...certificates, process: processStats, ...sources })
     .trimEnd()
     .split('\n');
 }
@@ -91,7 +91,7 @@ test('the metrics that alerts use are present even while they are 0', () => {
     ...['peers_up', 'hints', 'hint_age_seconds', 'owners_different', 'unreadable_keys', 'floor_lag_seconds'],
     ...['data_bytes', 'disk_free_bytes', 'build_info'],
   ].map((name) => `mini_dynamo_${name}`);
-  const lines = linesOf(node, { partsCounters: { 'connections.dropped': 4 } });
+  const lines = linesOf(node, { componentCounters: { 'connections.dropped': 4 } });
   assert.deepEqual(linesAbout(lines, ...names), [
     'mini_dynamo_quorum_misses_total{operation="read"} 0',
     'mini_dynamo_quorum_misses_total{operation="write"} 3',
@@ -125,7 +125,7 @@ test('a partition without a tombstone floor lags from the start of the node', ()
 });
 
 test('a metric without a value is omitted, and a label is escaped so that it stays on one line', () => {
-  const process = { ...processFigures, disk: undefined, version: 'a"b\\c\nd' };
+  const process = { ...processStats, disk: undefined, version: 'a"b\\c\nd' };
   const lines = linesOf(new MemoryNode(), { process });
   assert.deepEqual(linesAbout(lines, 'mini_dynamo_disk_free_bytes'), []);
   assert.deepEqual(linesAbout(lines, 'mini_dynamo_build_info'), [

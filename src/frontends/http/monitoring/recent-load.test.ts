@@ -21,7 +21,7 @@ test('recent load is sampled as requests per second and the average measured lat
   // A process that stalled took the sample late.
   after(10);
   const [every_ms, samples_max] = [sampleMs, samplesMax];
-  assert.deepEqual(load.figures, { every_ms, samples_max, requests: [0, 2.5], answer_ms: [null, 3] });
+  assert.deepEqual(load.stats, { every_ms, samples_max, requests: [0, 2.5], answer_ms: [null, 3] });
   for (let sample = 0; sample < 2 * samplesMax; sample++) after(5);
-  assert.equal(load.figures.requests.length, samplesMax);
+  assert.equal(load.stats.requests.length, samplesMax);
 });

@@ -20,7 +20,7 @@ const operationCounters = [
 ];
 
 /** The number of client key requests that the node has served since startup. */
-export function operationsOf(node: Pick<StatusApi, 'counters'>): number {
+export function countOperations(node: Pick<StatusApi, 'counters'>): number {
   const counters = node.counters();
   return operationCounters.reduce((sum, name) => sum + (counters[name] ?? 0), 0);
 }
@@ -34,7 +34,7 @@ interface Totals {
 }
 
 /** The recent samples, oldest first. */
-export interface RecentFigures {
+export interface LoadSamples {
   every_ms: number;
   /** The maximum number of samples. */
   samples_max: number;
@@ -48,14 +48,14 @@ export class RecentLoad {
   readonly #node: Pick<StatusApi, 'counters' | 'durations'>;
   readonly #now: () => number;
   readonly #timer: NodeJS.Timeout;
-  readonly #samples: { readonly requests: number; readonly answerMs: number | null }[] = [];
-  #before: Totals;
+  readonly #samples: { readonly requests: number; readonly latencyMs: number | null }[] = [];
+  #previous: Totals;
 
   /** Takes a sample every few seconds, until `stop`. `now` is a monotonic clock. */
   constructor(node: Pick<StatusApi, 'counters' | 'durations'>, now = () => performance.now()) {
     this.#node = node;
     this.#now = now;
-    this.#before = this.#totals();
+    this.#previous = this.#totals();
     this.#timer = setInterval(() => this.sample(), sampleMs);
     this.#timer.unref();
   }
@@ -65,23 +65,23 @@ export class RecentLoad {
   }
 
   sample(): void {
-    const [before, totals] = [this.#before, this.#totals()];
-    this.#before = totals;
-    const seconds = (totals.atMs - before.atMs) / 1_000;
-    const measured = totals.measured - before.measured;
+    const [previous, totals] = [this.#previous, this.#totals()];
+    this.#previous = totals;
+    const seconds = (totals.atMs - previous.atMs) / 1_000;
+    const measured = totals.measured - previous.measured;
     this.#samples.push({
-      requests: rounded((totals.operations - before.operations) / seconds),
-      answerMs: measured === 0 ? null : rounded((totals.sumMs - before.sumMs) / measured),
+      requests: roundToPrecision((totals.operations - previous.operations) / seconds),
+      latencyMs: measured === 0 ? null : roundToPrecision((totals.sumMs - previous.sumMs) / measured),
     });
     if (this.#samples.length > samplesMax) this.#samples.shift();
   }
 
-  get figures(): RecentFigures {
+  get stats(): LoadSamples {
     return {
       every_ms: sampleMs,
       samples_max: samplesMax,
       requests: this.#samples.map(({ requests }) => requests),
-      answer_ms: this.#samples.map(({ answerMs }) => answerMs),
+      answer_ms: this.#samples.map(({ latencyMs }) => latencyMs),
     };
   }
 
@@ -89,13 +89,13 @@ export class RecentLoad {
     const durations = Object.values(this.#node.durations).flatMap((outcomes) => Object.values(outcomes));
     return {
       atMs: this.#now(),
-      operations: operationsOf(this.#node),
+      operations: countOperations(this.#node),
       measured: durations.reduce((sum, { cumulative }) => sum + (cumulative.at(-1) ?? 0), 0),
       sumMs: durations.reduce((sum, { sumMs }) => sum + sumMs, 0),
     };
   }
 }
 
-function rounded(value: number): number {
+function roundToPrecision(value: number): number {
   return Number(value.toPrecision(3));
 }

@@ -9,7 +9,7 @@ import { badRequest, StoreError } from '../../../core/errors.ts';
 import type { NodeApi } from '../../../replica/node-api.ts';
 import type { RequestMemory } from '../../recent/request-memory.ts';
 import { checkKeyLength, decodeBase64, encodeBase64 } from '../../values/json-key.ts';
-import type { OtherMembers } from './cluster-routes.ts';
+import type { PeerHttpClient } from './cluster-routes.ts';
 import {
   activitySchema,
   requestsSchema,
@@ -23,7 +23,7 @@ import { json, route, type Route } from '../route.ts';
 interface RecentOptions {
   readonly node: NodeApi;
   readonly memory: RequestMemory;
-  readonly others: OtherMembers;
+  readonly others: PeerHttpClient;
 }
 
 export function recentRoutes({ node, memory, others }: RecentOptions): readonly Route[] {
@@ -35,7 +35,7 @@ export function recentRoutes({ node, memory, others }: RecentOptions): readonly 
   ): Promise<readonly z.infer<Schema>[]> {
     const up = node.peers().filter((peer) => peer.up);
     const pages = await Promise.all(
-      up.map(({ id }) => others.pageOf(id, path, authorization).catch(() => undefined)),
+      up.map(({ id }) => others.fetchJson(id, path, authorization).catch(() => undefined)),
     );
     return pages.flatMap((page) => schema.safeParse(page).data ?? []);
   }

@@ -17,8 +17,8 @@ import { antiEntropyJson } from './anti-entropy-json.ts';
 import { prefersJson } from '../connection/error-reply.ts';
 import { decodeBase64, keyFieldsOf, checkKeyLength } from '../../values/json-key.ts';
 import { percentDecode } from '../kv/key-path.ts';
-import type { ProcessFigures } from './metric-table.ts';
-import { metricsContentType, metricsText } from './metrics-text.ts';
+import type { ProcessStats } from './metric-table.ts';
+import { metricsContentType, renderMetrics } from './metrics-text.ts';
 import { ringRoute } from '../admin/ring-route.ts';
 import { json, route, type Answer, type Route } from '../route.ts';
 import { shapeOf } from '../../values/value-shape.ts';
@@ -53,13 +53,13 @@ export interface StatusOptions {
   /** The TLS status of client connections; undefined if they do not use TLS. */
   readonly clientTls: ClientTlsStatus | undefined;
   /** Counters of components outside the node object, such as the transport. */
-  readonly partsCounters: () => Readonly<Record<string, number>>;
+  readonly componentCounters: () => Readonly<Record<string, number>>;
   /** Returns process statistics; undefined if they are not collected. */
-  readonly processFigures: (() => Promise<ProcessFigures>) | undefined;
+  readonly processStats: (() => Promise<ProcessStats>) | undefined;
 }
 
 export function statusRoutes(options: StatusOptions): readonly Route[] {
-  const { node, paths, peerTls, clientTls, partsCounters, processFigures } = options;
+  const { node, paths, peerTls, clientTls, componentCounters, processStats } = options;
   return [
     route('GET /health', 'none', ({ reply }) => healthAnswer(node, reply.requestHeaders.accept)),
     route('GET /ready', 'none', ({ query }) => {
@@ -73,10 +73,10 @@ export function statusRoutes(options: StatusOptions): readonly Route[] {
       return json({ spare, possible, waiting_for: waitingFor }, spare ? 200 : 503);
     }),
     route('GET /metrics', 'monitor', async () => {
-      const process = await processFigures?.();
-      const body = metricsText({
+      const process = await processStats?.();
+      const body = renderMetrics({
         node,
-        partsCounters: partsCounters(),
+        componentCounters: componentCounters(),
         certificateExpiresMs: peerTls?.().certificateExpiresMs,
         clientCertificateExpiresMs: clientTls?.certificateExpiresMs,
         process,

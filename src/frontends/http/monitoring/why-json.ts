@@ -28,8 +28,8 @@ export function whyJson(
     owners: nodes.filter(({ role }) => role === 'owner').map(({ id }) => id),
     fallbacks: nodes.filter(({ role }) => role === 'fallback').map(({ id }) => id),
     nodes: nodes.map((node) => nodeJson(node, { newest, nowWallMs: wallMs })),
-    hints: nodes.flatMap(({ id, answer }) =>
-      (answer?.hints ?? []).map(({ target, copy }) => ({
+    hints: nodes.flatMap(({ id, reply }) =>
+      (reply?.hints ?? []).map(({ target, copy }) => ({
         holder: id,
         target,
         ...copyJson(id, copy, { newest, nowWallMs: wallMs }),
@@ -54,15 +54,15 @@ function versionJson(digest: VersionDigest, nowWallMs: number): Record<string, u
 
 type NodeFields = WhyFields['nodes'][number] & { readonly witness: boolean | null };
 
-function nodeJson({ id, role, state, message, answer }: TracedNode, now: Now): NodeFields {
+function nodeJson({ id, role, state, message, reply }: TracedNode, now: Now): NodeFields {
   return {
     id,
     role,
     state,
     message,
-    witness: answer?.vouches ?? null,
-    failure: answer?.failure ?? null,
-    copy: answer?.copy === undefined ? null : copyJson(id, answer.copy, now),
+    witness: reply?.vouches ?? null,
+    failure: reply?.failure ?? null,
+    copy: reply?.copy === undefined ? null : copyJson(id, reply.copy, now),
   };
 }
 

@@ -9,7 +9,7 @@ import * as z from 'zod';
 
 import { errorCodes } from '../../../core/errors.ts';
 import { answerTable } from './response-table.ts';
-import type { ProcessFigures } from '../monitoring/metric-table.ts';
+import type { ProcessStats } from '../monitoring/metric-table.ts';
 import { isRedisPath } from '../connection/error-reply.ts';
 import { json, route, type Answer, type Route } from '../route.ts';
 import { descriptions, keyPaths, type Content, type Description } from './route-descriptions.ts';
@@ -21,11 +21,11 @@ const answers: Readonly<Partial<Record<string, z.ZodType>>> = answerTable;
 /** The routes that serve the API description. */
 export function openApiRoutes(
   routes: () => readonly Route[],
-  processFigures: (() => Promise<ProcessFigures>) | undefined,
+  processStats: (() => Promise<ProcessStats>) | undefined,
 ): readonly Route[] {
   let made: Promise<OpenApi> | undefined;
   const make = async (): Promise<OpenApi> =>
-    openApiOf(routes(), (await processFigures?.())?.version ?? 'unknown');
+    openApiOf(routes(), (await processStats?.())?.version ?? 'unknown');
   // Cache the document, because it takes tens of milliseconds to build and unauthenticated clients can request it.
   const present = (): Promise<OpenApi> => (made ??= make());
   return [

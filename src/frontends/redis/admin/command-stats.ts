@@ -21,13 +21,13 @@ interface Counts {
 
 type Rows = readonly (readonly [string, string])[];
 
-export class CommandFigures {
+export class CommandStats {
   readonly #byCommand = new Map<string, Counts>();
   readonly #byError = new Map<string, number>();
   #errorsTotal = 0;
 
   /** Records one call. `tookMs` is undefined if the call was rejected before it started. */
-  note(command: string, reply: Reply, tookMs: number | undefined): void {
+  record(command: string, reply: Reply, tookMs: number | undefined): void {
     let counts = this.#byCommand.get(command);
     if (counts === undefined) {
       counts = { calls: 0, micros: 0, rejected: 0, failed: 0 };
@@ -40,10 +40,10 @@ export class CommandFigures {
     if (reply.kind !== 'error') return;
     if (tookMs === undefined) counts.rejected++;
     else counts.failed++;
-    this.noteError(reply.text);
+    this.recordError(reply.text);
   }
 
-  noteError(text: string): void {
+  recordError(text: string): void {
     this.#errorsTotal++;
     const [kind = ''] = text.split(' ', 1);
     const count = this.#byError.get(kind);
@@ -62,9 +62,9 @@ export class CommandFigures {
 
   get commands(): Rows {
     return Array.from(this.#byCommand, ([name, { calls, micros, rejected, failed }]) => {
-      const each = calls === 0 ? 0 : micros / calls;
-      const figures = `calls=${calls},usec=${Math.round(micros)},usec_per_call=${each.toFixed(2)}`;
-      return [`cmdstat_${name}`, `${figures},rejected_calls=${rejected},failed_calls=${failed}`];
+      const microsPerCall = calls === 0 ? 0 : micros / calls;
+      const stats = `calls=${calls},usec=${Math.round(micros)},usec_per_call=${microsPerCall.toFixed(2)}`;
+      return [`cmdstat_${name}`, `${stats},rejected_calls=${rejected},failed_calls=${failed}`];
     });
   }
 

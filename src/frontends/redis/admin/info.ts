@@ -21,21 +21,21 @@ export const redisVersion = '7.4.0';
 type Section = readonly (readonly [string, string | number])[];
 
 /** Renders the requested sections, or the default sections if none is requested. Unknown section names are ignored. */
-export async function infoText(session: Session, wanted: readonly string[]): Promise<string> {
-  const isWanted = (name: string): boolean => {
+export async function formatInfo(session: Session, requested: readonly string[]): Promise<string> {
+  const isRequested = (name: string): boolean => {
     // As in Redis, `commandstats` must be requested explicitly, and `all` omits `modules`.
-    const isDefault = wanted.length === 0 || wanted.includes('default');
-    if (wanted.includes(name) || wanted.includes('everything')) return true;
-    return (isDefault && name !== 'commandstats') || (wanted.includes('all') && name !== 'modules');
+    const isDefault = requested.length === 0 || requested.includes('default');
+    if (requested.includes(name) || requested.includes('everything')) return true;
+    return (isDefault && name !== 'commandstats') || (requested.includes('all') && name !== 'modules');
   };
-  const keyspace = isWanted('keyspace')
-    ? await keyspaceOf(session, wanted.includes('keyspace') ? 'count' : 'estimate')
+  const keyspace = isRequested('keyspace')
+    ? await buildKeyspaceSection(session, requested.includes('keyspace') ? 'count' : 'estimate')
     : [];
   const isCluster =
-    isInClusterMode(session) || (wanted.length === 0 && session.server.clusterClients.asksFirst(session));
+    isInClusterMode(session) || (requested.length === 0 && session.server.clusterClients.asksFirst(session));
   const Cluster = [['cluster_enabled', Number(isCluster)]] as const;
-  const sections = Object.entries({ ...sectionsOf(session), Cluster, Keyspace: keyspace })
-    .filter(([name]) => isWanted(name.toLowerCase()))
+  const sections = Object.entries({ ...buildSections(session), Cluster, Keyspace: keyspace })
+    .filter(([name]) => isRequested(name.toLowerCase()))
     .map(
       ([name, fields]) => `# ${name}\r\n${fields.map(([field, value]) => `${field}:${value}\r\n`).join('')}`,
     );
@@ -50,18 +50,18 @@ export function isInClusterMode(session: Session): boolean {
  * The key counts of each database. An exact count requires a scan of all keys, so it is attempted only for an explicit `INFO keyspace`.
  * Even then, the counts are estimated if there are too many keys or there is no quorum.
  */
-async function keyspaceOf(session: Session, method: 'count' | 'estimate'): Promise<Section> {
-  const counted = method === 'count' ? await countDatabases(session).catch(() => undefined) : undefined;
+async function buildKeyspaceSection(session: Session, method: 'count' | 'estimate'): Promise<Section> {
+  const exactCounts = method === 'count' ? await countDatabases(session).catch(() => undefined) : undefined;
   // Count only the keys that the user may read.
-  const isShown = (stored: Uint8Array): boolean => session.isPermitted((user) => user.mayRead(stored));
-  const living =
-    counted ??
+  const isVisible = (stored: Uint8Array): boolean => session.isPermitted((user) => user.mayRead(stored));
+  const counts =
+    exactCounts ??
     // `INFO` must reply even if the store can't be read.
     (await session.server.keySample
-      .estimate(isInClusterMode(session) ? 'share' : 'cluster', isShown)
+      .estimate(isInClusterMode(session) ? 'share' : 'cluster', isVisible)
       .catch(() => []));
   return [
-    ...[...living]
+    ...[...counts]
       .filter(([, { keys }]) => keys >= 0.5)
       .toSorted(([left], [right]) => left - right)
       .map(
@@ -73,17 +73,17 @@ async function keyspaceOf(session: Session, method: 'count' | 'estimate'): Promi
   ];
 }
 
-function sectionsOf(session: Session): Readonly<Record<string, Section>> {
+function buildSections(session: Session): Readonly<Record<string, Section>> {
   const { server, node } = session;
   const { figures } = server;
   const ring = node.ring();
   const storage = node.storage();
   const readiness = node.readiness();
   const nowMs = server.wallNow();
-  const rates = figures.rates.at(nowMs);
+  const rates = figures.rates.compute(nowMs);
   const uptimeSeconds = Math.max(0, Math.floor((nowMs - server.startedAtMs) / 1_000));
   const isWritable = storage.state === 'open';
-  const cached = memoryStatusOf(node);
+  const memoryStatus = memoryStatusOf(node);
   return {
     Server: [
       ['redis_version', redisVersion],
@@ -106,21 +106,21 @@ function sectionsOf(session: Session): Readonly<Record<string, Section>> {
     ],
     Clients: [
       ['connected_clients', server.sessions.size],
-      ['blocked_clients', [...server.sessions].filter((one) => one.waiter !== undefined).length],
+      ['blocked_clients', [...server.sessions].filter((client) => client.waiter !== undefined).length],
       ['tracking_clients', server.tracking.size],
-      ['pubsub_clients', [...server.sessions].filter((one) => one.subscriptions.total > 0).length],
-      ['watching_clients', [...server.sessions].filter((one) => one.watched !== undefined).length],
-      ['total_blocking_keys', blockingKeysOf(server.sessions)],
+      ['pubsub_clients', [...server.sessions].filter((client) => client.subscriptions.total > 0).length],
+      ['watching_clients', [...server.sessions].filter((client) => client.watched !== undefined).length],
+      ['total_blocking_keys', countBlockingKeys(server.sessions)],
       ['clients_request_bytes', figures.requestBytes],
       ['clients_reply_bytes', figures.replyBytes],
     ],
-    Memory: memory(cached),
+    Memory: buildMemorySection(memoryStatus),
     Persistence: [
       // Clients check these fields before they send any other command.
       ['loading', 0],
       ['rdb_changes_since_last_save', 0],
       ['rdb_bgsave_in_progress', 0],
-      ['rdb_last_save_time', lastSaveOf(storage, server)],
+      ['rdb_last_save_time', getLastSaveSeconds(storage, server)],
       ['rdb_last_bgsave_status', 'ok'],
       ['aof_enabled', 1],
       ['aof_rewrite_in_progress', 0],
@@ -142,7 +142,7 @@ function sectionsOf(session: Session): Readonly<Record<string, Section>> {
       ['rejected_connections', 0],
       // An expired key is counted only when the node purges it, which may be minutes after it expired.
       ['expired_keys', storage.expiredKeys ?? 0],
-      ['evicted_keys', cached.goneKeys],
+      ['evicted_keys', memoryStatus.goneKeys],
       ['keyspace_hits', figures.hits],
       ['keyspace_misses', figures.misses],
       ['total_error_replies', figures.commands.errorsTotal],
@@ -162,7 +162,7 @@ function sectionsOf(session: Session): Readonly<Record<string, Section>> {
       ['quorum_write_ready', readiness.write ? 1 : 0],
       ['peers_up', node.peers().filter((peer) => peer.up).length],
     ],
-    CPU: processorTime(),
+    CPU: buildCpuSection(),
     Modules: [],
     Commandstats: figures.commands.commands,
     Errorstats: figures.commands.errors,
@@ -170,14 +170,14 @@ function sectionsOf(session: Session): Readonly<Record<string, Section>> {
 }
 
 /** The number of distinct keys on which this node's clients are blocked. */
-function blockingKeysOf(sessions: ReadonlySet<Session>): number {
+function countBlockingKeys(sessions: ReadonlySet<Session>): number {
   return new Set(
     [...sessions].flatMap(({ waiter }) => (waiter instanceof Waiter ? [...waiter.queues.keys()] : [])),
   ).size;
 }
 
 /** The time at which this node last saved its index to disk, in Unix seconds. */
-export function lastSaveOf(
+export function getLastSaveSeconds(
   { lastSnapshotWallMs }: { readonly lastSnapshotWallMs?: number | undefined },
   { startedAtMs }: { readonly startedAtMs: number },
 ): number {
@@ -188,22 +188,22 @@ export function lastSaveOf(
  * The `Memory` section. `used_memory` is normally the memory that the process uses. If the whole keyspace is a cache, `used_memory` is the
  * size of the cached data instead, because clients compare that field with `maxmemory`.
  */
-function memory({ all, caches, policy }: MemoryStatus): Section {
+function buildMemorySection({ all, caches, policy }: MemoryStatus): Section {
   const { rss, heapUsed, external } = process.memoryUsage();
   const used = Math.max(1, all?.usedBytes ?? heapUsed + external);
   const peak = Math.max(used, process.resourceUsage().maxRSS * 1_024);
   const total = os.totalmem();
   return [
     ['used_memory', used],
-    ['used_memory_human', human(used)],
+    ['used_memory_human', formatBytes(used)],
     ['used_memory_rss', rss],
-    ['used_memory_rss_human', human(rss)],
+    ['used_memory_rss_human', formatBytes(rss)],
     ['used_memory_peak', peak],
-    ['used_memory_peak_human', human(peak)],
+    ['used_memory_peak_human', formatBytes(peak)],
     ['total_system_memory', total],
-    ['total_system_memory_human', human(total)],
+    ['total_system_memory_human', formatBytes(total)],
     ['maxmemory', all?.bytes ?? 0],
-    ['maxmemory_human', all === undefined ? '0B' : human(all.bytes)],
+    ['maxmemory_human', all === undefined ? '0B' : formatBytes(all.bytes)],
     ['maxmemory_policy', policy],
     ...caches.map(({ prefix, bytes, usedBytes }, index): [string, string] => [
       `cache${index}`,
@@ -213,13 +213,13 @@ function memory({ all, caches, policy }: MemoryStatus): Section {
   ];
 }
 
-function human(bytes: number): string {
+function formatBytes(bytes: number): string {
   const unit = bytes < 2 ** 20 ? 'K' : bytes < 2 ** 30 ? 'M' : 'G';
   return `${(bytes / { K: 2 ** 10, M: 2 ** 20, G: 2 ** 30 }[unit]).toFixed(2)}${unit}`;
 }
 
 /** The `CPU` section, in seconds. It covers only this process, so the `children` fields are always zero. */
-function processorTime(): Section {
+function buildCpuSection(): Section {
   const { system, user } = process.cpuUsage();
   return [
     ['used_cpu_sys', (system / 1e6).toFixed(6)],

@@ -12,12 +12,12 @@ import type { NodeAccess } from '../../operations/execute-operation.ts';
 import { livingIn, type LivingKeys } from '../keys/living-keys.ts';
 
 /** The number of records in a sample. Each record costs one small read. */
-const sampleRecords = 64;
+const sampleSize = 64;
 /**
  * How long a sample is cached, since the mix of keys changes slowly. A sample that covers the whole store is not cached, so that its counts
  * stay exact.
  */
-const reusedMs = 1_000;
+const sampleTtlMs = 1_000;
 /**
  * A key group stores several keys in one record. At most this many keys of a sampled group are extrapolated to the whole store. A larger
  * group is an outlier, so its excess keys are added to the estimate without scaling.
@@ -27,10 +27,10 @@ const typicalGroupKeysMax = 100;
 interface Sample {
   readonly entries: readonly KeyEntry[];
   /** Whether the sample contains every record on this node. */
-  readonly isWhole: boolean;
+  readonly isComplete: boolean;
 }
 
-export class KeySample {
+export class KeySampler {
   readonly #store: Pick<NodeAccess, 'node' | 'wallNow'>;
   #last: { readonly sample: Sample; readonly atMs: number } | undefined;
 
@@ -39,29 +39,29 @@ export class KeySample {
   }
 
   /**
-   * Estimates the number of keys in each database, counting only keys that pass `isShown`. If `of` is `'share'`, only this node's share of
+   * Estimates the number of keys in each database, counting only keys that pass `isVisible`. If `scope` is `'share'`, only this node's share of
    * the keys is counted, because cluster-mode clients add up the counts of all nodes. The result is exact if the sample covers the whole
    * store and every node holds all keys.
    */
   async estimate(
-    of: 'cluster' | 'share',
-    isShown: (stored: Uint8Array) => boolean,
+    scope: 'cluster' | 'share',
+    isVisible: (stored: Uint8Array) => boolean,
   ): Promise<ReadonlyMap<number, LivingKeys>> {
     const { node, wallNow } = this.#store;
-    const { entries, isWhole } = await this.#sample();
+    const { entries, isComplete } = await this.#sample();
     const { partitionsPerNode, quorum } = node.ring();
     const owned = partitionsPerNode.find(({ id }) => id === node.id)?.partitions ?? 0;
     const copies = partitionsPerNode.reduce((sum, member) => sum + member.partitions, 0);
-    const heldShare = owned === 0 ? 1 : Math.min(1, (quorum.n * owned) / copies);
+    const localShare = owned === 0 ? 1 : Math.min(1, (quorum.n * owned) / copies);
     const weight =
-      (isWhole ? 1 : node.storage().keys / entries.length) / (of === 'share' ? quorum.n : heldShare);
+      (isComplete ? 1 : node.storage().keys / entries.length) / (scope === 'share' ? quorum.n : localShare);
     const counts = new Map<number, LivingKeys>();
     const nowMs = wallNow();
-    for (const entry of entries.filter(({ key }) => isShown(key))) {
+    for (const entry of entries.filter(({ key }) => isVisible(key))) {
       const { groupKeyCount = 1 } = entry;
-      const once = Math.max(0, groupKeyCount - typicalGroupKeysMax);
+      const unscaledKeys = Math.max(0, groupKeyCount - typicalGroupKeysMax);
       livingIn(counts, entry.key)?.add(
-        { ...entry, groupKeyCount: groupKeyCount - once + once / weight },
+        { ...entry, groupKeyCount: groupKeyCount - unscaledKeys + unscaledKeys / weight },
         nowMs,
         weight,
       );
@@ -72,11 +72,11 @@ export class KeySample {
   async #sample(): Promise<Sample> {
     const { node, wallNow } = this.#store;
     const atMs = wallNow();
-    if (this.#last !== undefined && Math.abs(atMs - this.#last.atMs) < reusedMs) return this.#last.sample;
-    const page = await node.local.keys({ limit: sampleRecords });
+    if (this.#last !== undefined && Math.abs(atMs - this.#last.atMs) < sampleTtlMs) return this.#last.sample;
+    const page = await node.local.keys({ limit: sampleSize });
     const entries = await Promise.all(page.entries.map((entry) => this.#withGroupKeys(entry)));
-    const sample = { entries, isWhole: page.next === undefined };
-    this.#last = sample.isWhole ? undefined : { sample, atMs };
+    const sample = { entries, isComplete: page.next === undefined };
+    this.#last = sample.isComplete ? undefined : { sample, atMs };
     return sample;
   }
 

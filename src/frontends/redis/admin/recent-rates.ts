@@ -7,29 +7,29 @@ interface Totals {
 }
 
 /** The sampling interval. As in Redis, rates are computed from 16 samples, 100 ms apart. */
-export const lookEveryMs = 100;
-const windowMs = 16 * lookEveryMs;
+export const sampleIntervalMs = 100;
+const windowMs = 16 * sampleIntervalMs;
 
 export class RecentRates {
-  readonly #looks: (Totals & { readonly atMs: number })[] = [];
+  readonly #samples: (Totals & { readonly atMs: number })[] = [];
   /** The time of the last sample, in wall-clock milliseconds. */
-  notedAtMs = -Infinity;
+  sampledAtMs = -Infinity;
 
-  /** Records a sample. Call it when the previous sample is at least `lookEveryMs` old. */
-  note(atMs: number, { commandsProcessed, inputBytes, outputBytes }: Totals): void {
-    this.notedAtMs = atMs;
-    this.#looks.push({ atMs, commandsProcessed, inputBytes, outputBytes });
-    if (this.#looks.length > windowMs / lookEveryMs) this.#looks.shift();
+  /** Records a sample. Call it when the previous sample is at least `sampleIntervalMs` old. */
+  record(atMs: number, { commandsProcessed, inputBytes, outputBytes }: Totals): void {
+    this.sampledAtMs = atMs;
+    this.#samples.push({ atMs, commandsProcessed, inputBytes, outputBytes });
+    if (this.#samples.length > windowMs / sampleIntervalMs) this.#samples.shift();
   }
 
   /** The per-second rate of each total; 0 if no input has arrived within the sampling window. */
-  at(nowMs: number): Totals {
-    const recent = this.#looks.filter(({ atMs }) => atMs <= nowMs && atMs >= nowMs - windowMs);
+  compute(nowMs: number): Totals {
+    const recent = this.#samples.filter(({ atMs }) => atMs <= nowMs && atMs >= nowMs - windowMs);
     const [first, last] = [recent[0], recent.at(-1)];
-    const rate = (figure: keyof Totals): number =>
+    const rate = (field: keyof Totals): number =>
       first === undefined || last === undefined || first === last
         ? 0
-        : Math.max(0, ((last[figure] - first[figure]) * 1_000) / (last.atMs - first.atMs));
+        : Math.max(0, ((last[field] - first[field]) * 1_000) / (last.atMs - first.atMs));
     return {
       commandsProcessed: rate('commandsProcessed'),
       inputBytes: rate('inputBytes'),

@@ -15,7 +15,7 @@ import { matchesGlob } from '../../../core/keys/glob.ts';
 import { encodingSettings } from '../keys/value-encoding.ts';
 import { doubleOf, integerOf } from '../command/numbers.ts';
 import { KeyspaceEvents } from '../pubsub/key-events.ts';
-import { infoText, lastSaveOf } from './info.ts';
+import { formatInfo, getLastSaveSeconds } from './info.ts';
 import { slowLog } from './slow-log.ts';
 import { isMemorySetting, memoryStatusOf, setMemory, type MemorySetting } from './memory-settings.ts';
 import { replyOfWrite } from '../engine/store-replies.ts';
@@ -28,7 +28,7 @@ import {
   textReply,
   type Reply,
 } from '../protocol/reply.ts';
-import type { ServerFigures, Session } from '../session.ts';
+import type { ServerStats, Session } from '../session.ts';
 import { integerIn } from '../../values/whole-number.ts';
 import { bySubcommand, defineSubcommands } from '../command/subcommands.ts';
 
@@ -41,14 +41,14 @@ const noStats = {
   outputBytes: 0,
   hits: 0,
   misses: 0,
-} satisfies Partial<ServerFigures>;
+} satisfies Partial<ServerStats>;
 const nothing = (): Reply => arrayReply([]);
 const unknownFlag = "Invalid event class character. Use 'Ag$lshzxeKEtmdn'.";
 const inNodesFile = 'edit nodes.json and restart the node to change its configuration';
 const config = bySubcommand(`config ${configSyntax}`, {
   get: settings,
   set: configure,
-  resetstat: resetFigures,
+  resetstat: resetStats,
   rewrite,
 });
 const debugCall = 'debug ERROR message | SLEEP seconds';
@@ -61,7 +61,7 @@ export const serverCommands: readonly Command[] = [
     {
       run: async (session, words) => ({
         kind: 'verbatim',
-        text: await infoText(session, words.slice(1).map(optionOf)),
+        text: await formatInfo(session, words.slice(1).map(optionOf)),
       }),
     },
   ),
@@ -88,7 +88,7 @@ export const serverCommands: readonly Command[] = [
     'lastsave',
     'server fast loading stale 1.0.0 @dangerous @admin nondeterministic_output needs:user',
     'Returns the Unix time in seconds at which this node last saved its index. Writes are on disk as soon as they are acknowledged.',
-    { run: ({ server, node }) => integerReply(lastSaveOf(node.storage(), server)) },
+    { run: ({ server, node }) => integerReply(getLastSaveSeconds(node.storage(), server)) },
   ),
   defineSubcommands(
     'latency LATEST | HISTORY event | RESET [event ...]',
@@ -193,7 +193,7 @@ function rewrite(): never {
   throw new CommandError(`ERR CONFIG REWRITE is not supported; ${inNodesFile}`);
 }
 
-function resetFigures({ server: { figures } }: Session): Reply {
+function resetStats({ server: { figures } }: Session): Reply {
   figures.commands.clear();
   Object.assign(figures, noStats);
   return okReply;

@@ -26,7 +26,7 @@ export function withinSpan<Result>(span: Span | undefined, work: () => Result): 
 export function beginSpan(tracing: Tracing, command: string, database: number): Span | undefined {
   const name = command.toUpperCase();
   const fields = { 'db.system.name': 'redis', 'db.namespace': String(database), 'db.operation.name': name };
-  return tracing.answer(name, { of: undefined, fields });
+  return tracing.startServerSpan(name, { parent: undefined, fields });
 }
 
 /** Ends a span with the command's reply. For an error, only the code is recorded. */

@@ -156,7 +156,7 @@ test('a large value that does not fit behind a slow reply is read again later', 
   client.send(Buffer.concat(['slow', 'a', 'b', 'c'].map((key) => multibulk('GET', key))));
   await until(() => reads.length === 4);
   await settle();
-  assert.ok(harness.frontend.figures.replyBytes < 300_000 + 200_000);
+  assert.ok(harness.frontend.stats.replyBytes < 300_000 + 200_000);
   slow.resolve();
   const replies = await client.replies(4);
   assert.deepEqual(replies, [
@@ -198,11 +198,11 @@ test('a client that sends requests and never reads is disconnected, and little i
   let most = 0;
   client.send(Buffer.concat(Array.from({ length: 2_000 }, () => multibulk('GET', 'a'))));
   await until(() => {
-    most = Math.max(most, harness.frontend.figures.replyBytes);
+    most = Math.max(most, harness.frontend.stats.replyBytes);
     return harness.counts.get('redis.disconnected.not_reading') === 1;
   });
   assert.ok(most <= 1 << 23, `${most} bytes were kept`);
-  await until(() => harness.frontend.figures.replyBytes === 0);
+  await until(() => harness.frontend.stats.replyBytes === 0);
 });
 
 test('replies buffered for one client are not overwritten by replies to another client', async (context) => {
@@ -246,7 +246,7 @@ test('the total size of requests is bounded, and the connection with the most by
   assert.match(await large.ended(), /^-BUSY /);
   modest.send(multibulk('SET', 'a', 'b'));
   assert.equal(await modest.reply(), '+OK\r\n');
-  await until(() => harness.frontend.figures.requestBytes === 0);
+  await until(() => harness.frontend.stats.requestBytes === 0);
 });
 
 test('a value of the maximum size is accepted; one more byte is an error, but keeps the connection', async (context) => {
@@ -292,11 +292,11 @@ test('a broken connection leaves nothing behind, whatever the outcome of its req
   client.send(Buffer.concat([multibulk('SET', 'a', 'x'.repeat(50_000)), multibulk('DEL', 'a')]));
   await until(() => writes.length === 1);
   client.socket.resetAndDestroy();
-  await until(() => harness.frontend.figures.requestBytes === 0);
+  await until(() => harness.frontend.stats.requestBytes === 0);
   writes[0]?.answer();
   await settle();
   assert.equal(writes.length, 1);
-  assert.equal(harness.frontend.figures.replyBytes, 0);
+  assert.equal(harness.frontend.stats.replyBytes, 0);
 });
 
 test('random bytes never harm another connection', async (context) => {

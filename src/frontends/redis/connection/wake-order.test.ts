@@ -27,9 +27,9 @@ async function startBehindSlowWrite(context: TestContext, config?: Parameters<ty
       else updates.push(new Set([asked.key, ...(asked.keys ?? [])].map(String)).size);
       return await change(asked);
     };
-    const [before, processed] = [stateOf(), frontend.figures.commandsProcessed];
+    const [before, processed] = [stateOf(), frontend.stats.commandsProcessed];
     client.send(pipelineOf(['HINCRBY slow n 1', ...requests]));
-    while (frontend.figures.commandsProcessed === processed) await nextTurn();
+    while (frontend.stats.commandsProcessed === processed) await nextTurn();
     for (let turn = 0; turn < 20; turn++) await nextTurn();
     const isOvertaken = stateOf() !== before;
     slow.resolve();

@@ -197,12 +197,12 @@ test('updates of one key by many clients share a batch until it is evaluated, an
   first?.send(multibulk('INCR', 'n'));
   await begun[0]?.promise;
   for (const client of clients.slice(1, 10)) client.send(multibulk('INCR', 'n'));
-  while (harness.frontend.figures.commandsProcessed < 10) await nextTurn();
+  while (harness.frontend.stats.commandsProcessed < 10) await nextTurn();
   second?.close();
   // Clients that arrive later share the next batch, which has a later deadline.
   node.wallMs += joinMsMax + 1;
   for (const client of clients.slice(10)) client.send(multibulk('INCR', 'n'));
-  while (harness.frontend.figures.commandsProcessed < clients.length) await nextTurn();
+  while (harness.frontend.stats.commandsProcessed < clients.length) await nextTurn();
   end[0]?.resolve();
   await begun[1]?.promise;
   end[1]?.resolve();
@@ -248,7 +248,7 @@ test('a user who has just lost a permission is refused, and the rest of the batc
   await ask(bob, 'AUTH bob bob-token');
   const change = node.changeRecords.bind(node);
   node.changeRecords = async (request) => {
-    while (harness.frontend.figures.commandsProcessed < 4) await nextTurn();
+    while (harness.frontend.stats.commandsProcessed < 4) await nextTurn();
     access.users = usersWith({ ada: rights.ada, bob: {} });
     return await change(request);
   };

@@ -106,7 +106,7 @@ test('later calls are sent once all earlier calls are answered', async (t) => {
   mode.hold = held.promise;
   client.send(multibulk('APPEND', 'a', 'x'));
   const processed = (count: number): Promise<void> =>
-    until(() => us.frontend.figures.commandsProcessed === count);
+    until(() => us.frontend.stats.commandsProcessed === count);
   await processed(1);
   client.send(Buffer.concat(['MULTI', 'APPEND a y', 'EXEC'].map((call) => multibulk(...wordsOf(call)))));
   await processed(4);

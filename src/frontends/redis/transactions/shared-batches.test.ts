@@ -34,10 +34,10 @@ async function atOnce(
   const replies: Promise<unknown>[] = [];
   for (const [user, ...requests] of connections) {
     const client = await login(user);
-    const processed = frontend.figures.commandsProcessed + requests.length;
+    const processed = frontend.stats.commandsProcessed + requests.length;
     client.send(Buffer.concat(requests.map((request) => multibulk(...wordsOf(request)))));
     replies.push(client.replies(requests.length).then((all) => valueOfReply(all.at(-1) ?? '')));
-    while (frontend.figures.commandsProcessed < processed) await nextTurn();
+    while (frontend.stats.commandsProcessed < processed) await nextTurn();
   }
   await nextTurn();
   held.resolve();

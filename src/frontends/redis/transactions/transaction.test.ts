@@ -75,7 +75,7 @@ test('the commands of a transaction are limited to the size of one request in to
   assert.match(await transact(harness, ...calls), /^\*5/);
   assert.match(await transact(harness, ...calls, 'SET a 2'), /^-EXECABORT/);
   assert.equal(await harness.ask('GET', 'a'), '$1\r\n1\r\n');
-  assert.equal(harness.frontend.figures.requestBytes, 0);
+  assert.equal(harness.frontend.stats.requestBytes, 0);
 });
 
 test('a transaction whose replies are too large, or that takes too long, changes nothing', async (context) => {

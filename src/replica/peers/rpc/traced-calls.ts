@@ -9,7 +9,7 @@ export function tracedCalls(calls: PeerCalls, request: Span): PeerCalls {
   const ask: PeerCalls['ask'] = (peers, question, timeoutMs, onResult, onLateReply) => {
     // Send a separate message to each peer, because each message carries the id of its own span.
     for (const peer of peers) {
-      const span = request.ask(`${question.kind} ${peer}`, { 'mini_dynamo.peer': peer });
+      const span = request.startClientSpan(`${question.kind} ${peer}`, { 'mini_dynamo.peer': peer });
       const traced = { ...question, traceparent: span.traceparent };
       calls.ask(
         [peer],

@@ -10,7 +10,7 @@ import type { GroupKeys } from '../../../core/groups/group-keys.ts';
 import type { TokenKey } from '../../../core/record/key-bytes.ts';
 import type { Token } from '../../../core/ring/token.ts';
 import { holdsSiblings, shownVersion } from '../../../core/siblings/sibling-record.ts';
-import type { Durations } from '../../../core/latency/latency-histogram.ts';
+import type { LatencyHistogram } from '../../../core/latency/latency-histogram.ts';
 import type { MaybePromise } from '../../../core/async/maybe-promise.ts';
 import { limits } from '../../../core/limits.ts';
 import { replicaLimits } from '../../replica-limits.ts';
@@ -410,7 +410,7 @@ export class Coordinator implements ClientRequests {
    */
   #createFinisher<Outcome>(
     isTypical: (outcome: Outcome) => boolean,
-    histogramFor: (outcome: Outcome) => Durations,
+    histogramFor: (outcome: Outcome) => LatencyHistogram,
     waitedMs: number,
   ): OnRequestDone<ClientRequest<Outcome>, Outcome> {
     const startedAtMs = this.gate.startSample();

@@ -5,22 +5,30 @@
  * arrival at this node to its outcome, and includes the wait for admission.
  */
 
-import { Durations } from '../../../core/latency/latency-histogram.ts';
+import { LatencyHistogram } from '../../../core/latency/latency-histogram.ts';
 import type { ReadOutcome, WriteOutcome } from '../api/request-outcomes.ts';
 import type { UpdateOutcome } from '../api/update-request.ts';
 
 export class RequestDurations {
-  readonly read = { ok: new Durations(), unavailable: new Durations() };
-  readonly write = { ok: new Durations(), unknown: new Durations(), refused: new Durations() };
-  readonly change = { ok: new Durations(), unknown: new Durations(), refused: new Durations() };
+  readonly read = { ok: new LatencyHistogram(), unavailable: new LatencyHistogram() };
+  readonly write = {
+    ok: new LatencyHistogram(),
+    unknown: new LatencyHistogram(),
+    refused: new LatencyHistogram(),
+  };
+  readonly change = {
+    ok: new LatencyHistogram(),
+    unknown: new LatencyHistogram(),
+    refused: new LatencyHistogram(),
+  };
 
-  readonly forRead = ({ kind }: ReadOutcome): Durations =>
+  readonly forRead = ({ kind }: ReadOutcome): LatencyHistogram =>
     kind === 'unavailable' ? this.read.unavailable : this.read.ok;
 
-  readonly forWrite = ({ kind }: WriteOutcome): Durations =>
+  readonly forWrite = ({ kind }: WriteOutcome): LatencyHistogram =>
     kind === 'stored' ? this.write.ok : this.write[kind];
 
-  forUpdate({ kind }: UpdateOutcome<unknown>): Durations {
+  forUpdate({ kind }: UpdateOutcome<unknown>): LatencyHistogram {
     return kind === 'done' || kind === 'repeated' ? this.change.ok : this.change[kind];
   }
 }

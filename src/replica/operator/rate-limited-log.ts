@@ -14,17 +14,17 @@ import type { LogFields, LogLevel, Observer } from '../../ports/observer.ts';
 interface LatestLine {
   atMs: number;
   /** The minimum interval before the next line with the same event and code. */
-  pauseMs: number;
+  intervalMs: number;
   suppressed: number;
 }
 
-export class PacedLog implements Observer {
-  readonly #next: Observer;
+export class RateLimitedLog implements Observer {
+  readonly #inner: Observer;
   readonly #clock: Clock;
   readonly #latestLines = new Map<string, LatestLine>();
 
-  constructor(next: Observer, clock: Clock) {
-    this.#next = next;
+  constructor(inner: Observer, clock: Clock) {
+    this.#inner = inner;
     this.#clock = clock;
   }
 
@@ -34,22 +34,22 @@ export class PacedLog implements Observer {
     const subject = `${event} ${String(fields['code'] ?? '')}`;
     const latest = this.#latestLines.get(subject);
     if (latest === undefined) {
-      this.#latestLines.set(subject, { atMs: nowMs, pauseMs: logRepeatMs, suppressed: 0 });
-      this.#next.log(level, event, message, fields);
+      this.#latestLines.set(subject, { atMs: nowMs, intervalMs: logRepeatMs, suppressed: 0 });
+      this.#inner.log(level, event, message, fields);
       return;
     }
-    if (nowMs - latest.atMs < latest.pauseMs) {
+    if (nowMs - latest.atMs < latest.intervalMs) {
       latest.suppressed++;
       return;
     }
     const { suppressed } = latest;
     latest.atMs = nowMs;
-    latest.pauseMs = suppressed === 0 ? logRepeatMs : Math.min(2 * latest.pauseMs, logRepeatMsMax);
+    latest.intervalMs = suppressed === 0 ? logRepeatMs : Math.min(2 * latest.intervalMs, logRepeatMsMax);
     latest.suppressed = 0;
-    this.#next.log(level, event, message, suppressed === 0 ? fields : { ...fields, suppressed });
+    this.#inner.log(level, event, message, suppressed === 0 ? fields : { ...fields, suppressed });
   }
 
   count(counter: string, by?: number): void {
-    this.#next.count(counter, by);
+    this.#inner.count(counter, by);
   }
 }

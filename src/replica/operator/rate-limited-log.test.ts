@@ -3,13 +3,13 @@ import { test } from 'node:test';
 import { replicaLimits } from '../replica-limits.ts';
 import type { LogFields } from '../../ports/observer.ts';
 import { ManualClock } from '../../../test/support/sim/manual-clock.ts';
-import { PacedLog } from './paced-log.ts';
+import { RateLimitedLog } from './rate-limited-log.ts';
 
 test('ten thousand failures log one line a second, with the number suppressed', () => {
   const clock = new ManualClock();
   const lines: [string, LogFields | undefined][] = [];
   let counted = 0;
-  const log = new PacedLog(
+  const log = new RateLimitedLog(
     {
       log: (_level, event, _message, fields) => lines.push([event, fields]),
       count: () => counted++,
@@ -34,7 +34,7 @@ test('ten thousand failures log one line a second, with the number suppressed', 
 test('an event that continues for hours logs one line a minute, and after a pause it is logged immediately', () => {
   const clock = new ManualClock();
   let lines = 0;
-  const log = new PacedLog({ log: () => lines++, count: () => undefined }, clock);
+  const log = new RateLimitedLog({ log: () => lines++, count: () => undefined }, clock);
   const fail = (): void => log.log('warn', 'replica.put-refused', 'no space', { code: 'DISK_FULL' });
   for (let halfSeconds = 0; halfSeconds < 7_200; halfSeconds++) {
     fail();
