@@ -215,7 +215,7 @@ export const redisMutations: readonly Mutation[] = [
     name: 'redis-http-hung-up-on',
     guarantee: 'an HTTP request that was smuggled into a Redis connection ends it',
     file: 'src/frontends/redis/connection/redis-connection.ts',
-    find: "if (isHttp(pending.words)) return this.#disconnect('http_on_redis');",
+    find: "if (isHttp(pending.args)) return this.#disconnect('http_on_redis');",
     replace: '',
     tests: [stories],
   },

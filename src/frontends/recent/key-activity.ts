@@ -15,7 +15,7 @@ export interface Writer {
 }
 
 export interface Change extends Writer {
-  readonly words: readonly string[];
+  readonly args: readonly string[];
 }
 
 /** A user of the console who has a key open. */
@@ -82,7 +82,7 @@ export class KeyActivity {
   noteChange(key: Uint8Array, client: string, describe: () => readonly string[]): void {
     const watched = this.#watched.get(keyText(keyBytes(key)));
     if (watched === undefined) return;
-    const change = { client, atMs: this.#wallNow(), words: describe() };
+    const change = { client, atMs: this.#wallNow(), args: describe() };
     watched.changes = [change, ...watched.changes].slice(0, changesMax);
   }
 

@@ -122,7 +122,7 @@ async function play(harness: RedisHarness, client: RawRedisClient, line: string)
   if (line.includes('@next')) return await playNext(harness, client, line);
   if (line.startsWith('raw ')) return await playRaw(harness, line.slice(4));
   const requests = line.startsWith('> ') ? line.slice(2).split(' | ') : [line];
-  client.send(Buffer.concat(requests.map((request) => multibulk(...wordsOf(request)))));
+  client.send(Buffer.concat(requests.map((request) => multibulk(...argsOf(request)))));
   const replies = await client.replies(requests.length);
   const cursor = /^\*2\r\n\$\d+\r\n(\d+)\r\n/.exec(replies[0] ?? '')?.[1];
   if (cursor !== undefined) lastCursors.set(client, cursor);
@@ -138,17 +138,17 @@ async function playNext(harness: RedisHarness, client: RawRedisClient, line: str
 /** Uses a new connection, because the server closes it after most of these requests. */
 async function playRaw(harness: RedisHarness, quoted: string): Promise<string[]> {
   const client = await harness.connect();
-  const [bytes = Buffer.alloc(0)] = wordsOf(quoted);
+  const [bytes = Buffer.alloc(0)] = argsOf(quoted);
   client.send(bytes);
   client.socket.end();
   const answer = await client.ended();
   return [...shown(answer), '(closed)'];
 }
 
-function wordsOf(line: string): Buffer[] {
-  const words = splitInlineArguments(Buffer.from(line, 'utf8'));
-  if (words === undefined) throw new Error(`the quotes of ${line} do not pair up`);
-  return words;
+function argsOf(line: string): Buffer[] {
+  const args = splitInlineArguments(Buffer.from(line, 'utf8'));
+  if (args === undefined) throw new Error(`the quotes of ${line} do not pair up`);
+  return args;
 }
 
 /** A reply as lines, with unprintable characters escaped. */

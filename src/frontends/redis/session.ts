@@ -93,13 +93,13 @@ export interface ServerView extends NodeAccess, KeyNotifiers {
 
 /** The commands that a connection has queued since `MULTI` (`transactions/transaction.ts`). */
 export interface OpenTransaction {
-  readonly calls: readonly { readonly words: readonly Buffer[] }[];
+  readonly calls: readonly { readonly args: readonly Buffer[] }[];
   readonly bytes: number;
   /** Set if a command was refused while it was being queued. `EXEC` then runs none of the commands. */
   isBroken: boolean;
   /** Queues a command for `EXEC`. The queued commands together have the same size limit as a single request. */
   add(
-    call: { readonly words: readonly Buffer[] },
+    call: { readonly args: readonly Buffer[] },
     size: { readonly bytes: number; readonly bytesMax: number },
   ): Reply;
   /** Whether the commands must be forwarded to another region. */

@@ -92,7 +92,7 @@ export class SimRedis {
 export async function runWords(session: Session, words: readonly Buffer[]): Promise<Reply> {
   try {
     const { server } = session;
-    const call = { command: commandOf(words), words };
+    const call = { command: commandOf(words), args: words };
     const { command } = call;
     const transaction = command.runsInTransaction === true ? undefined : session.transaction;
     if (transaction !== undefined) return transaction.add(call, { bytes: 0, bytesMax: 0 });

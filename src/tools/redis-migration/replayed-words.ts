@@ -3,10 +3,10 @@
  * command only if the command took effect, so its conditions can be dropped on replay.
  */
 
-import { optionOf, type Words } from '../../frontends/redis/command/command-args.ts';
+import { optionOf, type Args } from '../../frontends/redis/command/command-args.ts';
 
 /** The commands to send for one command of the file. */
-export function replayedWords(words: Words): readonly Words[] {
+export function replayedWords(words: Args): readonly Args[] {
   switch (optionOf(words[0])) {
     case 'xadd':
     case 'xtrim':
@@ -34,8 +34,8 @@ const streamOptions = new Map([
  * Removes the unsupported options `IDMP` and `IDMPAUTO`, which deduplicate a producer's entries. Also removes `LIMIT` if the threshold is
  * exact (`=`). Redis logs an approximate (`~`) trim as the exact trim that it performed, and ignores `LIMIT` on replay.
  */
-function withoutStreamOptions(words: Words): Words {
-  const options: Words[] = [];
+function withoutStreamOptions(words: Args): Args {
+  const options: Args[] = [];
   let at = 2;
   for (let count; (count = streamOptions.get(optionOf(words[at]))) !== undefined; at += count) {
     if (/^m(?:axlen|inid)$/.test(optionOf(words[at])) && /^[=~]$/.test(optionOf(words[at + 1]))) count++;
@@ -49,13 +49,13 @@ function withoutStreamOptions(words: Words): Words {
 }
 
 /** Removes the conditions `IFDEQ` and `IFDNE`, which compare a digest that mini-dynamo does not compute. */
-function withoutDigest(words: Words): Words {
+function withoutDigest(words: Args): Args {
   const at = words.findIndex((word, index) => index > 2 && /^if(?:d?eq|d?ne)$/.test(optionOf(word)));
   return optionOf(words[at]).startsWith('ifd') ? words.toSpliced(at, 2) : words;
 }
 
 /** Splits `MSETEX` into one `SET` per key, so that each key's expiry can be deferred separately (held-expiries.ts). */
-function setsOf(words: Words): readonly Words[] {
+function setsOf(words: Args): readonly Args[] {
   const count = Number(words[1]);
   if (!Number.isInteger(count) || count < 1 || 2 + 2 * count > words.length) return [words];
   const options = words.slice(2 + 2 * count).filter((word) => !/^[nx]x$/.test(optionOf(word)));

@@ -86,7 +86,7 @@ export class NotedReplies {
       address: remoteAddress,
       client: this.#nameOf(request),
       name: '',
-      words: [method, target].map((word) => Buffer.from(word.slice(0, wordBytesMax))),
+      args: [method, target].map((word) => Buffer.from(word.slice(0, wordBytesMax))),
       keys: key === undefined ? [] : [key],
     };
   }

@@ -95,7 +95,7 @@ function activityPage(
   const writer = activity.writerOf(partitioner.tokenOf(key));
   return {
     writer: writer === undefined ? null : { node, at: writer.atMs, client: writer.client, request: '' },
-    changes: changes.map(({ client, atMs, words }) => ({ node, at: atMs, client, request: words.join(' ') })),
+    changes: changes.map(({ client, atMs, args }) => ({ node, at: atMs, client, request: args.join(' ') })),
     viewers: viewers.map(({ window, name, hasChanged }) => ({ window, name, has_changed: hasChanged })),
   };
 }

@@ -5,7 +5,7 @@ import type { Users, User } from '../../access/users.ts';
 import type { Database } from '../databases/database.ts';
 import { shownWordsOf, type ShownCall } from './shown-words.ts';
 
-const shown = { wordsMax: 1_000, bytesMax: 1_000 } as const;
+const shown = { argsMax: 1_000, bytesMax: 1_000 } as const;
 const escapes: Readonly<Record<string, string>> = {
   '\n': '\\n',
   '\r': '\\r',
@@ -54,8 +54,8 @@ export function callText(call: ShownCall): string {
 }
 
 /** Quotes and escapes bytes in the syntax of `redis-cli`. */
-function quoted(word: Buffer): string {
-  const text = word
+function quoted(arg: Buffer): string {
+  const text = arg
     .toString('latin1')
     .replaceAll(
       /[^ !#-[\]-~]/g,

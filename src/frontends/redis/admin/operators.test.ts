@@ -63,7 +63,7 @@ test('slow commands are logged with their arguments, and time spent blocked on a
     string,
   ][];
   assert.deepEqual(
-    entries.map(([, , micros, words, , name]) => [micros > 30_000, words, name]),
+    entries.map(([, , micros, args, , name]) => [micros > 30_000, args, name]),
     [
       [true, ['INCR', 'c'], 'shop'],
       [true, ['INCR', 'b'], 'shop'],

@@ -8,7 +8,7 @@
 
 import { clientLimits } from '../../client-limits.ts';
 import type { Command } from '../command/command.ts';
-import { optionOf, quotedOf, wrongArguments, type Words } from '../command/command-args.ts';
+import { optionOf, quotedOf, wrongArguments, type Args } from '../command/command-args.ts';
 import { databaseCount } from '../databases/database.ts';
 import { defineCommand } from '../command/define-command.ts';
 import { matchesGlob } from '../../../core/keys/glob.ts';
@@ -59,9 +59,9 @@ export const serverCommands: readonly Command[] = [
     'server loading stale 1.0.0 @dangerous request_policy:all_shards response_policy:special nondeterministic_output needs:user',
     'Returns the statistics of this node, by section.',
     {
-      run: async (session, words) => ({
+      run: async (session, args) => ({
         kind: 'verbatim',
-        text: await formatInfo(session, words.slice(1).map(optionOf)),
+        text: await formatInfo(session, args.slice(1).map(optionOf)),
       }),
     },
   ),
@@ -72,8 +72,8 @@ export const serverCommands: readonly Command[] = [
       'Slow log settings apply only to this node, until it restarts. ' +
       'RESETSTAT resets the statistics of INFO.',
     {
-      changesShared: (words) =>
-        words.length === 4 && optionOf(words[1]) === 'set' && optionOf(words[2]) === 'notify-keyspace-events',
+      changesShared: (args) =>
+        args.length === 4 && optionOf(args[1]) === 'set' && optionOf(args[2]) === 'notify-keyspace-events',
       checkSubcommand: config.check,
       run: config,
     },
@@ -156,27 +156,27 @@ function timeReply(nowMs: number): Reply {
   ]);
 }
 
-function debugError(_session: Session, words: Words): never {
-  throw new CommandError(quotedOf(words[2], 1_024), 'latin1');
+function debugError(_session: Session, args: Args): never {
+  throw new CommandError(quotedOf(args[2], 1_024), 'latin1');
 }
 
 /** Delays only this reply; other clients are not blocked. */
-function debugSleep({ server }: Session, words: Words): Promise<Reply> {
-  const sleepMs = Math.min(doubleOf(words[2]) * 1_000, 2 ** 31 - 1);
+function debugSleep({ server }: Session, args: Args): Promise<Reply> {
+  const sleepMs = Math.min(doubleOf(args[2]) * 1_000, 2 ** 31 - 1);
   return new Promise((resolve) => server.after(sleepMs, () => resolve(okReply)));
 }
 
-function wait(session: Session, words: Words): Reply {
-  integerOf(words[1]);
-  return integerReply(Math.max(0, holdersOf(session, words[2]) - 1));
+function wait(session: Session, args: Args): Reply {
+  integerOf(args[1]);
+  return integerReply(Math.max(0, holdersOf(session, args[2]) - 1));
 }
 
-function waitForSync(session: Session, words: Words): Reply {
-  const [local, replicas] = [integerOf(words[1]), integerOf(words[2])];
+function waitForSync(session: Session, args: Args): Reply {
+  const [local, replicas] = [integerOf(args[1]), integerOf(args[2])];
   if (local !== 0 && local !== 1)
     throw new CommandError('ERR value is out of range, value must between 0 and 1');
   if (replicas < 0) throw new CommandError('ERR value is out of range, must be positive');
-  const holders = holdersOf(session, words[3]);
+  const holders = holdersOf(session, args[3]);
   if (session.node.acknowledgesSynced)
     return arrayReply([Math.min(1, holders), Math.max(0, holders - 1)].map(integerReply));
   if (local + replicas === 0) return arrayReply([0, 0].map(integerReply));
@@ -199,8 +199,8 @@ function resetStats({ server: { figures } }: Session): Reply {
   return okReply;
 }
 
-function settings(session: Session, words: Words): Reply {
-  const patterns = words.slice(2).map((word) => Buffer.from(optionOf(word)));
+function settings(session: Session, args: Args): Reply {
+  const patterns = args.slice(2).map((arg) => Buffer.from(optionOf(arg)));
   const chosen = Object.entries(settingsOf(session)).filter(([name]) =>
     patterns.some((pattern) => matchesGlob(pattern, Buffer.from(name))),
   );
@@ -211,10 +211,10 @@ function settings(session: Session, words: Words): Reply {
  * Runs `CONFIG SET`. Slow log settings apply to this node; if one is invalid, none is changed. Keyspace events and the memory limit apply
  * to the whole cluster. Any other setting can only be set to its current value.
  */
-function configure(session: Session, words: Words): Reply | Promise<Reply> {
+function configure(session: Session, args: Args): Reply | Promise<Reply> {
   const { memory: requestMemory, keyspaceEvents } = session.server;
   const present = new Map(Object.entries(settingsOf(session)).map(([name, value]) => [name, String(value)]));
-  if (words.length % 2 !== 0) throw wrongArguments('config|set');
+  if (args.length % 2 !== 0) throw wrongArguments('config|set');
   const setters: Readonly<Record<string, ((value: number) => void) | undefined>> = {
     'slowlog-log-slower-than': (value) => (requestMemory.recent.slowerThanMicros = value),
     'slowlog-max-len': (value) => (requestMemory.recent.lengthMax = value),
@@ -222,26 +222,26 @@ function configure(session: Session, words: Words): Reply | Promise<Reply> {
   const changes = new Map<string, () => void>();
   const memory: Partial<Record<MemorySetting, string>> = {};
   let events: string | undefined;
-  for (let index = 2; index < words.length; index += 2) {
-    const name = optionOf(words[index]);
+  for (let index = 2; index < args.length; index += 2) {
+    const name = optionOf(args[index]);
     if (name === 'notify-keyspace-events' && events === undefined) {
-      const flags = String(words[index + 1]);
+      const flags = String(args[index + 1]);
       if (!KeyspaceEvents.isValidFlags(flags)) throw refusedSetting(name, unknownFlag);
       events = flags;
       continue;
     }
     if (isMemorySetting(name) && memory[name] === undefined) {
-      memory[name] = String(words[index + 1]);
+      memory[name] = String(args[index + 1]);
       continue;
     }
     const set = setters[name];
-    if (set === undefined && present.get(name) === String(words[index + 1])) continue;
+    if (set === undefined && present.get(name) === String(args[index + 1])) continue;
     if (set === undefined)
       throw new CommandError(
-        `ERR CONFIG SET can't change '${quotedOf(words[index], 128)}'; ${inNodesFile}`,
+        `ERR CONFIG SET can't change '${quotedOf(args[index], 128)}'; ${inNodesFile}`,
         'latin1',
       );
-    const value = Number(integerIn(words[index + 1]) ?? NaN);
+    const value = Number(integerIn(args[index + 1]) ?? NaN);
     const least = name === 'slowlog-max-len' ? 0 : -1;
     const problem = changes.has(name)
       ? 'duplicate parameter'

@@ -10,8 +10,8 @@ import type { Session } from '../session.ts';
 import type { Subcommands } from '../command/subcommands.ts';
 
 export const slowLog: Subcommands<Session, Reply> = {
-  get: (session, words) => {
-    const count = words[2] === undefined ? 10 : integerIn(words[2]);
+  get: (session, args) => {
+    const count = args[2] === undefined ? 10 : integerIn(args[2]);
     if (count === undefined || count < -1)
       throw new CommandError('ERR count should be greater than or equal to -1');
     return latest(session, Number(count));

@@ -5,7 +5,7 @@
  */
 
 import type { Command } from '../command/command.ts';
-import { optionOf, syntaxError, type Words } from '../command/command-args.ts';
+import { optionOf, syntaxError, type Args } from '../command/command-args.ts';
 import { elementReply } from '../collections/elements.ts';
 import { addItems, takeItems, type End } from '../collections/list.ts';
 import { countOf } from '../collections/positions.ts';
@@ -23,7 +23,7 @@ export const takingCommands: readonly Command[] = [
     'lmpop numkeys key [key ...] <LEFT | RIGHT> [COUNT count]',
     'list write 7.0.0',
     'Pops elements from the first non-empty list.',
-    (words) => someItems(words, 1),
+    (args) => someItems(args, 1),
   ),
   taking(
     'blpop key [key ...] timeout',
@@ -41,30 +41,30 @@ export const takingCommands: readonly Command[] = [
     'blmpop timeout numkeys key [key ...] <LEFT | RIGHT> [COUNT count]',
     'list write 7.0.0 blocking',
     'Like LMPOP, but blocks until there are elements.',
-    (words) => someItems(words, 2),
+    (args) => someItems(args, 2),
   ),
-  turning('lmove source destination <LEFT | RIGHT> <LEFT | RIGHT>', 'list write 6.2.0 denyoom', (words) => [
-    endOf(words[3]),
-    endOf(words[4]),
+  turning('lmove source destination <LEFT | RIGHT> <LEFT | RIGHT>', 'list write 6.2.0 denyoom', (args) => [
+    endOf(args[3]),
+    endOf(args[4]),
   ]),
   turning('rpoplpush source destination', 'list write 1.2.0 denyoom', () => ['tail', 'head']),
   taking(
     'blmove source destination <LEFT | RIGHT> <LEFT | RIGHT> timeout',
     'list write 6.2.0 denyoom noscript blocking',
     'Like LMOVE, but blocks until there is an element.',
-    (words) => moveElement(words, endOf(words[3]), endOf(words[4])),
+    (args) => moveElement(args, endOf(args[3]), endOf(args[4])),
   ),
   taking(
     'brpoplpush source destination timeout',
     'list write 2.2.0 denyoom noscript blocking',
     'Like RPOPLPUSH, but blocks until there is an element.',
-    (words) => moveElement(words, 'tail', 'head'),
+    (args) => moveElement(args, 'tail', 'head'),
   ),
   taking(
     'zmpop numkeys key [key ...] <MIN | MAX> [COUNT count]',
     'sorted-set write 7.0.0',
     'Pops members from the first non-empty sorted set.',
-    (words) => someMembers(words, 1),
+    (args) => someMembers(args, 1),
   ),
   taking(
     'bzpopmin key [key ...] timeout',
@@ -82,7 +82,7 @@ export const takingCommands: readonly Command[] = [
     'bzmpop timeout numkeys key [key ...] <MIN | MAX> [COUNT count]',
     'sorted-set write 7.0.0 blocking',
     'Like ZMPOP, but blocks until there are members.',
-    (words) => someMembers(words, 2),
+    (args) => someMembers(args, 2),
   ),
 ];
 
@@ -90,12 +90,12 @@ export const takingCommands: readonly Command[] = [
  * Defines a popping command, which blocks if its syntax has a timeout. `takeOf` parses the arguments, and throws `CommandError` if they are
  * invalid.
  */
-function taking(call: string, traits: Traits, summary: string, takeOf: (words: Words) => Take): Command {
+function taking(call: string, traits: Traits, summary: string, takeOf: (args: Args) => Take): Command {
   const timeoutAt = call.endsWith(' timeout') ? -1 : call.includes(' timeout ') ? 1 : undefined;
   return defineCommand(call, traits, summary, {
-    wants: (words, keys) => {
-      const timeoutMs = timeoutAt && timeoutMsOf(words.at(timeoutAt));
-      const want = { keys, take: takeOf(words), alike: () => traits, timeoutMs };
+    wants: (args, keys) => {
+      const timeoutMs = timeoutAt && timeoutMsOf(args.at(timeoutAt));
+      const want = { keys, take: takeOf(args), alike: () => traits, timeoutMs };
       // A move command pops only from its first key. The second key is the destination.
       return call.includes(' destination ') ? { ...want, keys: keys.slice(0, 1), none: nullReply } : want;
     },
@@ -106,7 +106,7 @@ function taking(call: string, traits: Traits, summary: string, takeOf: (words: W
 function turning(
   call: string,
   traits: Traits,
-  endsOf: (words: Words) => readonly [from: End, to: End],
+  endsOf: (args: Args) => readonly [from: End, to: End],
 ): Command {
   const summary =
     'Pops an element from one list, pushes it to another list or the same list, and returns it.';
@@ -114,7 +114,7 @@ function turning(
     call,
     traits,
     summary,
-    (cell, words) => moveElement(words, ...endsOf(words))(cell)?.reply ?? nullReply,
+    (cell, args) => moveElement(args, ...endsOf(args))(cell)?.reply ?? nullReply,
   );
 }
 
@@ -130,8 +130,8 @@ function oneItem(end: End): Take {
   };
 }
 
-function someItems(words: Words, countedAt: number): Take {
-  const [place, count] = placeAndCountOf(words, countedAt);
+function someItems(args: Args, countedAt: number): Take {
+  const [place, count] = placeAndCountOf(args, countedAt);
   const end = endOf(place);
   return (cell) => {
     const taken = cell.during(popOf(end), () => takeItems(cell, count, end));
@@ -152,7 +152,7 @@ function pushOf(end: End): string {
   return end === 'head' ? 'lpush' : 'rpush';
 }
 
-function moveElement([, , destination = Buffer.alloc(0)]: Words, from: End, to: End): Take {
+function moveElement([, , destination = Buffer.alloc(0)]: Args, from: End, to: End): Take {
   return (cell) => {
     const items = cell.as('list');
     if (items === undefined) return undefined;
@@ -190,8 +190,8 @@ function oneMember(end: 'min' | 'max'): Take {
   };
 }
 
-function someMembers(words: Words, countedAt: number): Take {
-  const [place, count] = placeAndCountOf(words, countedAt);
+function someMembers(args: Args, countedAt: number): Take {
+  const [place, count] = placeAndCountOf(args, countedAt);
   const end = optionOf(place);
   if (end !== 'min' && end !== 'max') throw syntaxError();
   return (cell) => {
@@ -220,31 +220,31 @@ function named({ name }: KeyCell): Reply {
  * Parses the arguments after the keys: which end to pop from, and the count. Throws `CommandError` if the arguments are invalid, or if
  * there are fewer keys than `numkeys`.
  */
-function placeAndCountOf(words: Words, countedAt: number): readonly [place: Buffer, count: number] {
-  const keys = positiveOf(words[countedAt], 'numkeys');
-  const [place, option, count, ...others] = words.slice(countedAt + 1 + keys);
+function placeAndCountOf(args: Args, countedAt: number): readonly [place: Buffer, count: number] {
+  const keys = positiveOf(args[countedAt], 'numkeys');
+  const [place, option, count, ...others] = args.slice(countedAt + 1 + keys);
   if (place === undefined || others.length > 0) throw syntaxError();
   if (option === undefined) return [place, 1];
   if (optionOf(option) !== 'count' || count === undefined) throw syntaxError();
   return [place, positiveOf(count, 'count')];
 }
 
-function positiveOf(word: Buffer | undefined, name: string): number {
+function positiveOf(arg: Buffer | undefined, name: string): number {
   const message = `${name} should be greater than 0`;
-  const count = countOf(word, message);
+  const count = countOf(arg, message);
   if (count === 0) throw new CommandError(`ERR ${message}`);
   return count;
 }
 
-function endOf(word: Buffer | undefined): End {
-  const end = { left: 'head', right: 'tail' }[optionOf(word)];
+function endOf(arg: Buffer | undefined): End {
+  const end = { left: 'head', right: 'tail' }[optionOf(arg)];
   if (end !== 'head' && end !== 'tail') throw syntaxError();
   return end;
 }
 
 /** Converts a timeout in fractional seconds to milliseconds. */
-function timeoutMsOf(word: Buffer | undefined): number {
-  const timeoutMs = Math.ceil(doubleOf(word, 'timeout is not a float or out of range') * 1_000);
+function timeoutMsOf(arg: Buffer | undefined): number {
+  const timeoutMs = Math.ceil(doubleOf(arg, 'timeout is not a float or out of range') * 1_000);
   if (timeoutMs < 0) throw new CommandError('ERR timeout is negative');
   if (timeoutMs >= 2 ** 63) throw new CommandError('ERR timeout is out of range');
   return timeoutMs;

@@ -7,7 +7,7 @@ import { readsAsDeleted } from '../../../core/record/record.ts';
 import { slotCount, slotOf } from '../../../core/ring/partitioner.ts';
 import { clientLimits } from '../../client-limits.ts';
 import type { Command } from '../command/command.ts';
-import { quotedOf, type Words } from '../command/command-args.ts';
+import { quotedOf, type Args } from '../command/command-args.ts';
 import { defineCommand } from '../command/define-command.ts';
 import { pagesOf } from '../keys/key-pages.ts';
 import { integerOf } from '../command/numbers.ts';
@@ -46,7 +46,7 @@ export const clusterCommands: readonly Command[] = [
     `cluster ${syntax}`,
     'cluster loading stale 3.0.0 needs:user',
     'Describes the live nodes to cluster-mode clients. Any node serves any key.',
-    { checkSubcommand: (words) => subcommands.check(words), run: cluster },
+    { checkSubcommand: (args) => subcommands.check(args), run: cluster },
   ),
   defineCommand(
     'asking',
@@ -71,11 +71,11 @@ function readingAt(name: string, summary: string, readsHome: boolean): Command {
   });
 }
 
-function cluster(session: Session, words: Words): Reply | Promise<Reply> {
+function cluster(session: Session, args: Args): Reply | Promise<Reply> {
   if (unaskedClients.libraries.test(session.libraryName) || unaskedClients.names.test(session.name)) {
     throw new CommandError('ERR This instance has cluster support disabled');
   }
-  return subcommands(session, words);
+  return subcommands(session, args);
 }
 
 const subcommands = bySubcommand<Session, Reply | Promise<Reply>>(`cluster ${syntax}`, {
@@ -182,20 +182,20 @@ function clusterInfo(session: Session): string {
 }
 
 /** `CLUSTER REPLICAS`. The list is always empty, since every node is presented as a master. */
-function replicas(session: Session, [, , id = none]: Words): Reply {
+function replicas(session: Session, [, , id = none]: Args): Reply {
   const text = id.toString('latin1');
   if (new ClusterView(session).nodes.some((node) => node.id === text)) return arrayReply([]);
   throw new CommandError(`ERR Unknown node ${quotedOf(id, 128)}`, 'latin1');
 }
 
-async function countKeysInSlot(session: Session, [, , word]: Words): Promise<Reply> {
-  const slot = integerOf(word);
+async function countKeysInSlot(session: Session, [, , arg]: Args): Promise<Reply> {
+  const slot = integerOf(arg);
   if (slot < 0 || slot >= slotCount) throw new CommandError('ERR Invalid slot');
   return integerReply((await keysInSlot(session, slot)).length);
 }
 
-async function listKeysInSlot(session: Session, [, , word, countWord]: Words): Promise<Reply> {
-  const [slot, count] = [integerOf(word), integerOf(countWord)];
+async function listKeysInSlot(session: Session, [, , arg, countArg]: Args): Promise<Reply> {
+  const [slot, count] = [integerOf(arg), integerOf(countArg)];
   if (slot < 0 || slot >= slotCount || count < 0)
     throw new CommandError('ERR Invalid slot or number of keys');
   const keys = await keysInSlot(session, slot);

@@ -23,8 +23,8 @@ const elementHeapBytes = 128;
 const estimatedCountMin = 64;
 
 /** Converts an argument to the string form that collections store, with one character per byte. */
-export function textOf(word: Buffer | undefined): BinaryText {
-  return word?.toString('latin1') ?? '';
+export function textOf(arg: Buffer | undefined): BinaryText {
+  return arg?.toString('latin1') ?? '';
 }
 
 /** The reply for a field, value, member or item; null if it is missing. */

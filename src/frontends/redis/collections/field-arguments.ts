@@ -2,7 +2,7 @@
 
 import type { BinaryText } from '../../values/text-codec.ts';
 import { integerIn } from '../../values/whole-number.ts';
-import { isExpiryOption, optionOf, quotedOf, type Words } from '../command/command-args.ts';
+import { isExpiryOption, optionOf, quotedOf, type Args } from '../command/command-args.ts';
 import { CommandError } from '../protocol/reply.ts';
 import { textOf } from './elements.ts';
 
@@ -26,27 +26,27 @@ export interface FieldArguments {
 
 /** Parses the fields and options, or throws `CommandError`. As in Redis 8.4, options may come before or after the fields. */
 export function fieldArgumentsOf(
-  words: Words,
+  args: Args,
   { from = 2, choices = [], hasValues = false, isExpire = false }: FieldSyntax = {},
 ): FieldArguments {
   const options = new Map<string, Buffer | undefined>();
   const step = hasValues ? 2 : 1;
-  let listed: Words | undefined;
-  for (let at = from; at < words.length; at++) {
-    const option = optionOf(words[at]);
+  let listed: Args | undefined;
+  for (let at = from; at < args.length; at++) {
+    const option = optionOf(args[at]);
     const choice = choices.find((names) => names.includes(option));
     if (option === 'fields' && listed === undefined) {
-      const count = Number(integerIn(words[++at]) ?? 0);
+      const count = Number(integerIn(args[++at]) ?? 0);
       if (count < 1 && isExpire) throw new CommandError('ERR Parameter `numFields` should be greater than 0');
       if (count < 1) throw new CommandError('ERR Number of fields must be a positive integer');
-      listed = words.slice(at + 1, (at += count * step) + 1);
+      listed = args.slice(at + 1, (at += count * step) + 1);
       if (listed.length < count * step) throw wrongCount();
     } else if (choice !== undefined && !(isExpire && options.size > 0)) {
       if (choice.some((name) => options.has(name)))
         throw new CommandError(`ERR Only one of ${choice.join(', ').toUpperCase()} can be specified`);
-      options.set(option, isExpiryOption(option) ? words[++at] : undefined);
+      options.set(option, isExpiryOption(option) ? args[++at] : undefined);
     } else if (choices.length > 0 && !isExpire)
-      throw new CommandError(`ERR unknown argument: ${quotedOf(words[at], 128)}`, 'latin1');
+      throw new CommandError(`ERR unknown argument: ${quotedOf(args[at], 128)}`, 'latin1');
     else throw listed === undefined ? missingFields() : wrongCount();
   }
   if (listed === undefined) throw missingFields();

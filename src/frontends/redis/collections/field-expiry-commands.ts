@@ -12,7 +12,7 @@ import {
   isExpiryOption,
   optionOf,
   type ExpiryOption,
-  type Words,
+  type Args,
 } from '../command/command-args.ts';
 import { defineCommand } from '../command/define-command.ts';
 import type { KeyCell } from '../engine/key-cell.ts';
@@ -67,7 +67,7 @@ function expireCommand(call: string, option: ExpiryOption, when: string): Comman
     `${call} [NX | XX | GT | LT] ${fieldList}`,
     'hash write fast 7.4.0',
     `Sets the expiry of fields ${when}. For each field, returns 1 if set, 2 if deleted, 0 if the condition is not met, -2 if missing.`,
-    { event: '', onKey: (cell, words) => expire(cell, words, option) },
+    { event: '', onKey: (cell, args) => expire(cell, args, option) },
   );
 }
 
@@ -80,8 +80,8 @@ function expiryQuery(
     `${name} key ${fieldList}`,
     `hash readonly fast 7.4.0${name.endsWith('ttl') ? (' nondeterministic_output' as const) : ''}`,
     `${summary}; -1 if a field has no expiry, -2 if it is missing.`,
-    (cell, words) => {
-      const { names } = fieldArgumentsOf(words);
+    (cell, args) => {
+      const { names } = fieldArgumentsOf(args);
       const hash = fieldsFor(cell, names);
       return arrayOf(names, (field) => {
         if (!hash.has(field)) return integerReply(replies.missing);
@@ -92,13 +92,13 @@ function expiryQuery(
   );
 }
 
-function expire(cell: KeyCell, words: Words, option: ExpiryOption): Reply {
-  const { names, options } = fieldArgumentsOf(words, {
+function expire(cell: KeyCell, args: Args, option: ExpiryOption): Reply {
+  const { names, options } = fieldArgumentsOf(args, {
     from: 3,
     choices: [['nx', 'xx', 'gt', 'lt']],
     isExpire: true,
   });
-  const atMs = instantFor(cell, words, option, words[2]);
+  const atMs = instantFor(cell, args, option, args[2]);
   const expiry = newExpiryOf(cell, atMs);
   const hash = fieldsFor(cell, names);
   const results = names.map((name) => {
@@ -119,8 +119,8 @@ function expire(cell: KeyCell, words: Words, option: ExpiryOption): Reply {
   return arrayReply(results.map(integerReply));
 }
 
-function persist(cell: KeyCell, words: Words): Reply {
-  const { names } = fieldArgumentsOf(words);
+function persist(cell: KeyCell, args: Args): Reply {
+  const { names } = fieldArgumentsOf(args);
   const hash = fieldsFor(cell, names);
   const results = names.map((name) => {
     if (!hash.has(name)) return replies.missing;
@@ -132,9 +132,9 @@ function persist(cell: KeyCell, words: Words): Reply {
   return arrayReply(results.map(integerReply));
 }
 
-function getAndExpire(cell: KeyCell, words: Words): Reply {
-  const { names, options } = fieldArgumentsOf(words, { choices: [[...expiryOptions, 'persist']] });
-  const expiry = options.has('persist') ? 0 : expiryAmong(cell, words, options);
+function getAndExpire(cell: KeyCell, args: Args): Reply {
+  const { names, options } = fieldArgumentsOf(args, { choices: [[...expiryOptions, 'persist']] });
+  const expiry = options.has('persist') ? 0 : expiryAmong(cell, args, options);
   const hash = fieldsFor(cell, names);
   // Build the reply first: if it is too large, the call fails before anything changes.
   const reply = arrayOf(names, (name) => elementReply(hash.get(name)));
@@ -145,14 +145,14 @@ function getAndExpire(cell: KeyCell, words: Words): Reply {
   return reply;
 }
 
-function setAndExpire(cell: KeyCell, words: Words): Reply {
+function setAndExpire(cell: KeyCell, args: Args): Reply {
   const choices = [
     ['nx', 'xx'],
     ['fnx', 'fxx'],
     [...expiryOptions, 'keepttl'],
   ];
-  const { names, values, options } = fieldArgumentsOf(words, { choices, hasValues: true });
-  const expiry = expiryAmong(cell, words, options);
+  const { names, values, options } = fieldArgumentsOf(args, { choices, hasValues: true });
+  const expiry = expiryAmong(cell, args, options);
   const hash = fieldsFor(cell, names);
   const isRefused =
     options.has(hash.size > 0 ? 'nx' : 'xx') ||
@@ -169,14 +169,14 @@ function setAndExpire(cell: KeyCell, words: Words): Reply {
 }
 
 /** The expiry given by `EX`, `PX`, `EXAT` or `PXAT`; undefined if none of these options is present. */
-function expiryAmong(cell: KeyCell, words: Words, options: FieldArguments['options']): NewExpiry | undefined {
+function expiryAmong(cell: KeyCell, args: Args, options: FieldArguments['options']): NewExpiry | undefined {
   const option = [...options.keys()].find(isExpiryOption);
-  return option && newExpiryOf(cell, instantFor(cell, words, option, options.get(option)));
+  return option && newExpiryOf(cell, instantFor(cell, args, option, options.get(option)));
 }
 
 function instantFor(
   { time }: KeyCell,
-  [command]: Words,
+  [command]: Args,
   option: ExpiryOption,
   amount: Buffer | undefined,
 ): number {

@@ -139,8 +139,8 @@ test('every hash command refuses a value of another type, and leaves it unchange
   keys.play([
     ...hashCommands.map(({ name }) => {
       const rest = { hscan: '0', hincrby: 'f 1', hincrbyfloat: 'f 1', hgetdel: 'FIELDS 1 f' }[name];
-      const words = ['hgetall', 'hkeys', 'hvals', 'hlen', 'hrandfield'].includes(name) ? '' : 'f v';
-      const arity = ['hget', 'hexists', 'hstrlen'].includes(name) ? 'f' : words;
+      const args = ['hgetall', 'hkeys', 'hvals', 'hlen', 'hrandfield'].includes(name) ? '' : 'f v';
+      const arity = ['hget', 'hexists', 'hstrlen'].includes(name) ? 'f' : args;
       return [`${name} text ${rest ?? arity}`, wrongType] as const;
     }),
   ]);

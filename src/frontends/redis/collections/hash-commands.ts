@@ -3,7 +3,7 @@
 import type { BinaryText } from '../../values/text-codec.ts';
 import { Hash } from '../../values/collections/hash.ts';
 import type { Command } from '../command/command.ts';
-import { optionOf, wrongArguments, type Words } from '../command/command-args.ts';
+import { optionOf, wrongArguments, type Args } from '../command/command-args.ts';
 import { defineCommand } from '../command/define-command.ts';
 import type { KeyCell } from '../engine/key-cell.ts';
 import { addFloats, addIntegers, doubleOf, wholeNumberOf } from '../command/numbers.ts';
@@ -24,7 +24,7 @@ export const hashCommands: readonly Command[] = [
     {
       isRepeatable: () => true,
       elements: { each: 2 },
-      onKey: (cell, words) => integerReply(setFields(cell, words)),
+      onKey: (cell, args) => integerReply(setFields(cell, args)),
     },
   ),
   defineCommand(
@@ -35,8 +35,8 @@ export const hashCommands: readonly Command[] = [
       event: 'hset',
       isRepeatable: () => true,
       elements: { each: 2 },
-      onKey: (cell, words) => {
-        setFields(cell, words);
+      onKey: (cell, args) => {
+        setFields(cell, args);
         return okReply;
       },
     },
@@ -47,21 +47,18 @@ export const hashCommands: readonly Command[] = [
     'Sets a field only if it does not exist.',
     {
       event: 'hset',
-      onKey: (cell, words) => integerReply(fieldsOf(cell).has(textOf(words[2])) ? 0 : setFields(cell, words)),
+      onKey: (cell, args) => integerReply(fieldsOf(cell).has(textOf(args[2])) ? 0 : setFields(cell, args)),
     },
   ),
-  defineCommand(
-    'hget key field',
-    'hash readonly fast 2.0.0',
-    'Returns the value of a field.',
-    (cell, words) => elementReply(fieldsOf(cell).get(textOf(words[2]))),
+  defineCommand('hget key field', 'hash readonly fast 2.0.0', 'Returns the value of a field.', (cell, args) =>
+    elementReply(fieldsOf(cell).get(textOf(args[2]))),
   ),
   defineCommand(
     'hmget key field [field ...]',
     'hash readonly fast 2.0.0',
     'Returns the values of several fields.',
-    (cell, words) => {
-      const names = words.slice(2).map(textOf);
+    (cell, args) => {
+      const names = args.slice(2).map(textOf);
       const fields = fieldsFor(cell, names);
       return lazyReply('array', names, (name) => elementReply(fields.get(name)));
     },
@@ -107,8 +104,8 @@ export const hashCommands: readonly Command[] = [
     {
       isRepeatable: () => true,
       elements: { each: 1 },
-      onKey: (cell, words) => {
-        const names = words.slice(2).map(textOf);
+      onKey: (cell, args) => {
+        const names = args.slice(2).map(textOf);
         const fields = fieldsFor(cell, names);
         const deleted = names.filter((name) => fields.delete(name)).length;
         if (deleted > 0) cell.put(fields);
@@ -126,7 +123,7 @@ export const hashCommands: readonly Command[] = [
     'hexists key field',
     'hash readonly fast 2.0.0',
     'Returns 1 if a field exists, and 0 otherwise.',
-    (cell, words) => integerReply(fieldsOf(cell).has(textOf(words[2])) ? 1 : 0),
+    (cell, args) => integerReply(fieldsOf(cell).has(textOf(args[2])) ? 1 : 0),
   ),
   defineCommand('hlen key', 'hash readonly fast 2.0.0', 'Returns the number of fields.', (cell) =>
     integerReply(fieldsOf(cell).size),
@@ -135,7 +132,7 @@ export const hashCommands: readonly Command[] = [
     'hstrlen key field',
     'hash readonly fast 3.2.0',
     'Returns the length of the value of a field.',
-    (cell, words) => integerReply(fieldsOf(cell).get(textOf(words[2]))?.length ?? 0),
+    (cell, args) => integerReply(fieldsOf(cell).get(textOf(args[2]))?.length ?? 0),
   ),
   defineCommand(
     'hincrby key field increment',
@@ -159,10 +156,10 @@ export const hashCommands: readonly Command[] = [
     'hscan key cursor [MATCH pattern] [COUNT count] [NOVALUES]',
     'hash readonly 2.8.0 nondeterministic_output',
     'Returns one page of matching fields with their values. A small hash is returned whole.',
-    (cell, words) => {
-      cursorOf(words);
+    (cell, args) => {
+      cursorOf(args);
       const hash = cell.as('hash');
-      return hash === undefined ? emptyScan : scanReply(words, hash);
+      return hash === undefined ? emptyScan : scanReply(args, hash);
     },
   ),
 ];
@@ -184,19 +181,19 @@ function pairOf([field, value]: readonly [BinaryText, BinaryText]): readonly [Re
 }
 
 /** Sets fields; returns how many are new. */
-function setFields(cell: KeyCell, words: Words): number {
-  if (words.length % 2 !== 0) throw wrongArguments(optionOf(words[0]));
-  const fields = fieldsFor(cell, words.filter((_, index) => index >= 2 && index % 2 === 0).map(textOf));
+function setFields(cell: KeyCell, args: Args): number {
+  if (args.length % 2 !== 0) throw wrongArguments(optionOf(args[0]));
+  const fields = fieldsFor(cell, args.filter((_, index) => index >= 2 && index % 2 === 0).map(textOf));
   const before = fields.size;
-  for (let index = 2; index < words.length; index += 2) {
-    fields.set(textOf(words[index]), textOf(words[index + 1]));
+  for (let index = 2; index < args.length; index += 2) {
+    fields.set(textOf(args[index]), textOf(args[index + 1]));
   }
   cell.put(fields);
   return fields.size - before;
 }
 
-function getAndDelete(cell: KeyCell, words: Words): Reply {
-  const { names } = fieldArgumentsOf(words);
+function getAndDelete(cell: KeyCell, args: Args): Reply {
+  const { names } = fieldArgumentsOf(args);
   const fields = fieldsFor(cell, names);
   const before = fields.size;
   const values = names.map((name) => {
@@ -208,10 +205,10 @@ function getAndDelete(cell: KeyCell, words: Words): Reply {
   return arrayReply(values);
 }
 
-function addInteger(cell: KeyCell, words: Words): Reply {
-  const increment = wholeNumberOf(words[3]);
+function addInteger(cell: KeyCell, args: Args): Reply {
+  const increment = wholeNumberOf(args[3]);
   const fields = fieldsOf(cell);
-  const field = textOf(words[2]);
+  const field = textOf(args[2]);
   const held = fields.get(field);
   const number = held === undefined ? 0 : integerIn(Buffer.from(held, 'latin1'));
   if (number === undefined) throw new CommandError('ERR hash value is not an integer');
@@ -220,18 +217,18 @@ function addInteger(cell: KeyCell, words: Words): Reply {
   return integerReply(sum);
 }
 
-function addFloat(cell: KeyCell, words: Words): Reply {
-  if (!Number.isFinite(doubleOf(words[3]))) throw new CommandError('ERR value is NaN or Infinity');
+function addFloat(cell: KeyCell, args: Args): Reply {
+  if (!Number.isFinite(doubleOf(args[3]))) throw new CommandError('ERR value is NaN or Infinity');
   const fields = fieldsOf(cell);
-  const field = textOf(words[2]);
+  const field = textOf(args[2]);
   const held = Buffer.from(fields.get(field) ?? '0', 'latin1');
-  const sum = addFloats(held, words[3] ?? held, 'hash value is not a float');
+  const sum = addFloats(held, args[3] ?? held, 'hash value is not a float');
   cell.put(fields.update(field, sum));
   return elementReply(sum);
 }
 
-function randomFields(cell: KeyCell, words: Words): Reply {
-  const { count, withPartners } = randomRequestOf(words, 'withvalues');
+function randomFields(cell: KeyCell, args: Args): Reply {
+  const { count, withPartners } = randomRequestOf(args, 'withvalues');
   const fields = fieldsOf(cell).elements;
   if (count === undefined) return fields.length === 0 ? nullReply : elementReply(chooseOne(cell, fields)[0]);
   const chosen = choose(cell, fields, count);

@@ -101,12 +101,12 @@ test('RESP3 has one null, and a value of another type is refused', () => {
   const keys = new CommandKeys(listCommands);
   keys.protocol = 3;
   keys.put('text', Buffer.from('text'));
-  const words: Readonly<Record<string, string>> = { linsert: 'BEFORE a b', lpop: '', rpop: '', lpos: 'a' };
+  const args: Readonly<Record<string, string>> = { linsert: 'BEFORE a b', lpop: '', rpop: '', lpos: 'a' };
   keys.play([
     ['LPOP l 1', null],
     ...listCommands.map(({ name, arity }) => {
       const numbers = ['0', '1'].slice(0, Math.abs(arity) - 2).join(' ');
-      return [`${name} text ${words[name] ?? numbers}`, wrongType] as const;
+      return [`${name} text ${args[name] ?? numbers}`, wrongType] as const;
     }),
   ]);
 });

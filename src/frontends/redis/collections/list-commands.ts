@@ -2,7 +2,7 @@
 
 import type { BinaryText } from '../../values/text-codec.ts';
 import type { Command } from '../command/command.ts';
-import { optionOf, syntaxError, wrongArguments, type Words } from '../command/command-args.ts';
+import { optionOf, syntaxError, wrongArguments, type Args } from '../command/command-args.ts';
 import { defineCommand } from '../command/define-command.ts';
 import type { KeyCell } from '../engine/key-cell.ts';
 import { integerOf } from '../command/numbers.ts';
@@ -16,13 +16,13 @@ export const listCommands: readonly Command[] = [
     'lpush key element [element ...]',
     'list write fast 1.0.0 denyoom',
     'Prepends elements to a list, one after the other. Returns the length of the list.',
-    { elements: { each: 1 }, onKey: (cell, words) => push(cell, words, 'head') },
+    { elements: { each: 1 }, onKey: (cell, args) => push(cell, args, 'head') },
   ),
   defineCommand(
     'rpush key element [element ...]',
     'list write fast 1.0.0 denyoom',
     'Appends elements to a list. Returns the length of the list.',
-    { elements: { each: 1 }, onKey: (cell, words) => push(cell, words, 'tail') },
+    { elements: { each: 1 }, onKey: (cell, args) => push(cell, args, 'tail') },
   ),
   defineCommand(
     'lpushx key element [element ...]',
@@ -30,7 +30,7 @@ export const listCommands: readonly Command[] = [
     'Like LPUSH, but only if the list exists.',
     {
       event: 'lpush',
-      onKey: (cell, words) => (cell.as('list') === undefined ? integerReply(0) : push(cell, words, 'head')),
+      onKey: (cell, args) => (cell.as('list') === undefined ? integerReply(0) : push(cell, args, 'head')),
     },
   ),
   defineCommand(
@@ -39,20 +39,20 @@ export const listCommands: readonly Command[] = [
     'Like RPUSH, but only if the list exists.',
     {
       event: 'rpush',
-      onKey: (cell, words) => (cell.as('list') === undefined ? integerReply(0) : push(cell, words, 'tail')),
+      onKey: (cell, args) => (cell.as('list') === undefined ? integerReply(0) : push(cell, args, 'tail')),
     },
   ),
   defineCommand(
     'lpop key [count]',
     'list write fast 1.0.0',
     'Removes and returns the first element, or the first `count` elements.',
-    (cell, words) => pop(cell, words, 'head'),
+    (cell, args) => pop(cell, args, 'head'),
   ),
   defineCommand(
     'rpop key [count]',
     'list write fast 1.0.0',
     'Removes and returns the last element, or the last `count` elements.',
-    (cell, words) => pop(cell, words, 'tail'),
+    (cell, args) => pop(cell, args, 'tail'),
   ),
   defineCommand('llen key', 'list readonly fast 1.0.0', 'Returns the length of a list.', (cell) =>
     integerReply(itemsOf(cell).size),
@@ -63,8 +63,8 @@ export const listCommands: readonly Command[] = [
     'Returns the elements in a range of indexes.',
     {
       effort: 'The command reads many elements. Request a smaller range',
-      onKey: (cell, words) => {
-        const bounds = boundsOf(words[2], words[3]);
+      onKey: (cell, args) => {
+        const bounds = boundsOf(args[2], args[3]);
         const items = itemsOf(cell);
         const range = rangeOf(bounds, items.size);
         return lazyReply(
@@ -80,9 +80,9 @@ export const listCommands: readonly Command[] = [
     'lindex key index',
     'list readonly 1.0.0',
     'Returns the element at an index.',
-    (cell, words) => {
+    (cell, args) => {
       const items = cell.as('list');
-      return items === undefined ? nullReply : elementReply(items.at(integerOf(words[2])));
+      return items === undefined ? nullReply : elementReply(items.at(integerOf(args[2])));
     },
   ),
   defineCommand(
@@ -107,8 +107,8 @@ export const listCommands: readonly Command[] = [
     'ltrim key start stop',
     'list write 1.0.0',
     'Removes the elements outside a range of indexes.',
-    (cell, words) => {
-      const bounds = boundsOf(words[2], words[3]);
+    (cell, args) => {
+      const bounds = boundsOf(args[2], args[3]);
       const items = itemsOf(cell);
       const { start, end } = rangeOf(bounds, items.size);
       if (end < items.size) replaceItems(cell, { start: end, end: items.size });
@@ -124,52 +124,52 @@ export const listCommands: readonly Command[] = [
   ),
 ];
 
-function push(cell: KeyCell, words: Words, end: End): Reply {
-  return integerReply(addItems(cell, words.slice(2).map(textOf), end));
+function push(cell: KeyCell, args: Args, end: End): Reply {
+  return integerReply(addItems(cell, args.slice(2).map(textOf), end));
 }
 
-function pop(cell: KeyCell, words: Words, end: End): Reply {
-  if (words.length > 3) throw wrongArguments(optionOf(words[0]));
-  const count = words.length === 3 ? countOf(words[2]) : undefined;
+function pop(cell: KeyCell, args: Args, end: End): Reply {
+  if (args.length > 3) throw wrongArguments(optionOf(args[0]));
+  const count = args.length === 3 ? countOf(args[2]) : undefined;
   const taken = takeItems(cell, count ?? 1, end);
   if (taken === undefined) return count === undefined ? nullReply : { kind: 'null-array' };
   return count === undefined ? elementReply(taken[0]) : lazyReply('array', taken, elementReply);
 }
 
-function replace(cell: KeyCell, words: Words): Reply {
+function replace(cell: KeyCell, args: Args): Reply {
   const items = cell.as('list');
   if (items === undefined) throw new CommandError('ERR no such key');
-  const index = integerOf(words[2]);
+  const index = integerOf(args[2]);
   const position = index < 0 ? items.size + index : index;
   if (position < 0 || position >= items.size) throw new CommandError('ERR index out of range');
-  replaceItems(cell, { start: position, end: position + 1 }, [textOf(words[3])]);
+  replaceItems(cell, { start: position, end: position + 1 }, [textOf(args[3])]);
   return okReply;
 }
 
-function insert(cell: KeyCell, words: Words): Reply {
-  const place = optionOf(words[2]);
+function insert(cell: KeyCell, args: Args): Reply {
+  const place = optionOf(args[2]);
   if (place !== 'before' && place !== 'after') throw syntaxError();
   const items = cell.as('list');
   if (items === undefined) return integerReply(0);
-  const [pivot] = positionsOf(items, textOf(words[3]), 1);
+  const [pivot] = positionsOf(items, textOf(args[3]), 1);
   if (pivot === undefined) return integerReply(-1);
   const at = place === 'before' ? pivot : pivot + 1;
-  return integerReply(replaceItems(cell, { start: at, end: at }, [textOf(words[4])]));
+  return integerReply(replaceItems(cell, { start: at, end: at }, [textOf(args[4])]));
 }
 
-function removeEqual(cell: KeyCell, words: Words): Reply {
-  const count = integerOf(words[2]);
+function removeEqual(cell: KeyCell, args: Args): Reply {
+  const count = integerOf(args[2]);
   const items = itemsOf(cell);
-  const equal = positionsOf(items, textOf(words[3]));
+  const equal = positionsOf(items, textOf(args[3]));
   const removed = count < 0 ? equal.slice(count) : equal.slice(0, count === 0 ? undefined : count);
   for (const position of removed.toReversed()) replaceItems(cell, { start: position, end: position + 1 });
   return integerReply(removed.length);
 }
 
-function findEqual(cell: KeyCell, words: Words): Reply {
+function findEqual(cell: KeyCell, args: Args): Reply {
   let [rank, count, length]: [number, number | undefined, number] = [1, undefined, 0];
-  for (let index = 3; index < words.length; index += 2) {
-    const [option, value] = [optionOf(words[index]), words[index + 1]];
+  for (let index = 3; index < args.length; index += 2) {
+    const [option, value] = [optionOf(args[index]), args[index + 1]];
     if (value === undefined) throw syntaxError();
     if (option === 'rank') rank = rankOf(value);
     else if (option === 'count') count = countOf(value, "COUNT can't be negative");
@@ -180,15 +180,15 @@ function findEqual(cell: KeyCell, words: Words): Reply {
   const looked = length === 0 ? items.size : Math.min(length, items.size);
   const isReverse = rank < 0;
   const start = isReverse ? items.size - looked : 0;
-  const equal = positionsOf(items.walk({ start, end: start + looked }), textOf(words[2]));
+  const equal = positionsOf(items.walk({ start, end: start + looked }), textOf(args[2]));
   const found = (isReverse ? equal.reverse() : equal).slice(Math.abs(rank) - 1);
   const replyOf = (position: number): Reply => integerReply(start + position);
   if (count === undefined) return found[0] === undefined ? nullReply : replyOf(found[0]);
   return lazyReply('array', count === 0 ? found : found.slice(0, count), replyOf);
 }
 
-function rankOf(word: Buffer): number {
-  const rank = signedCountOf(word);
+function rankOf(arg: Buffer): number {
+  const rank = signedCountOf(arg);
   if (rank !== 0) return rank;
   throw new CommandError(
     "ERR RANK can't be zero: use 1 to start from the first match, 2 from the second ... " +

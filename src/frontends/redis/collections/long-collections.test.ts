@@ -37,8 +37,8 @@ const limit = fc.constantFrom('', ' LIMIT 0 3', ' LIMIT 2 -1', ' LIMIT 1 2');
 const scores = fc.constantFrom('', ' WITHSCORES');
 
 /** A call with a random word in place of each `%`. */
-function call(form: string, ...words: readonly fc.Arbitrary<string>[]): fc.Arbitrary<string> {
-  return fc.tuple(...words).map((all) => all.reduce((text, word) => text.replace('%', () => word), form));
+function call(form: string, ...args: readonly fc.Arbitrary<string>[]): fc.Arbitrary<string> {
+  return fc.tuple(...args).map((all) => all.reduce((text, arg) => text.replace('%', () => arg), form));
 }
 
 /** The order of these replies depends on the storage format, so they are sorted before comparison. */

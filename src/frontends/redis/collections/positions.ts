@@ -9,17 +9,17 @@ const longMax = 2n ** 63n - 1n;
 
 /** Parses a non-negative count. Throws `CommandError` with `message` for any other input. */
 export function countOf(
-  word: Buffer | undefined,
+  arg: Buffer | undefined,
   message = 'value is out of range, must be positive',
 ): number {
-  const count = integerIn(word);
+  const count = integerIn(arg);
   if (count === undefined || count < 0) throw new CommandError(`ERR ${message}`);
   return Number(count);
 }
 
 /** Parses a count whose sign selects a direction or mode. Throws `CommandError` for -2^63, whose negation overflows 64 bits. */
-export function signedCountOf(word: Buffer | undefined): number {
-  const count = wholeNumberOf(word);
+export function signedCountOf(arg: Buffer | undefined): number {
+  const count = wholeNumberOf(arg);
   if (count === -longMax - 1n) {
     throw new CommandError(`ERR value is out of range, value must between ${-longMax} and ${longMax}`);
   }

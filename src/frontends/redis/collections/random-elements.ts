@@ -1,7 +1,7 @@
 /** Picks random elements of a collection, for `SPOP`, `SRANDMEMBER`, `HRANDFIELD` and `ZRANDMEMBER`. */
 
 import type { Positioned } from '../../values/collections/collection.ts';
-import { syntaxError, optionOf, type Words } from '../command/command-args.ts';
+import { syntaxError, optionOf, type Args } from '../command/command-args.ts';
 import type { KeyCell } from '../engine/key-cell.ts';
 import { CommandError } from '../protocol/reply.ts';
 import { checkReplyCount } from './elements.ts';
@@ -17,11 +17,11 @@ export interface RandomRequest {
 }
 
 /** Parses `key [count [option]]`. Throws `CommandError`. */
-export function randomRequestOf(words: Words, option: 'withvalues' | 'withscores'): RandomRequest {
-  if (words.length < 3) return { count: undefined, withPartners: false };
-  const count = signedCountOf(words[2]);
-  if (words.length === 3) return { count, withPartners: false };
-  if (words.length > 4 || optionOf(words[3]) !== option) throw syntaxError();
+export function randomRequestOf(args: Args, option: 'withvalues' | 'withscores'): RandomRequest {
+  if (args.length < 3) return { count: undefined, withPartners: false };
+  const count = signedCountOf(args[2]);
+  if (args.length === 3) return { count, withPartners: false };
+  if (args.length > 4 || optionOf(args[3]) !== option) throw syntaxError();
   if (Math.abs(count) >= 2 ** 62) throw new CommandError('ERR value is out of range');
   return { count, withPartners: true };
 }

@@ -9,7 +9,7 @@ import type { MemberSet } from '../../values/collections/member-set.ts';
 import type { SortedSet } from '../../values/collections/sorted-set.ts';
 import { encodingOf } from '../keys/value-encoding.ts';
 import { doubleText, integerOf } from '../command/numbers.ts';
-import { optionOf, syntaxError, type Words } from '../command/command-args.ts';
+import { optionOf, syntaxError, type Args } from '../command/command-args.ts';
 import { matchesGlob } from '../../../core/keys/glob.ts';
 import { arrayReply, CommandError, textReply, type Reply } from '../protocol/reply.ts';
 import { elementReply } from './elements.ts';
@@ -20,8 +20,8 @@ const countDefault = 10;
 const countMax = 10_000;
 
 /** Parses the cursor of a scan. Throws `CommandError` if it is invalid. */
-export function cursorOf(words: Words): number {
-  const text = words[2]?.toString('latin1', 0, 64) ?? '';
+export function cursorOf(args: Args): number {
+  const text = args[2]?.toString('latin1', 0, 64) ?? '';
   const isNumber = /^(?:[+-]?\d+)?$/.test(text);
   const cursor = isNumber ? BigInt(text.replace(/^[+-]/, '')) : 1n << 64n;
   if (cursor >= 1n << 64n) throw new CommandError('ERR invalid cursor');
@@ -30,13 +30,13 @@ export function cursorOf(words: Words): number {
 }
 
 /** The reply to a scan of a collection: names with their values or scores. */
-export function scanReply(words: Words, collection: Hash | MemberSet | SortedSet): Reply {
-  const { pattern, hasPartners, count } = scanOptionsOf(words);
+export function scanReply(args: Args, collection: Hash | MemberSet | SortedSet): Reply {
+  const { pattern, hasPartners, count } = scanOptionsOf(args);
   const isOnePage =
     !collection.isLong && (collection.size <= count || /^(?:listpack|intset)$/.test(encodingOf(collection)));
   const { elements, next } = isOnePage
     ? { elements: collection, next: 0 }
-    : collection.scan(cursorOf(words), count);
+    : collection.scan(cursorOf(args), count);
   const found: Reply[] = [];
   for (const [name, partner] of elements) {
     if (pattern !== undefined && !matchesGlob(pattern, Buffer.from(name, 'latin1'))) continue;
@@ -50,7 +50,7 @@ export function scanReply(words: Words, collection: Hash | MemberSet | SortedSet
 /** The reply to a scan of a missing key, whatever its options. */
 export const emptyScan: Reply = arrayReply([textReply('0'), arrayReply([])]);
 
-function scanOptionsOf(words: Words): {
+function scanOptionsOf(args: Args): {
   readonly pattern: Buffer | undefined;
   readonly hasPartners: boolean;
   readonly count: number;
@@ -58,13 +58,13 @@ function scanOptionsOf(words: Words): {
   let pattern: Buffer | undefined;
   let count = countDefault;
   let hasPartners = true;
-  for (let index = 3; index < words.length; index++) {
-    const option = optionOf(words[index]);
-    if (/^(?:hscan novalues|zscan noscores)$/.test(`${optionOf(words[0])} ${option}`)) {
+  for (let index = 3; index < args.length; index++) {
+    const option = optionOf(args[index]);
+    if (/^(?:hscan novalues|zscan noscores)$/.test(`${optionOf(args[0])} ${option}`)) {
       hasPartners = false;
       continue;
     }
-    const value = words[++index];
+    const value = args[++index];
     if (value === undefined) throw syntaxError();
     if (option === 'match') pattern = value;
     else {

@@ -101,12 +101,12 @@ test('RESP3 has sets, and a value of another type is refused', () => {
     assert.equal(keys.run(wordsOf(request)), reply, request);
   }
   keys.put('text', Buffer.from('text'));
-  const words: Readonly<Record<string, string>> = {
+  const args: Readonly<Record<string, string>> = {
     smembers: '',
     scard: '',
     spop: '',
     srandmember: '',
     sscan: '0',
   };
-  keys.play(setCommands.map(({ name }) => [`${name} text ${words[name] ?? 'a'}`, wrongType]));
+  keys.play(setCommands.map(({ name }) => [`${name} text ${args[name] ?? 'a'}`, wrongType]));
 });

@@ -3,7 +3,7 @@
 import type { BinaryText } from '../../values/text-codec.ts';
 import { MemberSet } from '../../values/collections/member-set.ts';
 import type { Command } from '../command/command.ts';
-import { syntaxError, type Words } from '../command/command-args.ts';
+import { syntaxError, type Args } from '../command/command-args.ts';
 import { defineCommand } from '../command/define-command.ts';
 import type { KeyCell } from '../engine/key-cell.ts';
 import { integerReply, nullReply, type Reply } from '../protocol/reply.ts';
@@ -28,8 +28,8 @@ export const setCommands: readonly Command[] = [
     {
       isRepeatable: () => true,
       elements: { each: 1 },
-      onKey: (cell, words) => {
-        const added = words.slice(2).map(textOf);
+      onKey: (cell, args) => {
+        const added = args.slice(2).map(textOf);
         const members = membersFor(cell, added);
         const before = members.size;
         for (const member of added) members.add(member);
@@ -45,7 +45,7 @@ export const setCommands: readonly Command[] = [
     {
       isRepeatable: () => true,
       elements: { each: 1 },
-      onKey: (cell, words) => integerReply(remove(cell, words.slice(2).map(textOf))),
+      onKey: (cell, args) => integerReply(remove(cell, args.slice(2).map(textOf))),
     },
   ),
   defineCommand('smembers key', 'set readonly 1.0.0 nondeterministic_output_order', 'Returns all members.', {
@@ -59,14 +59,14 @@ export const setCommands: readonly Command[] = [
     'sismember key member',
     'set readonly fast 1.0.0',
     'Returns 1 if a member is in the set, and 0 otherwise.',
-    (cell, words) => integerReply(membersOf(cell).has(textOf(words[2])) ? 1 : 0),
+    (cell, args) => integerReply(membersOf(cell).has(textOf(args[2])) ? 1 : 0),
   ),
   defineCommand(
     'smismember key member [member ...]',
     'set readonly fast 6.2.0',
     'For each member, returns 1 if it is in the set, and 0 otherwise.',
-    (cell, words) => {
-      const names = words.slice(2).map(textOf);
+    (cell, args) => {
+      const names = args.slice(2).map(textOf);
       const members = membersFor(cell, names);
       return lazyReply('array', names, (name) => integerReply(members.has(name) ? 1 : 0));
     },
@@ -90,10 +90,10 @@ export const setCommands: readonly Command[] = [
     'sscan key cursor [MATCH pattern] [COUNT count]',
     'set readonly 2.8.0 nondeterministic_output',
     'Returns one page of matching members. A small set of integers is returned whole.',
-    (cell, words) => {
-      cursorOf(words);
+    (cell, args) => {
+      cursorOf(args);
       const set = cell.as('set');
-      return set === undefined ? emptyScan : scanReply(words, set);
+      return set === undefined ? emptyScan : scanReply(args, set);
     },
   ),
 ];
@@ -118,9 +118,9 @@ function remove(cell: KeyCell, names: readonly BinaryText[]): number {
   return removed;
 }
 
-function popMembers(cell: KeyCell, words: Words): Reply {
-  if (words.length > 3) throw syntaxError();
-  const count = words.length === 3 ? countOf(words[2]) : undefined;
+function popMembers(cell: KeyCell, args: Args): Reply {
+  if (args.length > 3) throw syntaxError();
+  const count = args.length === 3 ? countOf(args[2]) : undefined;
   const members = membersOf(cell).elements;
   if (count === undefined && members.length === 0) return nullReply;
   reserveTaken(cell, membersOf(cell), count ?? 1);
@@ -130,9 +130,9 @@ function popMembers(cell: KeyCell, words: Words): Reply {
   return count === undefined ? elementReply(names[0]) : lazyReply('set', names, elementReply);
 }
 
-function randomMembers(cell: KeyCell, words: Words): Reply {
-  if (words.length > 3) throw syntaxError();
-  const count = words.length === 3 ? signedCountOf(words[2]) : undefined;
+function randomMembers(cell: KeyCell, args: Args): Reply {
+  if (args.length > 3) throw syntaxError();
+  const count = args.length === 3 ? signedCountOf(args[2]) : undefined;
   const set = membersOf(cell);
   const members = set.elements;
   if (count === undefined)

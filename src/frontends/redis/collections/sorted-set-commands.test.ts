@@ -148,8 +148,8 @@ test('a value of another type is refused by every command on sorted sets', () =>
   keys.put('text', Buffer.from('text'));
   keys.play(
     sortedSetCommands.map(({ name, arity }) => {
-      const words = /lex/.test(name) ? ['-', '+'] : ['0', '1', '2'];
-      return [[name, 'text', ...words.slice(0, Math.abs(arity) - 2)].join(' '), wrongType];
+      const args = /lex/.test(name) ? ['-', '+'] : ['0', '1', '2'];
+      return [[name, 'text', ...args.slice(0, Math.abs(arity) - 2)].join(' '), wrongType];
     }),
   );
 });

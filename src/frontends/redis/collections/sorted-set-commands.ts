@@ -2,7 +2,7 @@
 
 import type { ScoredMember } from '../../values/collections/sorted-set.ts';
 import type { Command } from '../command/command.ts';
-import { optionOf, syntaxError, wrongArguments, type Words } from '../command/command-args.ts';
+import { optionOf, syntaxError, wrongArguments, type Args } from '../command/command-args.ts';
 import { defineCommand } from '../command/define-command.ts';
 import type { KeyCell } from '../engine/key-cell.ts';
 import { doubleOf } from '../command/numbers.ts';
@@ -30,16 +30,16 @@ export const sortedSetCommands: readonly Command[] = [
     'sorted-set write fast 1.2.0 denyoom',
     'Adds members to a sorted set, or updates their scores. Returns the number of new members. With CH, also counts updated members.',
     {
-      isRepeatable: (words) => !addOptions.has(optionOf(words[2])),
+      isRepeatable: (args) => !addOptions.has(optionOf(args[2])),
       elements: { each: 2, from: firstScoreIn, check: (score) => doubleOf(score) },
-      onKey: (cell, words) => add(cell, words, { increments: false }),
+      onKey: (cell, args) => add(cell, args, { increments: false }),
     },
   ),
   defineCommand(
     'zincrby key increment member',
     'sorted-set write fast 1.2.0 denyoom',
     'Increments the score of a member.',
-    { event: 'zincr', onKey: (cell, words) => add(cell, words, { increments: true }) },
+    { event: 'zincr', onKey: (cell, args) => add(cell, args, { increments: true }) },
   ),
   defineCommand(
     'zrem key member [member ...]',
@@ -48,7 +48,7 @@ export const sortedSetCommands: readonly Command[] = [
     {
       isRepeatable: () => true,
       elements: { each: 1 },
-      onKey: (cell, words) => integerReply(removeMembers(cell, words.slice(2).map(textOf))),
+      onKey: (cell, args) => integerReply(removeMembers(cell, args.slice(2).map(textOf))),
     },
   ),
   defineCommand('zcard key', 'sorted-set readonly fast 1.2.0', 'Returns the number of members.', (cell) =>
@@ -58,14 +58,14 @@ export const sortedSetCommands: readonly Command[] = [
     'zscore key member',
     'sorted-set readonly fast 1.2.0',
     'Returns the score of a member.',
-    (cell, words) => scoreReply(scoresOf(cell).get(textOf(words[2]))),
+    (cell, args) => scoreReply(scoresOf(cell).get(textOf(args[2]))),
   ),
   defineCommand(
     'zmscore key member [member ...]',
     'sorted-set readonly fast 6.2.0',
     'Returns the scores of several members.',
-    (cell, words) => {
-      const names = words.slice(2).map(textOf);
+    (cell, args) => {
+      const names = args.slice(2).map(textOf);
       const scores = scoresFor(cell, names);
       return lazyReply('array', names, (name) => scoreReply(scores.get(name)));
     },
@@ -74,26 +74,26 @@ export const sortedSetCommands: readonly Command[] = [
     'zrank key member [WITHSCORE]',
     'sorted-set readonly fast 2.0.0',
     'Returns the rank of a member, counted from the lowest score.',
-    (cell, words) => rankOf(cell, words, 'min'),
+    (cell, args) => rankOf(cell, args, 'min'),
   ),
   defineCommand(
     'zrevrank key member [WITHSCORE]',
     'sorted-set readonly fast 2.0.0',
     'Returns the rank of a member, counted from the highest score.',
-    (cell, words) => rankOf(cell, words, 'max'),
+    (cell, args) => rankOf(cell, args, 'max'),
   ),
   ...sortedSetRangeCommands,
   defineCommand(
     'zpopmin key [count]',
     'sorted-set write fast 5.0.0',
     'Removes the lowest-scoring members, and returns them with their scores.',
-    (cell, words) => pop(cell, words, 'min'),
+    (cell, args) => pop(cell, args, 'min'),
   ),
   defineCommand(
     'zpopmax key [count]',
     'sorted-set write fast 5.0.0',
     'Removes the highest-scoring members, and returns them with their scores.',
-    (cell, words) => pop(cell, words, 'max'),
+    (cell, args) => pop(cell, args, 'max'),
   ),
   defineCommand(
     'zrandmember key [count [WITHSCORES]]',
@@ -105,23 +105,23 @@ export const sortedSetCommands: readonly Command[] = [
     'zscan key cursor [MATCH pattern] [COUNT count] [NOSCORES]',
     'sorted-set readonly 2.8.0 nondeterministic_output',
     'Returns one page of matching members with their scores. A small sorted set is returned whole.',
-    (cell, words) => {
-      cursorOf(words);
+    (cell, args) => {
+      cursorOf(args);
       const zset = cell.as('zset');
-      return zset === undefined ? emptyScan : scanReply(words, zset);
+      return zset === undefined ? emptyScan : scanReply(args, zset);
     },
   ),
 ];
 
-function add(cell: KeyCell, words: Words, { increments }: { readonly increments: boolean }): Reply {
-  const first = firstScoreIn(words);
-  const given = new Set([...(increments ? ['incr'] : []), ...words.slice(2, first).map(optionOf)]);
-  const count = (words.length - first) / 2;
+function add(cell: KeyCell, args: Args, { increments }: { readonly increments: boolean }): Reply {
+  const first = firstScoreIn(args);
+  const given = new Set([...(increments ? ['incr'] : []), ...args.slice(2, first).map(optionOf)]);
+  const count = (args.length - first) / 2;
   if (count === 0 || !Number.isInteger(count)) throw syntaxError();
   checkTogether(given, count);
   const members = Array.from({ length: count }, (_, index): ScoredMember => {
     const at = first + 2 * index;
-    return [textOf(words[at + 1]), doubleOf(words[at])];
+    return [textOf(args[at + 1]), doubleOf(args[at])];
   });
   const scores = scoresFor(
     cell,
@@ -146,9 +146,9 @@ function add(cell: KeyCell, words: Words, { increments }: { readonly increments:
 }
 
 /** The position of the first score, after the options. */
-function firstScoreIn(words: Words): number {
+function firstScoreIn(args: Args): number {
   let first = 2;
-  while (addOptions.has(optionOf(words[first]))) first++;
+  while (addOptions.has(optionOf(args[first]))) first++;
   return first;
 }
 
@@ -180,12 +180,12 @@ function nextScoreOf(
 }
 
 /** Replies with a member's rank, counted from the lowest score (`min`) or from the highest (`max`). */
-function rankOf(cell: KeyCell, words: Words, from: 'min' | 'max'): Reply {
-  if (words.length > 4) throw wrongArguments(optionOf(words[0]));
-  const withScore = words.length === 4;
-  if (withScore && optionOf(words[3]) !== 'withscore') throw syntaxError();
+function rankOf(cell: KeyCell, args: Args, from: 'min' | 'max'): Reply {
+  if (args.length > 4) throw wrongArguments(optionOf(args[0]));
+  const withScore = args.length === 4;
+  if (withScore && optionOf(args[3]) !== 'withscore') throw syntaxError();
   const scores = scoresOf(cell);
-  const member = textOf(words[2]);
+  const member = textOf(args[2]);
   const score = scores.get(member);
   if (score === undefined) return withScore ? { kind: 'null-array' } : nullReply;
   const lower = scores.rankOf(member, score);
@@ -193,15 +193,15 @@ function rankOf(cell: KeyCell, words: Words, from: 'min' | 'max'): Reply {
   return withScore ? arrayReply([integerReply(rank), scoreReply(score)]) : integerReply(rank);
 }
 
-function pop(cell: KeyCell, words: Words, end: 'min' | 'max'): Reply {
-  if (words.length > 3) throw syntaxError();
-  const count = words.length === 3 ? countOf(words[2]) : undefined;
+function pop(cell: KeyCell, args: Args, end: 'min' | 'max'): Reply {
+  if (args.length > 3) throw syntaxError();
+  const count = args.length === 3 ? countOf(args[2]) : undefined;
   const taken = takeMembers(cell, count ?? 1, end);
   return count === undefined ? arrayReply(taken.flatMap(scoredReply)) : pairsOf(taken, scoredReply);
 }
 
-function randomMembers(cell: KeyCell, words: Words): Reply {
-  const { count, withPartners } = randomRequestOf(words, 'withscores');
+function randomMembers(cell: KeyCell, args: Args): Reply {
+  const { count, withPartners } = randomRequestOf(args, 'withscores');
   const members = scoresOf(cell).elements;
   if (count === undefined)
     return members.length === 0 ? nullReply : elementReply(chooseOne(cell, members)[0]);

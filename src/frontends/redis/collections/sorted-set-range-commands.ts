@@ -4,7 +4,7 @@ import type { Positioned } from '../../values/collections/collection.ts';
 import type { TreeRange } from '../../values/collections/edited-tree.ts';
 import type { ScoredMember } from '../../values/collections/sorted-set.ts';
 import type { Command } from '../command/command.ts';
-import { optionOf, syntaxError, type Words } from '../command/command-args.ts';
+import { optionOf, syntaxError, type Args } from '../command/command-args.ts';
 import { defineCommand } from '../command/define-command.ts';
 import type { KeyCell } from '../engine/key-cell.ts';
 import { integerOf } from '../command/numbers.ts';
@@ -20,68 +20,68 @@ export const sortedSetRangeCommands: readonly Command[] = [
     'Returns the members in a range of ranks, scores or names.',
     {
       effort: 'The command reads many members. Request a smaller range',
-      onKey: (cell, words) => readRange(cell, words, {}),
+      onKey: (cell, args) => readRange(cell, args, {}),
     },
   ),
   defineCommand(
     'zrevrange key start stop [WITHSCORES]',
     'sorted-set readonly 1.2.0',
     'Like ZRANGE with REV.',
-    (cell, words) => readRange(cell, words, { kind: 'rank', isReverse: true }),
+    (cell, args) => readRange(cell, args, { kind: 'rank', isReverse: true }),
   ),
   defineCommand(
     'zrangebyscore key min max [WITHSCORES] [LIMIT offset count]',
     'sorted-set readonly 1.0.5',
     'Like ZRANGE with BYSCORE.',
-    (cell, words) => readRange(cell, words, { kind: 'score', isReverse: false }),
+    (cell, args) => readRange(cell, args, { kind: 'score', isReverse: false }),
   ),
   defineCommand(
     'zrevrangebyscore key max min [WITHSCORES] [LIMIT offset count]',
     'sorted-set readonly 2.2.0',
     'Like ZRANGE with BYSCORE and REV.',
-    (cell, words) => readRange(cell, words, { kind: 'score', isReverse: true }),
+    (cell, args) => readRange(cell, args, { kind: 'score', isReverse: true }),
   ),
   defineCommand(
     'zrangebylex key min max [LIMIT offset count]',
     'sorted-set readonly 2.8.9',
     'Like ZRANGE with BYLEX.',
-    (cell, words) => readRange(cell, words, { kind: 'lex', isReverse: false }),
+    (cell, args) => readRange(cell, args, { kind: 'lex', isReverse: false }),
   ),
   defineCommand(
     'zrevrangebylex key max min [LIMIT offset count]',
     'sorted-set readonly 2.8.9',
     'Like ZRANGE with BYLEX and REV.',
-    (cell, words) => readRange(cell, words, { kind: 'lex', isReverse: true }),
+    (cell, args) => readRange(cell, args, { kind: 'lex', isReverse: true }),
   ),
   defineCommand(
     'zcount key min max',
     'sorted-set readonly fast 2.0.0',
     'Returns the number of members in a range of scores.',
-    (cell, words) => integerReply(countRange(cell, words, 'score')),
+    (cell, args) => integerReply(countRange(cell, args, 'score')),
   ),
   defineCommand(
     'zlexcount key min max',
     'sorted-set readonly fast 2.8.9',
     'Returns the number of members in a lexicographical range.',
-    (cell, words) => integerReply(countRange(cell, words, 'lex')),
+    (cell, args) => integerReply(countRange(cell, args, 'lex')),
   ),
   defineCommand(
     'zremrangebyrank key start stop',
     'sorted-set write 2.0.0',
     'Removes the members in a range of ranks. Returns the number removed.',
-    (cell, words) => removeRange(cell, words, 'rank'),
+    (cell, args) => removeRange(cell, args, 'rank'),
   ),
   defineCommand(
     'zremrangebyscore key min max',
     'sorted-set write 1.2.0',
     'Removes the members in a range of scores. Returns the number removed.',
-    (cell, words) => removeRange(cell, words, 'score'),
+    (cell, args) => removeRange(cell, args, 'score'),
   ),
   defineCommand(
     'zremrangebylex key min max',
     'sorted-set write 2.8.9',
     'Removes the members in a lexicographical range. Returns the number removed.',
-    (cell, words) => removeRange(cell, words, 'lex'),
+    (cell, args) => removeRange(cell, args, 'lex'),
   ),
 ];
 
@@ -98,8 +98,8 @@ interface RangeRequest extends Required<RangeDirection> {
   readonly limit: number;
 }
 
-function readRange(cell: KeyCell, words: Words, named: RangeDirection): Reply {
-  const { members, count, withScores } = selectedIn(cell, words, named);
+function readRange(cell: KeyCell, args: Args, named: RangeDirection): Reply {
+  const { members, count, withScores } = selectedIn(cell, args, named);
   return membersReply(members, { withScores, expectedBytes: expectedBytesOf(scoresOf(cell), count) });
 }
 
@@ -109,12 +109,12 @@ function readRange(cell: KeyCell, words: Words, named: RangeDirection): Reply {
  */
 export function selectedIn(
   cell: KeyCell,
-  words: Words,
+  args: Args,
   named: RangeDirection,
 ): { readonly members: Iterable<ScoredMember>; readonly count: number; readonly withScores: boolean } {
-  const { kind, isReverse, withScores, offset, limit } = rangeRequestOf(words, named);
+  const { kind, isReverse, withScores, offset, limit } = rangeRequestOf(args, named);
   // With `REV`, score and lexicographical bounds are given as max, then min.
-  const [low, high] = isReverse && kind !== 'rank' ? [words[3], words[2]] : [words[2], words[3]];
+  const [low, high] = isReverse && kind !== 'rank' ? [args[3], args[2]] : [args[2], args[3]];
   const selection = selectionOf(kind, low, high);
   const scores = scoresOf(cell);
   if (offset < 0) return { members: [], count: 0, withScores };
@@ -147,17 +147,17 @@ function* membersIn(
   }
 }
 
-function rangeRequestOf(words: Words, named: RangeDirection): RangeRequest {
+function rangeRequestOf(args: Args, named: RangeDirection): RangeRequest {
   let { kind, isReverse } = named;
   let withScores = false;
   let [offset, limit] = [0, -1];
-  for (let index = 4; index < words.length; index++) {
-    const option = optionOf(words[index]);
+  for (let index = 4; index < args.length; index++) {
+    const option = optionOf(args[index]);
     if (option === 'withscores') {
       withScores = true;
-    } else if (option === 'limit' && index + 2 < words.length) {
-      offset = integerOf(words[++index]);
-      limit = integerOf(words[++index]);
+    } else if (option === 'limit' && index + 2 < args.length) {
+      offset = integerOf(args[++index]);
+      limit = integerOf(args[++index]);
     } else if (option === 'rev' && isReverse === undefined) {
       isReverse = true;
     } else if ((option === 'bylex' || option === 'byscore') && kind === undefined) {
@@ -180,13 +180,13 @@ function rangeRequestOf(words: Words, named: RangeDirection): RangeRequest {
   return { kind: kind ?? 'rank', isReverse: isReverse ?? false, withScores, offset, limit };
 }
 
-function countRange(cell: KeyCell, words: Words, kind: RangeKind): number {
-  const { start, end } = selectionOf(kind, words[2], words[3])(scoresOf(cell));
+function countRange(cell: KeyCell, args: Args, kind: RangeKind): number {
+  const { start, end } = selectionOf(kind, args[2], args[3])(scoresOf(cell));
   return end - start;
 }
 
-function removeRange(cell: KeyCell, words: Words, kind: RangeKind): Reply {
-  const selection = selectionOf(kind, words[2], words[3]);
+function removeRange(cell: KeyCell, args: Args, kind: RangeKind): Reply {
+  const selection = selectionOf(kind, args[2], args[3]);
   const scores = scoresOf(cell);
   const { start, end } = selection(scores);
   checkRemoval(scores, end - start);

@@ -34,8 +34,8 @@ export function selectionOf(kind: RangeKind, low: Buffer | undefined, high: Buff
 }
 
 /** Parses a score bound. A leading `(` makes it exclusive. */
-function scoreBoundOf(word: Buffer | undefined): RangeEnd<number> {
-  const text = word?.toString('latin1') ?? '';
+function scoreBoundOf(arg: Buffer | undefined): RangeEnd<number> {
+  const text = arg?.toString('latin1') ?? '';
   const isOpen = text.startsWith('(');
   const number = isOpen ? text.slice(1) : text;
   // Redis parses the bound with `strtod`, which reads an empty string as zero.
@@ -48,8 +48,8 @@ function scoreBoundOf(word: Buffer | undefined): RangeEnd<number> {
  * Parses a lexicographical bound. `-` sorts before all members, and `+` after them. Other bounds start with `[` (inclusive) or `(`
  * (exclusive).
  */
-function lexBoundOf(word: Buffer | undefined, { isLow }: { readonly isLow: boolean }): RangeEnd<BinaryText> {
-  const text = word?.toString('latin1') ?? '';
+function lexBoundOf(arg: Buffer | undefined, { isLow }: { readonly isLow: boolean }): RangeEnd<BinaryText> {
+  const text = arg?.toString('latin1') ?? '';
   if (text === '-') return { value: '', isOpen: !isLow };
   if (text === '+') return { value: beyondBytes, isOpen: true };
   if (!/^[[(]/.test(text)) throw new CommandError('ERR min or max not valid string range item');

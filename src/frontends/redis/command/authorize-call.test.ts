@@ -57,20 +57,20 @@ function speaker(client: RawRedisClient): Speaker {
 /** A call of the command with these keys and the minimum number of arguments. The call never blocks. */
 function callOf({ name, arity, keys, syntax, checkSubcommand }: Command, named: readonly string[]): string[] {
   const [key = 'a', other = key] = named;
-  const words = Array.from({ length: Math.max(Math.abs(arity), 2) }, () => '1').with(0, name);
-  if (arity === 1) words.length = 1;
+  const args = Array.from({ length: Math.max(Math.abs(arity), 2) }, () => '1').with(0, name);
+  if (arity === 1) args.length = 1;
   // The first subcommand, with the arguments that it needs.
   const subcommand =
     checkSubcommand && /[A-Z]+(?: [a-z<][\w-]*)*/.exec(syntax.replace('[REPLACE] ', ''))?.[0];
-  if (subcommand !== undefined) words.splice(1, Infinity, ...subcommand.split(' '));
-  if (keys === undefined) return words;
+  if (subcommand !== undefined) args.splice(1, Infinity, ...subcommand.split(' '));
+  if (keys === undefined) return args;
   if (keys.among !== undefined) {
     return [name, ...(name === 'xread' ? [] : ['GROUP', 'g', 'c']), 'STREAMS', key, other, '0', '0'];
   }
-  words[keys.first] = key;
+  args[keys.first] = key;
   if (keys.last === -2) return [name, key, other, '-1'];
-  if (keys.last >= 0) return words;
-  return keys.step === 1 ? [...words.slice(0, keys.first), key, other] : [name, key, '1', other, '1'];
+  if (keys.last >= 0) return args;
+  return keys.step === 1 ? [...args.slice(0, keys.first), key, other] : [name, key, '1', other, '1'];
 }
 
 const prefixes = fc.subarray(['', 'a', 'b', 'ab/']);
@@ -94,17 +94,17 @@ test('no command runs without the permission that its definition requires', asyn
       if (who !== 'stranger') client.send(multibulk('AUTH', 'eve', 'eve-token'));
       await client.replies(who === 'stranger' ? 1 : 2);
       const asked = node.gets.length + node.puts.length;
-      const words = callOf(command, keys);
-      client.send(multibulk(...words));
+      const args = callOf(command, keys);
+      client.send(multibulk(...args));
       const reply = await client.reply();
 
-      const permission = permissionOf(command, Buffer.from(words[1] ?? ''));
+      const permission = permissionOf(command, Buffer.from(args[1] ?? ''));
       assert.ok(permission !== undefined, `${command.name} names no permission`);
       if (permission === 'none') return;
       const named = [
         ...keysOf(
           command,
-          words.map((word) => Buffer.from(word)),
+          args.map((arg) => Buffer.from(arg)),
         ),
       ];
       const areAll = (prefixes: readonly string[]): boolean =>
@@ -119,7 +119,7 @@ test('no command runs without the permission that its definition requires', asyn
         admin: false,
       };
       // If the source key is missing, read access to the key in the target database is enough.
-      const target = `@db1/${words[1]}`;
+      const target = `@db1/${args[1]}`;
       const [mayLook, mayMove] = [[...read, ...write], write].map((prefixes) =>
         prefixes.some((prefix) => target.startsWith(prefix)),
       );
@@ -128,7 +128,7 @@ test('no command runs without the permission that its definition requires', asyn
         who === 'admin' ||
         (who !== 'stranger' && has[permission] && (command.name !== 'move' || mayMove === true));
       const isRefused = /^-(?:NOAUTH|NOPERM) /.test(reply);
-      assert.equal(isRefused, !isAllowed, `${words.join(' ')}: ${reply}`);
+      assert.equal(isRefused, !isAllowed, `${args.join(' ')}: ${reply}`);
       if (isRefused) assert.equal(node.gets.length + node.puts.length, asked);
     },
   );
@@ -201,9 +201,9 @@ test('a command that declares no permission is refused even to an admin', () => 
   const server = { access, wallNow: () => 0 } as unknown as ServerView;
   const session = new Session({ id: 1, server, address: '', localAddress: '' });
   session.user = users.findByName('ops');
-  const words = ['x', 'a'].map((word) => Buffer.from(word));
-  assert.equal(refusalOfCall(session, { command: known, words }), undefined);
-  const refusal = refusalOfCall(session, { command: { ...known, permissions: new Map() }, words });
+  const args = ['x', 'a'].map((arg) => Buffer.from(arg));
+  assert.equal(refusalOfCall(session, { command: known, args }), undefined);
+  const refusal = refusalOfCall(session, { command: { ...known, permissions: new Map() }, args });
   assert.match(JSON.stringify(refusal), /NOPERM/);
 });
 

@@ -9,16 +9,16 @@ import type { Session } from '../session.ts';
 const loginWanted = errorReply('NOAUTH Authentication required.');
 
 /** Returns the error reply if the connection's user may not run this command; otherwise undefined. */
-export function refusalOfCall(session: Session, { command, words }: Call): ErrorReply | undefined {
+export function refusalOfCall(session: Session, { command, args }: Call): ErrorReply | undefined {
   const { access } = session.server;
   const { users } = access;
   if (users === undefined) return undefined;
   const { name } = command;
-  const permission = permissionOf(command, words[1]);
+  const permission = permissionOf(command, args[1]);
   if (permission === 'none') return undefined;
   const user = session.userOf(users);
   if (user === undefined) {
-    if (session.user === undefined && isSentinelSubscription({ name, words }, session.subscriptions))
+    if (session.user === undefined && isSentinelSubscription({ name, args }, session.subscriptions))
       return undefined;
     const reason = `${name.toUpperCase()} without a login`;
     access.recordRefusal({ user: session.user?.name, address: session.host, reason });
@@ -26,7 +26,7 @@ export function refusalOfCall(session: Session, { command, words }: Call): Error
     if (session.user !== undefined) session.closing = true;
     return loginWanted;
   }
-  const keys = keysOf(command, words).map((key) => session.toStoredKey(key));
+  const keys = keysOf(command, args).map((key) => session.toStoredKey(key));
   if (isAllowed(user, permission, keys)) return undefined;
   const reason = `${name.toUpperCase()} without permission`;
   access.recordRefusal({ user: user.name, address: session.host, reason });

@@ -7,11 +7,11 @@ import { CommandError } from '../protocol/reply.ts';
 import { fits64Bits } from '../../values/whole-number.ts';
 
 /** A parsed request: the command name, followed by its arguments. */
-export type Words = readonly Buffer[];
+export type Args = readonly Buffer[];
 
 /** Formats client input for an error message as Redis does: one character per byte, up to the first zero byte. */
-export function quotedOf(word: Buffer | undefined, bytesMax: number): string {
-  return word?.toString('latin1', 0, bytesMax).replace(/\0[^]*/, '') ?? '';
+export function quotedOf(arg: Buffer | undefined, bytesMax: number): string {
+  return arg?.toString('latin1', 0, bytesMax).replace(/\0[^]*/, '') ?? '';
 }
 
 export function wrongArguments(name: string): CommandError {
@@ -19,8 +19,8 @@ export function wrongArguments(name: string): CommandError {
 }
 
 /** Converts an option or command name to lower case. Input longer than any valid name is truncated. */
-export function optionOf(word: Buffer | undefined): string {
-  return word === undefined ? '' : word.toString('latin1', 0, 64).toLowerCase();
+export function optionOf(arg: Buffer | undefined): string {
+  return arg === undefined ? '' : arg.toString('latin1', 0, 64).toLowerCase();
 }
 
 export function syntaxError(): CommandError {
@@ -40,10 +40,10 @@ export function isExpiryOption(option: string): option is ExpiryOption {
  */
 export function instantOf(
   option: ExpiryOption,
-  word: Buffer | undefined,
+  arg: Buffer | undefined,
   about: { readonly time: TimeBounds; readonly command: string },
 ): number {
-  const amount = BigInt(wholeNumberOf(word));
+  const amount = BigInt(wholeNumberOf(arg));
   const milliseconds = option === 'ex' || option === 'exat' ? amount * 1_000n : amount;
   // A zero or negative TTL is not added to the current time, so the key expires immediately, regardless of clock skew.
   const isTtl = (option === 'ex' || option === 'px') && amount > 0n;
@@ -55,11 +55,11 @@ export function instantOf(
 /** Like `instantOf`, but throws `CommandError` unless the argument is positive. */
 export function expiryOf(
   option: ExpiryOption,
-  word: Buffer | undefined,
+  arg: Buffer | undefined,
   about: { readonly time: TimeBounds; readonly command: string },
 ): number {
-  if (integerOf(word) <= 0) throw invalidExpiry(about.command);
-  return instantOf(option, word, about);
+  if (integerOf(arg) <= 0) throw invalidExpiry(about.command);
+  return instantOf(option, arg, about);
 }
 
 function invalidExpiry(command: string): CommandError {

@@ -18,7 +18,7 @@ test('COMMAND gives cluster-mode clients the same information as Redis', async (
   const client = await (await startRedisHarness(context)).connect();
   const names = Object.keys(described);
   const entries = (await ask(client, `COMMAND INFO ${names.join(' ')}`)) as unknown[][];
-  const sorted = (words: unknown): string => [...(words as string[])].toSorted().join(' ');
+  const sorted = (args: unknown): string => [...(args as string[])].toSorted().join(' ');
   for (const [index, [name, , flags, first, last, step, categories, tips]] of entries.entries()) {
     assert.equal(name, names[index]);
     const expected = described[names[index] ?? '']
@@ -26,7 +26,7 @@ test('COMMAND gives cluster-mode clients the same information as Redis', async (
       .map((part) => part.split(' ').filter(Boolean));
     assert.deepEqual(
       [sorted(flags), [first, last, step].join(' '), sorted(categories), sorted(tips)],
-      expected?.map((words, part) => (part === 1 ? words.join(' ') : sorted(words))),
+      expected?.map((args, part) => (part === 1 ? args.join(' ') : sorted(args))),
     );
   }
 });

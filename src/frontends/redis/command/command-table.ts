@@ -62,18 +62,17 @@ const describingCall =
   'GETKEYS command [argument ...] | GETKEYSANDFLAGS command [argument ...]]';
 const describeSome = bySubcommand<Session, Reply>(describingCall, {
   count: () => integerReply(commands.length),
-  list: (_session, words) => arrayReply(listed(words).map(textReply)),
-  info: (_session, words) =>
-    arrayReply(named(words).map((command) => (command ? infoOf(command) : nullReply))),
-  docs: (_session, words) =>
+  list: (_session, args) => arrayReply(listed(args).map(textReply)),
+  info: (_session, args) => arrayReply(named(args).map((command) => (command ? infoOf(command) : nullReply))),
+  docs: (_session, args) =>
     mapReply(
       Object.fromEntries(
-        named(words).flatMap((command) => (command ? [[command.name, docsOf(command)]] : [])),
+        named(args).flatMap((command) => (command ? [[command.name, docsOf(command)]] : [])),
       ),
     ),
-  getkeys: (_session, words) =>
-    arrayReply(keysOf(describedBy(words), words.slice(2)).map((value) => ({ kind: 'bulk', value }))),
-  getkeysandflags: (_session, words) => keysWithFlags(describedBy(words), words.slice(2)),
+  getkeys: (_session, args) =>
+    arrayReply(keysOf(describedBy(args), args.slice(2)).map((value) => ({ kind: 'bulk', value }))),
+  getkeysandflags: (_session, args) => keysWithFlags(describedBy(args), args.slice(2)),
 });
 const describing: Command = defineCommand(
   describingCall,
@@ -81,12 +80,12 @@ const describing: Command = defineCommand(
   'Describes the supported commands.',
   {
     checkSubcommand: describeSome.check,
-    run: (session, words) =>
-      words.length === 1 ? arrayReply(commands.map(infoOf)) : describeSome(session, words),
+    run: (session, args) =>
+      args.length === 1 ? arrayReply(commands.map(infoOf)) : describeSome(session, args),
   },
 );
 
-const scripts = new ScriptRunner((words) => commandOf(words));
+const scripts = new ScriptRunner((args) => commandOf(args));
 
 /** Preloads the Lua engine, so that the first script does not wait a few hundred milliseconds for it to load. */
 export function prepareScripts(): void {
@@ -151,16 +150,16 @@ export function takesWords(command: Command, count: number): boolean {
 /**
  * Looks up the command of a request. Throws `CommandError` if the command is unknown or unsupported, or has the wrong number of arguments.
  */
-export function commandOf(words: readonly Buffer[]): Command {
-  const name = words[0]?.toString('latin1', 0, 64) ?? '';
+export function commandOf(args: readonly Buffer[]): Command {
+  const name = args[0]?.toString('latin1', 0, 64) ?? '';
   const command = byName.get(name) ?? byName.get(name.toLowerCase());
   if (command === undefined) {
     const refusal = whyRefused(name.toLowerCase());
-    throw refusal === undefined ? unknownCommand(words) : new CommandError(refusal);
+    throw refusal === undefined ? unknownCommand(args) : new CommandError(refusal);
   }
-  if (!takesWords(command, words.length)) throw wrongArguments(command.name);
-  command.checkSubcommand?.(words);
-  return command.otherFor?.(words) ?? command;
+  if (!takesWords(command, args.length)) throw wrongArguments(command.name);
+  command.checkSubcommand?.(args);
+  return command.otherFor?.(args) ?? command;
 }
 
 /** Whether `name` is a Redis command, including commands that this store does not support. Case-insensitive. */
@@ -169,32 +168,32 @@ export function isCommandName(name: string): boolean {
 }
 
 /** Redis' "unknown command" error, which quotes up to 128 bytes of the name and about 128 bytes of the arguments. */
-function unknownCommand(words: readonly Buffer[]): CommandError {
+function unknownCommand(args: readonly Buffer[]): CommandError {
   let beginning = '';
-  for (const word of words.slice(1)) {
+  for (const arg of args.slice(1)) {
     if (beginning.length >= 128) break;
-    beginning += `'${quotedOf(word, 128 - beginning.length)}' `;
+    beginning += `'${quotedOf(arg, 128 - beginning.length)}' `;
   }
-  const text = `ERR unknown command '${quotedOf(words[0], 128)}', with args beginning with: ${beginning}`;
+  const text = `ERR unknown command '${quotedOf(args[0], 128)}', with args beginning with: ${beginning}`;
   return new CommandError(text, 'latin1');
 }
 
 /** Looks up the command names that follow `COMMAND INFO` or `COMMAND DOCS`. Returns all commands if no name is given. */
-function named(words: readonly Buffer[]): readonly (Command | undefined)[] {
-  return words.length === 2 ? commands : words.slice(2).map((name) => byName.get(optionOf(name)));
+function named(args: readonly Buffer[]): readonly (Command | undefined)[] {
+  return args.length === 2 ? commands : args.slice(2).map((name) => byName.get(optionOf(name)));
 }
 
 /** The names that `COMMAND LIST` returns. A subcommand is listed as `client|kill`. */
-function listed(words: readonly Buffer[]): readonly string[] {
+function listed(args: readonly Buffer[]): readonly string[] {
   const namesOf = ({ name, syntax, checkSubcommand }: Command): readonly string[] => [
     name,
     ...(checkSubcommand === undefined
       ? []
       : subcommandsIn(`${name} ${syntax}`).map((each) => `${name}|${each}`)),
   ];
-  if (words.length === 2) return commands.flatMap(namesOf);
-  const [filter, value] = [optionOf(words[3]), words[4]];
-  if (words.length !== 5 || value === undefined || optionOf(words[2]) !== 'filterby') throw syntaxError();
+  if (args.length === 2) return commands.flatMap(namesOf);
+  const [filter, value] = [optionOf(args[3]), args[4]];
+  if (args.length !== 5 || value === undefined || optionOf(args[2]) !== 'filterby') throw syntaxError();
   switch (filter) {
     case 'module':
       return [];
@@ -210,8 +209,8 @@ function listed(words: readonly Buffer[]): readonly string[] {
 }
 
 /** Looks up the full command that follows `COMMAND GETKEYS` or `COMMAND GETKEYSANDFLAGS`. */
-function describedBy(words: readonly Buffer[]): Command {
-  const call = words.slice(2);
+function describedBy(args: readonly Buffer[]): Command {
+  const call = args.slice(2);
   const command = byName.get(optionOf(call[0]));
   if (command === undefined) throw new CommandError('ERR Invalid command specified');
   if (command.keys === undefined) throw new CommandError('ERR The command has no key arguments');

@@ -4,7 +4,7 @@
  * `COMMAND`, the arity check, the ordering of pipelined commands and docs/reference/redis-commands.md are all derived from this
  * description.
  *
- * A call is one invocation of a command. Its `words` are the command name, at index 0, and the arguments. A cell (`KeyCell`) is the
+ * A call is one invocation of a command. Its `args` are the command name, at index 0, and the arguments. A cell (`KeyCell`) is the
  * in-memory working copy of one key. A key group is a set of keys, such as those with one {hash tag}, that are replicated and updated as
  * one unit. Plain reads and writes use quorums, without Paxos.
  */
@@ -17,14 +17,14 @@ import type { Reply } from '../protocol/reply.ts';
 import type { Session } from '../session.ts';
 import type { Want } from '../blocking/take-request.ts';
 
-/** Runs a command. `words[0]` is the command name as the client sent it. Throws `CommandError` to reject the call. */
-export type CommandHandler = (session: Session, words: readonly Buffer[]) => Reply | Promise<Reply>;
+/** Runs a command. `args[0]` is the command name as the client sent it. Throws `CommandError` to reject the call. */
+export type CommandHandler = (session: Session, args: readonly Buffer[]) => Reply | Promise<Reply>;
 
 /**
- * Runs a command on the value of its first key. The result must depend only on `cell` and `words`. To reject the call, the handler must
+ * Runs a command on the value of its first key. The result must depend only on `cell` and `args`. To reject the call, the handler must
  * throw `CommandError` before it changes the cell.
  */
-export type KeyHandler = (cell: KeyCell, words: readonly Buffer[]) => Reply;
+export type KeyHandler = (cell: KeyCell, args: readonly Buffer[]) => Reply;
 
 export type CommandFlag = 'readonly' | 'write' | 'fast' | 'admin' | 'loading' | 'stale';
 export type CommandGroup =
@@ -45,14 +45,14 @@ export type CommandGroup =
 export interface ElementWords {
   /** The number of arguments per element, such as 2 for a field and its value. */
   readonly each: number;
-  /** Returns the index of the first element in `words`. By default, the elements start right after the key. */
-  readonly from?: (words: readonly Buffer[]) => number;
+  /** Returns the index of the first element in `args`. By default, the elements start right after the key. */
+  readonly from?: (args: readonly Buffer[]) => number;
   /** Validates the first argument of an element. Throws `CommandError` if the command would reject the element. */
-  readonly check?: (word: Buffer | undefined) => unknown;
+  readonly check?: (arg: Buffer | undefined) => unknown;
 }
 
 export interface CommandKeys {
-  /** The index of the first key in `words`. */
+  /** The index of the first key in `args`. */
   readonly first: number;
   /** The index of the last key. A negative index counts from the end. */
   readonly last: number;
@@ -60,7 +60,7 @@ export interface CommandKeys {
   /** The index of the `numkeys` argument, for commands that have one. */
   readonly countedAt?: number;
   /** Extracts the keys if their positions depend on other arguments. If set, `keysOf` uses it instead of `first`, `last` and `step`. */
-  readonly among?: (words: readonly Buffer[]) => readonly Buffer[];
+  readonly among?: (args: readonly Buffer[]) => readonly Buffer[];
 }
 
 /**
@@ -88,11 +88,11 @@ export interface Bodies {
    * For commands that may block, such as `BLPOP`. Parses the call into a `Want`, which describes what to pop or read once a key has data.
    * Throws `CommandError` for invalid arguments.
    */
-  readonly wants: (words: readonly Buffer[], keys: readonly Buffer[]) => Want;
+  readonly wants: (args: readonly Buffer[], keys: readonly Buffer[]) => Want;
   /** Runs a script. `cell` is any cell of the enclosing operation, and gives the script access to the other keys. */
-  readonly script: (cell: KeyCell, words: readonly Buffer[]) => Parts<Reply>;
+  readonly script: (cell: KeyCell, args: readonly Buffer[]) => Parts<Reply>;
   /** Runs a command that needs no key and never blocks, and is therefore also allowed in scripts. */
-  readonly anywhere: (scene: Scene, words: readonly Buffer[]) => Reply;
+  readonly anywhere: (scene: Scene, args: readonly Buffer[]) => Reply;
   /** Runs a command that acts on the connection, the node, or the whole keyspace. */
   readonly run: CommandHandler;
 }
@@ -100,7 +100,7 @@ export interface Bodies {
 /** One invocation of a command: its definition, and the name and arguments that the client sent. */
 export interface Call {
   readonly command: Command;
-  readonly words: readonly Buffer[];
+  readonly args: readonly Buffer[];
 }
 
 /** The properties that are parsed from a command's definition (`define-command.ts`). */
@@ -130,7 +130,7 @@ export interface CommandSpec {
 }
 
 export interface Command extends CommandSpec, Partial<Bodies> {
-  /** The index of the key in `words`, for commands that always have exactly one key. */
+  /** The index of the key in `args`, for commands that always have exactly one key. */
   readonly keyAt?: number;
   /** The keyspace event that `onKey` raises; empty for none. For a write, the default is the command's name. */
   readonly event: string;
@@ -140,18 +140,18 @@ export interface Command extends CommandSpec, Partial<Bodies> {
    * Fetches any other data that the command needs before it runs, such as a script's source. Returns undefined if the data is already
    * loaded.
    */
-  readonly prepare?: (session: Session, words: readonly Buffer[]) => Promise<void> | undefined;
+  readonly prepare?: (session: Session, args: readonly Buffer[]) => Promise<void> | undefined;
   /**
    * For a command that uses this process's script cache: returns the arguments of an equivalent call that carries the script's source.
    * Returns undefined if the script is unknown or invalid.
    */
-  readonly withSource?: (words: readonly Buffer[]) => readonly Buffer[] | undefined;
+  readonly withSource?: (args: readonly Buffer[]) => readonly Buffer[] | undefined;
   /** Throws `CommandError` for an unknown subcommand, or a wrong number of arguments for the subcommand (`subcommands.ts`). */
-  readonly checkSubcommand?: (words: readonly Buffer[]) => void;
+  readonly checkSubcommand?: (args: readonly Buffer[]) => void;
   /** The variant of this command that scripts call. */
   readonly inScripts?: Command;
   /** Whether this call is a blind write: it does not read its keys, so plain writes are enough. */
-  readonly isBlind?: (words: readonly Buffer[]) => boolean;
+  readonly isBlind?: (args: readonly Buffer[]) => boolean;
   /**
    * Set for commands that delete their keys. With `plainly`, the delete needs no consensus, so the returned count may be wrong under
    * concurrent writes.
@@ -163,7 +163,7 @@ export interface Command extends CommandSpec, Partial<Bodies> {
    */
   readonly byKey?: 'sum' | 'list' | 'all';
   /**
-   * Enables a fast path. If `words` has exactly this length, the call is a plain read or write of the key `words[1]`, and the connection
+   * Enables a fast path. If `args` has exactly this length, the call is a plain read or write of the key `args[1]`, and the connection
    * passes it straight to the store.
    */
   readonly plainWords?: number;
@@ -176,35 +176,35 @@ export interface Command extends CommandSpec, Partial<Bodies> {
    * Like `followsTogether`, but for calls that may access any key of a key group, such as scripts. Returns whether this call may be batched
    * with other calls on the same key group. The connection's other commands wait until its batched calls have finished.
    */
-  readonly followsInGroup?: (words: readonly Buffer[]) => boolean;
+  readonly followsInGroup?: (args: readonly Buffer[]) => boolean;
   /**
    * Returns a variant of the command that must handle this call instead, for example because an option turns a read into a write. Returns
    * undefined for an ordinary call.
    */
-  readonly otherFor?: (words: readonly Buffer[]) => Command | undefined;
+  readonly otherFor?: (args: readonly Buffer[]) => Command | undefined;
   /**
    * Whether this call must not overlap with other pipelined calls of its connection, even if it has only one key. True by default for most
    * multi-key commands.
    */
-  readonly isAlone?: (words: readonly Buffer[]) => boolean;
+  readonly isAlone?: (args: readonly Buffer[]) => boolean;
   /** Whether this call writes the same result regardless of the current values of its keys, so that running it twice is harmless. */
-  readonly isRepeatable?: (words: readonly Buffer[]) => boolean;
+  readonly isRepeatable?: (args: readonly Buffer[]) => boolean;
   /** Whether this call is read-only, although the command can write. */
-  readonly isReading?: (words: readonly Buffer[]) => boolean;
+  readonly isReading?: (args: readonly Buffer[]) => boolean;
   /** Whether the command changes only the expiry of its key. */
   readonly keepsValue?: boolean;
   /**
    * Whether this call can wake a blocked client. Such a call waits for the earlier writes of its connection, because the woken client may
    * read those writes. True by default for scripts, and for commands that add to a list, a sorted set or a stream.
    */
-  readonly mayWake?: boolean | ((words: readonly Buffer[]) => boolean);
+  readonly mayWake?: boolean | ((args: readonly Buffer[]) => boolean);
   /**
    * Set for commands that publish a message. The call waits for earlier requests of its connection, but later requests don't wait for the
    * call's reply.
    */
   readonly isSentAhead?: boolean;
   /** Whether this call changes cluster-wide state, although it has no key arguments. */
-  readonly changesShared?: (words: readonly Buffer[]) => boolean;
+  readonly changesShared?: (args: readonly Buffer[]) => boolean;
   /** Marks the command, or the listed subcommands, as acting on the client's connection. Such commands are unavailable over HTTP. */
   readonly needsConnection?: true | readonly string[];
   /** Advice for an operator: why the command may be slow, and which alternative is faster. */
@@ -216,15 +216,15 @@ export interface Command extends CommandSpec, Partial<Bodies> {
 }
 
 /** Extracts the keys of a call, in argument order. */
-export function keysOf({ keys }: Pick<Command, 'keys'>, words: readonly Buffer[]): readonly Buffer[] {
+export function keysOf({ keys }: Pick<Command, 'keys'>, args: readonly Buffer[]): readonly Buffer[] {
   if (keys === undefined) return [];
-  if (keys.among !== undefined) return keys.among(words);
-  let last = keys.last < 0 ? words.length + keys.last : keys.last;
+  if (keys.among !== undefined) return keys.among(args);
+  let last = keys.last < 0 ? args.length + keys.last : keys.last;
   if (keys.countedAt !== undefined) {
-    const count = Number(words[keys.countedAt]?.toString('latin1'));
+    const count = Number(args[keys.countedAt]?.toString('latin1'));
     last = keys.first + count * keys.step - 1;
   }
-  const all = words.slice(keys.first, last + 1);
+  const all = args.slice(keys.first, last + 1);
   return keys.step === 1 ? all : all.filter((_, index) => index % keys.step === 0);
 }
 

@@ -54,14 +54,14 @@ test('remarks follow the version, and COMMAND knows every remark in use', () => 
   const { flags, since, remarks } = defineCommand('a key', 'set write 1.0.0 denyoom @geo', '', () => okReply);
   assert.deepEqual([flags, since, remarks], [['write'], '1.0.0', ['denyoom', '@geo']]);
   assert.deepEqual(['denyom', '@maps', 'geo'].filter(isRemark), []);
-  const unknown = commands.flatMap((command) => command.remarks).filter((word) => !isRemark(word));
+  const unknown = commands.flatMap((command) => command.remarks).filter((arg) => !isRemark(arg));
   assert.deepEqual(unknown, []);
 });
 
 test('the definition declares the permission of a command, and of single subcommands', () => {
   const traits = 'server 7.0.0 needs:user needs:admin=kill,pause';
   const command = defineCommand('a ID | KILL | PAUSE', traits, '', { run: () => okReply });
-  const needed = ['id', 'KILL', 'pause', ''].map((word) => permissionOf(command, Buffer.from(word)));
+  const needed = ['id', 'KILL', 'pause', ''].map((arg) => permissionOf(command, Buffer.from(arg)));
   assert.deepEqual([needed, command.remarks], [['user', 'admin', 'admin', 'user'], []]);
   assert.equal(permissionOf(defined('time')), undefined);
 });

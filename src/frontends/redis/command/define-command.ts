@@ -57,7 +57,7 @@ export function defineCommand(
   const command = { ...spec, event: '', mayWake: mayWake(spec), ...given };
   const { name, flags, keys, wants, byKey, isAlone, isBlind } = command;
   if (wants !== undefined) {
-    const onKey: KeyHandler = (cell, words) => takeInOperation(cell, wants(words, keysOf(command, words)));
+    const onKey: KeyHandler = (cell, args) => takeInOperation(cell, wants(args, keysOf(command, args)));
     return { isAlone: always, ...command, onKey };
   }
   if (command.onKey === undefined) return command;

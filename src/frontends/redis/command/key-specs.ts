@@ -4,7 +4,7 @@
  */
 
 import { keysOf, type Command, type CommandKeys } from './command.ts';
-import { optionOf, type Words } from './command-args.ts';
+import { optionOf, type Args } from './command-args.ts';
 import { arrayReply, integerReply, mapReply, simpleReply, textReply, type Reply } from '../protocol/reply.ts';
 
 /** The flags of commands that use all their keys alike. Any other command has `RO access` if it is read-only, or else `RW update`. */
@@ -63,7 +63,7 @@ export function keySpecifications(command: Command): Reply {
 }
 
 /** The reply to `COMMAND GETKEYSANDFLAGS`. */
-export function keysWithFlags(command: Command, call: Words): Reply {
+export function keysWithFlags(command: Command, call: Args): Reply {
   const irregular = irregularCommands
     .get(command.name)
     ?.split(', ')
@@ -80,9 +80,9 @@ function flagsOf({ name, flags }: Command): string {
   return flagsOfCommands.get(name) ?? (flags.includes('readonly') ? 'RO access' : 'RW update');
 }
 
-function flagsOfCall(command: Command, call: Words): string {
+function flagsOfCall(command: Command, call: Args): string {
   const has = (option: string, from: number): boolean =>
-    call.slice(from).some((word) => optionOf(word) === option);
+    call.slice(from).some((arg) => optionOf(arg) === option);
   if (command.name === 'set') return has('get', 3) ? 'RW access update' : 'OW update';
   if (command.name === 'bitfield')
     return has('set', 2) || has('incrby', 2) ? 'RW access update' : 'RO access';

@@ -56,8 +56,8 @@ export function doubleIn(text: string): number | undefined {
 }
 
 /** Parses an argument as a float. Throws `CommandError` for invalid text, overflow and underflow. */
-export function doubleOf(word: Buffer | undefined, message = 'value is not a valid float'): number {
-  const text = word?.toString('latin1') ?? '';
+export function doubleOf(arg: Buffer | undefined, message = 'value is not a valid float'): number {
+  const text = arg?.toString('latin1') ?? '';
   const value = doubleIn(text);
   const isExact = value !== undefined && !/^\s/.test(text);
   const isOverflow = isExact && !Number.isFinite(value) && /\d/.test(text);
@@ -111,8 +111,8 @@ function binaryIn(
 }
 
 /** Parses a float into a fixed-point number with `fractionDigitsMax` decimal places. */
-function decimalOf(word: Buffer): bigint {
-  const text = word.toString('latin1');
+function decimalOf(arg: Buffer): bigint {
+  const text = arg.toString('latin1');
   const binary = binaryIn(text);
   if (binary !== undefined) {
     const { isNegative, exponent } = binary;

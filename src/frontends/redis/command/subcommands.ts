@@ -3,24 +3,22 @@
  * reply to `HELP`.
  */
 
-import { optionOf, quotedOf, wrongArguments, type Words } from './command-args.ts';
+import { optionOf, quotedOf, wrongArguments, type Args } from './command-args.ts';
 import type { Command, CommandHandler, KeyHandler } from './command.ts';
 import { arityOfCall, defineCommand, type Traits } from './define-command.ts';
 import { arrayReply, CommandError, simpleReply, type Reply } from '../protocol/reply.ts';
 
 /** The handlers of subcommands, by lower-case name. A subcommand that is not in the syntax string accepts any number of arguments. */
-export type Subcommands<Context, Result> = Readonly<
-  Record<string, (context: Context, words: Words) => Result>
->;
+export type Subcommands<Context, Result> = Readonly<Record<string, (context: Context, args: Args) => Result>>;
 
 /** The handler of a command with subcommands. */
 export interface SubcommandsBody<Context, Result> {
-  (context: Context, words: Words): Result | Reply;
+  (context: Context, args: Args): Result | Reply;
   /**
    * Validates the subcommand and its arity, for `Command.checkSubcommand`. As in Redis, an invalid subcommand inside `MULTI` is rejected
    * instead of queued, and the transaction is aborted.
    */
-  readonly check: (words: Words) => void;
+  readonly check: (args: Args) => void;
 }
 
 /** Builds a handler that dispatches to a subcommand. `call` is the command's syntax string. */
@@ -30,21 +28,21 @@ export function bySubcommand<Context, Result>(
 ): SubcommandsBody<Context, Result> {
   const [command = ''] = call.split(' ', 1);
   const counts = countsOf(call);
-  const check = (words: Words): void => {
+  const check = (args: Args): void => {
     // `COMMAND` is also valid without a subcommand.
-    if (words.length < 2) return;
-    const name = optionOf(words[1]);
-    if (name !== 'help' && !Object.hasOwn(subcommands, name)) throw unknownSubcommand(words);
+    if (args.length < 2) return;
+    const name = optionOf(args[1]);
+    if (name !== 'help' && !Object.hasOwn(subcommands, name)) throw unknownSubcommand(args);
     const { least = 2, most = Infinity } = counts.get(name) ?? {};
-    if (words.length < least || (words.length > most && least === most))
+    if (args.length < least || (args.length > most && least === most))
       throw wrongArguments(`${command}|${name}`);
   };
-  const run = (context: Context, words: Words): Result | Reply => {
-    check(words);
-    const name = optionOf(words[1]);
-    if (words.length > (counts.get(name)?.most ?? Infinity)) throw wrongSubcommand(words);
+  const run = (context: Context, args: Args): Result | Reply => {
+    check(args);
+    const name = optionOf(args[1]);
+    if (args.length > (counts.get(name)?.most ?? Infinity)) throw wrongSubcommand(args);
     const body = subcommands[name];
-    if (body !== undefined) return body(context, words);
+    if (body !== undefined) return body(context, args);
     return arrayReply([simpleReply(command.toUpperCase() + call.slice(command.length))]);
   };
   return Object.assign(run, { check });
@@ -103,16 +101,16 @@ function choicesOf(syntax: string): readonly string[] {
     .split('\n');
 }
 
-function unknownSubcommand(words: Words): CommandError {
-  return subcommandError('unknown subcommand', words);
+function unknownSubcommand(args: Args): CommandError {
+  return subcommandError('unknown subcommand', args);
 }
 
 /** Redis' error for a subcommand with invalid arguments. */
-export function wrongSubcommand(words: Words): CommandError {
-  return subcommandError('unknown subcommand or wrong number of arguments for', words);
+export function wrongSubcommand(args: Args): CommandError {
+  return subcommandError('unknown subcommand or wrong number of arguments for', args);
 }
 
-function subcommandError(text: string, [command, name]: Words): CommandError {
+function subcommandError(text: string, [command, name]: Args): CommandError {
   return new CommandError(
     `ERR ${text} '${quotedOf(name, 128)}'. Try ${optionOf(command).toUpperCase()} HELP.`,
     'latin1',

@@ -8,7 +8,7 @@ import { isAllowed } from '../../access/access.ts';
 import { defaultUser, User, type UserEntry } from '../../access/users.ts';
 import type { Command } from '../command/command.ts';
 import { categories, categoriesOf } from '../command/command-description.ts';
-import { optionOf, quotedOf, type Words } from '../command/command-args.ts';
+import { optionOf, quotedOf, type Args } from '../command/command-args.ts';
 import { defineCommand } from '../command/define-command.ts';
 import { integerOf } from '../command/numbers.ts';
 import { arrayReply, CommandError, mapReply, nullReply, textReply, type Reply } from '../protocol/reply.ts';
@@ -26,12 +26,12 @@ export function aclCommands(commands: () => readonly Command[]): readonly Comman
     whoami: ({ user }) => textReply(user?.name ?? defaultUser),
     list: (session) => arrayReply(usersOf(session).map((entry) => textReply(ruleOf(entry, commands())))),
     users: (session) => arrayReply(usersOf(session).map(({ name }) => textReply(name))),
-    getuser: (session, words) => {
-      const entry = usersOf(session).find(({ name }) => name === words[2]?.toString());
+    getuser: (session, args) => {
+      const entry = usersOf(session).find(({ name }) => name === args[2]?.toString());
       return entry === undefined ? nullReply : describe(entry, commands());
     },
-    cat: (_session, words) => arrayReply(listed(commands(), words[2]).map(textReply)),
-    genpass: (_session, words) => textReply(newPassword(words[2])),
+    cat: (_session, args) => arrayReply(listed(commands(), args[2]).map(textReply)),
+    genpass: (_session, args) => textReply(newPassword(args[2])),
     ...Object.fromEntries('deluser dryrun load log save setuser'.split(' ').map((name) => [name, refuse])),
   });
   return [
@@ -44,8 +44,8 @@ export function aclCommands(commands: () => readonly Command[]): readonly Comman
   ];
 }
 
-function refuse(_session: Session, words: Words): never {
-  const name = optionOf(words[1]).toUpperCase();
+function refuse(_session: Session, args: Args): never {
+  const name = optionOf(args[1]).toUpperCase();
   throw new CommandError(
     `ERR ACL ${name} is not supported: users are defined in the nodes file. Change them with \`mini-dynamo user\``,
   );
@@ -125,8 +125,8 @@ function listed(commands: readonly Command[], category: Buffer | undefined): rea
   return commands.filter((command) => categoriesOf(command).includes(name)).map((command) => command.name);
 }
 
-function newPassword(word: Buffer | undefined): string {
-  const bits = word === undefined ? passwordBits.usual : integerOf(word);
+function newPassword(arg: Buffer | undefined): string {
+  const bits = arg === undefined ? passwordBits.usual : integerOf(arg);
   if (bits <= 0 || bits > passwordBits.max) {
     throw new CommandError(
       `ERR ACL GENPASS argument must be the number of bits for the output password, a positive number up to ${passwordBits.max}`,

@@ -12,9 +12,9 @@ import { keysAtOnce } from '../engine/key-batches.ts';
 import { PendingQueue } from './pending-queue.ts';
 import { pendingOf, PendingReply, type Requester } from './pending-reply.ts';
 
-/** A single call or a transaction. `words` is undefined for a transaction. */
+/** A single call or a transaction. `args` is undefined for a transaction. */
 export interface CallAside {
-  readonly words?: readonly Buffer[];
+  readonly args?: readonly Buffer[];
   /** Executes the call. If it fails, the error becomes the reply. */
   readonly run: () => Promise<Reply>;
 }
@@ -53,10 +53,10 @@ export class CallsAside implements Requester {
     const { request } = this.session;
     if (request !== undefined && calls.length > 1)
       request.reservation.lumpBytes = clientLimits.replyLumpBytes;
-    for (const { words, run } of calls) {
+    for (const { args, run } of calls) {
       if (this.#whole?.slices.isOver === true) await this.#whole.slices.next();
       // A transaction must not run concurrently with other calls.
-      const pending = words === undefined ? new PendingReply(this) : pendingOf(this, words, 0);
+      const pending = args === undefined ? new PendingReply(this) : pendingOf(this, args, 0);
       while (pending.reply === undefined && !this.#mayBegin(pending)) await this.#nextEnd();
       if (this.#isFull && this.#whole === undefined) break;
       if (this.#isFull && pending.command?.flags.includes('write') === false && pending.access !== 'ahead')

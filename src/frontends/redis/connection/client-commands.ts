@@ -2,7 +2,7 @@
 
 import { defaultUser } from '../../access/users.ts';
 import type { Command } from '../command/command.ts';
-import { optionOf, quotedOf, syntaxError, wrongArguments, type Words } from '../command/command-args.ts';
+import { optionOf, quotedOf, syntaxError, wrongArguments, type Args } from '../command/command-args.ts';
 import { defineCommand } from '../command/define-command.ts';
 import { integerOf, wholeNumberOf } from '../command/numbers.ts';
 import {
@@ -30,11 +30,11 @@ const syntax =
 const subcommands = bySubcommand<Session, Reply | Promise<Reply>>(`client ${syntax}`, {
   id: (session) => integerReply(session.id),
   getname: ({ name }) => (name === '' ? nullReply : textReply(name)),
-  setname: (session, words) => {
-    setClientName(session, words[2] ?? Buffer.alloc(0));
+  setname: (session, args) => {
+    setClientName(session, args[2] ?? Buffer.alloc(0));
     return okReply;
   },
-  setinfo: (session, words) => setLibrary(session, optionOf(words[2]), words[3] ?? Buffer.alloc(0)),
+  setinfo: (session, args) => setLibrary(session, optionOf(args[2]), args[3] ?? Buffer.alloc(0)),
   list,
   info: (session) => ({ kind: 'verbatim', text: describe(session) }),
   'no-evict': accepted,
@@ -66,24 +66,24 @@ export const clientCommands: readonly Command[] = [
   ),
 ];
 
-function client(session: Session, words: Words): Reply | Promise<Reply> {
-  const name = optionOf(words[1]);
+function client(session: Session, args: Args): Reply | Promise<Reply> {
+  const name = optionOf(args[1]);
   // `CLIENT LIST` prints the subcommand in its `cmd` field. Do not record a name whose characters could break that line's format.
   if (/^[a-z-]+$/.test(name)) session.lastCommand = `client|${name}`;
-  return subcommands(session, words);
+  return subcommands(session, args);
 }
 
 /** Replies `OK` to an `ON`/`OFF` setting that this server accepts but ignores. */
-function accepted(_session: Session, words: Words): Reply {
-  if (!/^(?:on|off)$/.test(optionOf(words[2]))) throw syntaxError();
+function accepted(_session: Session, args: Args): Reply {
+  if (!/^(?:on|off)$/.test(optionOf(args[2]))) throw syntaxError();
   return okReply;
 }
 
 /** Pauses the requests of all clients of this node, or only their writes. */
-function pause({ server }: Session, words: Words): Reply {
-  const forMs = integerOf(words[2], 'timeout');
+function pause({ server }: Session, args: Args): Reply {
+  const forMs = integerOf(args[2], 'timeout');
   if (forMs < 0) throw new CommandError('ERR timeout is negative');
-  const mode = words[3] === undefined ? 'all' : optionOf(words[3]);
+  const mode = args[3] === undefined ? 'all' : optionOf(args[3]);
   if (mode !== 'write' && mode !== 'all')
     throw new CommandError('ERR CLIENT PAUSE mode must be WRITE or ALL');
   server.pause.begin(forMs, mode);
@@ -91,8 +91,8 @@ function pause({ server }: Session, words: Words): Reply {
 }
 
 /** Sets whether the client gets replies. The new setting already applies to this command. */
-function setReplies(session: Session, words: Words): Reply {
-  const setting = optionOf(words[2]);
+function setReplies(session: Session, args: Args): Reply {
+  const setting = optionOf(args[2]);
   if (!/^(?:on|off|skip)$/.test(setting)) throw syntaxError();
   if (setting !== 'skip') session.silence = setting === 'off' ? 'for-all' : undefined;
   else if (session.silence !== 'for-all') session.silence = 'for-next';
@@ -103,14 +103,14 @@ function setReplies(session: Session, words: Words): Reply {
  * Executes `CLIENT LIST`, `KILL` or `UNBLOCK` for this node's clients. Returns one line per client, or the number of clients affected.
  * Throws for invalid arguments. `by` is the requesting client, if it is connected to this node.
  */
-export function answerAboutClients(server: ServerView, words: Words, by?: Session): AnswerAboutClients {
-  switch (optionOf(words[1])) {
+export function answerAboutClients(server: ServerView, args: Args, by?: Session): AnswerAboutClients {
+  switch (optionOf(args[1])) {
     case 'list':
-      return listed(server, words);
+      return listed(server, args);
     case 'kill':
-      return kill(server, words, by);
+      return kill(server, args, by);
     default:
-      return unblock(server, words);
+      return unblock(server, args);
   }
 }
 
@@ -118,79 +118,79 @@ export function answerAboutClients(server: ServerView, words: Words, by?: Sessio
  * Runs `answerAboutClients` on all nodes and collects the results. A cluster-mode client gets only this node's result, since it queries
  * each node and merges the replies itself.
  */
-async function answersOfAll(session: Session, words: Words): Promise<readonly AnswerAboutClients[]> {
+async function answersOfAll(session: Session, args: Args): Promise<readonly AnswerAboutClients[]> {
   const { server } = session;
-  const own = answerAboutClients(server, words, session);
+  const own = answerAboutClients(server, args, session);
   if (server.clusterClients.shareOf(session) !== undefined) return [own];
-  return [own, ...(await server.clientsOfNodes.askOthers(words))];
+  return [own, ...(await server.clientsOfNodes.askOthers(args))];
 }
 
-async function list(session: Session, words: Words): Promise<Reply> {
-  return { kind: 'verbatim', text: (await answersOfAll(session, words)).join('') };
+async function list(session: Session, args: Args): Promise<Reply> {
+  return { kind: 'verbatim', text: (await answersOfAll(session, args)).join('') };
 }
 
 /** Replies to `KILL` or `UNBLOCK` with the number of clients affected. */
-async function count(session: Session, words: Words): Promise<Reply> {
+async function count(session: Session, args: Args): Promise<Reply> {
   // Require at least one filter, since `KILL` without a filter would close all connections.
-  if (words.length === 2) throw wrongArguments('client|kill');
-  const counts = (await answersOfAll(session, words)).map(Number);
+  if (args.length === 2) throw wrongArguments('client|kill');
+  const counts = (await answersOfAll(session, args)).map(Number);
   const sum = counts.reduce((left, right) => left + right);
-  if (optionOf(words[1]) !== 'kill') return integerReply(sum);
-  if (sum === 0) throwForNone(session.server, words);
-  return words.length > 3 ? integerReply(sum) : okReply;
+  if (optionOf(args[1]) !== 'kill') return integerReply(sum);
+  if (sum === 0) throwForNone(session.server, args);
+  return args.length > 3 ? integerReply(sum) : okReply;
 }
 
 /**
  * Called when `KILL` found no connection to close. Throws if the given address or user is unknown. The user is not validated earlier,
  * because a deleted user may still have connections to close.
  */
-function throwForNone({ access }: ServerView, words: Words): void {
-  if (words.length === 3) throw new CommandError('ERR No such client');
-  const user = words.find((_, index) => index % 2 === 1 && optionOf(words[index - 1]) === 'user');
+function throwForNone({ access }: ServerView, args: Args): void {
+  if (args.length === 3) throw new CommandError('ERR No such client');
+  const user = args.find((_, index) => index % 2 === 1 && optionOf(args[index - 1]) === 'user');
   const name = user?.toString('latin1') ?? defaultUser;
   if (name !== defaultUser && access.users?.findByName(name) === undefined)
     throw new CommandError(`ERR No such user '${quotedOf(user, 128)}'`, 'latin1');
 }
 
-function listed(server: ServerView, words: Words): string {
+function listed(server: ServerView, args: Args): string {
   let sessions = [...server.sessions];
-  const option = optionOf(words[2]);
-  if (option === 'type' && words.length === 4) {
-    sessions = sessions.filter(isOfType(words[3]));
-  } else if (option === 'id' && words.length > 3) {
-    const ids = words.slice(3).map(integerIn);
+  const option = optionOf(args[2]);
+  if (option === 'type' && args.length === 4) {
+    sessions = sessions.filter(isOfType(args[3]));
+  } else if (option === 'id' && args.length > 3) {
+    const ids = args.slice(3).map(integerIn);
     if (ids.some((id) => id === undefined || id < 1)) throw new CommandError('ERR Invalid client ID');
     sessions = sessions.filter(({ id }) => ids.includes(id));
-  } else if (words.length > 2) {
+  } else if (args.length > 2) {
     throw syntaxError();
   }
   return sessions.map(describe).join('');
 }
 
-function isOfType(word: Buffer | undefined): (session: Session) => boolean {
-  const type = optionOf(word);
+function isOfType(arg: Buffer | undefined): (session: Session) => boolean {
+  const type = optionOf(arg);
   if (!/^(?:normal|master|replica|slave|pubsub)$/.test(type)) {
-    throw new CommandError(`ERR Unknown client type '${quotedOf(word, 128)}'`, 'latin1');
+    throw new CommandError(`ERR Unknown client type '${quotedOf(arg, 128)}'`, 'latin1');
   }
   return ({ subscriptions }) => type === (subscriptions.total > 0 ? 'pubsub' : 'normal');
 }
 
 /** Closes the connection with a given address, or all connections that match every filter. */
-function kill(server: ServerView, words: Words, by: Session | undefined): number {
+function kill(server: ServerView, args: Args, by: Session | undefined): number {
   const sessions = [...server.sessions];
-  if (words.length === 3) {
-    const address = words[2]?.toString('latin1');
+  if (args.length === 3) {
+    const address = args[2]?.toString('latin1');
     const found = sessions.filter((other) => other.address === address);
     for (const other of found) hangUp(other, by);
     return found.length;
   }
-  if (words.length % 2 !== 0) throw syntaxError();
+  if (args.length % 2 !== 0) throw syntaxError();
   const conditions: ((other: Session) => boolean)[] = [];
   let sparesOwn = true;
-  for (let index = 2; index < words.length; index += 2) {
-    const value = words[index + 1];
+  for (let index = 2; index < args.length; index += 2) {
+    const value = args[index + 1];
     const text = value?.toString('latin1') ?? '';
-    switch (optionOf(words[index])) {
+    switch (optionOf(args[index])) {
       case 'id': {
         const id = integerIn(value);
         if (id === undefined || id < 1) throw new CommandError('ERR client-id should be greater than 0');
@@ -236,9 +236,9 @@ function hangUp(session: Session, by: Session | undefined): void {
 }
 
 /** Unblocks a client with either a timeout reply or an error. Returns the number of clients unblocked, 0 or 1. */
-function unblock(server: ServerView, words: Words): number {
-  const id = wholeNumberOf(words[2]);
-  const reason = optionOf(words[3]);
+function unblock(server: ServerView, args: Args): number {
+  const id = wholeNumberOf(args[2]);
+  const reason = optionOf(args[3]);
   if (!/^(?:|timeout|error)$/.test(reason)) {
     throw new CommandError('ERR CLIENT UNBLOCK reason should be TIMEOUT or ERROR');
   }
@@ -260,8 +260,8 @@ function setLibrary(session: Session, attribute: string, value: Buffer): Reply {
   return okReply;
 }
 
-function plainText(word: Buffer, refusal: string): string {
-  const text = word.toString('latin1');
+function plainText(arg: Buffer, refusal: string): string {
+  const text = arg.toString('latin1');
   if (text.length > 256 || !/^[!-~]*$/.test(text)) throw new CommandError(`ERR ${refusal}`);
   return text;
 }

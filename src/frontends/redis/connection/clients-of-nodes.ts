@@ -24,13 +24,13 @@ const answerMsMax = 250;
 
 export class ClientsOfNodes {
   readonly #server: Server;
-  readonly #answer: (words: readonly Buffer[]) => AnswerAboutClients;
+  readonly #answer: (args: readonly Buffer[]) => AnswerAboutClients;
   #questions = 0;
   /** The callbacks for this node's queries in flight, by query number. */
   readonly #waiting = new Map<number, (answer: AnswerAboutClients) => void>();
 
   /** `answer` handles a query for the clients of this node, and may throw. */
-  constructor(server: Server, answer: (words: readonly Buffer[]) => AnswerAboutClients) {
+  constructor(server: Server, answer: (args: readonly Buffer[]) => AnswerAboutClients) {
     this.#server = server;
     this.#answer = answer;
     server.node.messages.subscribe('nodes', channel, {
@@ -39,7 +39,7 @@ export class ClientsOfNodes {
   }
 
   /** Sends a `CLIENT` command to all other live nodes, and collects their replies. */
-  async askOthers(words: readonly Buffer[]): Promise<readonly AnswerAboutClients[]> {
+  async askOthers(args: readonly Buffer[]): Promise<readonly AnswerAboutClients[]> {
     const number = ++this.#questions;
     const answers: AnswerAboutClients[] = [];
     const whole = createDeferred<void>();
@@ -55,7 +55,7 @@ export class ClientsOfNodes {
     expected = await this.#tell({
       from: node.id,
       number,
-      words: words.map((word) => word.toString('latin1')),
+      words: args.map((arg) => arg.toString('latin1')),
     });
     const forget = after(answerMsMax, () => whole.resolve());
     check();
@@ -83,9 +83,9 @@ export class ClientsOfNodes {
       return false;
     }
     if (news.from === id) return false;
-    const { from: to, number, words } = news;
+    const { from: to, number, words: args } = news;
     try {
-      const answer = this.#answer(words.map((word) => Buffer.from(word, 'latin1')));
+      const answer = this.#answer(args.map((arg) => Buffer.from(arg, 'latin1')));
       // A reply that exceeds the message size limit is dropped.
       this.#tell({ to, number, answer }).catch(() => {});
       return true;

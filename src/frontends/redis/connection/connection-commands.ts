@@ -1,7 +1,7 @@
 /** Connection commands, which take no key: `PING`, `HELLO`, `SELECT`, `QUIT` and others. */
 
 import type { Command, Scene } from '../command/command.ts';
-import { wrongArguments, type Words } from '../command/command-args.ts';
+import { wrongArguments, type Args } from '../command/command-args.ts';
 import { defineCommand } from '../command/define-command.ts';
 import { integerOf } from '../command/numbers.ts';
 import {
@@ -33,7 +33,7 @@ export const connectionCommands: readonly Command[] = [
     'connection fast loading stale 1.0.0 needs:user',
     'Returns the given message.',
     {
-      anywhere: (_scene, words) => ({ kind: 'bulk', value: words[1] ?? Buffer.alloc(0) }),
+      anywhere: (_scene, args) => ({ kind: 'bulk', value: args[1] ?? Buffer.alloc(0) }),
     },
   ),
   defineCommand(
@@ -75,16 +75,16 @@ export const connectionCommands: readonly Command[] = [
   ),
 ];
 
-function ping({ client }: Scene, words: Words): Reply {
-  if (words.length > 2) throw wrongArguments('ping');
-  const message: Reply | undefined = words[1] && { kind: 'bulk', value: words[1] };
+function ping({ client }: Scene, args: Args): Reply {
+  if (args.length > 2) throw wrongArguments('ping');
+  const message: Reply | undefined = args[1] && { kind: 'bulk', value: args[1] };
   // A RESP2 subscriber expects every reply in the form of a pub/sub message.
   if (client?.isListeningOnly === true) return arrayReply([textReply('pong'), message ?? textReply('')]);
   return message ?? pong;
 }
 
-function select({ client, database }: Scene, words: Words): Reply {
-  const index = integerOf(words[1]);
+function select({ client, database }: Scene, args: Args): Reply {
+  const index = integerOf(args[1]);
   if (index === database) return okReply;
   if (client === undefined)
     throw new CommandError(
@@ -98,8 +98,8 @@ function select({ client, database }: Scene, words: Words): Reply {
   return okReply;
 }
 
-function hello(session: Session, words: Words): Reply | Promise<Reply> {
-  const { protocol = session.protocol, login, name } = parseHello(words);
+function hello(session: Session, args: Args): Reply | Promise<Reply> {
+  const { protocol = session.protocol, login, name } = parseHello(args);
   const greet = (): Reply => {
     if (name !== undefined) setClientName(session, name);
     session.protocol = protocol;

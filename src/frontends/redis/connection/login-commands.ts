@@ -4,7 +4,7 @@ import type { Access } from '../../access/access.ts';
 import { decodeSecret } from '../../access/password-check.ts';
 import { defaultUser, type User } from '../../access/users.ts';
 import type { Command } from '../command/command.ts';
-import { optionOf, quotedOf, syntaxError, type Words } from '../command/command-args.ts';
+import { optionOf, quotedOf, syntaxError, type Args } from '../command/command-args.ts';
 import { defineCommand } from '../command/define-command.ts';
 import { integerOf } from '../command/numbers.ts';
 import { CommandError, okReply, type ProtocolVersion, type Reply } from '../protocol/reply.ts';
@@ -23,9 +23,9 @@ export const loginCommands: readonly Command[] = [
     'Authenticates as a user, or as `default` if no name is given.',
     {
       needsConnection: true,
-      run: (session, words) => {
-        if (words.length > 3) throw syntaxError();
-        return logIn(session, words.slice(1));
+      run: (session, args) => {
+        if (args.length > 3) throw syntaxError();
+        return logIn(session, args.slice(1));
       },
     },
   ),
@@ -35,12 +35,12 @@ export const loginCommands: readonly Command[] = [
  * Authenticates with a user name and password, or with only a password as the user `default`. Throws `CommandError` if the credentials are
  * wrong.
  */
-export function logIn(session: LoginClient, words: Words): Reply | Promise<Reply> {
+export function logIn(session: LoginClient, args: Args): Reply | Promise<Reply> {
   const { access } = session.server;
   const { users } = access;
-  const name = words.length === 1 ? defaultUser : decodeSecret(words[0]);
+  const name = args.length === 1 ? defaultUser : decodeSecret(args[0]);
   if (users === undefined || users.anonymous !== undefined) {
-    if (words.length === 1) {
+    if (args.length === 1) {
       throw new CommandError(
         'ERR AUTH <password> called without any password configured for the default user. ' +
           'Are you sure your configuration is correct?',
@@ -52,7 +52,7 @@ export function logIn(session: LoginClient, words: Words): Reply | Promise<Reply
     }
   }
   if (users === undefined) throw wrongPassword();
-  const login = access.login(users, { name, secret: decodeSecret(words.at(-1)) }, session.host);
+  const login = access.login(users, { name, secret: decodeSecret(args.at(-1)) }, session.host);
   const receive = (result: Awaited<typeof login>): Reply => {
     switch (result.kind) {
       case 'authenticated':
@@ -76,29 +76,29 @@ export function logIn(session: LoginClient, words: Words): Reply | Promise<Reply
 interface HelloOptions {
   readonly protocol: ProtocolVersion | undefined;
   /** The user name and the password. */
-  readonly login: Words | undefined;
+  readonly login: Args | undefined;
   readonly name: Buffer | undefined;
 }
 
 /** Parses the arguments of `HELLO`. Throws `CommandError`. */
-export function parseHello(words: Words): HelloOptions {
+export function parseHello(args: Args): HelloOptions {
   let protocol: ProtocolVersion | undefined;
-  let login: Words | undefined;
+  let login: Args | undefined;
   let name: Buffer | undefined;
-  if (words.length > 1) {
-    const version = integerOf(words[1], 'Protocol version');
+  if (args.length > 1) {
+    const version = integerOf(args[1], 'Protocol version');
     if (version !== 2 && version !== 3) throw new CommandError('NOPROTO unsupported protocol version');
     protocol = version;
   }
-  for (let index = 2; index < words.length; index++) {
-    const option = optionOf(words[index]);
-    if (option === 'auth' && index + 2 < words.length) {
-      login = words.slice(index + 1, index + 3);
+  for (let index = 2; index < args.length; index++) {
+    const option = optionOf(args[index]);
+    if (option === 'auth' && index + 2 < args.length) {
+      login = args.slice(index + 1, index + 3);
       index += 2;
-    } else if (option === 'setname' && index + 1 < words.length) {
-      name = words[++index];
+    } else if (option === 'setname' && index + 1 < args.length) {
+      name = args[++index];
     } else {
-      throw new CommandError(`ERR Syntax error in HELLO option '${quotedOf(words[index], 128)}'`, 'latin1');
+      throw new CommandError(`ERR Syntax error in HELLO option '${quotedOf(args[index], 128)}'`, 'latin1');
     }
   }
   return { protocol, login, name };

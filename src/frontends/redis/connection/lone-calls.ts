@@ -30,9 +30,9 @@ export async function runLoneCalls(server: ServerView, request: CallsByHttp): Pr
   session.request = request.reservation && { reservation: request.reservation, order: 0, usedBytes: 0 };
   const slices = new TimeSlices();
   // Encode each array or map reply immediately. Left as an object until it is sent, the reply would take several times as much heap.
-  const running = calls.map((words) => ({
-    words,
-    run: async () => moveOffHeap(await runOne(session, words), 2),
+  const running = calls.map((args) => ({
+    args,
+    run: async () => moveOffHeap(await runOne(session, args), 2),
   }));
   const replies = areTogether
     ? [await runTogether(session, calls, slices).catch(replyOfThrown)]
@@ -55,10 +55,10 @@ const reporting: ReadonlySet<string> = new Set(
   'ping echo time info dbsize lastsave role command pubsub'.split(' '),
 );
 
-function mayChange(words: readonly Buffer[]): boolean {
+function mayChange(args: readonly Buffer[]): boolean {
   let command: Command;
   try {
-    command = commandOf(words);
+    command = commandOf(args);
   } catch {
     // An invalid command changes nothing, since it is rejected when it runs.
     return false;
@@ -77,13 +77,13 @@ const tooLong = errorReply(
   'ERR it was carried out, but the replies to this request exceed the size limit: send fewer commands at once',
 );
 
-async function runOne(session: Session, words: readonly Buffer[]): Promise<Reply> {
+async function runOne(session: Session, args: readonly Buffer[]): Promise<Reply> {
   let call: Call;
   try {
-    call = callOf(session, words);
+    call = callOf(session, args);
     const isKeyByKey = (): boolean =>
-      call.command.byKey !== undefined && !session.areGrouped(keysOf(call.command, words));
-    if (words.length > keysReadMax && !isKeyByKey()) checkKeysRead([call]);
+      call.command.byKey !== undefined && !session.areGrouped(keysOf(call.command, args));
+    if (args.length > keysReadMax && !isKeyByKey()) checkKeysRead([call]);
   } catch (error) {
     // Return the error instead of throwing it. A thrown error would be reported as an unknown outcome, though the command never ran.
     return replyOfThrown(error);
@@ -104,8 +104,8 @@ async function runTogether(
   slices: TimeSlices,
 ): Promise<Reply> {
   const all: Call[] = [];
-  for (const words of calls) {
-    all.push(callOf(session, words));
+  for (const args of calls) {
+    all.push(callOf(session, args));
     if (slices.isOver) await slices.next();
   }
   checkKeysRead(all);
@@ -120,7 +120,7 @@ async function runTogether(
     reply,
     tookMs,
     isWrite: false,
-    call: () => ({ command: commandOf(exec), words: exec }),
+    call: () => ({ command: commandOf(exec), args: exec }),
   });
   return reply;
 }
@@ -139,20 +139,19 @@ const serverCallsMax = 64;
 
 function checkKeysRead(calls: readonly Call[]): void {
   const reads = calls.filter(({ command }) => !command.flags.includes('write'));
-  if (reads.reduce((sum, { command, words }) => sum + keysOf(command, words).length, 0) <= keysReadMax)
-    return;
+  if (reads.reduce((sum, { command, args }) => sum + keysOf(command, args).length, 0) <= keysReadMax) return;
   throw new CommandError(
     `ERR a command or transaction over HTTP may read at most ${keysReadMax} keys atomically`,
   );
 }
 
 /** Looks up the command for these arguments. Throws `CommandError` if it is unavailable over HTTP, or if the user may not run it. */
-function callOf(session: Session, words: readonly Buffer[]): Call {
-  const command = commandOf(words);
+function callOf(session: Session, args: readonly Buffer[]): Call {
+  const command = commandOf(args);
   const { name, needsConnection = [] } = command;
   const isAboutConnection =
     needsConnection === true ||
-    needsConnection.includes(optionOf(words[1])) ||
+    needsConnection.includes(optionOf(args[1])) ||
     command.isSubscribing === true ||
     command.runsInTransaction === true;
   if (isAboutConnection) {
@@ -160,7 +159,7 @@ function callOf(session: Session, words: readonly Buffer[]): Call {
       `ERR ${name.toUpperCase()} needs a Redis connection and is not available over HTTP; use redis-cli`,
     );
   }
-  const refusal = refusalOfCall(session, { command, words });
+  const refusal = refusalOfCall(session, { command, args });
   if (refusal !== undefined) throw new CommandError(refusal.text);
-  return { command, words };
+  return { command, args };
 }

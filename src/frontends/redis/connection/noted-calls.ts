@@ -13,7 +13,7 @@ import { publicWordsOf, shownWordsOf } from '../admin/shown-words.ts';
 import type { Session } from '../session.ts';
 
 /** Limits on the number of recorded arguments and on the bytes of each. They match the limits of the Redis slow log. */
-const shown = { wordsMax: 32, bytesMax: 128 } as const;
+const shown = { argsMax: 32, bytesMax: 128 } as const;
 
 interface FinishedCall {
   readonly reply: Reply;
@@ -73,34 +73,34 @@ function failureOf(error: ErrorReply, whole: Reply, { command }: Call): Failure 
 
 /** Records this client as the last writer of the call's keys. If any key is open in the web console, also records the command. */
 export function noteChange(session: Session, call: Call): void {
-  const { command, words } = call;
+  const { command, args } = call;
   const { activity } = session.server.memory;
-  const keys = keysOf(command, words);
+  const keys = keysOf(command, args);
   for (const name of keys) {
     const key = session.toStoredKey(name);
     activity.noteWriter(session.node.partitioner.tokenOf(key), session.label);
     if (!activity.isWatching) continue;
     activity.noteChange(key, session.label, () => {
-      const [first = '', ...others] = shownWordsOf(call, shown).map((word) => String(withoutTokens(word)));
+      const [first = '', ...others] = shownWordsOf(call, shown).map((arg) => String(withoutTokens(arg)));
       // Record only the command name for a multi-key command or a script. Their arguments may hold data that a viewer of this key is not
       // allowed to read.
       return keys.length > 1 || command.script !== undefined
         ? [first]
-        : [first, ...others.filter((_, at) => words[at + 1] !== name)];
+        : [first, ...others.filter((_, at) => args[at + 1] !== name)];
     });
   }
 }
 
-function finishedCall(session: Session, { command, words }: Call, tookMs: number): FinishedRequest {
-  const keys = keysOf(command, words);
+function finishedCall(session: Session, { command, args }: Call, tookMs: number): FinishedRequest {
+  const keys = keysOf(command, args);
   const { users } = session.server.access;
   return {
     tookMs,
     address: session.address,
     client: session.label,
     name: session.name,
-    words: shownWordsOf({ command, words }, shown),
-    privacy: users && { sender: session.userOf(users), words: publicWordsOf(words, keys, shown) },
+    args: shownWordsOf({ command, args }, shown),
+    privacy: users && { sender: session.userOf(users), args: publicWordsOf(args, keys, shown) },
     keys: keys.map((key) => session.toStoredKey(key)),
     effort: command.effort,
   };

@@ -31,8 +31,8 @@ test('writes of one key run concurrently; a read waits for earlier writes, a wri
   const writes = holdWrites(harness.node);
   const reads = holdReads(harness.node);
   const client = await harness.connect();
-  const words = ['SET a 1', 'SET a 2', 'GET a', 'GET a', 'SET a 3'];
-  client.send(Buffer.concat(words.map((line) => multibulk(...line.split(' ')))));
+  const args = ['SET a 1', 'SET a 2', 'GET a', 'GET a', 'SET a 3'];
+  client.send(Buffer.concat(args.map((line) => multibulk(...line.split(' ')))));
   await until(() => writes.length === 2);
   writes[1]?.answer();
   await settle();
@@ -52,8 +52,8 @@ test('a multi-key command runs alone', async (context) => {
   const harness = await startRedisHarness(context);
   const writes = holdWrites(harness.node);
   const client = await harness.connect();
-  const words = ['SET a 1', 'MSET b 2 c 3', 'SET d 4'];
-  client.send(Buffer.concat(words.map((line) => multibulk(...line.split(' ')))));
+  const args = ['SET a 1', 'MSET b 2 c 3', 'SET d 4'];
+  client.send(Buffer.concat(args.map((line) => multibulk(...line.split(' ')))));
   await until(() => writes.length === 1);
   await settle();
   assert.deepEqual(

@@ -83,7 +83,7 @@ export class WakingWrites {
     const requester = this.#requester;
     const { session } = requester;
     const calls = writes.map(callOf);
-    const keys = calls.flatMap(({ command, words }) => words[command.keyAt ?? 1] ?? []);
+    const keys = calls.flatMap(({ command, args }) => args[command.keyAt ?? 1] ?? []);
     session.request = first;
     const shared: Reply | undefined =
       writes.length > 1 && session.areTogether(keys)

@@ -32,7 +32,7 @@ test('a command with thousands of elements has the same effect as several smalle
   ] as const) {
     const kind = command.charAt(0) === 'R' ? 'L' : command.charAt(0);
     const [name, ...options] = command.split(' ');
-    const callOn = (key: string, words: string): string => [name, key, ...options, words].join(' ');
+    const callOn = (key: string, args: string): string => [name, key, ...options, args].join(' ');
     const atOnce = await ask(client, callOn(`${kind}1`, elements.join(' ')));
     const replies: unknown[] = [];
     for (const third of thirds(elements)) replies.push(await ask(client, callOn(`${kind}2`, third)));
@@ -67,7 +67,7 @@ test('many elements are added in parts, which together raise one event', () => {
       random: () => 0,
       outbox: noOutbox,
     });
-    const work = command && runOnCell(cell, { command, words: wordsOf(text) });
+    const work = command && runOnCell(cell, { command, args: wordsOf(text) });
     assert.ok(work !== undefined);
     let parts = 1;
     if (isInParts(work)) while (work.next().done !== true) parts++;

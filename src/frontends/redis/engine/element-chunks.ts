@@ -4,7 +4,7 @@
  */
 
 import type { MaybeParts, Parts } from '../../../core/async/time-slicing.ts';
-import type { Words } from '../command/command-args.ts';
+import type { Args } from '../command/command-args.ts';
 import type { Call, KeyHandler } from '../command/command.ts';
 import type { KeyCell } from './key-cell.ts';
 import { CommandError, integerReply, StoppedOperation, type Reply } from '../protocol/reply.ts';
@@ -13,23 +13,19 @@ import { CommandError, integerReply, StoppedOperation, type Reply } from '../pro
 const elementsAtOnce = 4_000;
 
 /** Runs a command on the value of its key, in parts if the call has many elements. */
-export function inElementParts(
-  cell: KeyCell,
-  { command, words }: Call,
-  onKey: KeyHandler,
-): MaybeParts<Reply> {
+export function inElementParts(cell: KeyCell, { command, args }: Call, onKey: KeyHandler): MaybeParts<Reply> {
   const { event, elements = { each: 1 } } = command;
   const { each, from: firstIn = () => 2, check } = elements;
-  const from = firstIn(words);
-  const count = (words.length - from) / each;
+  const from = firstIn(args);
+  const count = (args.length - from) / each;
   // If the last element lacks an argument, do not split the command, so that its handler reports the error.
-  if (count <= elementsAtOnce || !Number.isInteger(count)) return cell.during(event, onKey, words);
+  if (count <= elementsAtOnce || !Number.isInteger(count)) return cell.during(event, onKey, args);
   // Validate first: an invalid element in a later part would abort the whole transaction that contains the command.
-  if (check !== undefined) for (let at = from; at < words.length; at += each) check(words[at]);
-  const head = words.slice(0, from);
+  if (check !== undefined) for (let at = from; at < args.length; at += each) check(args[at]);
+  const head = args.slice(0, from);
   const parts = Array.from({ length: Math.ceil(count / elementsAtOnce) }, (_, part) => {
     const start = from + part * each * elementsAtOnce;
-    return [...head, ...words.slice(start, start + each * elementsAtOnce)];
+    return [...head, ...args.slice(start, start + each * elementsAtOnce)];
   });
   const run: KeyHandler = (_, part) => cell.during(event, onKey, part);
   return partByPart(cell, parts, run, command.group === 'list' ? 'last' : 'sum');
@@ -38,16 +34,16 @@ export function inElementParts(
 /** Runs the parts in order. The reply is the sum of their integer replies or, for a list, the final length. */
 function* partByPart(
   cell: KeyCell,
-  parts: readonly Words[],
+  parts: readonly Args[],
   onKey: KeyHandler,
   answer: 'sum' | 'last',
 ): Parts<Reply> {
   const eventsBefore = cell.events.length;
   const replies: Reply[] = [];
-  for (const words of parts) {
+  for (const args of parts) {
     if (replies.length > 0) yield;
     try {
-      replies.push(onKey(cell, words));
+      replies.push(onKey(cell, args));
     } catch (error) {
       // Abort the whole operation, so that the changes of the earlier parts are discarded.
       if (replies.length > 0 && error instanceof CommandError) throw new StoppedOperation(error);

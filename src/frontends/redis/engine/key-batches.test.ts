@@ -43,8 +43,8 @@ test('after a failure no further key is requested, and requests in flight are aw
 });
 
 test('an argument that is given twice counts once', () => {
-  const words = ['a', 'b', 'a'].map((text) => Buffer.from(text));
-  assert.deepEqual(distinct(words).map(String), ['a', 'b']);
+  const args = ['a', 'b', 'a'].map((text) => Buffer.from(text));
+  assert.deepEqual(distinct(args).map(String), ['a', 'b']);
 });
 
 test('if MSET names a key twice, only the last value is written', async (context) => {

@@ -36,6 +36,6 @@ export async function forEachKey<Item, Result>(
 }
 
 /** Removes duplicate arguments. */
-export function distinct(words: readonly Buffer[]): Buffer[] {
-  return [...new Map(words.map((word) => [word.toString('latin1'), word])).values()];
+export function distinct(args: readonly Buffer[]): Buffer[] {
+  return [...new Map(args.map((arg) => [arg.toString('latin1'), arg])).values()];
 }

@@ -319,15 +319,15 @@ export class KeyCell {
    */
   during<Result>(
     event: string,
-    run: (cell: KeyCell, words: readonly Buffer[]) => Result,
-    words: readonly Buffer[] = [],
+    run: (cell: KeyCell, args: readonly Buffer[]) => Result,
+    args: readonly Buffer[] = [],
   ): Result {
-    if (event === '') return run(this, words);
+    if (event === '') return run(this, args);
     const { isThere } = this;
     const changes = this.#changes;
     const named = this.events.length;
     const expiresAtMs = event === 'set' ? this.expiresAtMs : 0;
-    const result = run(this, words);
+    const result = run(this, args);
     if (this.#changes === changes || this.events.length > named) return result;
     if (this.#value !== undefined) {
       this.events = append(this.events, event);

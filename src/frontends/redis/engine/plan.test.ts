@@ -43,14 +43,14 @@ function shortestCall(command: Command): Call {
   let text = choice.replace('[key [arg ...]]', 'key');
   for (let before = ''; before !== text;) [before, text] = [text, text.replace(/ ?\[[^[\]]*\]/g, '')];
   text = text.replaceAll(/<([^<>|]*) \|[^<>]*>/g, '$1').replace('numkeys', '1');
-  const words = [command.name, ...text.split(' ').filter(Boolean)].map((word) => Buffer.from(word));
-  return { command, words };
+  const args = [command.name, ...text.split(' ').filter(Boolean)].map((arg) => Buffer.from(arg));
+  return { command, args };
 }
 
 /** A call with two keys, if the command takes any number of keys. */
-function withTwoKeys({ command, words }: Call): Call | undefined {
+function withTwoKeys({ command, args }: Call): Call | undefined {
   const isOpen = /^key (?:\[key|value \[key value) \.\.\.\]$/.test(command.syntax);
-  return isOpen ? { command, words: [...words, ...words.slice(1)] } : undefined;
+  return isOpen ? { command, args: [...args, ...args.slice(1)] } : undefined;
 }
 
 function planIn(place: Place, call: Call, when?: 'at once'): string {
@@ -60,7 +60,7 @@ function planIn(place: Place, call: Call, when?: 'at once'): string {
 }
 
 function inTransaction(place: Place, call: Call): string {
-  const other = { command: commands.find(({ name }) => name === 'get') ?? call.command, words: [] };
+  const other = { command: commands.find(({ name }) => name === 'get') ?? call.command, args: [] };
   const keys = ['a', 'b'].map((key) => Buffer.from(key));
   try {
     return planTransaction(clientAt(place), { calls: [call, other], keys, isWatching: false }).kind;

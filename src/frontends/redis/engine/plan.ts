@@ -48,17 +48,17 @@ export function planCall(
   call: Call,
   blockingMode: 'at once' | 'blocking' = 'blocking',
 ): Plan {
-  const { command, words } = call;
+  const { command, args } = call;
   const { keyAt, wants, byKey } = command;
   const mayBlock = blockingMode === 'blocking';
   const region = findForwardingRegion(session, [call]);
   if (region !== undefined) return { kind: 'forward', region, mayBlock };
   if ((command.onKey ?? command.script) === undefined) return { kind: 'run' };
-  const keys = keyAt === undefined ? keysOf(command, words) : words.slice(keyAt, keyAt + 1);
+  const keys = keyAt === undefined ? keysOf(command, args) : args.slice(keyAt, keyAt + 1);
   if (wants !== undefined && command.isBlocking && mayBlock) return { kind: 'wait', blocking: wants, keys };
   if (wants !== undefined && !session.areGrouped(keys)) return { kind: 'take', blocking: wants, keys };
   const [key] = keys;
-  const hasOneKey = byKey === undefined ? keys.length === 1 : words.length <= 1 + (command.keys?.step ?? 1);
+  const hasOneKey = byKey === undefined ? keys.length === 1 : args.length <= 1 + (command.keys?.step ?? 1);
   if (!hasOneKey && byKey !== undefined && !session.areGrouped(keys))
     return { kind: 'by key', mode: choosePlainMode(call) };
   const mode = key && hasOneKey ? chooseKeyMode(session, call, key) : undefined;
@@ -67,7 +67,7 @@ export function planCall(
     return { kind: 'update', keys, queue: `key ${key?.toString('latin1')}` };
   const group = key && command.followsInGroup && session.node.groupOf(session.toStoredKey(key));
   const queue = group && groupQueueName(session, group);
-  const isReadOnly = command.flags.includes('readonly') || command.isReading?.(words) === true;
+  const isReadOnly = command.flags.includes('readonly') || command.isReading?.(args) === true;
   return { ...planOperation(session, keys, isReadOnly ? 'read' : 'update'), queue };
 }
 
@@ -82,12 +82,12 @@ function groupQueueName({ user }: Session, group: Uint8Array): string {
 /** The access path of a call that needs no consensus on any key; undefined for all other calls. */
 function choosePlainMode({
   command: { flags, keyAt, byKey, isBlind, deletes },
-  words,
+  args,
 }: Call): AccessMode | undefined {
   // A read-only command with neither `keyAt` nor `byKey` may need to read several keys atomically.
   if (flags.includes('readonly')) return (keyAt ?? byKey) === undefined ? undefined : 'plain read';
   if (deletes === 'plainly') return 'plain delete';
-  return isBlind?.(words) === true ? 'plain write' : undefined;
+  return isBlind?.(args) === true ? 'plain write' : undefined;
 }
 
 /** The access path of a call on this single key; undefined if the call needs consensus. */
@@ -166,9 +166,9 @@ export function planTransaction(
   );
 }
 
-function isIdempotent({ command, words }: Call): boolean {
+function isIdempotent({ command, args }: Call): boolean {
   try {
-    return command.flags.includes('readonly') || (command.isRepeatable ?? command.isBlind)?.(words) === true;
+    return command.flags.includes('readonly') || (command.isRepeatable ?? command.isBlind)?.(args) === true;
   } catch (error) {
     if (!(error instanceof CommandError)) throw error;
     // A call with a syntax error changes nothing, so it is safe to repeat. The error is reported when the call runs.
@@ -189,13 +189,13 @@ export function findForwardingRegion(
   if (!home.isRemote || session.isFarAway) return undefined;
   const keys = [
     ...watched.map(({ key }) => key),
-    ...calls.flatMap(({ command, words }) => keysOf(command, words)),
+    ...calls.flatMap(({ command, args }) => keysOf(command, args)),
   ].map((key) => session.toStoredKey(key));
   const isWrite = watched.length > 0 || calls.some(isWriteCall);
   if (!isWrite && !(session.readsHome && keys.length > 0)) return undefined;
   return keys.length === 0 ? home.defaultRemoteHome : findRemoteHome(session.node, keys);
 }
 
-function isWriteCall({ command, words }: Call): boolean {
-  return command.flags.includes('write') || command.changesShared?.(words) === true;
+function isWriteCall({ command, args }: Call): boolean {
+  return command.flags.includes('write') || command.changesShared?.(args) === true;
 }

@@ -47,7 +47,7 @@ function planAndRun(session: Session, call: Call, request: CallRequest): Reply |
   if (workers === undefined || !isUpdate(session, call, plan))
     return prepareAndRun(session, call, plan, request);
   return routeUpdate(session, workers, {
-    keys: keysOf(call.command, call.words),
+    keys: keysOf(call.command, call.args),
     calls: [call],
     earlier: request.earlierWrites,
     runHere: () => prepareAndRun(session, call, plan, request),
@@ -67,7 +67,7 @@ function prepareAndRun(
   plan: Plan,
   request: CallRequest,
 ): Reply | Promise<Reply> {
-  const preparation = plan.kind === 'forward' ? undefined : call.command.prepare?.(session, call.words);
+  const preparation = plan.kind === 'forward' ? undefined : call.command.prepare?.(session, call.args);
   // Plan again after `prepare`: a fetched script may turn out to be read-only.
   return (
     preparation?.then(() =>
@@ -93,18 +93,18 @@ function executePlan(
   plan: Plan,
   { meter, earlierWrites }: CallRequest,
 ): Reply | Promise<Reply> {
-  const { command, words } = call;
+  const { command, args } = call;
   switch (plan.kind) {
     case 'forward':
       return (plan.mayBlock ? forwardCall : forwardWithoutBlocking)(session, plan.region, call);
     case 'run':
       if (command.flags[0] === 'readonly' && command.run !== undefined)
         return runListing(session, call, meter);
-      return command.run?.(session, words) ?? runKeyless(session, call);
+      return command.run?.(session, args) ?? runKeyless(session, call);
     case 'wait':
-      return takeOrWait(session, plan.keys, plan.blocking(words, plan.keys), meter);
+      return takeOrWait(session, plan.keys, plan.blocking(args, plan.keys), meter);
     case 'take':
-      return takeAtOnce(session, plan.blocking(words, plan.keys), meter);
+      return takeAtOnce(session, plan.blocking(args, plan.keys), meter);
     case 'by key':
       return plan.mode
         ? runPlainly(session, call, plan.mode, meter)
@@ -116,7 +116,7 @@ function executePlan(
       const declaredPlan = isLazy && keys.length > 1 ? { ...plan, keys: keys.slice(0, 1) } : plan;
       const work: Repeated = (cell) =>
         runOnCell(keys.length > 1 && !isLazy ? cell.firstOf(keys) : cell, call);
-      const isFast = words.length <= fastArgsMax && command.flags.includes('fast');
+      const isFast = args.length <= fastArgsMax && command.flags.includes('fast');
       if (earlierWrites !== undefined)
         return runEarly(earlierWrites, (ensureOrdered) =>
           runPlanned(session, declaredPlan, work, { meter, requireOrder: ensureOrdered }),
@@ -142,9 +142,9 @@ function* runAfterYield(work: Repeated, cell: KeyCell): Parts<Reply> {
 }
 
 /** Runs a read-only command without keys, such as `KEYS`. Its size is known only afterwards, so a reply without memory is discarded. */
-function runListing(session: Session, { command, words }: Call, meter: OperationMeter): Promise<Reply> {
+function runListing(session: Session, { command, args }: Call, meter: OperationMeter): Promise<Reply> {
   meter.isReadOnly = true;
-  return meter.run(async () => chargeReply((await command.run?.(session, words)) ?? nullReply, meter));
+  return meter.run(async () => chargeReply((await command.run?.(session, args)) ?? nullReply, meter));
 }
 
 /** Runs a call or a transaction as one operation, and again whenever it has been deferred for lack of memory. */
@@ -192,17 +192,17 @@ function runWithKeys(
 
 /** Runs a command, given the working copy (`KeyCell`) of its first key. */
 export function runOnCell(cell: KeyCell, call: Call): MaybeParts<Reply> {
-  const { command, words } = call;
+  const { command, args } = call;
   const { onKey, event, elements, script, anywhere, name } = command;
   const { meter } = cell.operation;
   if (onKey !== undefined) {
     if (elements !== undefined) return inElementParts(cell, call, onKey);
-    const reply = cell.during(event, onKey, words);
+    const reply = cell.during(event, onKey, args);
     return isTiny(reply) ? reply : meterReply(reply, meter);
   }
   const work = script ?? anywhere;
   if (work === undefined) throw new CommandError(`ERR ${name} is not allowed in a transaction or script`);
-  return afterParts(work(cell, words), (reply) =>
+  return afterParts(work(cell, args), (reply) =>
     meter === undefined || isTiny(reply) ? reply : chargeReply(reply, meter),
   );
 }
@@ -216,9 +216,9 @@ function isTiny(reply: Reply): boolean {
  * Runs a keyless command outside any operation. A pub/sub message is published immediately, so that the reply can report the number of
  * receivers on all nodes.
  */
-function runKeyless(client: Session, { command, words }: Call): Reply | Promise<Reply> {
+function runKeyless(client: Session, { command, args }: Call): Reply | Promise<Reply> {
   const { wallNow, database } = client.server;
   const outbox = new Outbox(client);
-  const reply = command.anywhere?.({ nowMs: wallNow(), database: database.index, outbox, client }, words);
+  const reply = command.anywhere?.({ nowMs: wallNow(), database: database.index, outbox, client }, args);
   return outbox.send()[0]?.then(integerReply) ?? reply ?? nullReply;
 }

@@ -31,11 +31,11 @@ const tooLong = { kind: 'unavailable', code: 'BAD_REQUEST', message, answered: 0
 
 /** Runs the command once for each key. Throws `CommandError`. */
 export async function runKeyByKey(
-  { command, words }: Call,
+  { command, args }: Call,
   run: (call: Call) => Promise<Reply>,
 ): Promise<Reply> {
-  const replies = await forEachKey(distinct(words.slice(1)), async (key) => {
-    const reply = await run({ command, words: [...words.slice(0, 1), key] });
+  const replies = await forEachKey(distinct(args.slice(1)), async (key) => {
+    const reply = await run({ command, args: [...args.slice(0, 1), key] });
     if (reply.kind === 'error') throw new CommandError(reply.text);
     return reply;
   });
@@ -50,7 +50,7 @@ export function runPlainly(
   meter: OperationMeter,
 ): Promise<Reply> {
   const { name, keys: { step = 1 } = {} } = call.command;
-  if ((call.words.length - 1) % step !== 0) throw wrongArguments(name);
+  if ((call.args.length - 1) % step !== 0) throw wrongArguments(name);
   if (mode !== 'plain read') return runBatches(session, call, mode);
   meter.isReadOnly = true;
   return meter.run(() => runBatches(session, call, mode, meter));
@@ -58,12 +58,12 @@ export function runPlainly(
 
 async function runBatches(
   session: Session,
-  { command, words }: Call,
+  { command, args }: Call,
   mode: AccessMode,
   meter?: OperationMeter,
 ): Promise<Reply> {
   const { byKey, onKey, keys: { step = 1 } = {} } = command;
-  const count = (words.length - 1) / step;
+  const count = (args.length - 1) / step;
   let [bytes, stored, sum] = [0, 0, 0];
   const counting: Pick<OperationRequest, 'onRead' | 'onWritten'> = {
     // Once the total size of the values exceeds the limit, replace each further value with an error. Otherwise the reads that are still in
@@ -80,7 +80,7 @@ async function runBatches(
     if (done > 0 && count > 2 * clientPipelineMax) await session.server.nextSlice?.();
     const atOnce =
       byKey === 'list' ? keysAtOnce(done, bytes) : byKey === 'all' ? clientPipelineMax : redisKeysAtOnceMax;
-    const part = words.slice(0, 1).concat(words.slice(1 + done * step, 1 + (done += atOnce) * step));
+    const part = args.slice(0, 1).concat(args.slice(1 + done * step, 1 + (done += atOnce) * step));
     const work: OperationRequest['work'] = (cell) => {
       const reply = onKey?.(cell, part) ?? nullReply;
       return reply.kind === 'lazy' ? wholeReplyOf(reply) : reply;

@@ -5,7 +5,7 @@ import type { NodeApi } from '../../../replica/node-api.ts';
 import { integerIn } from '../../values/whole-number.ts';
 import { textOf } from '../collections/elements.ts';
 import type { Command } from '../command/command.ts';
-import { optionOf, quotedOf, type Words } from '../command/command-args.ts';
+import { optionOf, quotedOf, type Args } from '../command/command-args.ts';
 import { defineCommand } from '../command/define-command.ts';
 import {
   arrayReply,
@@ -45,19 +45,19 @@ export function functionCommands(runner: ScriptRunner): readonly Command[] {
   function calling(name: 'fcall' | 'fcall_ro', summary: string): Command {
     const isReadOnly = name === 'fcall_ro';
     /** The libraries that `prepare` has fetched for each call. */
-    const found = new WeakMap<Words, Libraries>();
-    const prepare = async (session: Session, words: Words): Promise<void> => {
+    const found = new WeakMap<Args, Libraries>();
+    const prepare = async (session: Session, args: Args): Promise<void> => {
       runner.prepare();
-      found.set(words, await librariesOf(session).current(session.server));
+      found.set(args, await librariesOf(session).current(session.server));
     };
-    const functionOf = (words: Words): LibraryFunction | undefined =>
-      functionIn(found.get(words) ?? new Map(), textOf(words[1]).toLowerCase());
-    const callOf = (words: Words): ScriptCall => {
-      const wanted = functionOf(words);
+    const functionOf = (args: Args): LibraryFunction | undefined =>
+      functionIn(found.get(args) ?? new Map(), textOf(args[1]).toLowerCase());
+    const callOf = (args: Args): ScriptCall => {
+      const wanted = functionOf(args);
       if (wanted === undefined) throw refusal('Function not found');
-      const count = integerIn(words[2]);
+      const count = integerIn(args[2]);
       if (count === undefined) throw refusal('Bad number of keys provided');
-      return callOfScript(wanted.script, { ...countedWords(words, Number(count)), isReadOnly });
+      return callOfScript(wanted.script, { ...countedWords(args, Number(count)), isReadOnly });
     };
     return defineCommand(
       `${name} function numkeys [key [arg ...]]`,
@@ -67,7 +67,7 @@ export function functionCommands(runner: ScriptRunner): readonly Command[] {
         // Run the call exclusively. Otherwise, later pipelined requests would overtake it while it fetches the libraries.
         isAlone: () => true,
         prepare,
-        isReading: (words) => functionOf(words)?.script.isReadOnly === true,
+        isReading: (args) => functionOf(args)?.script.isReadOnly === true,
         script: runningScripts(runner, callOf),
       },
     );
@@ -82,10 +82,10 @@ export function functionCommands(runner: ScriptRunner): readonly Command[] {
       'Manages the function libraries for FCALL, on all nodes.',
       {
         checkSubcommand: manage.check,
-        changesShared: (words) => /^(?:load|delete|flush|restore)$/.test(optionOf(words[1])),
-        run: (session, words) => {
+        changesShared: (args) => /^(?:load|delete|flush|restore)$/.test(optionOf(args[1])),
+        run: (session, args) => {
           runner.prepare();
-          return manage({ server: session.server, stored: librariesOf(session), runner }, words);
+          return manage({ server: session.server, stored: librariesOf(session), runner }, args);
         },
       },
     ),
@@ -100,18 +100,18 @@ interface Tools {
 
 const manage = bySubcommand<Tools, Reply | Promise<Reply>>(`function ${functionSyntax}`, {
   load,
-  delete: ({ server, stored }, words) =>
+  delete: ({ server, stored }, args) =>
     stored.change(server, (held) => {
       const left = new Map(held);
-      if (!left.delete(textOf(words[2]))) throw refusal('Library not found');
+      if (!left.delete(textOf(args[2]))) throw refusal('Library not found');
       return left;
     }),
-  flush: ({ server, stored }, words) => {
-    if (!/^(?:sync|async|)$/.test(optionOf(words[2])))
+  flush: ({ server, stored }, args) => {
+    if (!/^(?:sync|async|)$/.test(optionOf(args[2])))
       throw refusal('FUNCTION FLUSH only supports SYNC|ASYNC option');
     return stored.change(server, () => new Map());
   },
-  list: async ({ server, stored }, words) => list(await stored.current(server), words.slice(2)),
+  list: async ({ server, stored }, args) => list(await stored.current(server), args.slice(2)),
   stats,
   kill: ({ runner }) => {
     runner.kill('function');
@@ -138,7 +138,7 @@ async function stats({ server, stored, runner }: Tools): Promise<Reply> {
   });
 }
 
-async function load({ server, stored, runner }: Tools, [, , ...rest]: Words): Promise<Reply> {
+async function load({ server, stored, runner }: Tools, [, , ...rest]: Args): Promise<Reply> {
   const options = rest.slice(0, -1);
   const unknown = options.find((option) => optionOf(option) !== 'replace');
   if (unknown !== undefined) throw refusal(`Unknown option given: ${quotedOf(unknown, 128)}`);
@@ -154,8 +154,8 @@ async function load({ server, stored, runner }: Tools, [, , ...rest]: Words): Pr
   return reply.kind === 'error' ? reply : textReply(name);
 }
 
-async function restore({ server, stored, runner }: Tools, [, , dump, word]: Words): Promise<Reply> {
-  const policy = word === undefined ? 'append' : optionOf(word);
+async function restore({ server, stored, runner }: Tools, [, , dump, arg]: Args): Promise<Reply> {
+  const policy = arg === undefined ? 'append' : optionOf(arg);
   if (!/^(?:append|replace|flush)$/.test(policy)) {
     throw refusal('Wrong restore policy given, value should be either FLUSH, APPEND or REPLACE.');
   }
@@ -169,7 +169,7 @@ async function restore({ server, stored, runner }: Tools, [, , dump, word]: Word
   );
 }
 
-function list(libraries: Libraries, rest: Words): Reply {
+function list(libraries: Libraries, rest: Args): Reply {
   let pattern: Buffer | undefined;
   let isWithCode = false;
   for (let index = 0; index < rest.length; index++) {

@@ -28,8 +28,8 @@ export type Libraries = ReadonlyMap<string, Library>;
 /** Parses the library name from the first line of the code, such as `#!lua name=limits`. Throws `CommandError` if that line is invalid. */
 export function libraryNameOf(code: Buffer): string {
   if (code.toString('latin1', 0, 2) !== '#!') throw refusal('Missing library metadata');
-  const words = splitInlineArguments(code.subarray(0, Math.max(code.indexOf('\n'), 0)));
-  const [engine, ...options] = words?.map((word) => word.toString('latin1')) ?? [];
+  const args = splitInlineArguments(code.subarray(0, Math.max(code.indexOf('\n'), 0)));
+  const [engine, ...options] = args?.map((arg) => arg.toString('latin1')) ?? [];
   if (engine === undefined) throw refusal('Invalid library metadata');
   let name: string | undefined;
   for (const option of options) {

@@ -5,7 +5,7 @@ import { textOf, elementReply } from '../collections/elements.ts';
 import { sortedSetCommands } from '../collections/sorted-set-commands.ts';
 import { scoresOf } from '../collections/sorted-set.ts';
 import type { Command, CommandKeys } from '../command/command.ts';
-import { optionOf, syntaxError, type Words } from '../command/command-args.ts';
+import { optionOf, syntaxError, type Args } from '../command/command-args.ts';
 import { defineCommand, type Traits } from '../command/define-command.ts';
 import type { KeyCell } from '../engine/key-cell.ts';
 import { doubleOf, integerOf } from '../command/numbers.ts';
@@ -45,7 +45,7 @@ const storedKeys: CommandKeys = {
   first: 1,
   last: 1,
   step: 1,
-  among: (words) => [...words.slice(1, 2), ...words.slice((storeAt(words) ?? words.length) + 1).slice(0, 1)],
+  among: (args) => [...args.slice(1, 2), ...args.slice((storeAt(args) ?? args.length) + 1).slice(0, 1)],
 };
 
 /** The options of a search. Lengths are in metres. */
@@ -86,10 +86,10 @@ export const geoCommands: readonly Command[] = [
     'geodist key member1 member2 [M | KM | FT | MI]',
     'sorted-set readonly 3.2.0 @geo',
     'Returns the distance between two members.',
-    (cell, words) => {
-      if (words.length > 5) throw syntaxError();
-      const unit = words.length === 5 ? unitOf(words[4]) : 1;
-      const [one, other] = [placeIn(cell, words[2]), placeIn(cell, words[3])];
+    (cell, args) => {
+      if (args.length > 5) throw syntaxError();
+      const unit = args.length === 5 ? unitOf(args[4]) : 1;
+      const [one, other] = [placeIn(cell, args[2]), placeIn(cell, args[3])];
       if (one === undefined || other === undefined) return nullReply;
       return textReply((distanceBetween(one, other) / unit).toFixed(4));
     },
@@ -98,10 +98,10 @@ export const geoCommands: readonly Command[] = [
     'geohash key [member [member ...]]',
     'sorted-set readonly 3.2.0 @geo',
     'Returns the positions of members as geohashes.',
-    (cell, words) => {
+    (cell, args) => {
       const scores = scoresOf(cell);
-      const replies = words.slice(2).map((word) => {
-        const score = scores.get(textOf(word));
+      const replies = args.slice(2).map((arg) => {
+        const score = scores.get(textOf(arg));
         return score === undefined ? nullReply : textReply(geohashOf(score));
       });
       return arrayReply(replies);
@@ -111,10 +111,10 @@ export const geoCommands: readonly Command[] = [
     'geopos key [member [member ...]]',
     'sorted-set readonly 3.2.0 @geo',
     'Returns the longitudes and latitudes of members.',
-    (cell, words) =>
+    (cell, args) =>
       arrayReply(
-        words.slice(2).map((word) => {
-          const place = placeIn(cell, word);
+        args.slice(2).map((arg) => {
+          const place = placeIn(cell, arg);
           return place === undefined ? { kind: 'null-array' } : placeReply(place);
         }),
       ),
@@ -123,17 +123,17 @@ export const geoCommands: readonly Command[] = [
     `geosearch key ${searchedArea} ${searchOptions}`,
     'sorted-set readonly 6.2.0 @geo',
     'Returns the members within a circle or a box around a point or a member.',
-    (cell, words) => search(cell, optionsFrom(words, { at: 2 })),
+    (cell, args) => search(cell, optionsFrom(args, { at: 2 })),
   ),
   defineCommand(
     `geosearchstore destination source ${searchedArea} [ASC | DESC] [COUNT count [ANY]] [STOREDIST]`,
     'sorted-set write 6.2.0 denyoom @geo',
     'Stores the result of GEOSEARCH in another key. Returns the number of members.',
-    (cell, words) => {
-      const wanted = optionsFrom(words, { at: 3, extras: /^storedist$/ });
+    (cell, args) => {
+      const wanted = optionsFrom(args, { at: 3, extras: /^storedist$/ });
       const isDistance = wanted.shows.has('storedist');
       return storeFound(wanted, {
-        source: cell.beside(words[2] ?? none),
+        source: cell.beside(args[2] ?? none),
         target: cell,
         isDistance,
         event: 'geosearchstore',
@@ -142,23 +142,23 @@ export const geoCommands: readonly Command[] = [
   ),
   ...withinRadius('georadius', 'longitude latitude', {
     summary: 'Returns the members within a radius of a point.',
-    startOf: (words) => {
-      const place = placeOfWords(words[2], words[3]);
-      return { at: 6, from: () => place, ...circleOf(words[4], words[5]) };
+    startOf: (args) => {
+      const place = placeOfWords(args[2], args[3]);
+      return { at: 6, from: () => place, ...circleOf(args[4], args[5]) };
     },
   }),
   ...withinRadius('georadiusbymember', 'member', {
     summary: 'Returns the members within a radius of a member.',
-    startOf: (words) => ({ at: 5, from: placeOfMember(words[2]), ...circleOf(words[3], words[4]) }),
+    startOf: (args) => ({ at: 5, from: placeOfMember(args[2]), ...circleOf(args[3], args[4]) }),
   }),
 ];
 
-function add(cell: KeyCell, words: Words): Reply {
+function add(cell: KeyCell, args: Args): Reply {
   let first = 2;
-  while (/^(?:nx|xx|ch)$/.test(optionOf(words[first]))) first++;
-  const options = words.slice(2, first);
+  while (/^(?:nx|xx|ch)$/.test(optionOf(args[first]))) first++;
+  const options = args.slice(2, first);
   const given = new Set(options.map(optionOf));
-  const places = words.slice(first);
+  const places = args.slice(first);
   if (places.length === 0 || places.length % 3 !== 0 || (given.has('nx') && given.has('xx')))
     throw syntaxError();
   const scored: Buffer[] = [];
@@ -166,7 +166,7 @@ function add(cell: KeyCell, words: Words): Reply {
     const score = scoreOf(placeOfWords(places[index], places[index + 1]));
     scored.push(Buffer.from(String(score)), places[index + 2] ?? Buffer.alloc(0));
   }
-  return addToSet?.(cell, [...words.slice(0, 2), ...options, ...scored]) ?? nullReply;
+  return addToSet?.(cell, [...args.slice(0, 2), ...options, ...scored]) ?? nullReply;
 }
 
 function search(cell: KeyCell, wanted: Search): Reply {
@@ -189,7 +189,7 @@ function search(cell: KeyCell, wanted: Search): Reply {
 function withinRadius(
   name: string,
   centre: string,
-  { summary, startOf }: { readonly summary: string; readonly startOf: (words: Words) => Start },
+  { summary, startOf }: { readonly summary: string; readonly startOf: (args: Args) => Start },
 ): readonly Command[] {
   const call = `key ${centre} radius <M | KM | FT | MI>`;
   const arity = -4 - centre.split(' ').length;
@@ -200,10 +200,10 @@ function withinRadius(
     {
       arity,
       keys: storedKeys,
-      onKey: (cell, words) => {
-        const at = storeAt(words) ?? words.length;
-        const start = startOf(words);
-        const others = words.filter((_, index) => index < start.at || !isAboutStore(words, index));
+      onKey: (cell, args) => {
+        const at = storeAt(args) ?? args.length;
+        const start = startOf(args);
+        const others = args.filter((_, index) => index < start.at || !isAboutStore(args, index));
         const wanted = optionsFrom(others, start);
         if (wanted.shows.size > 0) {
           throw new CommandError(
@@ -212,8 +212,8 @@ function withinRadius(
         }
         return storeFound(wanted, {
           source: cell,
-          target: cell.beside(words[at + 1] ?? none),
-          isDistance: optionOf(words[at]) === 'storedist',
+          target: cell.beside(args[at + 1] ?? none),
+          isDistance: optionOf(args[at]) === 'storedist',
           event: 'georadiusstore',
         });
       },
@@ -222,30 +222,30 @@ function withinRadius(
   const reading = (called: string, options: string, traits: Traits): Command =>
     defineCommand(`${called} ${call} ${options}`, traits, summary, {
       arity,
-      onKey: (cell, words) => search(cell, optionsFrom(words, startOf(words))),
+      onKey: (cell, args) => search(cell, optionsFrom(args, startOf(args))),
     });
   return [
     {
       ...reading(name, radiusOptions, 'sorted-set readonly 3.2.0 denyoom @geo'),
-      otherFor: (words) => (storeAt(words) === undefined ? undefined : storing),
+      otherFor: (args) => (storeAt(args) === undefined ? undefined : storing),
     },
     reading(`${name}_ro`, searchOptions, 'sorted-set readonly 3.2.0 @geo'),
   ];
 }
 
 /** The index of the last `STORE` or `STOREDIST` option that is followed by a key. */
-function storeAt(words: Words): number | undefined {
-  const at = words.findLastIndex((_, index) => index >= optionsBegin && isStore(words, index));
+function storeAt(args: Args): number | undefined {
+  const at = args.findLastIndex((_, index) => index >= optionsBegin && isStore(args, index));
   return at < 0 ? undefined : at;
 }
 
 /** Whether the argument at `index` is `STORE`, `STOREDIST`, or the destination key of either option. */
-function isAboutStore(words: Words, index: number): boolean {
-  return isStore(words, index) || isStore(words, index - 1);
+function isAboutStore(args: Args, index: number): boolean {
+  return isStore(args, index) || isStore(args, index - 1);
 }
 
-function isStore(words: Words, index: number): boolean {
-  return index + 1 < words.length && /^store(?:dist)?$/.test(optionOf(words[index]));
+function isStore(args: Args, index: number): boolean {
+  return index + 1 < args.length && /^store(?:dist)?$/.test(optionOf(args[index]));
 }
 
 interface Storing {
@@ -301,7 +301,7 @@ function isWithin(
 }
 
 /** Parses the options, starting at index `known.at`. `known` also holds the search parameters that were given as positional arguments. */
-function optionsFrom(words: Words, known: Start & { readonly extras?: RegExp }): Search {
+function optionsFrom(args: Args, known: Start & { readonly extras?: RegExp }): Search {
   let { at, from, area, unit, order } = known;
   const { extras = /^with(?:coord|dist|hash)$/ } = known;
   let [count, isAny] = [Infinity, false];
@@ -315,27 +315,27 @@ function optionsFrom(words: Words, known: Start & { readonly extras?: RegExp }):
     given.add(option);
     return true;
   };
-  while (at < words.length) {
-    const option = optionOf(words[at]);
-    const left = words.length - at - 1;
+  while (at < args.length) {
+    const option = optionOf(args[at]);
+    const left = args.length - at - 1;
     at++;
     if (option === 'asc' || option === 'desc') order = option;
     else if (extras.test(option)) shows.add(option);
     else if (option === 'any') isAny = true;
     else if (option === 'count' && left >= 1) {
-      count = integerOf(words[at++]);
+      count = integerOf(args[at++]);
       if (count <= 0) throw new CommandError('ERR COUNT must be > 0');
     } else if (option === 'frommember' && left >= 1 && mayBe(option, 'fromlonlat')) {
-      from = placeOfMember(words[at++]);
+      from = placeOfMember(args[at++]);
     } else if (option === 'fromlonlat' && left >= 2 && mayBe(option, 'frommember')) {
-      const place = placeOfWords(words[at], words[at + 1]);
+      const place = placeOfWords(args[at], args[at + 1]);
       from = () => place;
       at += 2;
     } else if (option === 'byradius' && left >= 2 && mayBe(option, 'bybox')) {
-      ({ area, unit } = circleOf(words[at], words[at + 1]));
+      ({ area, unit } = circleOf(args[at], args[at + 1]));
       at += 2;
     } else if (option === 'bybox' && left >= 3 && mayBe(option, 'byradius')) {
-      ({ area, unit } = boxOf(words[at], words[at + 1], words[at + 2]));
+      ({ area, unit } = boxOf(args[at], args[at + 1], args[at + 2]));
       at += 3;
     } else throw syntaxError();
   }
@@ -350,52 +350,52 @@ function optionsFrom(words: Words, known: Start & { readonly extras?: RegExp }):
 }
 
 function circleOf(
-  word: Buffer | undefined,
-  unitWord: Buffer | undefined,
+  arg: Buffer | undefined,
+  unitArg: Buffer | undefined,
 ): { readonly area: { readonly radius: number }; readonly unit: number } {
-  const radius = doubleOf(word, 'need numeric radius');
+  const radius = doubleOf(arg, 'need numeric radius');
   if (radius < 0) throw new CommandError('ERR radius cannot be negative');
-  const unit = unitOf(unitWord);
+  const unit = unitOf(unitArg);
   return { area: { radius: radius * unit }, unit };
 }
 
-function boxOf(...[widthWord, heightWord, unitWord]: readonly (Buffer | undefined)[]): {
+function boxOf(...[widthArg, heightArg, unitArg]: readonly (Buffer | undefined)[]): {
   readonly area: { readonly width: number; readonly height: number };
   readonly unit: number;
 } {
   const [width, height] = [
-    doubleOf(widthWord, 'need numeric width'),
-    doubleOf(heightWord, 'need numeric height'),
+    doubleOf(widthArg, 'need numeric width'),
+    doubleOf(heightArg, 'need numeric height'),
   ];
   if (width < 0 || height < 0) throw new CommandError('ERR height or width cannot be negative');
-  const unit = unitOf(unitWord);
+  const unit = unitOf(unitArg);
   return { area: { width: width * unit, height: height * unit }, unit };
 }
 
-function unitOf(word: Buffer | undefined): number {
-  const unit = units.get(optionOf(word));
+function unitOf(arg: Buffer | undefined): number {
+  const unit = units.get(optionOf(arg));
   if (unit === undefined) throw new CommandError('ERR unsupported unit provided. please use M, KM, FT, MI');
   return unit;
 }
 
-function placeOfWords(longitudeWord: Buffer | undefined, latitudeWord: Buffer | undefined): Place {
-  const [longitude, latitude] = [doubleOf(longitudeWord), doubleOf(latitudeWord)];
+function placeOfWords(longitudeArg: Buffer | undefined, latitudeArg: Buffer | undefined): Place {
+  const [longitude, latitude] = [doubleOf(longitudeArg), doubleOf(latitudeArg)];
   if (Math.abs(longitude) <= longitudeMax && Math.abs(latitude) <= latitudeMax)
     return { longitude, latitude };
   const pair = `${longitude.toFixed(6)},${latitude.toFixed(6)}`;
   throw new CommandError(`ERR invalid longitude,latitude pair ${pair}`);
 }
 
-function placeOfMember(word: Buffer | undefined): Search['from'] {
+function placeOfMember(arg: Buffer | undefined): Search['from'] {
   return (cell) => {
-    const place = placeIn(cell, word);
+    const place = placeIn(cell, arg);
     if (place === undefined) throw new CommandError('ERR could not decode requested zset member');
     return place;
   };
 }
 
-function placeIn(cell: KeyCell, word: Buffer | undefined): Place | undefined {
-  const score = scoresOf(cell).get(textOf(word));
+function placeIn(cell: KeyCell, arg: Buffer | undefined): Place | undefined {
+  const score = scoresOf(cell).get(textOf(arg));
   return score === undefined ? undefined : placeOf(score);
 }
 

@@ -140,7 +140,7 @@ async function send(
 ): Promise<readonly Reply[]> {
   const { node, server } = session;
   const [key] = operations.flatMap(({ calls }) =>
-    calls.flatMap(({ command, words }) => keysOf(command, words)),
+    calls.flatMap(({ command, args }) => keysOf(command, args)),
   );
   const stored = session.toStoredKey(key ?? Buffer.alloc(0));
   const response = await node.members.regions.home.send(operations[0]?.region ?? '', {
@@ -179,13 +179,13 @@ export function encodeOperations(
     protocol: session.protocol,
     rights: users && session.userOf(users)?.rights,
     steps: operations.map(({ calls, watched }) => ({
-      words: calls.map(({ words }) => words.length),
+      words: calls.map(({ args }) => args.length),
       ...(watched && { watched: watched.map(({ dot }) => (dot === undefined ? null : formatDot(dot))) }),
     })),
   };
   const parts = operations.flatMap(({ calls, watched = [] }) => [
     ...watched.map(({ key }) => key),
-    ...calls.flatMap(({ words }) => words),
+    ...calls.flatMap(({ args }) => args),
   ]);
   return { header, parts };
 }

@@ -25,7 +25,7 @@ import { Transaction } from '../transactions/transaction.ts';
 import { WaitingClients } from '../blocking/blocked-clients.ts';
 import { callsService, type ResponseHeader, type RequestHeader } from './calls-content.ts';
 
-type Words = readonly Buffer[];
+type Args = readonly Buffer[];
 
 const emptyBuffer = Buffer.alloc(0);
 
@@ -130,16 +130,16 @@ export function decodeCalls(
   { steps, database }: RequestHeader,
   parts: readonly Uint8Array[],
 ): readonly CallAside[] {
-  const words = parts.map((part) => Buffer.from(part.buffer, part.byteOffset, part.length));
+  const args = parts.map((part) => Buffer.from(part.buffer, part.byteOffset, part.length));
   let end = 0;
-  const takeArgs = (count: number): Words => words.slice(end, (end += count));
+  const takeArgs = (count: number): Args => args.slice(end, (end += count));
   return steps.map(({ words: lengths, watched }) => {
     const keys = takeArgs(watched?.length ?? 0);
     const calls = lengths.map(takeArgs);
-    const toCall = (call: Words): Call => ({ command: commandOf(call), words: call });
+    const toCall = (call: Args): Call => ({ command: commandOf(call), args: call });
     if (watched === undefined) {
       const [call = []] = calls;
-      return { words: call, run: async () => await runCall(session, toCall(call)) };
+      return { args: call, run: async () => await runCall(session, toCall(call)) };
     }
     const watchedKeys = watched.map((dot, index) => ({
       key: keys[index] ?? emptyBuffer,

@@ -2,7 +2,7 @@
 
 import { storedBytesOf } from '../../values/key-value.ts';
 import type { Command } from '../command/command.ts';
-import { instantOf, optionOf, quotedOf, syntaxError, type Words } from '../command/command-args.ts';
+import { instantOf, optionOf, quotedOf, syntaxError, type Args } from '../command/command-args.ts';
 import { defineCommand } from '../command/define-command.ts';
 import type { KeyCell } from '../engine/key-cell.ts';
 import { integerOf } from '../command/numbers.ts';
@@ -33,34 +33,34 @@ function dump({ value, operation }: KeyCell): Reply {
 }
 
 /** Runs `RESTORE`, and adds the key name to any error. A user who moves many keys from Redis with `MIGRATE` sees only the error text. */
-function restore(cell: KeyCell, words: Words): Reply {
+function restore(cell: KeyCell, args: Args): Reply {
   try {
-    return restoreValue(cell, words);
+    return restoreValue(cell, args);
   } catch (error) {
     if (!(error instanceof CommandError)) throw error;
-    throw new CommandError(`${error.message} (in RESTORE ${quotedOf(words[1], 128)})`, 'latin1');
+    throw new CommandError(`${error.message} (in RESTORE ${quotedOf(args[1], 128)})`, 'latin1');
   }
 }
 
-function restoreValue(cell: KeyCell, words: Words): Reply {
+function restoreValue(cell: KeyCell, args: Args): Reply {
   let [replaces, isInstant] = [false, false];
-  for (let index = 4; index < words.length; index++) {
-    const option = optionOf(words[index]);
+  for (let index = 4; index < args.length; index++) {
+    const option = optionOf(args[index]);
     if (option === 'replace') replaces = true;
     else if (option === 'absttl') isInstant = true;
-    else if ((option === 'idletime' || option === 'freq') && index + 1 < words.length) {
-      checkUsage(option, integerOf(words[++index]));
+    else if ((option === 'idletime' || option === 'freq') && index + 1 < args.length) {
+      checkUsage(option, integerOf(args[++index]));
     } else throw syntaxError();
   }
-  const ttl = integerOf(words[2]);
+  const ttl = integerOf(args[2]);
   if (ttl < 0) throw new CommandError('ERR Invalid TTL value, must be >= 0');
   if (!replaces && cell.isThere) throw new CommandError('BUSYKEY Target key name already exists.');
-  const value = valueOfDump(words[3] ?? Buffer.alloc(0), cell.valueBytesMax);
+  const value = valueOfDump(args[3] ?? Buffer.alloc(0), cell.valueBytesMax);
   if (value.kind === 'string' && value.bytes.length > cell.valueBytesMax)
     throw tooLong(value.bytes.length, cell.valueBytesMax);
   if (value.kind === 'hash' && value.hasExpiries) cell.checkFieldExpiry();
   const about = { time: cell.time, command: 'restore' };
-  const expiresAtMs = ttl === 0 ? 0 : instantOf(isInstant ? 'pxat' : 'px', words[2], about);
+  const expiresAtMs = ttl === 0 ? 0 : instantOf(isInstant ? 'pxat' : 'px', args[2], about);
   cell.put(value);
   cell.expireAt(expiresAtMs);
   return okReply;

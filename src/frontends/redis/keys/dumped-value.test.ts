@@ -60,8 +60,8 @@ function withFooter(body: Uint8Array): Buffer {
 /** A ziplist of short strings, preceded by one integer of each width. */
 function ziplist(...texts: string[]): Buffer {
   const numbers = ['f5', 'fe80', 'f0ffff7f', 'd000000080', 'e0ffffffffffffff7f'];
-  const words = texts.map((word) => Buffer.concat([Buffer.of(word.length), Buffer.from(word)]));
-  const entries = [...numbers.map((hex) => Buffer.from(hex, 'hex')), ...words];
+  const args = texts.map((arg) => Buffer.concat([Buffer.of(arg.length), Buffer.from(arg)]));
+  const entries = [...numbers.map((hex) => Buffer.from(hex, 'hex')), ...args];
   return Buffer.concat([
     Buffer.alloc(10),
     ...entries.flatMap((entry) => [Buffer.of(0), entry]),
@@ -85,14 +85,14 @@ test('dumps of a Redis server are read', () => {
 });
 
 test('a value survives a round trip through its dump', () => {
-  const words = fc.uint8Array({ maxLength: 80 }).map((bytes) => Buffer.from(bytes).toString('latin1'));
+  const args = fc.uint8Array({ maxLength: 80 }).map((bytes) => Buffer.from(bytes).toString('latin1'));
   const values = fc.oneof(
     fc.uint8Array().map((bytes): KeyValue => ({ kind: 'string', bytes, contentType: '' })),
-    fc.array(words, { minLength: 1 }).map((items): KeyValue => new List(items)),
-    fc.array(words, { minLength: 1 }).map((items): KeyValue => MemberSet.of(items)),
-    fc.array(fc.tuple(words, words), { minLength: 1 }).map((all): KeyValue => new Hash(new Map(all))),
+    fc.array(args, { minLength: 1 }).map((items): KeyValue => new List(items)),
+    fc.array(args, { minLength: 1 }).map((items): KeyValue => MemberSet.of(items)),
+    fc.array(fc.tuple(args, args), { minLength: 1 }).map((all): KeyValue => new Hash(new Map(all))),
     fc
-      .array(fc.tuple(words, fc.double({ noNaN: true })), { minLength: 1 })
+      .array(fc.tuple(args, fc.double({ noNaN: true })), { minLength: 1 })
       .map((all): KeyValue => new SortedSet(new Map(all))),
   );
   fc.assert(fc.property(values, (value) => assertSame(valueOfDump(dumpOf(value), 1_000_000), value)));
@@ -185,7 +185,7 @@ test('a value over the size limit is reported as too large, compressed or not, a
   );
   const keys = new CommandKeys(dumpCommands);
   const restore = (dump: Buffer): unknown =>
-    keys.run([...['RESTORE', 'a b', '0'].map((word) => Buffer.from(word)), dump]);
+    keys.run([...['RESTORE', 'a b', '0'].map((arg) => Buffer.from(arg)), dump]);
   keys.valueBytesMax = 5;
   assert.match(String(restore(dumpOf(text('sixths')))), /^-VALUE_TOO_LARGE .* \(in RESTORE a b\)/);
   assert.match(String(restore(Buffer.from('x'))), /^-ERR DUMP payload .* \(in RESTORE a b\)/);
@@ -194,8 +194,8 @@ test('a value over the size limit is reported as too large, compressed or not, a
 test('an expiry beyond the maximum time is capped', () => {
   const keys = new CommandKeys(dumpCommands);
   for (const options of [[], ['ABSTTL']]) {
-    const words = ['RESTORE', 'a', '9000000000000000000', dumpOf(text('x')), 'REPLACE', ...options];
-    assert.equal(keys.run(words.map((word) => Buffer.from(word))), '+OK\r\n');
+    const args = ['RESTORE', 'a', '9000000000000000000', dumpOf(text('x')), 'REPLACE', ...options];
+    assert.equal(keys.run(args.map((arg) => Buffer.from(arg))), '+OK\r\n');
     assert.equal(keys.held('a')?.expiresAtMs, 2 ** 48 - 1);
   }
 });

@@ -2,7 +2,7 @@
 
 import { remainingTtlMs, type TimeBounds } from '../../../core/clock/time-bounds.ts';
 import type { Command } from '../command/command.ts';
-import { instantOf, optionOf, quotedOf, type ExpiryOption, type Words } from '../command/command-args.ts';
+import { instantOf, optionOf, quotedOf, type ExpiryOption, type Args } from '../command/command-args.ts';
 import { defineCommand, type Traits, type Version } from '../command/define-command.ts';
 import type { KeyCell } from '../engine/key-cell.ts';
 import { CommandError, integerReply, type Reply } from '../protocol/reply.ts';
@@ -76,9 +76,9 @@ function expireCommand(
     summary,
     {
       event: 'expire',
-      isRepeatable: (words) => words.length === 3,
+      isRepeatable: (args) => args.length === 3,
       keepsValue: true,
-      onKey: (cell, words) => setExpiry(cell, words, { name, option }),
+      onKey: (cell, args) => setExpiry(cell, args, { name, option }),
     },
   );
 }
@@ -97,11 +97,11 @@ function expiryQuery(
 
 function setExpiry(
   cell: KeyCell,
-  words: Words,
+  args: Args,
   command: { readonly name: string; readonly option: ExpiryOption },
 ): Reply {
-  const conditions = conditionsOf(words);
-  const expiresAtMs = instantOf(command.option, words[2], { time: cell.time, command: command.name });
+  const conditions = conditionsOf(args);
+  const expiresAtMs = instantOf(command.option, args[2], { time: cell.time, command: command.name });
   // A key without an expiry is treated as having an infinite TTL.
   const current = cell.expiresAtMs === 0 ? Infinity : cell.expiresAtMs;
   const isMet =
@@ -115,9 +115,9 @@ function setExpiry(
   return integerReply(1);
 }
 
-function conditionsOf(words: Words): ReadonlySet<string> {
-  const conditions = new Set(words.slice(3).map(optionOf));
-  const unknown = words.slice(3).find((word) => !/^(?:nx|xx|gt|lt)$/.test(optionOf(word)));
+function conditionsOf(args: Args): ReadonlySet<string> {
+  const conditions = new Set(args.slice(3).map(optionOf));
+  const unknown = args.slice(3).find((arg) => !/^(?:nx|xx|gt|lt)$/.test(optionOf(arg)));
   if (unknown !== undefined) {
     throw new CommandError(`ERR Unsupported option ${quotedOf(unknown, 128)}`, 'latin1');
   }

@@ -36,13 +36,13 @@ function flushCommand(name: string, summary: string): Command {
     'server write 1.0.0 @dangerous @keyspace request_policy:all_shards response_policy:all_succeeded needs:admin',
     summary,
     {
-      run: (session, words) => flush(session, words, name.toUpperCase()),
+      run: (session, args) => flush(session, args, name.toUpperCase()),
     },
   );
 }
 
-async function flush(session: Session, words: readonly Buffer[], name: string): Promise<Reply> {
-  if (words.length > 2 || !/^(?:|a?sync)$/.test(optionOf(words[1]))) throw syntaxError();
+async function flush(session: Session, args: readonly Buffer[], name: string): Promise<Reply> {
+  if (args.length > 2 || !/^(?:|a?sync)$/.test(optionOf(args[1]))) throw syntaxError();
   if (!session.server.mayFlush) {
     throw new CommandError(
       `ERR ${name} is disabled because it deletes all keys in the cluster. To enable it, set "redisFlush": true in ` +

@@ -7,7 +7,7 @@
  */
 
 import type { Command, KeyHandler } from '../command/command.ts';
-import { optionOf, syntaxError, type Words } from '../command/command-args.ts';
+import { optionOf, syntaxError, type Args } from '../command/command-args.ts';
 import { defineCommand, type Version } from '../command/define-command.ts';
 import type { KeyCell } from '../engine/key-cell.ts';
 import { storedBytesOf, type KeyValue } from '../../values/key-value.ts';
@@ -73,7 +73,7 @@ function deleting(name: string, summary: string, since: Version, deletes: 'exact
     isRepeatable: () => true,
     deletes,
     byKey: 'sum',
-    onKey: (cell, words) => integerReply(words.slice(1).filter((key) => deleteKey(cell.beside(key))).length),
+    onKey: (cell, args) => integerReply(args.slice(1).filter((key) => deleteKey(cell.beside(key))).length),
   });
 }
 
@@ -87,7 +87,7 @@ function deleteKey(cell: KeyCell): boolean {
 function counting(name: string, summary: string, since: Version): Command {
   return defineCommand(`${name} key [key ...]`, `generic readonly fast ${since} ${summed}`, summary, {
     byKey: 'sum',
-    onKey: (cell, words) => integerReply(words.slice(1).filter((key) => cell.beside(key).isThere).length),
+    onKey: (cell, args) => integerReply(args.slice(1).filter((key) => cell.beside(key).isThere).length),
   });
 }
 
@@ -96,9 +96,9 @@ function aboutValue(replyOf: (value: KeyValue, cell: KeyCell) => Reply): KeyHand
   return (cell) => (cell.value === undefined ? nullReply : replyOf(cell.value, cell));
 }
 
-function memoryUsage(cell: KeyCell, words: Words): Reply {
-  const isSampled = words.length === 5 && optionOf(words[3]) === 'samples' && integerOf(words[4]) >= 0;
-  if (words.length !== 3 && !isSampled) throw syntaxError();
+function memoryUsage(cell: KeyCell, args: Args): Reply {
+  const isSampled = args.length === 5 && optionOf(args[3]) === 'samples' && integerOf(args[4]) >= 0;
+  if (args.length !== 3 && !isSampled) throw syntaxError();
   if (cell.value === undefined) return nullReply;
-  return integerReply((words[2]?.length ?? 0) + storedBytesOf(cell.value) + overheadBytes);
+  return integerReply((args[2]?.length ?? 0) + storedBytesOf(cell.value) + overheadBytes);
 }

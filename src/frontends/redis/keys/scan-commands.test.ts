@@ -8,15 +8,12 @@ import { compareTokens, murmurHash, type Token } from '../../../core/ring/token.
 import { startRedisHarness, type RedisHarness } from '../../../../test/support/redis/test-harness.ts';
 import { cursorOf, isAfter, tokenOfCursor } from './scan-cursor.ts';
 
-const word = fc.integer({ min: 0, max: 0xffff_ffff });
-const token: fc.Arbitrary<Token> = fc.record({ high: word, low: word });
+const arg = fc.integer({ min: 0, max: 0xffff_ffff });
+const token: fc.Arbitrary<Token> = fc.record({ high: arg, low: arg });
 
 /** One page: the next cursor and the keys. */
-async function scan(
-  harness: RedisHarness,
-  ...words: readonly string[]
-): Promise<readonly [string, string[]]> {
-  const reply = await harness.ask('SCAN', ...words);
+async function scan(harness: RedisHarness, ...args: readonly string[]): Promise<readonly [string, string[]]> {
+  const reply = await harness.ask('SCAN', ...args);
   const [cursor = '', ...keys] = [...reply.matchAll(/\$\d+\r\n(.*?)\r\n/g)].map((match) => match[1] ?? '');
   return [cursor, keys];
 }
@@ -85,9 +82,9 @@ test('keys at the same cursor position come in one page, and the scan continues 
 
 test('FLUSHALL and FLUSHDB delete every key where allowed, with ASYNC, SYNC or no option', async (context) => {
   const harness = await startRedisHarness(context, { mayFlush: true });
-  for (const words of [['FLUSHALL'], ['flushdb'], ['FLUSHALL', 'async'], ['FLUSHDB', 'SYNC']]) {
+  for (const args of [['FLUSHALL'], ['flushdb'], ['FLUSHALL', 'async'], ['FLUSHDB', 'SYNC']]) {
     await harness.ask('MSET', ...Array.from({ length: 3_000 }, (_, index) => `flush:${index >> 1}`));
-    assert.equal(await harness.ask(...words), '+OK\r\n');
+    assert.equal(await harness.ask(...args), '+OK\r\n');
     assert.equal(await harness.ask('DBSIZE'), ':0\r\n');
     assert.equal(await harness.ask('SCAN', '0'), '*2\r\n$1\r\n0\r\n*0\r\n');
   }

@@ -19,7 +19,7 @@ import { compareTokens } from '../../../core/ring/token.ts';
 import { scanPositionOf } from '../../../replica/groups/group-scan.ts';
 import type { KeyEntry, ScanPosition, ScanRequest } from '../../../replica/requests/api/request-outcomes.ts';
 import type { Command } from '../command/command.ts';
-import { optionOf, syntaxError, type Words } from '../command/command-args.ts';
+import { optionOf, syntaxError, type Args } from '../command/command-args.ts';
 import { nameIn } from '../databases/database.ts';
 import { defineCommand } from '../command/define-command.ts';
 import type { GroupInOperation, KeyCell, KeyListing, KeyQuery } from '../engine/key-cell.ts';
@@ -105,10 +105,10 @@ interface ScanOptions {
   readonly type: string | undefined;
 }
 
-async function scan(session: Session, words: Words): Promise<Reply> {
+async function scan(session: Session, args: Args): Promise<Reply> {
   const { scanPlaces } = session.server;
-  const { from, splitsGroups } = scanPlaces.placeOf(words[1]?.toString('latin1') ?? '');
-  const { pattern, count, type } = scanOptionsOf(words);
+  const { from, splitsGroups } = scanPlaces.placeOf(args[1]?.toString('latin1') ?? '');
+  const { pattern, count, type } = scanOptionsOf(args);
   const prefix = prefixOf(session, pattern);
   const { entries, next } = session.mayReadAll
     ? await pageOfLiving(session, { from, count, prefix, splitsGroups })
@@ -118,12 +118,12 @@ async function scan(session: Session, words: Words): Promise<Reply> {
   return arrayReply([textReply(scanPlaces.cursorOf(next)), keysReply(ofType)]);
 }
 
-function scanInScript(cell: KeyCell, words: Words): Reply {
+function scanInScript(cell: KeyCell, args: Args): Reply {
   const { group } = cell.operation;
-  const cursor = words[1]?.toString('latin1') ?? '';
+  const cursor = args[1]?.toString('latin1') ?? '';
   // Validate the cursor now, so that the script can catch the error.
   tokenOfCursor(cursor);
-  const { pattern, count, type } = scanOptionsOf(words);
+  const { pattern, count, type } = scanOptionsOf(args);
   const page =
     group === undefined
       ? listed(cell, { cursor, pattern, count: Math.max(count, scriptCountMin) })
@@ -215,13 +215,13 @@ async function pageOfLiving(
   };
 }
 
-function scanOptionsOf(words: Words): ScanOptions {
+function scanOptionsOf(args: Args): ScanOptions {
   let pattern: Buffer | undefined;
   let count = defaultCount;
   let type: string | undefined;
-  for (let index = 2; index < words.length; index += 2) {
-    const value = words[index + 1];
-    const option = optionOf(words[index]);
+  for (let index = 2; index < args.length; index += 2) {
+    const value = args[index + 1];
+    const option = optionOf(args[index]);
     if (value === undefined) throw syntaxError();
     if (option === 'match') {
       pattern = value;
@@ -237,11 +237,11 @@ function scanOptionsOf(words: Words): ScanOptions {
   return { pattern, count: Math.min(count, clientLimits.keysPageMax), type };
 }
 
-async function keys(session: Session, words: Words): Promise<Reply> {
+async function keys(session: Session, args: Args): Promise<Reply> {
   const found: Uint8Array[] = [];
   await session.server.nextSlice?.();
-  for await (const entries of pagesOf(session, { prefix: prefixOf(session, words[1]) })) {
-    found.push(...liveKeys(session, entries, words[1]));
+  for await (const entries of pagesOf(session, { prefix: prefixOf(session, args[1]) })) {
+    found.push(...liveKeys(session, entries, args[1]));
     if (found.length > clientLimits.redisKeysListedMax) throw tooManyKeys();
   }
   return keysReply(found);

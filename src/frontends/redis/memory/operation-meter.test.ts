@@ -23,8 +23,8 @@ async function filled(context: TestContext, waitMsMax?: number) {
     ['XADD', 'stream', '1-1', ...items],
     ['MSET', 'text', large, '{g}text', large],
   ];
-  for (const words of commands) {
-    client.send(multibulk(...words));
+  for (const args of commands) {
+    client.send(multibulk(...args));
     assert.doesNotMatch(await client.reply(), /^-/);
   }
   return { harness, client, replyBudget, argumentBudget };

@@ -9,7 +9,7 @@ import { MemberSet } from '../../values/collections/member-set.ts';
 import { decodeValue, longValueOf, storedOf, type KeyValue } from '../../values/key-value.ts';
 import { textOf } from '../collections/elements.ts';
 import type { Command } from '../command/command.ts';
-import { optionOf, syntaxError, wrongArguments, type Words } from '../command/command-args.ts';
+import { optionOf, syntaxError, wrongArguments, type Args } from '../command/command-args.ts';
 import { defineCommand } from '../command/define-command.ts';
 import type { KeyCell } from '../engine/key-cell.ts';
 import { integerOf } from '../command/numbers.ts';
@@ -19,17 +19,17 @@ import { setString } from '../strings/string-cell.ts';
 const none = Buffer.alloc(0);
 
 export const movingCommands: readonly Command[] = [
-  defineCommand('rename key newkey', 'generic write 1.0.0', 'Renames a key.', (cell, words) => {
-    rename(cell, words);
+  defineCommand('rename key newkey', 'generic write 1.0.0', 'Renames a key.', (cell, args) => {
+    rename(cell, args);
     return okReply;
   }),
   defineCommand(
     'renamenx key newkey',
     'generic write fast 1.0.0',
     'Renames a key only if the new name does not exist. Returns 1 or 0.',
-    (cell, words) => {
-      if (cell.isThere && cell.beside(words[2] ?? none).isThere) return integerReply(0);
-      rename(cell, words);
+    (cell, args) => {
+      if (cell.isThere && cell.beside(args[2] ?? none).isThere) return integerReply(0);
+      rename(cell, args);
       return integerReply(1);
     },
   ),
@@ -45,8 +45,8 @@ export const movingCommands: readonly Command[] = [
     'Moves a key to another database. Returns 0 if the key is missing, or already exists there.',
     {
       isAlone: () => true,
-      onKey: (cell, words) => {
-        const target = cell.beside(words[1] ?? none, integerOf(words[2], 'value'));
+      onKey: (cell, args) => {
+        const target = cell.beside(args[1] ?? none, integerOf(args[2], 'value'));
         if (target === cell) throw sameKey();
         if (!cell.isThere || target.isThere) return integerReply(0);
         moveValue(cell, target);
@@ -60,13 +60,13 @@ export const movingCommands: readonly Command[] = [
     'msetnx key value [key value ...]',
     'string write 1.0.1 denyoom request_policy:multi_shard response_policy:agg_min',
     'Sets several keys only if none of them exists. Returns 1 or 0.',
-    (cell, words) => {
-      if (words.length % 2 === 0) throw wrongArguments('msetnx');
-      const keys = words.slice(1).filter((_, index) => index % 2 === 0);
+    (cell, args) => {
+      if (args.length % 2 === 0) throw wrongArguments('msetnx');
+      const keys = args.slice(1).filter((_, index) => index % 2 === 0);
       if (keys.some((key) => cell.beside(key).isThere)) return integerReply(0);
       for (const [index, key] of keys.entries()) {
         const each = cell.beside(key);
-        each.during('set', () => setString(each, words[2 * index + 2]));
+        each.during('set', () => setString(each, args[2 * index + 2]));
       }
       return integerReply(1);
     },
@@ -79,9 +79,9 @@ export const movingCommands: readonly Command[] = [
   ),
 ];
 
-function rename(cell: KeyCell, words: Words): void {
+function rename(cell: KeyCell, args: Args): void {
   if (!cell.isThere) throw new CommandError('ERR no such key');
-  const target = cell.beside(words[2] ?? none);
+  const target = cell.beside(args[2] ?? none);
   if (target === cell) return;
   moveValue(cell, target);
   cell.events.push('rename_from');
@@ -102,16 +102,16 @@ export function replaceValue(cell: KeyCell, value: KeyValue | undefined, expires
   cell.expireAt(expiresAtMs);
 }
 
-function copy(cell: KeyCell, words: Words): Reply {
+function copy(cell: KeyCell, args: Args): Reply {
   let database: number | undefined;
   let isReplacing = false;
-  for (let index = 3; index < words.length; index++) {
-    const option = optionOf(words[index]);
+  for (let index = 3; index < args.length; index++) {
+    const option = optionOf(args[index]);
     if (option === 'replace') isReplacing = true;
-    else if (option === 'db' && index + 1 < words.length) database = integerOf(words[++index]);
+    else if (option === 'db' && index + 1 < args.length) database = integerOf(args[++index]);
     else throw syntaxError();
   }
-  const target = cell.beside(words[2] ?? none, database);
+  const target = cell.beside(args[2] ?? none, database);
   if (target === cell) throw sameKey();
   const { value, expiresAtMs } = cell;
   if (value === undefined || (target.isThere && !isReplacing)) return integerReply(0);
@@ -130,11 +130,11 @@ function sameKey(): CommandError {
   return new CommandError('ERR source and destination objects are the same');
 }
 
-function moveMember(cell: KeyCell, words: Words): Reply {
+function moveMember(cell: KeyCell, args: Args): Reply {
   const from = cell.as('set');
   if (from === undefined) return integerReply(0);
-  const target = cell.beside(words[2] ?? none);
-  const [member, to] = [textOf(words[3]), target.as('set')];
+  const target = cell.beside(args[2] ?? none);
+  const [member, to] = [textOf(args[3]), target.as('set')];
   if (!from.has(member)) return integerReply(0);
   if (target === cell) return integerReply(1);
   cell.during('srem', () => {

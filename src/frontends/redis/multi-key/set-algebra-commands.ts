@@ -5,7 +5,7 @@ import { MemberSet } from '../../values/collections/member-set.ts';
 import { elementReply, lazyReply, reserveElements } from '../collections/elements.ts';
 import { countOf } from '../collections/positions.ts';
 import type { Command } from '../command/command.ts';
-import { optionOf, syntaxError, type Words } from '../command/command-args.ts';
+import { optionOf, syntaxError, type Args } from '../command/command-args.ts';
 import { defineCommand } from '../command/define-command.ts';
 import type { KeyCell } from '../engine/key-cell.ts';
 import { CommandError, integerReply } from '../protocol/reply.ts';
@@ -40,14 +40,14 @@ export const setAlgebraCommands: readonly Command[] = [
     'sintercard numkeys key [key ...] [LIMIT limit]',
     'set readonly 7.0.0',
     'Returns the size of the intersection of sets, up to a limit.',
-    (cell, words) => {
-      const { keys, limit } = withLimit(countedKeysOf(words, 1));
+    (cell, args) => {
+      const { keys, limit } = withLimit(countedKeysOf(args, 1));
       return integerReply(Math.min(combined(cell, keys, common).size, limit));
     },
   ),
 ];
 
-function combined(cell: KeyCell, keys: Words, combine: Combine): Set<BinaryText> {
+function combined(cell: KeyCell, keys: Args, combine: Combine): Set<BinaryText> {
   const sets = keys.map((key) => membersOf(cell.beside(key)));
   return combine(sets, (held) => reserveElements(cell, held));
 }
@@ -58,14 +58,14 @@ function combining(name: string, summary: string, combine: Combine): readonly Co
       `${name} key [key ...]`,
       'set readonly 1.0.0 nondeterministic_output_order',
       summary,
-      (cell, words) => lazyReply('set', combined(cell, words.slice(1), combine), elementReply),
+      (cell, args) => lazyReply('set', combined(cell, args.slice(1), combine), elementReply),
     ),
     defineCommand(
       `${name}store destination key [key ...]`,
       'set write 1.0.0 denyoom',
       `Like ${name.toUpperCase()}, but stores the result in a key. Returns the number of members.`,
-      (cell, words) => {
-        const members = combined(cell, words.slice(2), combine);
+      (cell, args) => {
+        const members = combined(cell, args.slice(2), combine);
         cell.during(`${name}store`, () => replaceValue(cell, MemberSet.of(members)));
         return integerReply(members.size);
       },
@@ -101,7 +101,7 @@ function parted(names: readonly BinaryText[]): (readonly BinaryText[])[] {
 }
 
 /** Parses the `LIMIT` option that follows the keys. The limit is Infinity if the option is 0 or absent. Throws `CommandError`. */
-export function withLimit({ keys, rest }: CountedKeys): { readonly keys: Words; readonly limit: number } {
+export function withLimit({ keys, rest }: CountedKeys): { readonly keys: Args; readonly limit: number } {
   let limit = 0;
   for (let index = 0; index < rest.length; index += 2) {
     if (optionOf(rest[index]) !== 'limit' || index + 1 === rest.length) throw syntaxError();
@@ -112,15 +112,15 @@ export function withLimit({ keys, rest }: CountedKeys): { readonly keys: Words; 
 
 /** The keys of a command that takes `numkeys`, and the arguments that follow the keys. */
 export interface CountedKeys {
-  readonly keys: Words;
-  readonly rest: Words;
+  readonly keys: Args;
+  readonly rest: Args;
 }
 
-function countedKeysOf(words: Words, at: number): CountedKeys {
+function countedKeysOf(args: Args, at: number): CountedKeys {
   const message = 'numkeys should be greater than 0';
-  const count = countOf(words[at], message);
+  const count = countOf(args[at], message);
   if (count === 0) throw new CommandError(`ERR ${message}`);
-  if (count > words.length - at - 1)
+  if (count > args.length - at - 1)
     throw new CommandError("ERR Number of keys can't be greater than number of args");
-  return { keys: words.slice(at + 1, at + 1 + count), rest: words.slice(at + 1 + count) };
+  return { keys: args.slice(at + 1, at + 1 + count), rest: args.slice(at + 1 + count) };
 }

@@ -10,7 +10,7 @@ import { List } from '../../values/collections/list.ts';
 import type { BinaryText } from '../../values/text-codec.ts';
 import { elementReply, lazyReply, reserveElements } from '../collections/elements.ts';
 import type { Command, CommandKeys } from '../command/command.ts';
-import { optionOf, syntaxError, type Words } from '../command/command-args.ts';
+import { optionOf, syntaxError, type Args } from '../command/command-args.ts';
 import { defineCommand } from '../command/define-command.ts';
 import type { KeyCell } from '../engine/key-cell.ts';
 import { doubleIn, integerOf } from '../command/numbers.ts';
@@ -22,7 +22,7 @@ interface Request {
   /** The `LIMIT` range of the sorted elements. A negative count means all remaining elements. */
   readonly offset: number;
   readonly count: number;
-  readonly get: Words;
+  readonly get: Args;
   readonly isDescending: boolean;
   readonly isAlphabetic: boolean;
   readonly store: Buffer | undefined;
@@ -34,10 +34,10 @@ const storedKeys: CommandKeys = {
   first: 1,
   last: 1,
   step: 1,
-  among: (words) => [
-    ...words.slice(1, 2),
+  among: (args) => [
+    ...args.slice(1, 2),
     // The last `STORE` wins.
-    ...words.filter((_, index) => index > 2 && optionOf(words[index - 1]) === 'store').slice(-1),
+    ...args.filter((_, index) => index > 2 && optionOf(args[index - 1]) === 'store').slice(-1),
   ],
 };
 
@@ -54,16 +54,16 @@ export const sortCommands: readonly Command[] = [
     'Like SORT, without STORE.',
     {
       keys: storedKeys,
-      onKey: (cell, words) => {
-        if (requestOf(words).store !== undefined) throw syntaxError();
-        return sort(cell, words);
+      onKey: (cell, args) => {
+        if (requestOf(args).store !== undefined) throw syntaxError();
+        return sort(cell, args);
       },
     },
   ),
 ];
 
-function sort(cell: KeyCell, words: Words): Reply {
-  const asked = requestOf(words);
+function sort(cell: KeyCell, args: Args): Reply {
+  const asked = requestOf(args);
   // A set has no defined order, so sort it even if `BY` disables sorting. A script or `STORE` must get the same order on every run.
   const isUnordered = !isSorting(asked.by) && cell.value?.kind === 'set';
   const request = isUnordered ? { ...asked, by: undefined, isAlphabetic: true } : asked;
@@ -149,19 +149,19 @@ function valueFor(cell: KeyCell, pattern: Buffer, element: BinaryText): BinaryTe
   return value?.kind === 'string' ? Buffer.from(value.bytes).toString('latin1') : undefined;
 }
 
-function requestOf(words: Words): Request {
+function requestOf(args: Args): Request {
   let by: Buffer | undefined;
   let store: Buffer | undefined;
   let [offset, count, isDescending, isAlphabetic] = [0, -1, false, false];
   const get: Buffer[] = [];
-  for (let index = 2; index < words.length; index++) {
-    const option = optionOf(words[index]);
-    const next = words[index + 1];
+  for (let index = 2; index < args.length; index++) {
+    const option = optionOf(args[index]);
+    const next = args[index + 1];
     if (option === 'asc' || option === 'desc') isDescending = option === 'desc';
     else if (option === 'alpha') isAlphabetic = true;
-    else if (option === 'limit' && index + 2 < words.length) {
-      offset = integerOf(words[++index]);
-      count = integerOf(words[++index]);
+    else if (option === 'limit' && index + 2 < args.length) {
+      offset = integerOf(args[++index]);
+      count = integerOf(args[++index]);
     } else if (next !== undefined && /^(?:by|get|store)$/.test(option)) {
       index++;
       if (option === 'by') by = next;

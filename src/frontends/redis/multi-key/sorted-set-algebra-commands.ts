@@ -6,7 +6,7 @@ import { SortedSet } from '../../values/collections/sorted-set.ts';
 import { membersReply, scoresOf } from '../collections/sorted-set.ts';
 import { selectedIn } from '../collections/sorted-set-range-commands.ts';
 import type { Command, CommandKeys } from '../command/command.ts';
-import { optionOf, syntaxError, type Words } from '../command/command-args.ts';
+import { optionOf, syntaxError, type Args } from '../command/command-args.ts';
 import { defineCommand } from '../command/define-command.ts';
 import type { KeyCell } from '../engine/key-cell.ts';
 import { doubleOf, integerOf } from '../command/numbers.ts';
@@ -18,7 +18,7 @@ type Scores = Map<BinaryText, number>;
 type Aggregate = (left: number, right: number) => number;
 
 interface Request {
-  readonly keys: Words;
+  readonly keys: Args;
   readonly weights: readonly number[];
   readonly aggregate: Aggregate;
   readonly withScores: boolean;
@@ -32,7 +32,7 @@ const storedKeys: CommandKeys = {
   first: 1,
   last: 1,
   step: 1,
-  among: (words) => [...words.slice(1, 2), ...words.slice(3, 3 + Number(words[2]?.toString('latin1')))],
+  among: (args) => [...args.slice(1, 2), ...args.slice(3, 3 + Number(args[2]?.toString('latin1')))],
 };
 const aggregates: ReadonlyMap<string, Aggregate> = new Map([
   // The sum of +inf and -inf is zero, as in Redis.
@@ -65,8 +65,8 @@ export const sortedSetAlgebraCommands: readonly Command[] = [
     'zintercard numkeys key [key ...] [LIMIT limit]',
     'sorted-set readonly 7.0.0',
     'Returns the size of the intersection of sorted sets, up to a limit.',
-    (cell, words) => {
-      const { keys, limit } = withLimit(inputKeysOf(words, 1));
+    (cell, args) => {
+      const { keys, limit } = withLimit(inputKeysOf(args, 1));
       reserveInputs(cell, keys);
       const [first = new Map<BinaryText, number>(), ...others] = keys.map((key) =>
         scoresIn(cell.beside(key), 1),
@@ -79,9 +79,9 @@ export const sortedSetAlgebraCommands: readonly Command[] = [
     'zrangestore dst src min max [BYSCORE | BYLEX] [REV] [LIMIT offset count]',
     'sorted-set write 6.2.0 denyoom',
     'Like ZRANGE, but stores the result in a key. Returns the number of members.',
-    (cell, words) => {
-      const range = [...words.slice(0, 1), ...words.slice(2)];
-      const source = cell.beside(words[2] ?? none);
+    (cell, args) => {
+      const range = [...args.slice(0, 1), ...args.slice(2)];
+      const source = cell.beside(args[2] ?? none);
       const { members, count, withScores } = selectedIn(source, range, {});
       if (withScores) throw syntaxError();
       reserveTaken(cell, scoresOf(source), count);
@@ -102,8 +102,8 @@ function combining(name: string, summary: string, combine: Combine): readonly Co
       `${name} numkeys key [key ...]${options} [WITHSCORES]`,
       'sorted-set readonly 6.2.0',
       summary,
-      (cell, words): Reply => {
-        const request = requestOf(words, { at: 1, isWeighted: name !== 'zdiff', isStoring: false });
+      (cell, args): Reply => {
+        const request = requestOf(args, { at: 1, isWeighted: name !== 'zdiff', isStoring: false });
         const members = new SortedSet(combined(cell, request));
         return membersReply(members, { withScores: request.withScores, expectedBytes: 0 });
       },
@@ -114,8 +114,8 @@ function combining(name: string, summary: string, combine: Combine): readonly Co
       `Like ${name.toUpperCase()}, but stores the result in a key. Returns the number of members.`,
       {
         keys: storedKeys,
-        onKey: (cell, words) => {
-          const request = requestOf(words, { at: 2, isWeighted: name !== 'zdiff', isStoring: true });
+        onKey: (cell, args) => {
+          const request = requestOf(args, { at: 2, isWeighted: name !== 'zdiff', isStoring: true });
           return store(cell, combined(cell, request), `${name}store`);
         },
       },
@@ -124,7 +124,7 @@ function combining(name: string, summary: string, combine: Combine): readonly Co
 }
 
 /** Reserves the heap for a copy of each input, and for a result that is as large as all of them. */
-function reserveInputs(cell: KeyCell, keys: Words): void {
+function reserveInputs(cell: KeyCell, keys: Args): void {
   const inputs = keys.flatMap((key) => {
     const { value } = cell.beside(key);
     return value?.kind === 'set' || value?.kind === 'zset' ? [value] : [];
@@ -165,24 +165,24 @@ function numberOr0(value: number): number {
  * Parses `numkeys` at position `at`, and the keys after it. Throws `CommandError`. As in Redis, the error messages differ from those of the
  * set commands.
  */
-function inputKeysOf(words: Words, at: number): CountedKeys {
-  const count = integerOf(words[at]);
+function inputKeysOf(args: Args, at: number): CountedKeys {
+  const count = integerOf(args[at]);
   if (count < 1) {
-    throw new CommandError(`ERR at least 1 input key is needed for '${optionOf(words[0])}' command`);
+    throw new CommandError(`ERR at least 1 input key is needed for '${optionOf(args[0])}' command`);
   }
-  if (count > words.length - at - 1) throw syntaxError();
-  return { keys: words.slice(at + 1, at + 1 + count), rest: words.slice(at + 1 + count) };
+  if (count > args.length - at - 1) throw syntaxError();
+  return { keys: args.slice(at + 1, at + 1 + count), rest: args.slice(at + 1 + count) };
 }
 
 function requestOf(
-  words: Words,
+  args: Args,
   {
     at,
     isWeighted,
     isStoring,
   }: { readonly at: number; readonly isWeighted: boolean; readonly isStoring: boolean },
 ): Request {
-  const { keys, rest } = inputKeysOf(words, at);
+  const { keys, rest } = inputKeysOf(args, at);
   let weights: readonly number[] = [];
   let aggregate: Aggregate | undefined = aggregates.get('sum');
   let withScores = false;
@@ -191,7 +191,7 @@ function requestOf(
     if (option === 'weights' && isWeighted && rest.length > index + keys.length) {
       weights = rest
         .slice(index + 1, index + 1 + keys.length)
-        .map((word) => doubleOf(word, 'weight value is not a float'));
+        .map((arg) => doubleOf(arg, 'weight value is not a float'));
       index += keys.length;
     } else if (option === 'aggregate' && isWeighted) aggregate = aggregates.get(optionOf(rest[++index]));
     else if (option === 'withscores' && !isStoring) withScores = true;

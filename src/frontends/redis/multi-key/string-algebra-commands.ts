@@ -1,7 +1,7 @@
 /** Commands that compare or combine the strings of several keys: `BITOP` and `LCS`. */
 
 import type { Command } from '../command/command.ts';
-import { optionOf, syntaxError, type Words } from '../command/command-args.ts';
+import { optionOf, syntaxError, type Args } from '../command/command-args.ts';
 import { defineCommand } from '../command/define-command.ts';
 import type { KeyCell } from '../engine/key-cell.ts';
 import { integerOf } from '../command/numbers.ts';
@@ -30,9 +30,9 @@ export const stringAlgebraCommands: readonly Command[] = [
   ),
 ];
 
-function combineBits(cell: KeyCell, words: Words): Reply {
-  const operation = optionOf(words[1]);
-  const sources = words.slice(3).map((key) => bytesIn(cell.beside(key)));
+function combineBits(cell: KeyCell, args: Args): Reply {
+  const operation = optionOf(args[1]);
+  const sources = args.slice(3).map((key) => bytesIn(cell.beside(key)));
   if (!/^(?:and|or|xor|not)$/.test(operation)) throw syntaxError();
   if (operation === 'not' && sources.length !== 1) {
     throw new CommandError('ERR BITOP NOT must be called with a single source key.');
@@ -62,20 +62,20 @@ interface Match {
   readonly length: number;
 }
 
-function compare(cell: KeyCell, words: Words): Reply {
+function compare(cell: KeyCell, args: Args): Reply {
   let [isLength, isIndexed, withLengths, lengthMin] = [false, false, false, 0];
-  for (let index = 3; index < words.length; index++) {
-    const option = optionOf(words[index]);
+  for (let index = 3; index < args.length; index++) {
+    const option = optionOf(args[index]);
     if (option === 'len') isLength = true;
     else if (option === 'idx') isIndexed = true;
     else if (option === 'withmatchlen') withLengths = true;
-    else if (option === 'minmatchlen' && index + 1 < words.length) lengthMin = integerOf(words[++index]);
+    else if (option === 'minmatchlen' && index + 1 < args.length) lengthMin = integerOf(args[++index]);
     else throw syntaxError();
   }
   if (isLength && isIndexed) {
     throw new CommandError('ERR If you want both the length and indexes, please just use IDX.');
   }
-  const cells = [words[1], words[2]].map((key) => cell.beside(key ?? none));
+  const cells = [args[1], args[2]].map((key) => cell.beside(key ?? none));
   if (cells.some(({ value }) => value !== undefined && value.kind !== 'string')) {
     throw new CommandError('ERR The specified keys must contain string values');
   }

@@ -13,11 +13,11 @@ const escapes: Readonly<Record<string, number>> = { n: 0x0a, r: 0x0d, t: 0x09, b
 
 /** Splits a line, without its line ending, into arguments. Returns undefined if its quotes are unbalanced. */
 export function splitInlineArguments(line: Buffer): Buffer[] | undefined {
-  const words: Buffer[] = [];
+  const args: Buffer[] = [];
   let index = 0;
   for (;;) {
     while (index < line.length && isBlank(line[index])) index++;
-    if (index >= line.length) return words;
+    if (index >= line.length) return args;
     const bytes: number[] = [];
     while (index < line.length && !isBlank(line[index])) {
       const quote = line[index];
@@ -29,7 +29,7 @@ export function splitInlineArguments(line: Buffer): Buffer[] | undefined {
       if (end === undefined || (end < line.length && !isBlank(line[end]))) return undefined;
       index = end;
     }
-    words.push(Buffer.from(bytes));
+    args.push(Buffer.from(bytes));
   }
 }
 

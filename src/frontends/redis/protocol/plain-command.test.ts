@@ -14,11 +14,11 @@ const limits: Pick<RedisLimits, 'lineBytesMax' | 'argumentsMax' | 'argumentBytes
 };
 
 interface Taken {
-  readonly words: readonly string[];
+  readonly args: readonly string[];
   readonly requestBytes: number;
 }
 
-function wordsOf(plain: PlainCommandReader): string[] {
+function argsOf(plain: PlainCommandReader): string[] {
   const { access, source, keyStart, keyLength, valueStart, valueLength } = plain;
   const key = source.toString('latin1', keyStart, keyStart + keyLength);
   if (access === 'read') return ['get', key];
@@ -36,12 +36,11 @@ function requestsOf(chunks: readonly Uint8Array[], usesPlain: boolean) {
   const take = (): boolean => {
     const plain = usesPlain ? parser.nextPlain() : undefined;
     if (plain !== undefined) plainCount++;
-    const words =
-      plain === undefined ? parser.next()?.map((word) => word.toString('latin1')) : wordsOf(plain);
-    if (words === undefined) return false;
+    const args = plain === undefined ? parser.next()?.map((arg) => arg.toString('latin1')) : argsOf(plain);
+    if (args === undefined) return false;
     // The fast path doesn't keep the case of the command's name.
     requests.push({
-      words: [words[0]?.toLowerCase() ?? '', ...words.slice(1)],
+      args: [args[0]?.toLowerCase() ?? '', ...args.slice(1)],
       requestBytes: parser.lastRequestBytes,
     });
     return true;
@@ -77,7 +76,7 @@ const streams = fc
     ),
   )
   .map(([commands, changes]) => {
-    const stream = Buffer.concat(commands.map((words) => multibulk(...words)));
+    const stream = Buffer.concat(commands.map((args) => multibulk(...args)));
     for (const [place, byte] of changes) {
       if (stream.length > 0) stream.write(byte, place % Math.min(stream.length, 60), 'latin1');
     }
@@ -102,12 +101,12 @@ test('the fast path reads plain commands exactly as the parser does, however the
 });
 
 test('only GET and SET without options take the fast path, in any case', () => {
-  const isPlain = (...words: readonly string[]): boolean =>
-    requestsOf([multibulk(...words)], true).plainCount === 1;
+  const isPlain = (...args: readonly string[]): boolean =>
+    requestsOf([multibulk(...args)], true).plainCount === 1;
   assert.ok(
     isPlain('GET', 'key') && isPlain('get', '') && isPlain('SET', 'key', 'value') && isPlain('set', '', ''),
   );
-  for (const words of [
+  for (const args of [
     ['GET'],
     ['GET', 'key', 'more'],
     ['SET', 'key'],
@@ -115,6 +114,6 @@ test('only GET and SET without options take the fast path, in any case', () => {
     ['TTL', 'key'],
     ['GETDEL', 'key'],
   ]) {
-    assert.equal(isPlain(...words), false, words.join(' '));
+    assert.equal(isPlain(...args), false, args.join(' '));
   }
 });

@@ -24,9 +24,9 @@ function parse(chunks: readonly Uint8Array[], used = limits): Parsed {
   try {
     for (const chunk of chunks) {
       parser.push(Buffer.from(chunk));
-      for (let words = parser.next(); words !== undefined; words = parser.next()) {
+      for (let args = parser.next(); args !== undefined; args = parser.next()) {
         const refusal = parser.lastRefusal === undefined ? [] : [parser.lastRefusal];
-        requests.push([...words.map((word) => word.toString('latin1')), ...refusal]);
+        requests.push([...args.map((arg) => arg.toString('latin1')), ...refusal]);
       }
     }
   } catch (error) {
@@ -52,7 +52,7 @@ const streams = fc
     fc.oneof(
       fc
         .array(fc.uint8Array({ maxLength: 120 }), { minLength: 1, maxLength: 8 })
-        .map((words) => Uint8Array.from(multibulk(...words))),
+        .map((args) => Uint8Array.from(multibulk(...args))),
       // 450 bytes exceed the maximum argument size.
       fc
         .constantFrom(450, 400)
@@ -74,14 +74,14 @@ function latin1(text: string): Uint8Array {
 }
 
 test('a multibulk request gives its arguments, whatever bytes they hold', () => {
-  const words = [
+  const args = [
     Buffer.from('SET'),
     Buffer.from([0, 13, 10, 255]),
     Buffer.alloc(0),
     Buffer.from('$3\r\n*1\r\n'),
   ];
-  const parsed = parse([multibulk(...words), multibulk('PING')]);
-  assert.deepEqual(parsed.requests, [words.map((word) => word.toString('latin1')), ['PING']]);
+  const parsed = parse([multibulk(...args), multibulk('PING')]);
+  assert.deepEqual(parsed.requests, [args.map((arg) => arg.toString('latin1')), ['PING']]);
   assert.equal(parsed.error, undefined);
 });
 
@@ -119,8 +119,8 @@ test('any words within the limits survive encoding and parsing', () => {
   });
   fc.assert(
     fc.property(requests, fc.array(fc.nat(), { maxLength: 8 }), (written, cuts) => {
-      const stream = Buffer.concat(written.map((words) => multibulk(...words)));
-      const expected = written.map((words) => words.map((word) => Buffer.from(word).toString('latin1')));
+      const stream = Buffer.concat(written.map((args) => multibulk(...args)));
+      const expected = written.map((args) => args.map((arg) => Buffer.from(arg).toString('latin1')));
       assert.deepEqual(parse(cutUp(stream, cuts)), { requests: expected, error: undefined });
     }),
     { numRuns: 1_000 },

@@ -115,8 +115,8 @@ export class RequestParser {
         if (this.#chunk[this.#offset] !== asterisk) {
           const line = this.#line('too big inline request');
           if (line === undefined) return undefined;
-          const words = this.#wordsOf(line);
-          if (words.length > 0) return words;
+          const args = this.#wordsOf(line);
+          if (args.length > 0) return args;
           continue;
         }
         const count = this.#number('multibulk', 'too big mbulk count string');
@@ -286,10 +286,10 @@ export class RequestParser {
   }
 
   #wordsOf(line: Buffer): Buffer[] {
-    const words = splitInlineArguments(line);
-    if (words === undefined) throw new ProtocolError('unbalanced quotes in request');
-    this.lastRequestBytes = line.length + words.length * argumentOverheadBytes;
-    return words;
+    const args = splitInlineArguments(line);
+    if (args === undefined) throw new ProtocolError('unbalanced quotes in request');
+    this.lastRequestBytes = line.length + args.length * argumentOverheadBytes;
+    return args;
   }
 
   /** Releases the fully consumed chunk. */

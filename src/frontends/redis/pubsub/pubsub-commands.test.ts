@@ -111,8 +111,8 @@ test('a transaction or script publishes only if it takes effect, and only afterw
   );
   writer.send(
     Buffer.concat(
-      [['MULTI'], ['INCR', 'n'], ['PUBLISH', 'a', 'second'], ['INCR', 'n'], ['EXEC']].map((words) =>
-        multibulk(...words),
+      [['MULTI'], ['INCR', 'n'], ['PUBLISH', 'a', 'second'], ['INCR', 'n'], ['EXEC']].map((args) =>
+        multibulk(...args),
       ),
     ),
   );

@@ -96,18 +96,18 @@ function defineSubscribe(name: string, kind: SubscriptionKind, summary: string, 
     summary,
     {
       isSubscribing: true,
-      run: (session, words) => {
+      run: (session, args) => {
         const { subscriptions } = session;
-        if (!words.slice(1).every((channel) => subscriptions.isAllowed(kind, channel))) {
+        if (!args.slice(1).every((channel) => subscriptions.isAllowed(kind, channel))) {
           throw noPermissionError(session, name);
         }
-        if (subscriptions.total + words.length - 1 > clientLimits.subscriptionsMax) {
+        if (subscriptions.total + args.length - 1 > clientLimits.subscriptionsMax) {
           throw new CommandError(
             `ERR a connection can have at most ${clientLimits.subscriptionsMax} subscriptions; use a pattern instead`,
           );
         }
         // Clients expect one reply per channel.
-        const replies = words.slice(1).map((channel) => {
+        const replies = args.slice(1).map((channel) => {
           try {
             subscriptions.add(kind, channel);
           } catch (error) {
@@ -129,8 +129,8 @@ function defineUnsubscribe(name: string, kind: SubscriptionKind, summary: string
     summary,
     {
       isSubscribing: true,
-      run: ({ subscriptions }, words) => {
-        const channels = words.length > 1 ? words.slice(1) : subscriptions.listNames(kind);
+      run: ({ subscriptions }, args) => {
+        const channels = args.length > 1 ? args.slice(1) : subscriptions.listNames(kind);
         const replies = channels.map((channel) => {
           subscriptions.remove(kind, channel);
           return confirmationReply(name, channel, countSubscriptions(subscriptions, kind));
@@ -164,10 +164,10 @@ function confirmationReply(name: string, channel: Buffer | undefined, count: num
 }
 
 function createListHandler(kind: 'channels' | 'shards'): CommandHandler {
-  return async (session, words) => {
+  return async (session, args) => {
     const channels = await session.node.messages.census.count({
       of: kind,
-      matching: words[2]?.toString('latin1'),
+      matching: args[2]?.toString('latin1'),
     });
     const names = [...channels.keys()].map((name) => Buffer.from(name, 'latin1'));
     return arrayReply(

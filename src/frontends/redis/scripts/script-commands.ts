@@ -4,7 +4,7 @@
  */
 
 import type { Command } from '../command/command.ts';
-import { optionOf, syntaxError, type Words } from '../command/command-args.ts';
+import { optionOf, syntaxError, type Args } from '../command/command-args.ts';
 import { defineCommand, type Version } from '../command/define-command.ts';
 import { integerOf } from '../command/numbers.ts';
 import {
@@ -37,18 +37,18 @@ export function scriptCommands(runner: ScriptRunner): readonly Command[] {
   const cache = new ScriptCache();
   const manage = managing(cache, runner);
   /** The calls for which the stored scripts could not be read. They get `NOSCRIPT`, so that the client resends the script. */
-  const unfetched = new WeakSet<Words>();
+  const unfetched = new WeakSet<Args>();
 
   function evaluating(name: string, since: Version, summary: string): Command {
     const isReadOnly = name.endsWith('_ro');
-    const isUnknown = (words: Words): boolean => name.startsWith('evalsha') && !cache.has(optionOf(words[1]));
-    const isReading = (words: Words): boolean => {
+    const isUnknown = (words: Args): boolean => name.startsWith('evalsha') && !cache.has(optionOf(words[1]));
+    const isReading = (words: Args): boolean => {
       if (isReadOnly) return true;
       if (name !== 'eval') return cache.find(optionOf(words[1]))?.isReadOnly === true;
       const [, source = none] = words;
       return source[0] === headerMark && headerOf(source).isReadOnly === true;
     };
-    const callOf = (words: Words): ScriptCall => {
+    const callOf = (words: Args): ScriptCall => {
       const { keys, args } = countedWords(words, integerOf(words[2]));
       const text = words[1] ?? none;
       const script = name.startsWith('evalsha') ? cache.find(optionOf(text)) : cache.add(text);
@@ -59,14 +59,14 @@ export function scriptCommands(runner: ScriptRunner): readonly Command[] {
       }
       return callOfScript(script, { keys, args, isReadOnly });
     };
-    const prepare = (session: Session, words: Words): Promise<void> | undefined => {
+    const prepare = (session: Session, words: Args): Promise<void> | undefined => {
       const fetching = isUnknown(words) ? fetchScripts(session, cache, [optionOf(words[1])]) : undefined;
       // Create the first Lua VM now, so that it does not delay a Paxos round.
       if (runner.idle.length === 0) runner.prepare();
       return fetching?.then((isRead) => void (isRead || unfetched.add(words)));
     };
     const bySource = Buffer.from(name.replace('sha', ''));
-    const withSource = (words: Words): Words | undefined => {
+    const withSource = (words: Args): Args | undefined => {
       const text = words[1] ?? none;
       try {
         // Cache the script of an `EVAL` here too, since the client will send `EVALSHA` next.

@@ -23,8 +23,8 @@ const flags: ReadonlySet<string> = new Set([
 export function headerOf(source: Buffer): ScriptHeader {
   if (source.toString('latin1', 0, 2) !== '#!') return { isReadOnly: undefined };
   const lineEnd = source.indexOf('\n');
-  const words = splitInlineArguments(source.subarray(0, Math.max(lineEnd, 0)));
-  const [engine, ...options] = words?.map((word) => word.toString('latin1')) ?? [];
+  const args = splitInlineArguments(source.subarray(0, Math.max(lineEnd, 0)));
+  const [engine, ...options] = args?.map((arg) => arg.toString('latin1')) ?? [];
   if (engine === undefined) throw refusal('Invalid script shebang');
   if (engine !== '#!lua') throw refusal(`Unexpected engine in script shebang: ${engine}`);
   const given = options.flatMap((option) => {

@@ -43,7 +43,7 @@ export interface LoadableScript {
 export type ScriptText = Pick<Script, 'source' | 'kind'>;
 
 /** Looks up the command for a list of arguments. Throws `CommandError` if the command is unknown. */
-export type FindCommand = (words: readonly Buffer[]) => Command;
+export type FindCommand = (args: readonly Buffer[]) => Command;
 
 /** Lua's status codes `LUA_YIELD` and `LUA_ERRMEM`. */
 const yields = 1;
@@ -181,9 +181,9 @@ export class ScriptMachine {
   }
 
   /** Looks up a command. Lookup errors are reworded to match Redis' errors for scripts. */
-  #commandIn(words: readonly Buffer[]): Command {
+  #commandIn(args: readonly Buffer[]): Command {
     try {
-      const command = this.#commandOf(words);
+      const command = this.#commandOf(args);
       return command.inScripts ?? command;
     } catch (error) {
       const { message } = error as Error;
@@ -198,36 +198,36 @@ export class ScriptMachine {
   }
 
   /** Runs a command for the current script. Throws `CommandError` if the command is rejected. */
-  #replyTo(words: readonly Buffer[]): Reply {
+  #replyTo(args: readonly Buffer[]): Reply {
     if (this.#running === undefined)
       throw new Error('expected a running script when Lua calls a Redis command');
     const { call, cell } = this.#running;
-    const command = this.#commandIn(words);
+    const command = this.#commandIn(args);
     // Publishing counts as a write.
     const isChange = command.flags.includes('write') || command.isSentAhead === true;
     if (call.isReadOnly && isChange) {
       throw new CommandError('ERR Write commands are not allowed from read-only scripts.');
     }
-    if (cell.operation.isWatched === true) cell.outbox.recordCall({ command, words });
+    if (cell.operation.isWatched === true) cell.outbox.recordCall({ command, args });
     const { anywhere, onKey, event, keyAt } = command;
-    if (cell.operation.requireOrder !== undefined && !isIndependent(cell, command, words))
+    if (cell.operation.requireOrder !== undefined && !isIndependent(cell, command, args))
       cell.operation.requireOrder();
-    if (anywhere !== undefined) return anywhere(cell, words);
+    if (anywhere !== undefined) return anywhere(cell, args);
     if (onKey === undefined) throw new CommandError('ERR This Redis command is not allowed from script');
     // Fast path for single-key commands, since a script may run dozens of them.
-    const onlyKey = keyAt === undefined ? undefined : words[keyAt];
-    const first = onlyKey === undefined ? cell.firstOf(keysOf(command, words)) : cell.beside(onlyKey);
-    return first.during(event, onKey, words);
+    const onlyKey = keyAt === undefined ? undefined : args[keyAt];
+    const first = onlyKey === undefined ? cell.firstOf(keysOf(command, args)) : cell.beside(onlyKey);
+    return first.during(event, onKey, args);
   }
 }
 
 /** Whether a command depends on nothing but the script's declared key, and can neither wake nor notify another client. */
-function isIndependent({ name }: KeyCell, command: Command, words: readonly Buffer[]): boolean {
+function isIndependent({ name }: KeyCell, command: Command, args: readonly Buffer[]): boolean {
   const { keyAt, mayWake = false } = command;
   if (command.name === 'time') return true;
-  const keys = keyAt === undefined ? keysOf(command, words) : [words[keyAt]];
+  const keys = keyAt === undefined ? keysOf(command, args) : [args[keyAt]];
   const isOwnKey = keys.length === 1 && keys[0]?.equals(name) === true;
-  return isOwnKey && !(typeof mayWake === 'function' ? mayWake(words) : mayWake);
+  return isOwnKey && !(typeof mayWake === 'function' ? mayWake(args) : mayWake);
 }
 
 /** Runs `use`, and converts Lua errors and stack overflows to a `CommandError` for the client. */
@@ -260,15 +260,15 @@ function loadScript(stack: LuaStack, { source, kind }: ScriptText): void {
 function wordsOn(stack: LuaStack): Buffer[] {
   const { top } = stack;
   if (top === 0) throw new CommandError('ERR Please specify at least one argument for this redis lib call');
-  const words: Buffer[] = [];
+  const args: Buffer[] = [];
   for (let index = 1; index <= top; index++) {
     const type = stack.typeAt(index);
-    if (type === 'string') words.push(stack.stringAt(index));
-    else if (type === 'number') words.push(Buffer.from(doubleText(stack.numberAt(index))));
+    if (type === 'string') args.push(stack.stringAt(index));
+    else if (type === 'number') args.push(Buffer.from(doubleText(stack.numberAt(index))));
     else throw new CommandError('ERR Lua redis lib command arguments must be strings or integers');
   }
   stack.top = 0;
-  return words;
+  return args;
 }
 
 /** Converts the error on top of the stack to a reply, including the source position that the Lua error handler added. */

@@ -4,7 +4,7 @@
  */
 
 import { redisVersion } from '../admin/info.ts';
-import { optionOf, quotedOf, syntaxError, wrongArguments, type Words } from '../command/command-args.ts';
+import { optionOf, quotedOf, syntaxError, wrongArguments, type Args } from '../command/command-args.ts';
 import { helloWithoutLogin, logIn, parseHello } from '../connection/login-commands.ts';
 
 import {
@@ -28,7 +28,7 @@ interface PortCommand {
   readonly most?: number;
   readonly beforeLogin?: true;
   readonly whileListening?: true;
-  readonly run: (session: SentinelSession, words: Words) => Reply | Promise<Reply>;
+  readonly run: (session: SentinelSession, args: Args) => Reply | Promise<Reply>;
 }
 
 const clientCommand = bySubcommand<SentinelSession, Reply>(
@@ -36,8 +36,8 @@ const clientCommand = bySubcommand<SentinelSession, Reply>(
   {
     id: ({ id }) => integerReply(id),
     getname: ({ name }) => (name === '' ? nullReply : textReply(name)),
-    setname: (session, words) => {
-      session.name = labelOf(words[2], 'Client names');
+    setname: (session, args) => {
+      session.name = labelOf(args[2], 'Client names');
       return okReply;
     },
     setinfo: setLibrary,
@@ -62,17 +62,17 @@ const commands = new Map<string, PortCommand>([
 ]);
 
 /** Runs a request. Throws, or rejects with, `CommandError`. Only a login can be asynchronous. */
-export function runPortCommand(session: SentinelSession, words: Words): Reply | Promise<Reply> {
-  const name = optionOf(words[0]);
+export function runPortCommand(session: SentinelSession, args: Args): Reply | Promise<Reply> {
+  const name = optionOf(args[0]);
   const command = commands.get(name);
   if (command === undefined) {
     throw new CommandError(
-      `ERR unknown command '${quotedOf(words[0], 128)}', because this is the Sentinel port: send data commands to the master`,
+      `ERR unknown command '${quotedOf(args[0], 128)}', because this is the Sentinel port: send data commands to the master`,
       'latin1',
     );
   }
   const { least = 0, most = Infinity } = command;
-  if (words.length - 1 < least || words.length - 1 > most) throw wrongArguments(name);
+  if (args.length - 1 < least || args.length - 1 > most) throw wrongArguments(name);
   if (command.beforeLogin !== true && session.lacksLogin) {
     const reason = `${name.toUpperCase()} without a login`;
     session.server.access.recordRefusal({ user: session.user?.name, address: session.host, reason });
@@ -82,18 +82,18 @@ export function runPortCommand(session: SentinelSession, words: Words): Reply | 
     const allowed = '(P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET';
     throw new CommandError(`ERR Can't execute '${name}': only ${allowed} are allowed in this context`);
   }
-  return command.run(session, words);
+  return command.run(session, args);
 }
 
-function ping(session: SentinelSession, words: Words): Reply {
-  const message: Reply | undefined = words[1] && { kind: 'bulk', value: words[1] };
+function ping(session: SentinelSession, args: Args): Reply {
+  const message: Reply | undefined = args[1] && { kind: 'bulk', value: args[1] };
   if (session.isListeningOnly) return arrayReply([textReply('pong'), message ?? textReply('')]);
   return message ?? simpleReply('PONG');
 }
 
-function auth(session: SentinelSession, words: Words): Reply | Promise<Reply> {
-  if (words.length > 3) throw syntaxError();
-  return logIn(session, words.slice(1));
+function auth(session: SentinelSession, args: Args): Reply | Promise<Reply> {
+  if (args.length > 3) throw syntaxError();
+  return logIn(session, args.slice(1));
 }
 
 function quit(session: SentinelSession): Reply {
@@ -101,8 +101,8 @@ function quit(session: SentinelSession): Reply {
   return okReply;
 }
 
-function hello(session: SentinelSession, words: Words): Reply | Promise<Reply> {
-  const { protocol = session.protocol, login, name } = parseHello(words);
+function hello(session: SentinelSession, args: Args): Reply | Promise<Reply> {
+  const { protocol = session.protocol, login, name } = parseHello(args);
   const greet = (): Reply => {
     if (session.lacksLogin) throw helloWithoutLogin();
     if (name !== undefined) session.name = labelOf(name, 'Client names');
@@ -120,16 +120,16 @@ function hello(session: SentinelSession, words: Words): Reply | Promise<Reply> {
   return answer instanceof Promise ? answer.then(greet) : greet();
 }
 
-function setLibrary(session: SentinelSession, words: Words): Reply {
-  const attribute = optionOf(words[2]);
-  if (attribute === 'lib-name') session.libraryName = labelOf(words[3], attribute);
-  else if (attribute === 'lib-ver') session.libraryVersion = labelOf(words[3], attribute);
-  else throw new CommandError(`ERR Unrecognized option '${quotedOf(words[2], 128)}'`, 'latin1');
+function setLibrary(session: SentinelSession, args: Args): Reply {
+  const attribute = optionOf(args[2]);
+  if (attribute === 'lib-name') session.libraryName = labelOf(args[3], attribute);
+  else if (attribute === 'lib-ver') session.libraryVersion = labelOf(args[3], attribute);
+  else throw new CommandError(`ERR Unrecognized option '${quotedOf(args[2], 128)}'`, 'latin1');
   return okReply;
 }
 
-function labelOf(word: Buffer | undefined, what: string): string {
-  const text = word?.toString('latin1') ?? '';
+function labelOf(arg: Buffer | undefined, what: string): string {
+  const text = arg?.toString('latin1') ?? '';
   if (/^[!-~]{0,256}$/.test(text)) return text;
   throw new CommandError(`ERR ${what} cannot contain spaces, newlines or special characters.`);
 }
@@ -157,9 +157,9 @@ function describe(session: SentinelSession): Reply {
   };
 }
 
-function subscribe(session: SentinelSession, words: Words): Reply {
-  const command = optionOf(words[0]);
-  const [kind, names] = [kindOf(command), words.slice(1)];
+function subscribe(session: SentinelSession, args: Args): Reply {
+  const command = optionOf(args[0]);
+  const [kind, names] = [kindOf(command), args.slice(1)];
   session.subscriptions.checkRoom(kind, names);
   const replies = names.map((name) => {
     session.subscriptions.add(kind, name);
@@ -168,10 +168,10 @@ function subscribe(session: SentinelSession, words: Words): Reply {
   return { kind: 'several', replies };
 }
 
-function unsubscribe(session: SentinelSession, words: Words): Reply {
-  const command = optionOf(words[0]);
+function unsubscribe(session: SentinelSession, args: Args): Reply {
+  const command = optionOf(args[0]);
   const kind = kindOf(command);
-  const names = words.length > 1 ? words.slice(1) : session.subscriptions.listNames(kind);
+  const names = args.length > 1 ? args.slice(1) : session.subscriptions.listNames(kind);
   const replies = names.map((name) => {
     session.subscriptions.remove(kind, name);
     return confirmation(session, command, name);

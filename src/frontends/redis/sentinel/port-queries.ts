@@ -7,7 +7,7 @@ import { isNodeId } from '../../../core/config.ts';
 import { redisVersion } from '../admin/info.ts';
 import type { ClusterMember } from '../cluster/cluster-slots.ts';
 import { clusterIdOf, idOf, reachable } from '../cluster/member-address.ts';
-import { optionOf, type Words } from '../command/command-args.ts';
+import { optionOf, type Args } from '../command/command-args.ts';
 import { arrayReply, CommandError, okReply, simpleReply, textReply, type Reply } from '../protocol/reply.ts';
 import { bySubcommand } from '../command/subcommands.ts';
 import {
@@ -27,7 +27,7 @@ export const sentinelCommand = bySubcommand<SentinelSession, Reply>(
   {
     masters,
     master,
-    'get-master-addr-by-name': (session, words) => addressReply(ask(session, words), session),
+    'get-master-addr-by-name': (session, args) => addressReply(ask(session, args), session),
     sentinels,
     replicas,
     slaves: replicas,
@@ -44,9 +44,9 @@ export function role({ server }: SentinelSession): Reply {
   return arrayReply([textReply('sentinel'), arrayReply(server.sentinel.listedNames.map(textReply))]);
 }
 
-export function info(session: SentinelSession, words: Words): Reply {
+export function info(session: SentinelSession, args: Args): Reply {
   const { server } = session;
-  const asked = words.slice(1).map(optionOf);
+  const asked = args.slice(1).map(optionOf);
   const isAll = asked.length === 0 || asked.some((name) => ['all', 'default', 'everything'].includes(name));
   const sections: Readonly<Record<string, () => Fields>> = {
     Server: () => ({
@@ -96,10 +96,10 @@ function masters(session: SentinelSession): Reply {
   return arrayReply(sentinel.listedNames.map((name) => masterEntry(session, named, textReply(name))));
 }
 
-function master(session: SentinelSession, words: Words): Reply {
-  const named = ask(session, words);
+function master(session: SentinelSession, args: Args): Reply {
+  const named = ask(session, args);
   if (named === undefined) throw masterDown();
-  return masterEntry(session, named, textReply(words[2]?.toString() ?? ''));
+  return masterEntry(session, named, textReply(args[2]?.toString() ?? ''));
 }
 
 function masterEntry(session: SentinelSession, named: ClusterMember, name: Reply): Reply {
@@ -117,9 +117,9 @@ function masterEntry(session: SentinelSession, named: ClusterMember, name: Reply
 }
 
 /** A node reads from a quorum whatever its role, so a client that reads from these replicas gets no stale data. */
-function replicas(session: SentinelSession, words: Words): Reply {
+function replicas(session: SentinelSession, args: Args): Reply {
   const { server } = session;
-  const named = ask(session, words);
+  const named = ask(session, args);
   if (named === undefined) return arrayReply([]);
   const primary = reachable(named, session);
   return arrayReply(
@@ -142,9 +142,9 @@ function replicas(session: SentinelSession, words: Words): Reply {
   );
 }
 
-function sentinels(session: SentinelSession, words: Words): Reply {
+function sentinels(session: SentinelSession, args: Args): Reply {
   const { server } = session;
-  ask(session, words);
+  ask(session, args);
   return arrayReply(
     otherSentinels(server).map((member) =>
       entry(textReply(idOf(member)), {
@@ -157,9 +157,9 @@ function sentinels(session: SentinelSession, words: Words): Reply {
 }
 
 /** Every node takes part in the choice of the master, so nodes without a Sentinel port count as usable too. */
-function checkQuorum(session: SentinelSession, words: Words): Reply {
+function checkQuorum(session: SentinelSession, args: Args): Reply {
   const { node, members } = session.server;
-  const named = ask(session, words);
+  const named = ask(session, args);
   const usable = members.filter((member) => member.ids.includes(node.id) || isUp(node, member)).length;
   const problem = node.master.unhealthyReason();
   if (named === undefined || problem !== undefined) {
@@ -170,7 +170,7 @@ function checkQuorum(session: SentinelSession, words: Words): Reply {
   return simpleReply(`OK ${usable} usable Sentinels. Quorum and failover authorization can be reached`);
 }
 
-function failOver(session: SentinelSession, words: Words): Reply {
+function failOver(session: SentinelSession, args: Args): Reply {
   const { access, node } = session.server;
   const user = session.presentUser;
   const request = { user: user?.name, address: session.host };
@@ -182,7 +182,7 @@ function failOver(session: SentinelSession, words: Words): Reply {
         : `NOPERM User ${user.name} has no permissions to run the 'sentinel|failover' command`,
     );
   }
-  ask(session, words);
+  ask(session, args);
   access.audit({ ...request, action: 'a Sentinel failover' });
   switch (node.master.failOver()) {
     case 'started':
@@ -198,14 +198,14 @@ function failOver(session: SentinelSession, words: Words): Reply {
   }
 }
 
-function refuseSetting(_session: SentinelSession, words: Words): Reply {
+function refuseSetting(_session: SentinelSession, args: Args): Reply {
   throw new CommandError(
-    `ERR SENTINEL ${optionOf(words[1]).toUpperCase()} is not supported: this sentinel follows the members and settings of its cluster`,
+    `ERR SENTINEL ${optionOf(args[1]).toUpperCase()} is not supported: this sentinel follows the members and settings of its cluster`,
   );
 }
 
-function ask(session: SentinelSession, words: Words): ClusterMember | undefined {
-  return session.server.sentinel.ask(session, words[2]?.toString('latin1'));
+function ask(session: SentinelSession, args: Args): ClusterMember | undefined {
+  return session.server.sentinel.ask(session, args[2]?.toString('latin1'));
 }
 
 /** The other nodes that have advertised a Sentinel port, with that port. */

@@ -26,12 +26,12 @@ export function isSentinelChannel(kind: SubscriptionKind, name: Uint8Array): boo
  * subscriptions.
  */
 export function isSentinelSubscription(
-  call: { readonly name: string; readonly words: readonly Buffer[] },
+  call: { readonly name: string; readonly args: readonly Buffer[] },
   subscriptions: { readonly total: number },
 ): boolean {
-  const { name, words } = call;
+  const { name, args } = call;
   if (name === 'subscribe' || name === 'psubscribe') {
-    return words.slice(1).every((word) => isSentinelChannel('channels', word));
+    return args.slice(1).every((arg) => isSentinelChannel('channels', arg));
   }
   return subscriptions.total > 0 && ['ping', 'unsubscribe', 'punsubscribe'].includes(name);
 }

@@ -7,7 +7,7 @@
 import type { ClusterMember } from '../cluster/cluster-slots.ts';
 import { idOf } from '../cluster/member-address.ts';
 import type { Command } from '../command/command.ts';
-import type { Words } from '../command/command-args.ts';
+import type { Args } from '../command/command-args.ts';
 import { arrayReply, textReply, type Reply } from '../protocol/reply.ts';
 import type { Session } from '../session.ts';
 import { defineSubcommands } from '../command/subcommands.ts';
@@ -29,19 +29,19 @@ function masters(session: Session): Reply {
   return arrayReply(sentinel.listedNames.map((name) => masterEntry(session, named, textReply(name))));
 }
 
-function master(session: Session, words: Words): Reply {
-  const named = ask(session, words);
+function master(session: Session, args: Args): Reply {
+  const named = ask(session, args);
   if (named === undefined) throw masterDown();
-  return masterEntry(session, named, { kind: 'bulk', value: words[2] ?? Buffer.alloc(0) });
+  return masterEntry(session, named, { kind: 'bulk', value: args[2] ?? Buffer.alloc(0) });
 }
 
-function masterAddress(session: Session, words: Words): Reply {
-  return addressReply(ask(session, words), session);
+function masterAddress(session: Session, args: Args): Reply {
+  return addressReply(ask(session, args), session);
 }
 
-function sentinels(session: Session, words: Words): Reply {
+function sentinels(session: Session, args: Args): Reply {
   const { node, server } = session;
-  ask(session, words);
+  ask(session, args);
   const others = server.members.filter(({ ids }) => !ids.includes(node.id));
   return arrayReply(
     others.map((member) =>
@@ -54,13 +54,13 @@ function sentinels(session: Session, words: Words): Reply {
 }
 
 /** Returns an empty list. Only the Sentinel port lists replicas. */
-function replicas(session: Session, words: Words): Reply {
-  ask(session, words);
+function replicas(session: Session, args: Args): Reply {
+  ask(session, args);
   return arrayReply([]);
 }
 
-function ask(session: Session, words: Words): ClusterMember | undefined {
-  return session.server.sentinel.ask(session, words[2]?.toString('latin1'));
+function ask(session: Session, args: Args): ClusterMember | undefined {
+  return session.server.sentinel.ask(session, args[2]?.toString('latin1'));
 }
 
 function masterEntry(session: Session, named: ClusterMember, name: Reply): Reply {

@@ -8,7 +8,7 @@
 import type { Socket } from 'node:net';
 import type { Observer } from '../../../ports/observer.ts';
 import type { ClientSocket } from '../../sockets/idle-connections.ts';
-import { optionOf, type Words } from '../command/command-args.ts';
+import { optionOf, type Args } from '../command/command-args.ts';
 import type { ReplyEncoder } from '../protocol/reply-encoder.ts';
 import { ProtocolError, RequestParser } from '../protocol/request-parser.ts';
 import type { RedisLimits } from '../redis-limits.ts';
@@ -98,20 +98,20 @@ export class SentinelConnection implements ClientSocket {
       if (this.#socket.writableNeedDrain)
         return this.#waitFor((resume) => this.#socket.once('drain', resume));
       if (served === requestsPerTickMax) return this.#waitFor(setImmediate);
-      const words = this.#takeRequest();
-      if (words === undefined) return this.#awaitInput();
+      const args = this.#takeRequest();
+      if (args === undefined) return this.#awaitInput();
       // A malicious web page can make a browser send HTTP to this port.
-      if (['post', 'host:'].includes(optionOf(words[0]))) return this.#disconnect('http_on_redis');
-      this.#run(words);
+      if (['post', 'host:'].includes(optionOf(args[0]))) return this.#disconnect('http_on_redis');
+      this.#run(args);
     }
   }
 
   /** Returns the next complete request. Ends the connection if the input is invalid or too large. */
-  #takeRequest(): Words | undefined {
+  #takeRequest(): Args | undefined {
     try {
-      const words = this.#parser.next();
-      const waitingBytes = words === undefined ? this.#parser.bufferedBytes : 0;
-      if (this.#parser.lastRefusal === undefined && waitingBytes <= requestBytesMax) return words;
+      const args = this.#parser.next();
+      const waitingBytes = args === undefined ? this.#parser.bufferedBytes : 0;
+      if (this.#parser.lastRefusal === undefined && waitingBytes <= requestBytesMax) return args;
       this.#write(errorReply(`ERR a request to a sentinel must be smaller than ${requestBytesMax} bytes`));
     } catch (error) {
       if (!(error instanceof ProtocolError)) throw error;
@@ -127,9 +127,9 @@ export class SentinelConnection implements ClientSocket {
     this.#socket.setTimeout(this.#parser.isPartial ? this.#context.timeouts.stallMs : 0).resume();
   }
 
-  #run(words: Words): void {
+  #run(args: Args): void {
     try {
-      const reply = runPortCommand(this.#session, words);
+      const reply = runPortCommand(this.#session, args);
       if (!(reply instanceof Promise)) return this.#write(reply);
       this.#waitFor(
         (resume) =>

@@ -143,9 +143,9 @@ test('the other healthy nodes are replicas, and only nodes with a Sentinel port 
   );
   assert.equal((await entries(client, 'SENTINEL SENTINELS any')).length, 1);
   stage.state.healthy = ['n2', 'n3'];
-  for (const word of ['REPLICAS', 'SLAVES']) {
+  for (const arg of ['REPLICAS', 'SLAVES']) {
     assert.match(
-      (await entries(client, `SENTINEL ${word} any`)).join(),
+      (await entries(client, `SENTINEL ${arg} any`)).join(),
       /^name 10.0.0.3:9001 ip 10.0.0.3 port 9001 runid \w{40} flags slave [^,]* master-link-status ok master-host 10.0.0.2 [^,]*$/,
     );
   }
@@ -289,18 +289,18 @@ test('a client that reads no replies is throttled, and then disconnected', async
 
 test('every pipelined request gets one reply, however the input is split, even after a half-close', async (context) => {
   const stage = await start(context);
-  const word = fc.oneof(
+  const arg = fc.oneof(
     fc.constantFrom('MASTER', 'SETINFO', 'SETNAME', 'AUTH', 'HELP', '2', 'x'),
     fc.string({ unit: 'binary' }),
   );
   const request = fc.tuple(
     fc.constantFrom('SENTINEL', 'INFO', 'CLIENT', 'AUTH', 'HELLO', 'ROLE', 'GET'),
-    fc.array(word, { maxLength: 4 }),
+    fc.array(arg, { maxLength: 4 }),
   );
   const property = fc.asyncProperty(fc.array(request, { maxLength: 80 }), fc.nat(), async (requests, cut) => {
     const client = await stage.connect();
     const bytes = Buffer.concat([
-      ...requests.map(([name, words]) => multibulk(name, ...words)),
+      ...requests.map(([name, args]) => multibulk(name, ...args)),
       multibulk('PING', 'last'),
     ]);
     client.send(bytes.subarray(0, cut % bytes.length));

@@ -43,7 +43,7 @@ test('any master name gets the named node, with the fields of Redis in their ord
   );
   const masters = await ask(client, 'SENTINEL MASTERS');
   assert.deepEqual(masters, [master.with(1, 'mymaster'), master.with(1, 'shop')]);
-  for (const word of ['REPLICAS', 'SLAVES']) assert.deepEqual(await ask(client, `SENTINEL ${word} any`), []);
+  for (const arg of ['REPLICAS', 'SLAVES']) assert.deepEqual(await ask(client, `SENTINEL ${arg} any`), []);
   assert.match(
     await stage.ask('SENTINEL', 'MASTER'),
     /^-ERR wrong number of arguments for 'sentinel\|master'/,
@@ -108,19 +108,19 @@ test('before a login exactly the documented commands are answered', async (conte
   const stage = await start(context, { access: accessWith({ ops: { isAdmin: true } }).access });
   const open = commands.flatMap((command) => [
     ...(permissionOf(command) === 'none' ? [command.name] : []),
-    ...[...command.permissions].flatMap(([word, needs]) =>
-      word !== '' && needs === 'none' ? [`${command.name} ${word}`] : [],
+    ...[...command.permissions].flatMap(([arg, needs]) =>
+      arg !== '' && needs === 'none' ? [`${command.name} ${arg}`] : [],
     ),
   ]);
   const queries = ['masters', 'master', 'get-master-addr-by-name', 'sentinels', 'replicas', 'slaves'];
-  assert.deepEqual(open, ['hello', 'quit', 'reset', 'auth', ...queries.map((word) => `sentinel ${word}`)]);
+  assert.deepEqual(open, ['hello', 'quit', 'reset', 'auth', ...queries.map((arg) => `sentinel ${arg}`)]);
   const page = readFileSync(
     new URL('../../../../docs/operations/high-availability.md', import.meta.url),
     'utf8',
   );
-  for (const word of queries) {
-    assert.match(await stage.ask('SENTINEL', word, ...(word === 'masters' ? [] : ['any'])), /^\*/);
-    assert.ok(page.includes(`\`${word.toUpperCase()}`), word);
+  for (const arg of queries) {
+    assert.match(await stage.ask('SENTINEL', arg, ...(arg === 'masters' ? [] : ['any'])), /^\*/);
+    assert.ok(page.includes(`\`${arg.toUpperCase()}`), arg);
   }
   for (const name of sentinelChannels) {
     for (const command of ['SUBSCRIBE', 'PSUBSCRIBE']) assert.match(await stage.ask(command, name), /^\*3/);

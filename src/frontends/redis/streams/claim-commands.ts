@@ -6,7 +6,7 @@ import type { Stream } from '../../values/streams/stream.ts';
 import { clientLimits } from '../../client-limits.ts';
 import { arrayOf, elementReply, textOf } from '../collections/elements.ts';
 import type { Command } from '../command/command.ts';
-import { optionOf, quotedOf, syntaxError, type Words } from '../command/command-args.ts';
+import { optionOf, quotedOf, syntaxError, type Args } from '../command/command-args.ts';
 import { defineCommand } from '../command/define-command.ts';
 import type { KeyCell } from '../engine/key-cell.ts';
 import { integerOf } from '../command/numbers.ts';
@@ -43,10 +43,10 @@ export const claimCommands: readonly Command[] = [
     'Acknowledges pending entries. Returns the number acknowledged.',
     {
       event: '',
-      onKey: (cell, words) => {
-        const on = groupIn(cell, words[2]);
+      onKey: (cell, args) => {
+        const on = groupIn(cell, args[2]);
         if (on === undefined) return integerReply(0);
-        const ids = words.slice(3).map(idOfWord);
+        const ids = args.slice(3).map(idOfWord);
         on.group.preparePending(ids);
         const acknowledged = ids.filter((id) => on.group.acknowledge(id)).length;
         if (acknowledged > 0) cell.put(on.stream);
@@ -88,18 +88,18 @@ export function noSuchGroup(key: Buffer | undefined, group: Buffer | undefined, 
   );
 }
 
-function tellPending(cell: KeyCell, words: Words): Reply {
-  if (words.length !== 3 && (words.length < 6 || words.length > 9)) throw syntaxError();
-  const isIdle = words.length > 3 && optionOf(words[3]) === 'idle';
-  const minIdleMs = isIdle ? integerOf(words[4]) : 0;
-  if (isIdle && words.length < 8) throw syntaxError();
-  const [first, last, size, name] = words.slice(isIdle ? 5 : 3);
-  const count = words.length === 3 ? 0 : Math.max(0, integerOf(size));
-  const [start, end] = words.length === 3 ? [leastId, greatestId] : idsBetween(first, last);
-  const on = groupIn(cell, words[2]);
-  if (on === undefined) throw noSuchGroup(words[1], words[2]);
+function tellPending(cell: KeyCell, args: Args): Reply {
+  if (args.length !== 3 && (args.length < 6 || args.length > 9)) throw syntaxError();
+  const isIdle = args.length > 3 && optionOf(args[3]) === 'idle';
+  const minIdleMs = isIdle ? integerOf(args[4]) : 0;
+  if (isIdle && args.length < 8) throw syntaxError();
+  const [first, last, size, name] = args.slice(isIdle ? 5 : 3);
+  const count = args.length === 3 ? 0 : Math.max(0, integerOf(size));
+  const [start, end] = args.length === 3 ? [leastId, greatestId] : idsBetween(first, last);
+  const on = groupIn(cell, args[2]);
+  if (on === undefined) throw noSuchGroup(args[1], args[2]);
   const { group } = on;
-  if (words.length === 3) return summaryOf(group);
+  if (args.length === 3) return summaryOf(group);
   const consumer = name && group.consumer(textOf(name));
   if (name !== undefined && consumer === undefined) return arrayReply([]);
 
@@ -143,17 +143,17 @@ interface ClaimOptions {
   readonly lastId: StreamId;
 }
 
-function claim(cell: KeyCell, words: Words): Reply {
-  const on = groupIn(cell, words[2]);
-  if (on === undefined) throw noSuchGroup(words[1], words[2]);
-  const minIdleMs = numberOf(words[4], 'Invalid min-idle-time argument for XCLAIM');
+function claim(cell: KeyCell, args: Args): Reply {
+  const on = groupIn(cell, args[2]);
+  if (on === undefined) throw noSuchGroup(args[1], args[2]);
+  const minIdleMs = numberOf(args[4], 'Invalid min-idle-time argument for XCLAIM');
   const ids: StreamId[] = [];
-  for (const word of words.slice(5)) {
-    const id = idIn(word.toString('latin1'));
+  for (const arg of args.slice(5)) {
+    const id = idIn(arg.toString('latin1'));
     if (id === undefined) break;
     ids.push(id);
   }
-  const options = claimOptionsOf(words.slice(5 + ids.length), cell.nowMs);
+  const options = claimOptionsOf(args.slice(5 + ids.length), cell.nowMs);
   const { stream, group } = on;
   const { position } = group;
   const isAhead = options.lastId > position.lastId;
@@ -162,7 +162,7 @@ function claim(cell: KeyCell, words: Words): Reply {
   const isIdle = ({ deliveredMs }: Delivery): boolean =>
     minIdleMs <= 0 || cell.nowMs - deliveredMs >= minIdleMs;
   group.preparePending(ids);
-  const claimer = new Claimer(on, textOf(words[3]), options);
+  const claimer = new Claimer(on, textOf(args[3]), options);
   const claimed: Reply[] = [];
   for (const entry of claimedOf(stream, ids, options)) {
     const { id, fields } = entry;
@@ -190,7 +190,7 @@ function claimedOf(
   return ids.map((id) => (there.has(id) ? { id, fields: [] } : { id }));
 }
 
-function claimOptionsOf(words: Words, nowMs: number): ClaimOptions {
+function claimOptionsOf(args: Args, nowMs: number): ClaimOptions {
   let [deliveredMs, deliveries, isForced, onlyIds, lastId]: [
     number,
     number | undefined,
@@ -198,9 +198,9 @@ function claimOptionsOf(words: Words, nowMs: number): ClaimOptions {
     boolean,
     StreamId,
   ] = [nowMs, undefined, false, false, leastId];
-  for (let index = 0; index < words.length; index++) {
-    const option = optionOf(words[index]);
-    const value = words[index + 1];
+  for (let index = 0; index < args.length; index++) {
+    const option = optionOf(args[index]);
+    const value = args[index + 1];
     const numberFor = (): number =>
       numberOf(value, `Invalid ${option.toUpperCase()} option argument for XCLAIM`);
     if (option === 'force') isForced = true;
@@ -212,10 +212,7 @@ function claimOptionsOf(words: Words, nowMs: number): ClaimOptions {
       else if (option === 'retrycount') deliveries = numberFor();
       else lastId = idOfWord(value);
     } else {
-      throw new CommandError(
-        `ERR Unrecognized XCLAIM option '${quotedOf(words[index], Infinity)}'`,
-        'latin1',
-      );
+      throw new CommandError(`ERR Unrecognized XCLAIM option '${quotedOf(args[index], Infinity)}'`, 'latin1');
     }
   }
   // Clamp the time, since the client's clock may be ahead.
@@ -263,14 +260,14 @@ class Claimer {
   }
 }
 
-function claimNext(cell: KeyCell, words: Words): Reply {
-  const minIdleMs = numberOf(words[4], 'Invalid min-idle-time argument for XAUTOCLAIM');
-  const start = startOf(words[5]);
+function claimNext(cell: KeyCell, args: Args): Reply {
+  const minIdleMs = numberOf(args[4], 'Invalid min-idle-time argument for XAUTOCLAIM');
+  const start = startOf(args[5]);
   let [count, onlyIds] = [claimedByDefault, false];
-  for (let index = 6; index < words.length; index++) {
-    const option = optionOf(words[index]);
-    if (option === 'count' && index + 1 < words.length) {
-      const wanted = integerIn(words[++index]);
+  for (let index = 6; index < args.length; index++) {
+    const option = optionOf(args[index]);
+    if (option === 'count' && index + 1 < args.length) {
+      const wanted = integerIn(args[++index]);
       if (wanted === undefined || wanted < 1 || wanted > countMax) {
         throw new CommandError('ERR COUNT must be > 0');
       }
@@ -278,12 +275,12 @@ function claimNext(cell: KeyCell, words: Words): Reply {
     } else if (option === 'justid') onlyIds = true;
     else throw syntaxError();
   }
-  const on = groupIn(cell, words[2]);
-  if (on === undefined) throw noSuchGroup(words[1], words[2]);
+  const on = groupIn(cell, args[2]);
+  if (on === undefined) throw noSuchGroup(args[1], args[2]);
   const { stream } = on;
 
   const options = { deliveredMs: cell.nowMs, deliveries: undefined, onlyIds };
-  const claimer = new Claimer(on, textOf(words[3]), options);
+  const claimer = new Claimer(on, textOf(args[3]), options);
   const [idle, gone]: [PendingEntry[], StreamId[]] = [[], []];
   let [next, looks] = [leastId, count * looksPerClaim];
   for (const { isThere, ...pending } of pendingFrom(on, start)) {
@@ -328,8 +325,8 @@ function* pendingFrom(
 /** The maximum `COUNT` that Redis accepts. */
 const countMax = (2n ** 63n - 1n) / 16n;
 
-function numberOf(word: Buffer | undefined, message: string): number {
-  const number = integerIn(word);
+function numberOf(arg: Buffer | undefined, message: string): number {
+  const number = integerIn(arg);
   if (number === undefined) throw new CommandError(`ERR ${message}`);
   return Number(number);
 }

@@ -7,7 +7,7 @@ import { leastId, type StreamId } from '../../values/streams/stream-id.ts';
 import { Stream } from '../../values/streams/stream.ts';
 import { arrayOf, elementReply, textOf } from '../collections/elements.ts';
 import type { Command } from '../command/command.ts';
-import { optionOf, quotedOf, type Words } from '../command/command-args.ts';
+import { optionOf, quotedOf, type Args } from '../command/command-args.ts';
 import type { KeyCell } from '../engine/key-cell.ts';
 import { integerOf } from '../command/numbers.ts';
 import {
@@ -42,9 +42,9 @@ export const groupCommands: readonly Command[] = [
   ),
 ];
 
-function changeGroups(cell: KeyCell, words: Words): Reply {
-  const subcommand = optionOf(words[1]);
-  const { makesStream, entriesRead } = groupOptionsOf(words, subcommand);
+function changeGroups(cell: KeyCell, args: Args): Reply {
+  const subcommand = optionOf(args[1]);
+  const { makesStream, entriesRead } = groupOptionsOf(args, subcommand);
   const known = cell.as('stream');
   if (known === undefined && !makesStream) {
     throw new CommandError(
@@ -53,10 +53,10 @@ function changeGroups(cell: KeyCell, words: Words): Reply {
     );
   }
   const stream = known ?? new Stream();
-  const name = textOf(words[3]);
+  const name = textOf(args[3]);
   const group = stream.group(name);
-  const position = (idOf: (word: Buffer | undefined) => StreamId): GroupPosition => ({
-    lastId: words[4]?.toString('latin1') === '$' ? stream.marks.lastId : idOf(words[4]),
+  const position = (idOf: (arg: Buffer | undefined) => StreamId): GroupPosition => ({
+    lastId: args[4]?.toString('latin1') === '$' ? stream.marks.lastId : idOf(args[4]),
     entriesRead,
   });
   const done = (reply: Reply): Reply => {
@@ -74,15 +74,15 @@ function changeGroups(cell: KeyCell, words: Words): Reply {
     group?.remove();
     return group === undefined ? integerReply(0) : done(integerReply(1));
   }
-  if (group === undefined) throw unknownGroup(words);
+  if (group === undefined) throw unknownGroup(args);
   if (subcommand === 'setid') {
     group.moveTo(position(idOrEndOf));
     return done(okReply);
   }
-  const consumer = group.consumer(textOf(words[4]));
+  const consumer = group.consumer(textOf(args[4]));
   if (subcommand === 'createconsumer') {
     if (consumer !== undefined) return integerReply(0);
-    group.see(textOf(words[4]), cell.nowMs, 'idle');
+    group.see(textOf(args[4]), cell.nowMs, 'idle');
     return done(integerReply(1));
   }
   if (consumer === undefined) return integerReply(0);
@@ -92,32 +92,32 @@ function changeGroups(cell: KeyCell, words: Words): Reply {
 }
 
 function groupOptionsOf(
-  words: Words,
+  args: Args,
   subcommand: string,
 ): { readonly makesStream: boolean; readonly entriesRead: number | undefined } {
   let [makesStream, entriesRead]: [boolean, number | undefined] = [false, undefined];
-  for (let index = 5; index < words.length; index++) {
-    const option = optionOf(words[index]);
+  for (let index = 5; index < args.length; index++) {
+    const option = optionOf(args[index]);
     if (option === 'mkstream' && subcommand === 'create') makesStream = true;
-    else if (option === 'entriesread' && index + 1 < words.length) {
-      const given = integerOf(words[++index]);
+    else if (option === 'entriesread' && index + 1 < args.length) {
+      const given = integerOf(args[++index]);
       if (given < -1) throw new CommandError('ERR value for ENTRIESREAD must be positive or -1');
       entriesRead = given === -1 ? undefined : Math.min(given, Number.MAX_SAFE_INTEGER);
-    } else throw wrongSubcommand(words);
+    } else throw wrongSubcommand(args);
   }
   return { makesStream, entriesRead };
 }
 
-function unknownGroup(words: Words): CommandError {
-  const [group, key] = [quotedOf(words[3], Infinity), quotedOf(words[2], Infinity)];
+function unknownGroup(args: Args): CommandError {
+  const [group, key] = [quotedOf(args[3], Infinity), quotedOf(args[2], Infinity)];
   return new CommandError(`NOGROUP No such consumer group '${group}' for key name '${key}'`, 'latin1');
 }
 
-function tellOf(cell: KeyCell, words: Words): Reply {
-  const subcommand = optionOf(words[1]);
+function tellOf(cell: KeyCell, args: Args): Reply {
+  const subcommand = optionOf(args[1]);
   const stream = cell.as('stream');
   if (stream === undefined) throw new CommandError('ERR no such key');
-  if (subcommand === 'stream') return tellOfStream(stream, words);
+  if (subcommand === 'stream') return tellOfStream(stream, args);
   if (subcommand === 'groups') {
     const counter = new ReadCounter(stream);
     return arrayOf(stream.groups, (group) =>
@@ -130,8 +130,8 @@ function tellOf(cell: KeyCell, words: Words): Reply {
       }),
     );
   }
-  const group = stream.group(textOf(words[3]));
-  if (group === undefined) throw unknownGroup(words);
+  const group = stream.group(textOf(args[3]));
+  if (group === undefined) throw unknownGroup(args);
   return arrayOf(group.consumers, ({ name, number, seenMs, activeMs }) =>
     mapReply({
       name: elementReply(name),
@@ -153,11 +153,11 @@ function readsOf(
   };
 }
 
-function tellOfStream(stream: Stream, words: Words): Reply {
-  const isFull = words.length > 3;
-  const isKnown = optionOf(words[3]) === 'full' && (words.length === 4 || optionOf(words[4]) === 'count');
-  if (isFull && (!isKnown || ![4, 6].includes(words.length))) throw wrongSubcommand(words);
-  const count = words.length === 6 ? integerOf(words[5]) : entriesShown;
+function tellOfStream(stream: Stream, args: Args): Reply {
+  const isFull = args.length > 3;
+  const isKnown = optionOf(args[3]) === 'full' && (args.length === 4 || optionOf(args[4]) === 'count');
+  if (isFull && (!isKnown || ![4, 6].includes(args.length))) throw wrongSubcommand(args);
+  const count = args.length === 6 ? integerOf(args[5]) : entriesShown;
   const { lastId, maxDeletedId, entriesAdded } = stream.marks;
   const pages = stream.trees.reduce((sum, tree) => sum + 1 + tree.pages, 0);
   const about = {

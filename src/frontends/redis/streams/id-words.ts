@@ -4,15 +4,15 @@ import { greatestId, idAfter, idIn, leastId, type StreamId } from '../../values/
 import { CommandError } from '../protocol/reply.ts';
 
 /** Parses the id of a single entry. */
-export function idOfWord(word: Buffer | undefined): StreamId {
-  const id = word && idIn(word.toString('latin1'));
+export function idOfWord(arg: Buffer | undefined): StreamId {
+  const id = arg && idIn(arg.toString('latin1'));
   if (id === undefined) throw invalidId();
   return id;
 }
 
 /** Parses an id. Also accepts `-` and `+` for the minimum and maximum id. */
-export function idOrEndOf(word: Buffer | undefined): StreamId {
-  const { id, isOpen } = endOfInterval(word, 'least');
+export function idOrEndOf(arg: Buffer | undefined): StreamId {
+  const { id, isOpen } = endOfInterval(arg, 'least');
   if (isOpen) throw invalidId();
   return id;
 }
@@ -25,24 +25,24 @@ export function idsBetween(
   return [startOf(first), endOf(last)];
 }
 
-export function startOf(word: Buffer | undefined): StreamId {
-  const { id, isOpen } = endOfInterval(word, 'least');
+export function startOf(arg: Buffer | undefined): StreamId {
+  const { id, isOpen } = endOfInterval(arg, 'least');
   const start = isOpen ? idAfter(id) : id;
   if (start === undefined) throw new CommandError('ERR invalid start ID for the interval');
   return start;
 }
 
-function endOf(word: Buffer | undefined): StreamId {
-  const { id, isOpen } = endOfInterval(word, 'greatest');
+function endOf(arg: Buffer | undefined): StreamId {
+  const { id, isOpen } = endOfInterval(arg, 'greatest');
   if (isOpen && id === leastId) throw new CommandError('ERR invalid end ID for the interval');
   return isOpen ? id - 1n : id;
 }
 
 function endOfInterval(
-  word: Buffer | undefined,
+  arg: Buffer | undefined,
   otherwise: 'least' | 'greatest',
 ): { readonly id: StreamId; readonly isOpen: boolean } {
-  const text = word?.toString('latin1') ?? '';
+  const text = arg?.toString('latin1') ?? '';
   if (text === '-' || text === '+') return { id: text === '-' ? leastId : greatestId, isOpen: false };
   const isOpen = text.length > 1 && text.startsWith('(');
   const id = idIn(isOpen ? text.slice(1) : text, otherwise);

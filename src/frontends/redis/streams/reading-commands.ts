@@ -2,7 +2,7 @@
 
 import { greatestId, idAfter, leastId, type StreamId } from '../../values/streams/stream-id.ts';
 import { textOf } from '../collections/elements.ts';
-import type { Words } from '../command/command-args.ts';
+import type { Args } from '../command/command-args.ts';
 import type { Command } from '../command/command.ts';
 import { defineCommand } from '../command/define-command.ts';
 import type { KeyCell } from '../engine/key-cell.ts';
@@ -51,8 +51,8 @@ function join(replies: readonly Reply[]): Reply {
   };
 }
 
-function read(words: Words): Want {
-  const { keys, ids, count, bytesMax, timeoutMs } = readingOf(words);
+function read(args: Args): Want {
+  const { keys, ids, count, bytesMax, timeoutMs } = readingOf(args);
   /** The start id for each stream. It is resolved on the first read, so that `$` and `+` keep their meaning while the client is blocked. */
   const starts: (StreamId | undefined)[] = [];
   const take: Want['take'] = (cell, at) => {
@@ -71,9 +71,9 @@ function read(words: Words): Want {
 }
 
 /** The id after which `XREAD` starts. */
-function startOn(cell: KeyCell, word: Buffer | undefined): StreamId {
+function startOn(cell: KeyCell, arg: Buffer | undefined): StreamId {
   const stream = cell.as('stream');
-  const text = word?.toString('latin1');
+  const text = arg?.toString('latin1');
   if (text === '$') return stream?.marks.lastId ?? leastId;
   if (text === '+')
     return stream === undefined ? leastId : stream.size === 0 ? stream.marks.lastId : stream.topId - 1n;
@@ -82,11 +82,11 @@ function startOn(cell: KeyCell, word: Buffer | undefined): StreamId {
       'ERR The > ID can be specified only when calling XREADGROUP using the GROUP <group> <consumer> option.',
     );
   }
-  return idOfWord(word);
+  return idOfWord(arg);
 }
 
-function readForGroup(words: Words): Want {
-  const asked = groupReadingOf(words);
+function readForGroup(args: Args): Want {
+  const asked = groupReadingOf(args);
   const { keys, ids, group } = asked;
   const consumer = textOf(asked.consumer);
   const take: Want['take'] = (cell, at, look) => {
@@ -116,15 +116,15 @@ function groupOn(cell: KeyCell, group: Buffer): GroupOnKey {
 }
 
 /** Parses the id after which `XREADGROUP` reads. Returns `greatestId` for `>`, which requests the entries that no consumer has read yet. */
-function afterOf(word: Buffer | undefined): StreamId {
-  const text = textOf(word);
+function afterOf(arg: Buffer | undefined): StreamId {
+  const text = textOf(arg);
   if (text === '$' || text === '+') {
     throw new CommandError(
       `ERR The ${text} ID is meaningless in the context of XREADGROUP: you want to read the history of this consumer by ` +
         `specifying a proper ID, or use the > ID to get new messages. The ${text} ID would just return an empty result set.`,
     );
   }
-  return text === '>' ? greatestId : idOfWord(word);
+  return text === '>' ? greatestId : idOfWord(arg);
 }
 
 function deliver(cell: KeyCell, on: GroupOnKey & { readonly after: StreamId }, asked: GroupReading): Taken {

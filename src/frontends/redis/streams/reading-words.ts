@@ -2,7 +2,7 @@
 
 import { clientLimits } from '../../client-limits.ts';
 import type { CommandKeys } from '../command/command.ts';
-import { optionOf, syntaxError, type Words } from '../command/command-args.ts';
+import { optionOf, syntaxError, type Args } from '../command/command-args.ts';
 import { integerOf } from '../command/numbers.ts';
 import { CommandError } from '../protocol/reply.ts';
 import { integerIn } from '../../values/whole-number.ts';
@@ -16,9 +16,9 @@ export interface ReadRoom {
 }
 
 export interface Reading extends ReadRoom {
-  readonly keys: Words;
+  readonly keys: Args;
   /** The start id (exclusive) for each stream, not yet parsed. */
-  readonly ids: Words;
+  readonly ids: Args;
   /** The `BLOCK` timeout: 0 blocks forever, and undefined does not block. */
   readonly timeoutMs: number | undefined;
 }
@@ -35,9 +35,9 @@ export const streamKeys: CommandKeys = {
   first: 0,
   last: 0,
   step: 0,
-  among: (words) => {
-    const start = streamsAt(words) + 1;
-    return words.slice(start, start + Math.floor((words.length - start) / 2));
+  among: (args) => {
+    const start = streamsAt(args) + 1;
+    return args.slice(start, start + Math.floor((args.length - start) / 2));
   },
 };
 
@@ -45,22 +45,22 @@ export const streamKeys: CommandKeys = {
  * The index of the `STREAMS` keyword, or of the last argument if the keyword is missing. Option values are skipped, since a consumer group
  * may itself be named "streams".
  */
-function streamsAt(words: Words): number {
-  for (let index = 1; index < words.length; index++) {
-    const option = optionOf(words[index]);
+function streamsAt(args: Args): number {
+  for (let index = 1; index < args.length; index++) {
+    const option = optionOf(args[index]);
     if (option === 'streams') return index;
     if (option === 'group') index += 2;
     else if (option === 'count' || option === 'block') index++;
   }
-  return words.length - 1;
+  return args.length - 1;
 }
 
-export function readingOf(words: Words): Reading {
-  return wordsOf(words, 'xread');
+export function readingOf(args: Args): Reading {
+  return wordsOf(args, 'xread');
 }
 
-export function groupReadingOf(words: Words): GroupReading {
-  const { group, consumer, ...others } = wordsOf(words, 'xreadgroup');
+export function groupReadingOf(args: Args): GroupReading {
+  const { group, consumer, ...others } = wordsOf(args, 'xreadgroup');
   if (group === undefined || consumer === undefined) {
     throw new CommandError('ERR Missing GROUP option for XREADGROUP');
   }
@@ -68,15 +68,15 @@ export function groupReadingOf(words: Words): GroupReading {
 }
 
 function wordsOf(
-  words: Words,
+  args: Args,
   command: 'xread' | 'xreadgroup',
 ): Omit<GroupReading, 'group' | 'consumer'> & Partial<Pick<GroupReading, 'group' | 'consumer'>> {
   let [count, isPending]: [number, boolean] = [0, true];
   let timeoutMs: number | undefined;
   let names: Partial<Pick<GroupReading, 'group' | 'consumer'>> = {};
-  for (let index = 1; index < words.length; index++) {
-    const option = optionOf(words[index]);
-    const [next, afterNext] = words.slice(index + 1);
+  for (let index = 1; index < args.length; index++) {
+    const option = optionOf(args[index]);
+    const [next, afterNext] = args.slice(index + 1);
     if (option === 'block' && next !== undefined) {
       timeoutMs = timeoutMsOf(next);
       index++;
@@ -91,7 +91,7 @@ function wordsOf(
       if (command === 'xread') throw onlyForGroups('NOACK');
       isPending = false;
     } else if (option === 'streams' && next !== undefined) {
-      const streams = streamsOf(words.slice(index + 1));
+      const streams = streamsOf(args.slice(index + 1));
       const bytesMax = Math.floor(streamReadBytesMax / streams.keys.length);
       return { ...streams, count: countOf(count), bytesMax, timeoutMs, isPending, ...names };
     } else throw syntaxError();
@@ -103,14 +103,14 @@ function countOf(asked: number): number {
   return asked > 0 ? Math.min(asked, streamEntriesMax) : streamEntriesAtOnce;
 }
 
-function streamsOf(words: Words): Pick<Reading, 'keys' | 'ids'> {
-  if (words.length % 2 !== 0) {
+function streamsOf(args: Args): Pick<Reading, 'keys' | 'ids'> {
+  if (args.length % 2 !== 0) {
     throw new CommandError(
       "ERR Unbalanced XREAD list of streams: for each stream key an ID or '$' must be specified.",
     );
   }
-  const half = words.length / 2;
-  return { keys: words.slice(0, half), ids: words.slice(half) };
+  const half = args.length / 2;
+  return { keys: args.slice(0, half), ids: args.slice(half) };
 }
 
 function onlyForGroups(option: string): CommandError {
@@ -119,8 +119,8 @@ function onlyForGroups(option: string): CommandError {
   );
 }
 
-function timeoutMsOf(word: Buffer): number {
-  const timeoutMs = integerIn(word);
+function timeoutMsOf(arg: Buffer): number {
+  const timeoutMs = integerIn(arg);
   if (timeoutMs === undefined) throw new CommandError('ERR timeout is not an integer or out of range');
   if (timeoutMs < 0) throw new CommandError('ERR timeout is negative');
   return Number(timeoutMs);

@@ -17,7 +17,7 @@ test('a large stream gives the same replies as a small one', () => {
     const told: string[] = [];
     for (const call of randomStreamCalls(random, 60)) {
       told.push(call.join(' '));
-      const [expected, found] = [short, long].map((keys) => keys?.run(call.map((word) => Buffer.from(word))));
+      const [expected, found] = [short, long].map((keys) => keys?.run(call.map((arg) => Buffer.from(arg))));
       assert.equal(comparable(found ?? ''), comparable(expected ?? ''), told.join('\n'));
     }
   }

@@ -13,7 +13,7 @@ import { Stream } from '../../values/streams/stream.ts';
 import { integerIn } from '../../values/whole-number.ts';
 import { arrayOf, expectedBytesOf, lazyReply, textOf } from '../collections/elements.ts';
 import type { Command } from '../command/command.ts';
-import { optionOf, syntaxError, wrongArguments, type Words } from '../command/command-args.ts';
+import { optionOf, syntaxError, wrongArguments, type Args } from '../command/command-args.ts';
 import { defineCommand } from '../command/define-command.ts';
 import type { KeyCell } from '../engine/key-cell.ts';
 import { integerOf } from '../command/numbers.ts';
@@ -37,22 +37,22 @@ export const streamCommands: readonly Command[] = [
     'xrange key start end [COUNT count]',
     'stream readonly 5.0.0',
     'Returns the entries between two ids. `-` and `+` are the minimum and maximum id, and `(` makes a bound exclusive.',
-    (cell, words) => range(cell, words, 'forward'),
+    (cell, args) => range(cell, args, 'forward'),
   ),
   defineCommand(
     'xrevrange key end start [COUNT count]',
     'stream readonly 5.0.0',
     'Like XRANGE, in reverse order.',
-    (cell, words) => range(cell, words, 'backward'),
+    (cell, args) => range(cell, args, 'backward'),
   ),
   defineCommand(
     'xdel key id [id ...]',
     'stream write fast 5.0.0',
     'Deletes entries. Returns the number of entries deleted.',
-    (cell, words) => {
+    (cell, args) => {
       const stream = cell.as('stream');
       if (stream === undefined) return integerReply(0);
-      const removed = stream.remove(words.slice(2).map(idOfWord));
+      const removed = stream.remove(args.slice(2).map(idOfWord));
       if (removed > 0) cell.put(stream);
       return integerReply(removed);
     },
@@ -63,9 +63,9 @@ export const streamCommands: readonly Command[] = [
     'Deletes entries. For each id, returns 1 if deleted, -1 if not found, or 2 if ACKED is given and a consumer group has not acknowledged the entry.',
     {
       event: 'xdel',
-      onKey: (cell, words) => {
+      onKey: (cell, args) => {
         const stream = cell.as('stream');
-        const { ids, references } = deletionOf(words, 2);
+        const { ids, references } = deletionOf(args, 2);
         return arrayOf(ids, (id) =>
           integerReply(stream === undefined ? -1 : deleteEntry(cell, stream, id, references)),
         );
@@ -82,8 +82,8 @@ export const streamCommands: readonly Command[] = [
     'xtrim key <MAXLEN | MINID> [= | ~] threshold [LIMIT count] [KEEPREF | DELREF | ACKED]',
     'stream write 5.0.0 nondeterministic_output',
     'Trims a stream to a maximum length or a minimum id. Returns the number of entries removed. With `~`, removes entries only in batches.',
-    (cell, words) => {
-      const { trim } = trimOf(words, 'xtrim');
+    (cell, args) => {
+      const { trim } = trimOf(args, 'xtrim');
       const stream = cell.as('stream');
       const removed = stream === undefined || trim === undefined ? 0 : trimStream(stream, trim);
       if (stream !== undefined && removed > 0) cell.put(stream);
@@ -98,11 +98,11 @@ export const streamCommands: readonly Command[] = [
   ),
 ];
 
-function add(cell: KeyCell, words: Words): Reply {
-  const { trim, isForKnown, next } = trimOf(words, 'xadd');
-  if (next === words.length) throw wrongArguments('xadd');
-  const idFor = newIdOf(words[next], cell.nowMs);
-  const fields = words.slice(next + 1).map(textOf);
+function add(cell: KeyCell, args: Args): Reply {
+  const { trim, isForKnown, next } = trimOf(args, 'xadd');
+  if (next === args.length) throw wrongArguments('xadd');
+  const idFor = newIdOf(args[next], cell.nowMs);
+  const fields = args.slice(next + 1).map(textOf);
   if (fields.length === 0 || fields.length % 2 !== 0) throw wrongArguments('xadd');
   if (idFor(leastId) === leastId) {
     throw new CommandError('ERR The ID specified in XADD must be greater than 0-0');
@@ -128,8 +128,8 @@ function add(cell: KeyCell, words: Words): Reply {
 }
 
 /** Parses the id argument of `XADD`. Returns a function that computes the new id from the stream's last id. */
-function newIdOf(word: Buffer | undefined, nowMs: number): (last: StreamId) => StreamId | undefined {
-  const text = word?.toString('latin1') ?? '';
+function newIdOf(arg: Buffer | undefined, nowMs: number): (last: StreamId) => StreamId | undefined {
+  const text = arg?.toString('latin1') ?? '';
   if (text === '*') return (last) => newId(last, nowMs);
   // With an id such as `1526919030474-*`, only the sequence number is generated.
   const start = /^\+?\d+-\*$/.test(text) ? idIn(text.slice(0, -2)) : undefined;
@@ -141,24 +141,24 @@ function newIdOf(word: Buffer | undefined, nowMs: number): (last: StreamId) => S
       return following !== undefined && millisecondsOf(following) === ms ? following : undefined;
     };
   }
-  const id = idOfWord(word);
+  const id = idOfWord(arg);
   return () => id;
 }
 
 /** Parses the options of `XDELEX` and `XACKDEL`, starting at argument `first`. */
 function deletionOf(
-  words: Words,
+  args: Args,
   first: number,
 ): { readonly ids: readonly StreamId[]; readonly references: ReferencePolicy } {
   let references: ReferencePolicy | undefined;
-  let ids: Words | undefined;
-  for (let at = first; at < words.length; at++) {
-    const option = optionOf(words[at]);
+  let ids: Args | undefined;
+  for (let at = first; at < args.length; at++) {
+    const option = optionOf(args[at]);
     if (isReferencePolicy(option) && references === undefined) references = option;
-    else if (option === 'ids' && at + 1 < words.length) {
-      const count = Number(integerIn(words[++at]) ?? 0);
+    else if (option === 'ids' && at + 1 < args.length) {
+      const count = Number(integerIn(args[++at]) ?? 0);
       if (count < 1) throw new CommandError('ERR Number of IDs must be a positive integer');
-      ids = words.slice(at + 1, (at += count) + 1);
+      ids = args.slice(at + 1, (at += count) + 1);
       if (ids.length < count)
         throw new CommandError('ERR The `numids` parameter must match the number of arguments');
     } else throw syntaxError();
@@ -179,10 +179,10 @@ function deleteEntry(cell: KeyCell, stream: Stream, id: StreamId, references: Re
   return isDeleted ? 1 : -1;
 }
 
-function acknowledgeAndDelete(cell: KeyCell, words: Words): Reply {
+function acknowledgeAndDelete(cell: KeyCell, args: Args): Reply {
   const stream = cell.as('stream');
-  const { ids, references } = deletionOf(words, 3);
-  const group = stream?.group(textOf(words[2]));
+  const { ids, references } = deletionOf(args, 3);
+  const group = stream?.group(textOf(args[2]));
   group?.preparePending(ids);
   return arrayOf(ids, (id) => {
     if (stream === undefined || group?.acknowledge(id) !== true) return integerReply(-1);
@@ -191,13 +191,13 @@ function acknowledgeAndDelete(cell: KeyCell, words: Words): Reply {
   });
 }
 
-function range(cell: KeyCell, words: Words, direction: 'forward' | 'backward'): Reply {
-  const [first, last] = direction === 'forward' ? [words[2], words[3]] : [words[3], words[2]];
+function range(cell: KeyCell, args: Args, direction: 'forward' | 'backward'): Reply {
+  const [first, last] = direction === 'forward' ? [args[2], args[3]] : [args[3], args[2]];
   const [start, end] = idsBetween(first, last);
   let count = Infinity;
-  for (let index = 4; index < words.length; index += 2) {
-    if (optionOf(words[index]) !== 'count' || index + 1 >= words.length) throw syntaxError();
-    count = Math.max(0, integerOf(words[index + 1]));
+  for (let index = 4; index < args.length; index += 2) {
+    if (optionOf(args[index]) !== 'count' || index + 1 >= args.length) throw syntaxError();
+    count = Math.max(0, integerOf(args[index + 1]));
   }
   const stream = cell.as('stream');
   if (stream === undefined) return arrayReply([]);
@@ -215,11 +215,11 @@ function range(cell: KeyCell, words: Words, direction: 'forward' | 'backward'): 
   );
 }
 
-function setId(cell: KeyCell, words: Words): Reply {
-  const lastId = idOfWord(words[2]);
+function setId(cell: KeyCell, args: Args): Reply {
+  const lastId = idOfWord(args[2]);
   let [entriesAdded, maxDeletedId]: [number | undefined, StreamId | undefined] = [undefined, undefined];
-  for (let index = 3; index < words.length; index += 2) {
-    const [option, value] = [optionOf(words[index]), words[index + 1]];
+  for (let index = 3; index < args.length; index += 2) {
+    const [option, value] = [optionOf(args[index]), args[index + 1]];
     if (option === 'entriesadded' && value !== undefined) {
       entriesAdded = Math.min(integerOf(value), Number.MAX_SAFE_INTEGER);
       if (entriesAdded < 0) throw new CommandError('ERR entries_added must be positive');

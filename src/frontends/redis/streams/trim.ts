@@ -35,27 +35,27 @@ export interface TrimWords {
 }
 
 /** Parses the options that follow the key. For `XADD`, parsing stops at the entry id. */
-export function trimOf(words: readonly Buffer[], command: 'xadd' | 'xtrim'): TrimWords {
+export function trimOf(args: readonly Buffer[], command: 'xadd' | 'xtrim'): TrimWords {
   let [keeps, isExact, limit, isForKnown]: [Trim['keeps'] | undefined, boolean, number | undefined, boolean] =
     [undefined, true, undefined, false];
   let references: ReferencePolicy | undefined;
   let index = 2;
-  for (; index < words.length; index++) {
-    const option = optionOf(words[index]);
-    const hasMore = index + 1 < words.length;
+  for (; index < args.length; index++) {
+    const option = optionOf(args[index]);
+    const hasMore = index + 1 < args.length;
     if ((option === 'maxlen' || option === 'minid') && hasMore) {
       if (keeps !== undefined) {
         throw new CommandError(
           'ERR syntax error, MAXLEN and MINID options at the same time are not compatible',
         );
       }
-      const sign = index + 2 < words.length ? words[index + 1]?.toString('latin1') : '';
+      const sign = index + 2 < args.length ? args[index + 1]?.toString('latin1') : '';
       isExact = sign !== '~';
       if (sign === '~' || sign === '=') index++;
-      const word = words[++index];
-      keeps = option === 'minid' ? { from: idOfWord(word) } : { length: positiveOf(word, 'MAXLEN') };
+      const arg = args[++index];
+      keeps = option === 'minid' ? { from: idOfWord(arg) } : { length: positiveOf(arg, 'MAXLEN') };
     } else if (option === 'limit' && hasMore) {
-      limit = positiveOf(words[++index], 'LIMIT');
+      limit = positiveOf(args[++index], 'LIMIT');
     } else if (isReferencePolicy(option) && references === undefined) references = option;
     else if (option === 'nomkstream' && command === 'xadd') isForKnown = true;
     else if (command === 'xadd') break;
@@ -127,8 +127,8 @@ function idsIn(stream: Stream, range: TreeRange): readonly StreamId[] {
   return Array.from(stream.walk(range), ({ id }) => id);
 }
 
-function positiveOf(word: Buffer | undefined, option: string): number {
-  const number = integerOf(word);
+function positiveOf(arg: Buffer | undefined, option: string): number {
+  const number = integerOf(arg);
   if (number < 0) throw new CommandError(`ERR The ${option} argument must be >= 0.`);
   return number;
 }

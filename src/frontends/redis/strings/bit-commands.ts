@@ -1,7 +1,7 @@
 /** Commands on the bits of a string. Bit 0 is the most significant bit of the first byte. */
 
 import type { Command } from '../command/command.ts';
-import { optionOf, syntaxError, type Words } from '../command/command-args.ts';
+import { optionOf, syntaxError, type Args } from '../command/command-args.ts';
 import { defineCommand } from '../command/define-command.ts';
 import type { KeyCell } from '../engine/key-cell.ts';
 import { integerOf } from '../command/numbers.ts';
@@ -24,8 +24,8 @@ export const bitCommands: readonly Command[] = [
     'getbit key offset',
     'string readonly fast 2.2.0 @bitmap',
     'Returns the bit at an offset, or 0 if the offset is past the end of the value.',
-    (cell, words) => {
-      const offset = bitOffsetOf(words[2]);
+    (cell, args) => {
+      const offset = bitOffsetOf(args[2]);
       return integerReply(bitAt(bytesIn(cell), offset));
     },
   ),
@@ -43,9 +43,9 @@ export const bitCommands: readonly Command[] = [
   ),
 ];
 
-function setBit(cell: KeyCell, words: Words): Reply {
-  const offset = bitOffsetOf(words[2]);
-  const bit = integerIn(words[3]);
+function setBit(cell: KeyCell, args: Args): Reply {
+  const offset = bitOffsetOf(args[2]);
+  const bit = integerIn(args[3]);
   if (bit !== 0 && bit !== 1) throw new CommandError('ERR bit is not an integer or out of range');
   const held = bytesIn(cell);
   const length = Math.max(held.length, (offset >>> 3) + 1);
@@ -57,12 +57,12 @@ function setBit(cell: KeyCell, words: Words): Reply {
   return integerReply(bitAt(held, offset));
 }
 
-function countBits(cell: KeyCell, words: Words): Reply {
-  const unit = optionOf(words[4]);
-  if (words.length === 3 || words.length > 5 || !/^(?:|byte|bit)$/.test(unit)) throw syntaxError();
+function countBits(cell: KeyCell, args: Args): Reply {
+  const unit = optionOf(args[4]);
+  if (args.length === 3 || args.length > 5 || !/^(?:|byte|bit)$/.test(unit)) throw syntaxError();
   const bytes = bytesIn(cell);
-  if (words.length === 2) return integerReply(onesIn(bytes));
-  const range = { start: integerOf(words[2]), end: integerOf(words[3]) };
+  if (args.length === 2) return integerReply(onesIn(bytes));
+  const range = { start: integerOf(args[2]), end: integerOf(args[3]) };
   if (unit !== 'bit') return integerReply(onesIn(bytes.subarray(...rangeOf(range, bytes.length))));
   const [from, to] = rangeOf(range, bytes.length * 8);
   if (from === to) return integerReply(0);
@@ -72,12 +72,12 @@ function countBits(cell: KeyCell, words: Words): Reply {
   return integerReply(onesIn(touched) - before - after);
 }
 
-function findBit(cell: KeyCell, words: Words): Reply {
-  const bit = integerOf(words[2]);
+function findBit(cell: KeyCell, args: Args): Reply {
+  const bit = integerOf(args[2]);
   if (bit !== 0 && bit !== 1) throw new CommandError('ERR The bit argument must be 1 or 0.');
-  const unit = optionOf(words[5]);
-  if (words.length > 6 || !/^(?:|byte|bit)$/.test(unit)) throw syntaxError();
-  const [start, end] = [words[3], words[4]].map((word) => (word === undefined ? undefined : integerOf(word)));
+  const unit = optionOf(args[5]);
+  if (args.length > 6 || !/^(?:|byte|bit)$/.test(unit)) throw syntaxError();
+  const [start, end] = [args[3], args[4]].map((arg) => (arg === undefined ? undefined : integerOf(arg)));
   const bytes = cell.as('string')?.bytes;
   if (bytes === undefined) return integerReply(bit === 0 ? 0 : -1);
   const width = unit === 'bit' ? 1 : 8;
@@ -121,8 +121,8 @@ export function withBit(byte: number, offset: number, isOne: boolean): number {
   return isOne ? byte | mask : byte & ~mask;
 }
 
-export function bitOffsetOf(word: Buffer | undefined): number {
-  const offset = integerIn(word);
+export function bitOffsetOf(arg: Buffer | undefined): number {
+  const offset = integerIn(arg);
   if (typeof offset !== 'number' || offset < 0 || offset >= bitsMax) {
     throw invalidBitOffset();
   }

@@ -1,7 +1,7 @@
 /** `BITFIELD`: integers of any width within a string. Bit 0 is the most significant bit of the first byte. */
 
 import type { Command } from '../command/command.ts';
-import { optionOf, syntaxError, type Words } from '../command/command-args.ts';
+import { optionOf, syntaxError, type Args } from '../command/command-args.ts';
 import { defineCommand } from '../command/define-command.ts';
 import type { KeyCell } from '../engine/key-cell.ts';
 import { wholeNumberOf } from '../command/numbers.ts';
@@ -28,14 +28,14 @@ export const bitFieldCommands: readonly Command[] = [
     'bitfield key [GET encoding offset | [OVERFLOW <WRAP | SAT | FAIL>] SET encoding offset value | INCRBY encoding offset increment ...]',
     'string write 3.2.0 denyoom @bitmap',
     'Reads, sets and increments bit fields, such as `u8` or `i5`, in a value.',
-    { event: 'setbit', onKey: (cell, words) => carryOut(cell, operationsIn(words)) },
+    { event: 'setbit', onKey: (cell, args) => carryOut(cell, operationsIn(args)) },
   ),
   defineCommand(
     'bitfield_ro key [GET encoding offset [GET encoding offset ...]]',
     'string readonly fast 6.0.0 @bitmap',
     'Reads bit fields in a value.',
-    (cell, words) => {
-      const operations = operationsIn(words);
+    (cell, args) => {
+      const operations = operationsIn(args);
       if (operations.some(({ name }) => name !== 'get')) {
         throw new CommandError('ERR BITFIELD_RO only supports the GET subcommand');
       }
@@ -44,22 +44,22 @@ export const bitFieldCommands: readonly Command[] = [
   ),
 ];
 
-function operationsIn(words: Words): readonly Operation[] {
+function operationsIn(args: Args): readonly Operation[] {
   const operations: Operation[] = [];
   let overflow: Operation['overflow'] = 'wrap';
-  for (let index = 2; index < words.length;) {
-    const name = optionOf(words[index]);
-    const left = words.length - index - 1;
+  for (let index = 2; index < args.length;) {
+    const name = optionOf(args[index]);
+    const left = args.length - index - 1;
     if (name === 'overflow' && left >= 1) {
-      const type = optionOf(words[index + 1]);
+      const type = optionOf(args[index + 1]);
       if (type !== 'wrap' && type !== 'sat' && type !== 'fail') {
         throw new CommandError('ERR Invalid OVERFLOW type specified');
       }
       overflow = type;
       index += 2;
     } else if ((name === 'get' && left >= 2) || ((name === 'set' || name === 'incrby') && left >= 3)) {
-      const field = fieldOf(words[index + 1], words[index + 2]);
-      const value = name === 'get' ? 0n : BigInt(wholeNumberOf(words[index + 3]));
+      const field = fieldOf(args[index + 1], args[index + 2]);
+      const value = name === 'get' ? 0n : BigInt(wholeNumberOf(args[index + 3]));
       operations.push({ name, field, value, overflow });
       index += name === 'get' ? 3 : 4;
     } else throw syntaxError();

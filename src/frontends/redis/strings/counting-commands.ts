@@ -1,6 +1,6 @@
 /** The HyperLogLog commands `PFADD`, `PFCOUNT` and `PFMERGE`: approximate counts of distinct elements, in a string of at most 12 KiB. */
 
-import type { Words } from '../command/command-args.ts';
+import type { Args } from '../command/command-args.ts';
 import type { Command } from '../command/command.ts';
 import { defineCommand } from '../command/define-command.ts';
 import type { KeyCell } from '../engine/key-cell.ts';
@@ -12,11 +12,11 @@ export const countingCommands: readonly Command[] = [
     'pfadd key [element ...]',
     'string write fast 2.8.9 denyoom @hyperloglog',
     'Adds elements to a HyperLogLog. Returns 1 if its estimate may have changed.',
-    (cell, words) => {
+    (cell, args) => {
       const held = cell.as('string')?.bytes;
       const registers = registersIn(held);
       let isChanged = held === undefined;
-      for (const element of words.slice(2)) if (addElement(registers, element)) isChanged = true;
+      for (const element of args.slice(2)) if (addElement(registers, element)) isChanged = true;
       if (isChanged) cell.putBytes(bytesOfRegisters(registers));
       return integerReply(isChanged ? 1 : 0);
     },
@@ -25,7 +25,7 @@ export const countingCommands: readonly Command[] = [
     'pfcount key [key ...]',
     'string readonly 2.8.9 @hyperloglog',
     'Estimates the number of distinct elements in the union of one or more HyperLogLogs.',
-    { isAlone: () => false, onKey: (cell, words) => integerReply(estimateOf(joined(cell, words))) },
+    { isAlone: () => false, onKey: (cell, args) => integerReply(estimateOf(joined(cell, args))) },
   ),
   defineCommand(
     'pfmerge destkey [sourcekey ...]',
@@ -33,8 +33,8 @@ export const countingCommands: readonly Command[] = [
     'Merges HyperLogLogs into the first key, which is created if it is missing.',
     {
       event: 'pfadd',
-      onKey: (cell, words) => {
-        cell.putBytes(bytesOfRegisters(joined(cell, words)));
+      onKey: (cell, args) => {
+        cell.putBytes(bytesOfRegisters(joined(cell, args)));
         return okReply;
       },
     },
@@ -42,7 +42,7 @@ export const countingCommands: readonly Command[] = [
 ];
 
 /** The union of the HyperLogLogs at the command's keys. Each register of the union is the maximum of that register across all keys. */
-function joined(cell: KeyCell, words: Words): Registers {
-  const all = words.slice(1).map((key) => registersIn(cell.beside(key).as('string')?.bytes));
+function joined(cell: KeyCell, args: Args): Registers {
+  const all = args.slice(1).map((key) => registersIn(cell.beside(key).as('string')?.bytes));
   return all.reduce((sum, registers) => sum.map((run, index) => Math.max(run, registers[index] ?? 0)));
 }

@@ -3,7 +3,7 @@
  * expiry and its content type.
  */
 
-import type { Words } from '../command/command-args.ts';
+import type { Args } from '../command/command-args.ts';
 import type { Command } from '../command/command.ts';
 import { defineCommand, type Version } from '../command/define-command.ts';
 import type { KeyCell } from '../engine/key-cell.ts';
@@ -18,18 +18,18 @@ const none: Buffer = Buffer.alloc(0);
 export const editingCommands: readonly Command[] = [
   counting('incr key', 'Increments an integer by one. A missing key counts as 0.', () => 1),
   counting('decr key', 'Decrements an integer by one.', () => -1),
-  counting('incrby key increment', 'Increments an integer by the given amount.', (words) =>
-    wholeNumberOf(words[2]),
+  counting('incrby key increment', 'Increments an integer by the given amount.', (args) =>
+    wholeNumberOf(args[2]),
   ),
-  counting('decrby key decrement', 'Decrements an integer by the given amount.', (words) =>
-    minusOf(wholeNumberOf(words[2])),
+  counting('decrby key decrement', 'Decrements an integer by the given amount.', (args) =>
+    minusOf(wholeNumberOf(args[2])),
   ),
   defineCommand(
     'incrbyfloat key increment',
     'string write fast 2.6.0 denyoom',
     'Increments a number by a decimal amount.',
-    (cell, words) => {
-      const sum = addFloats(cell.as('string')?.bytes ?? zero, words[2] ?? none);
+    (cell, args) => {
+      const sum = addFloats(cell.as('string')?.bytes ?? zero, args[2] ?? none);
       cell.putBytes(Buffer.from(sum));
       return textReply(sum);
     },
@@ -38,14 +38,14 @@ export const editingCommands: readonly Command[] = [
     'append key value',
     'string write fast 2.0.0 denyoom',
     'Appends bytes to a value. Returns the new length.',
-    (cell, words) => writeAt(cell, bytesIn(cell).length, words[2] ?? none),
+    (cell, args) => writeAt(cell, bytesIn(cell).length, args[2] ?? none),
   ),
   defineCommand(
     'setrange key offset value',
     'string write 2.2.0 denyoom',
     'Overwrites part of a value. Pads with zero bytes if the offset is past the end. Returns the new length.',
-    (cell, words) => {
-      const [offset, bytes = none] = [integerOf(words[2]), words[3]];
+    (cell, args) => {
+      const [offset, bytes = none] = [integerOf(args[2]), args[3]];
       if (offset < 0) throw new CommandError('ERR offset is out of range');
       return bytes.length === 0 ? integerReply(bytesIn(cell).length) : writeAt(cell, offset, bytes);
     },
@@ -57,11 +57,11 @@ export const editingCommands: readonly Command[] = [
   ),
 ];
 
-function counting(call: string, summary: string, incrementOf: (words: Words) => WholeNumber): Command {
+function counting(call: string, summary: string, incrementOf: (args: Args) => WholeNumber): Command {
   return defineCommand(call, 'string write fast 1.0.0 denyoom', summary, {
     event: 'incrby',
-    onKey: (cell, words) => {
-      const increment = incrementOf(words);
+    onKey: (cell, args) => {
+      const increment = incrementOf(args);
       const sum = addIntegers(wholeNumberOf(cell.as('string')?.bytes ?? zero), increment);
       cell.putBytes(Buffer.from(String(sum)));
       return integerReply(sum);
@@ -81,8 +81,8 @@ function writeAt(cell: KeyCell, offset: number, bytes: Uint8Array): Reply {
 }
 
 function ranging(name: string, summary: string, since: Version): Command {
-  return defineCommand(`${name} key start end`, `string readonly ${since}`, summary, (cell, words) => {
-    const [start, end] = [integerOf(words[2]), integerOf(words[3])];
+  return defineCommand(`${name} key start end`, `string readonly ${since}`, summary, (cell, args) => {
+    const [start, end] = [integerOf(args[2]), integerOf(args[3])];
     const bytes = bytesIn(cell);
     return { kind: 'bulk', value: bytes.subarray(...rangeOf({ start, end }, bytes.length)) };
   });

@@ -156,8 +156,8 @@ function hashOf(element: Uint8Array): bigint {
   const whole = element.length - (element.length & 7);
   let hash = BigInt.asUintN(64, 0xadc83b19n ^ BigInt.asUintN(64, BigInt(element.length) * factor));
   for (let at = 0; at < whole; at += 8) {
-    const word = BigInt.asUintN(64, view.getBigUint64(at, true) * factor);
-    const mixed = BigInt.asUintN(64, (word ^ (word >> 47n)) * factor);
+    const arg = BigInt.asUintN(64, view.getBigUint64(at, true) * factor);
+    const mixed = BigInt.asUintN(64, (arg ^ (arg >> 47n)) * factor);
     hash = BigInt.asUintN(64, (hash ^ mixed) * factor);
   }
   if (whole < element.length) {

@@ -14,7 +14,7 @@ import {
   optionOf,
   syntaxError,
   type ExpiryOption,
-  type Words,
+  type Args,
 } from '../command/command-args.ts';
 import { defineCommand } from '../command/define-command.ts';
 import type { KeyCell } from '../engine/key-cell.ts';
@@ -37,8 +37,8 @@ export const setCommand: Command = defineCommand(
   'string write 1.0.0 denyoom',
   'Sets the value of a key. Replies once the write is durable on W replicas.',
   {
-    isAlone: (words) => words.length > 3 && words.slice(3).some((word) => optionOf(word) === 'get'),
-    isBlind: (words) => isBlind(optionsOf(words)),
+    isAlone: (args) => args.length > 3 && args.slice(3).some((arg) => optionOf(arg) === 'get'),
+    isBlind: (args) => isBlind(optionsOf(args)),
     plainWords: 3,
     onKey: set,
   },
@@ -52,32 +52,30 @@ export const setManyCommand: Command = defineCommand(
   { keys: { first: 2, last: 2, step: 2, countedAt: 1 }, event: '', onKey: setMany },
 );
 
-function setMany(cell: KeyCell, words: Words): Reply {
-  const count = Number(integerIn(words[1]) ?? 0);
+function setMany(cell: KeyCell, args: Args): Reply {
+  const count = Number(integerIn(args[1]) ?? 0);
   if (count < 1) throw new CommandError('ERR invalid numkeys value');
-  if (2 + 2 * count > words.length) throw new CommandError('ERR wrong number of key-value pairs');
-  const { condition, expiry, keepsExpiry, wantsOld } = optionsOf(words, 2 + 2 * count);
+  if (2 + 2 * count > args.length) throw new CommandError('ERR wrong number of key-value pairs');
+  const { condition, expiry, keepsExpiry, wantsOld } = optionsOf(args, 2 + 2 * count);
   if (wantsOld || condition?.name.startsWith('if') === true) throw syntaxError();
   const expiresAtMs =
     expiry && expiryOf(expiry.option, expiry.amount, { time: cell.time, command: 'msetex' });
   // Check the expiry before changing any key. `hasPassed` throws if the clock is too uncertain to decide whether the expiry is in the past.
   if (expiresAtMs !== undefined) hasPassed(expiresAtMs, cell.time);
-  const cells = keysOf(setManyCommand, words).map((key) => cell.beside(key));
+  const cells = keysOf(setManyCommand, args).map((key) => cell.beside(key));
   if (condition !== undefined && !cells.every((each) => isMet(condition, each))) return integerReply(0);
   for (const [at, each] of cells.entries())
-    each.during('set', () =>
-      setString(each, words[3 + 2 * at], keepsExpiry ? each.expiresAtMs : expiresAtMs),
-    );
+    each.during('set', () => setString(each, args[3 + 2 * at], keepsExpiry ? each.expiresAtMs : expiresAtMs));
   return integerReply(1);
 }
 
-function set(cell: KeyCell, words: Words): Reply {
-  const options = optionsOf(words);
+function set(cell: KeyCell, args: Args): Reply {
+  const options = optionsOf(args);
   const { expiry } = options;
   const expiresAtMs = expiry && expiryOf(expiry.option, expiry.amount, { time: cell.time, command: 'set' });
   const old = options.wantsOld ? stringReply(cell) : undefined;
   if (options.condition !== undefined && !isMet(options.condition, cell)) return old ?? nullReply;
-  setString(cell, words[2], options.keepsExpiry ? cell.expiresAtMs : expiresAtMs);
+  setString(cell, args[2], options.keepsExpiry ? cell.expiresAtMs : expiresAtMs);
   return old ?? okReply;
 }
 
@@ -98,10 +96,10 @@ export function holds(cell: KeyCell, value: Buffer): boolean {
   return held !== undefined && value.equals(held.bytes);
 }
 
-function optionsOf(words: Words, first = 3): SetOptions {
+function optionsOf(args: Args, first = 3): SetOptions {
   const options: SetOptions = { wantsOld: false, keepsExpiry: false };
-  for (let index = first; index < words.length; index++) {
-    const name = optionOf(words[index]);
+  for (let index = first; index < args.length; index++) {
+    const name = optionOf(args[index]);
     // An option may be repeated, and the last occurrence wins.
     const isTimed = options.keepsExpiry || (options.expiry?.option ?? name) !== name;
     const mayDecide = (options.condition?.name ?? name) === name;
@@ -113,7 +111,7 @@ function optionsOf(words: Words, first = 3): SetOptions {
       options.condition = { name, value: none };
     } else {
       // All other options take an argument.
-      const value = words[++index];
+      const value = args[++index];
       if (value === undefined) throw syntaxError();
       if (isExpiryOption(name) && !isTimed) options.expiry = { option: name, amount: value };
       else if (/^if(?:eq|ne)$/.test(name) && mayDecide) options.condition = { name, value };

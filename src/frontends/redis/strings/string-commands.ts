@@ -8,7 +8,7 @@ import {
   optionOf,
   syntaxError,
   wrongArguments,
-  type Words,
+  type Args,
 } from '../command/command-args.ts';
 import { defineCommand, type Version } from '../command/define-command.ts';
 import type { KeyCell } from '../engine/key-cell.ts';
@@ -37,9 +37,9 @@ export const stringCommands: readonly Command[] = [
     'Sets a key only if it does not exist. Returns 1 if it was set.',
     {
       event: 'set',
-      onKey: (cell, words) => {
+      onKey: (cell, args) => {
         if (cell.value !== undefined) return integerReply(0);
-        setString(cell, words[2]);
+        setString(cell, args[2]);
         return integerReply(1);
       },
     },
@@ -51,9 +51,9 @@ export const stringCommands: readonly Command[] = [
     {
       event: 'set',
       isAlone: () => true,
-      onKey: (cell, words) => {
+      onKey: (cell, args) => {
         const old = stringReply(cell);
-        setString(cell, words[2]);
+        setString(cell, args[2]);
         return old;
       },
     },
@@ -110,25 +110,25 @@ function expiringSet(name: string, option: 'ex' | 'px', argument: string, since:
     {
       event: 'set',
       isBlind: () => true,
-      onKey: (cell, words) => {
-        setString(cell, words[3], expiryOf(option, words[2], { time: cell.time, command: name }));
+      onKey: (cell, args) => {
+        setString(cell, args[3], expiryOf(option, args[2], { time: cell.time, command: name }));
         return okReply;
       },
     },
   );
 }
 
-function getAndExpire(cell: KeyCell, words: Words): Reply {
+function getAndExpire(cell: KeyCell, args: Args): Reply {
   let option = '';
   let amount: Buffer | undefined;
-  for (let index = 2; index < words.length; index++) {
-    const given = optionOf(words[index]);
+  for (let index = 2; index < args.length; index++) {
+    const given = optionOf(args[index]);
     const isTimed = isExpiryOption(given);
     // An option may be repeated, but two different options cannot be combined.
     if ((!isTimed && given !== 'persist') || (option || given) !== given) throw syntaxError();
     option = given;
     if (!isTimed) continue;
-    amount = words[++index];
+    amount = args[++index];
     if (amount === undefined) throw syntaxError();
   }
   const value = stringReply(cell);
@@ -141,27 +141,27 @@ function getAndExpire(cell: KeyCell, words: Words): Reply {
   return value;
 }
 
-function deleteIf(cell: KeyCell, words: Words): Reply {
-  const option = optionOf(words[2]);
-  if (words.length > 2 && (words.length !== 4 || !/^if(?:eq|ne)$/.test(option))) throw syntaxError();
+function deleteIf(cell: KeyCell, args: Args): Reply {
+  const option = optionOf(args[2]);
+  if (args.length > 2 && (args.length !== 4 || !/^if(?:eq|ne)$/.test(option))) throw syntaxError();
   const isThere = cell.value !== undefined;
-  const isMet = words[3] === undefined || (isThere && holds(cell, words[3]) === (option === 'ifeq'));
+  const isMet = args[3] === undefined || (isThere && holds(cell, args[3]) === (option === 'ifeq'));
   if (isMet) cell.delete();
   return integerReply(isThere && isMet ? 1 : 0);
 }
 
-function getSeveral(cell: KeyCell, words: Words): Reply {
-  return lazyReply('array', words.slice(1), (key) => {
+function getSeveral(cell: KeyCell, args: Args): Reply {
+  return lazyReply('array', args.slice(1), (key) => {
     const each = cell.peek(key);
     return each.value?.kind === 'string' ? stringReply(each) : nullReply;
   });
 }
 
-function setSeveral(cell: KeyCell, words: Words): Reply {
-  if (words.length % 2 === 0) throw wrongArguments('mset');
-  for (let index = 1; index < words.length; index += 2) {
-    const each = cell.beside(words[index] ?? none);
-    each.during('set', () => setString(each, words[index + 1]));
+function setSeveral(cell: KeyCell, args: Args): Reply {
+  if (args.length % 2 === 0) throw wrongArguments('mset');
+  for (let index = 1; index < args.length; index += 2) {
+    const each = cell.beside(args[index] ?? none);
+    each.during('set', () => setString(each, args[index + 1]));
   }
   return okReply;
 }

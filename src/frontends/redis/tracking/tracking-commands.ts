@@ -1,7 +1,7 @@
 /** `CLIENT TRACKING`, `CACHING`, `TRACKINGINFO` and `GETREDIR`. Error messages match those of Redis. */
 
 import { keysOf, type Call } from '../command/command.ts';
-import { optionOf, syntaxError, type Words } from '../command/command-args.ts';
+import { optionOf, syntaxError, type Args } from '../command/command-args.ts';
 import { integerOf } from '../command/numbers.ts';
 import {
   arrayReply,
@@ -18,16 +18,16 @@ import type { TrackedCall, TrackingSettings } from './client-tracking.ts';
 type Mode = TrackingSettings['mode'];
 
 /** Extracts a command's name, access type and keys for tracking. */
-export function toTrackedCall({ command, words }: Call): TrackedCall {
+export function toTrackedCall({ command, args }: Call): TrackedCall {
   const [flag] = command.flags;
   const access = flag === 'readonly' ? 'read' : flag === 'write' ? 'write' : undefined;
-  return { name: command.name, access, keys: access === undefined ? [] : keysOf(command, words) };
+  return { name: command.name, access, keys: access === undefined ? [] : keysOf(command, args) };
 }
 
-export async function track(session: Session, words: Words): Promise<Reply> {
+export async function track(session: Session, args: Args): Promise<Reply> {
   const { tracking } = session.server;
-  const setting = optionOf(words[2]);
-  const options = parseTrackingOptions(words.slice(3));
+  const setting = optionOf(args[2]);
+  const options = parseTrackingOptions(args.slice(3));
   if (options.redirect !== 0 && !(await isConnected(session, options.redirect))) {
     throw trackingError('The client ID you want redirect to does not exist');
   }
@@ -59,12 +59,12 @@ export async function track(session: Session, words: Words): Promise<Reply> {
 async function isConnected({ server }: Session, id: number): Promise<boolean> {
   if ([...server.sessions].some((other) => other.id === id)) return true;
   const lines = await server.clientsOfNodes.askOthers(
-    ['CLIENT', 'LIST', 'ID', String(id)].map((word) => Buffer.from(word)),
+    ['CLIENT', 'LIST', 'ID', String(id)].map((arg) => Buffer.from(arg)),
   );
   return lines.some((line) => line !== '');
 }
 
-function parseTrackingOptions(words: Words): Pick<TrackingSettings, 'prefixes' | 'isNoLoop' | 'redirect'> & {
+function parseTrackingOptions(args: Args): Pick<TrackingSettings, 'prefixes' | 'isNoLoop' | 'redirect'> & {
   readonly isBroadcast: boolean;
   readonly isOptIn: boolean;
   readonly isOptOut: boolean;
@@ -72,9 +72,9 @@ function parseTrackingOptions(words: Words): Pick<TrackingSettings, 'prefixes' |
   const prefixes: Buffer[] = [];
   const flags = new Set<string>();
   let redirect = 0;
-  for (let index = 0; index < words.length; index++) {
-    const option = optionOf(words[index]);
-    const value = words[index + 1];
+  for (let index = 0; index < args.length; index++) {
+    const option = optionOf(args[index]);
+    const value = args[index + 1];
     if (option === 'redirect' && value !== undefined) {
       if (redirect !== 0) throw trackingError('A client can only redirect to a single other client');
       redirect = integerOf(value);
@@ -106,7 +106,7 @@ function modeSwitchError(mode: string): CommandError {
 }
 
 /** Rejects overlapping prefixes. A key that matched two prefixes would be invalidated twice. */
-function checkOverlaps(prefixes: Words, existingPrefixes: Words): void {
+function checkOverlaps(prefixes: Args, existingPrefixes: Args): void {
   const overlaps = (left: Buffer, other: Buffer): boolean => {
     const length = Math.min(left.length, other.length);
     return left.subarray(0, length).equals(other.subarray(0, length));
@@ -131,7 +131,7 @@ function checkOverlaps(prefixes: Words, existingPrefixes: Words): void {
 }
 
 /** `CLIENT CACHING`: sets whether the keys of the next command are tracked. */
-export function setCaching(session: Session, words: Words): Reply {
+export function setCaching(session: Session, args: Args): Reply {
   const { tracking } = session.server;
   const mode = tracking.getState(session)?.mode;
   if (mode === undefined) {
@@ -139,7 +139,7 @@ export function setCaching(session: Session, words: Words): Reply {
       'CLIENT CACHING can be called only when the client is in tracking mode with OPTIN or OPTOUT mode enabled',
     );
   }
-  const caching = optionOf(words[2]);
+  const caching = optionOf(args[2]);
   if (caching !== 'yes' && caching !== 'no') throw syntaxError();
   const requiredMode = caching === 'yes' ? 'optin' : 'optout';
   if (mode !== requiredMode) {

@@ -76,11 +76,11 @@ function takeTransaction(session: Session, name: string): OpenTransaction {
   return transaction;
 }
 
-async function watch(session: Session, words: readonly Buffer[]): Promise<Reply> {
+async function watch(session: Session, args: readonly Buffer[]): Promise<Reply> {
   if (session.transaction !== undefined) throw new CommandError('ERR WATCH inside MULTI is not allowed');
   const { watched = [] } = session;
   if (watched instanceof CommandError) throw watched;
-  const keys = distinct([...watched.map(({ key }) => key), ...words.slice(1)]);
+  const keys = distinct([...watched.map(({ key }) => key), ...args.slice(1)]);
   const refusal = checkWatchable(session, keys);
   if (refusal !== undefined) {
     // Make the next `EXEC` fail too, since some clients send it without checking the reply to `WATCH`.

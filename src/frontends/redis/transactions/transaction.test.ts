@@ -122,7 +122,7 @@ test('a batch stops reading once its replies are too large, but still writes', a
   const { node } = harness;
   await node.put({ key: Buffer.from('a'), value: Buffer.alloc(clientLimits.clientOutputBytesMax / 2 + 1) });
   const calls = ['GET a', 'GET a', 'GET a', 'SET c 1'].map((call) =>
-    call.split(' ').map((word) => Buffer.from(word)),
+    call.split(' ').map((arg) => Buffer.from(arg)),
   );
   const replies = await harness.frontend.byHttp.run({
     calls,

@@ -146,7 +146,7 @@ class UpdateRouter {
     if (!keys.every((key) => equalBytes(recordOf(this.#session, key), route.record))) return undefined;
     const portable: Call[] = [];
     let bytes = 0;
-    for (const { command, words } of calls) {
+    for (const { command, args: words } of calls) {
       // Such a command is about this connection or process, or publishes a message that must not overtake the connection's others.
       if (command.run !== undefined || command.isSentAhead === true) return undefined;
       // `MONITOR` shows the commands that a script runs.
@@ -154,7 +154,7 @@ class UpdateRouter {
       const args = command.withSource === undefined ? words : command.withSource(words);
       if (args === undefined) return undefined;
       for (const { length } of args) bytes += length + argumentHeapBytes;
-      portable.push({ command, words: args });
+      portable.push({ command, args });
     }
     return bytes > workerRequestBytesMax ? undefined : { calls: portable, bytes };
   }
