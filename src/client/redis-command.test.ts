@@ -80,7 +80,7 @@ test('no command that the client treats as a read writes, and the client knows w
     writes.map(({ name }) => name).filter((name) => readCommands.has(name)),
     [],
   );
-  assert.deepEqual(writes.flatMap(({ name, byKey }) => (byKey === undefined ? [] : name)).sort(), [
+  assert.deepEqual(writes.flatMap(({ name, mergeMode }) => (mergeMode === undefined ? [] : name)).sort(), [
     'del',
     'mset',
     'unlink',

@@ -85,7 +85,7 @@ function outcomeOf(name: string, argumentCount: number, error: string): StoreErr
   // MSET, DEL, UNLINK and the FLUSH commands write each key separately, so they can fail after writing some of the keys.
   const isPartial = name === 'mset' ? argumentCount > 2 : /^(?:del|unlink)$/.test(name) && argumentCount > 1;
   const mayBePartial = (isPartial || /^flush(?:all|db)$/.test(name)) && code !== 'NOPERM';
-  // This prefix means that the command was executed, but its reply was too large. That error has no code of its own, so `lone-calls.ts`
+  // This prefix means that the command was executed, but its reply was too large. That error has no code of its own, so `http-calls.ts`
   // keeps the prefix stable.
   const isApplied = error.startsWith('ERR it was carried out');
   return code === 'UNKNOWN' || mayBePartial || isApplied ? 'unknown' : 'not-applied';

@@ -5,17 +5,17 @@ const mebibyte = 1024 * kibibyte;
 
 export const clientLimits = {
   /** A node aborts its part of a backup if the backup command has been silent for this long. The command was probably killed. */
-  commonMomentMsMax: 60_000,
+  consistentCutMsMax: 60_000,
   /** Default limit on how long a backup pauses transaction commits while the nodes finish their copies. */
-  ledgersHeldMsDefault: 500,
+  commitPauseMsDefault: 500,
   /** The longest commit pause that a backup command may request, for example on a slow network. */
-  ledgersHeldMsMax: 10_000,
+  commitPauseMsMax: 10_000,
   /**
    * At the connection limit, connections that have been idle for `idleMsMin` are closed to admit new ones, up to
-   * `idleClosedAtOnceMax` at a time.
+   * `idleCloseBatchMax` at a time.
    */
   idleMsMin: 1_000,
-  idleClosedAtOnceMax: 64,
+  idleCloseBatchMax: 64,
   /** Maximum bytes of replies queued on one connection. Beyond this, the client is assumed not to be reading, and is disconnected. */
   clientOutputBytesMax: 32 * mebibyte,
   /** Maximum pipelined requests in flight on one connection. */
@@ -27,7 +27,7 @@ export const clientLimits = {
   /**
    * Maximum pipelined HTTP requests waiting to start on one connection. This is about as many minimal requests as fit in two socket reads.
    */
-  clientHeldRequestsMax: 4_096,
+  clientQueuedRequestsMax: 4_096,
   /** The largest size of the reply budget (memory/reply-budget.ts). It is smaller in a process with less memory. */
   replyBudgetBytesMax: 512 * mebibyte,
   /** An update is forwarded to another worker only up to this size. A larger one would be copied for little gain. */
@@ -43,7 +43,7 @@ export const clientLimits = {
   /** A connection may always hold this many bytes of replies, even if the budget is exhausted. */
   replySmallBytesPerConnection: 256 * kibibyte,
   /** What a request with several commands reserves at once if its replies are large: the limit of its replies, and one copy of them. */
-  replyLumpBytes: 64 * mebibyte,
+  replyUpfrontBytes: 64 * mebibyte,
   /** A client whose reply queue is full is disconnected if it reads nothing for this long. */
   clientReadStallMs: 5_000,
   /** How long a connection may make no progress while a request or reply is incomplete. */
@@ -74,12 +74,12 @@ export const clientLimits = {
   /** The grace period for requests in flight when the node stops. */
   httpStopGraceMs: 5_000,
   /** The maximum `Prefer: wait=`, short enough that long polls do not delay a node's shutdown. */
-  newsWaitMsMax: 4_000,
+  longPollMsMax: 4_000,
   /**
    * After forwarding a write to another region, a node waits up to this long for the write to replicate back. Then it replies to the
    * client. The limit allows for a slow link.
    */
-  shownHereMsMax: 1_000,
+  readYourWritesMsMax: 1_000,
   /** Maximum size of the JSON body of an inspection request, excluding any value that it contains. */
   inspectionBodyBytesMax: 64 * kibibyte,
   /** Maximum `?timeout=`. A client that waits any longer has usually lost its connection. */
@@ -101,7 +101,7 @@ export const clientLimits = {
    * The parser accepts arguments that exceed the value size limit by this much, so that an oversized value causes an error reply instead of
    * a disconnect.
    */
-  redisArgumentRoomBytes: 1 * mebibyte,
+  redisArgumentSlackBytes: 1 * mebibyte,
   /**
    * Maximum total size of the arguments of one request. The same limit applies to all running requests of one connection together. It is
    * enough for a large `MSET`, or for the largest value.
@@ -111,7 +111,7 @@ export const clientLimits = {
    * An oversized argument up to this size is discarded, and its request gets an error. A larger argument closes the connection, as in
    * Redis.
    */
-  redisPassedOverBytesMax: 512 * mebibyte,
+  redisSkippedBytesMax: 512 * mebibyte,
   /**
    * Maximum size of a hash, set, sorted set or list that is stored as a single value. Each command reads the whole value, which takes up to
    * a millisecond per thousand entries.
@@ -123,20 +123,20 @@ export const clientLimits = {
    */
   operationCpuMsMax: 30_000,
   /** The time slice after which long-running work yields to the event loop. */
-  partMsMax: 10,
+  timeSliceMsMax: 10,
   /**
    * A script or transaction that cannot yield is aborted after this long. It blocks the event loop, and peers consider a node dead after
    * 1.5 seconds of silence.
    */
-  unpausedMsMax: 1_000,
+  uninterruptedMsMax: 1_000,
   /** A script checks the clock after this many Lua loop iterations, which take less than a millisecond. */
-  scriptIterationsUnwatched: 10_000,
+  scriptIterationsPerCheck: 10_000,
   /** Maximum memory for one script, including its arguments and their copies. */
   scriptMemoryBytesMax: 64 * mebibyte,
   /** Maximum number of scripts that stay loaded, at about 150 KB each. A job queue library regularly uses fewer scripts than this. */
   scriptsLoadedMax: 32,
   /** A loaded script may be evicted once this many script runs have passed since it was last used. */
-  scriptRunsForgotten: 1_000,
+  scriptEvictionAgeRuns: 1_000,
   /** Maximum number and total size of the scripts that a node caches for `EVALSHA`. Applications typically have a few dozen. */
   scriptsCachedMax: 1_000,
   scriptCacheBytesMax: 4 * mebibyte,
@@ -153,7 +153,7 @@ export const clientLimits = {
    * Maximum keys of one `MGET`, `MSET` or `DEL` that are processed concurrently. This is enough for batching, and uses little memory even
    * with the largest values.
    */
-  redisKeysAtOnceMax: 16,
+  redisKeyConcurrencyMax: 16,
   /** `KEYS` fails if it would return more keys than this, since its whole reply is held in memory. */
   redisKeysListedMax: 10_000,
   /**
@@ -169,7 +169,7 @@ export const clientLimits = {
   loginWindowMs: 60_000,
   /** Maximum number of addresses whose login failures are tracked, and maximum number of cached password check results. */
   loginAddressesMax: 10_000,
-  loginsRememberedMax: 10_000,
+  loginsCachedMax: 10_000,
   /**
    * Maximum queued password checks. Each check occupies a core for a quarter of a second. The limit is high because all services behind a
    * proxy re-authenticate at the same time when a node restarts.
@@ -184,14 +184,14 @@ export const clientLimits = {
    */
   subscriptionsMax: 100_000,
   /** Maximum total size of the pipelined waking writes, such as `RPUSH`, that share one transaction. */
-  wakingWriteBytesAtOnce: 256 * 1024,
+  wakingWriteBatchBytesMax: 256 * 1024,
   /** Maximum blocked clients (`BLPOP`) served by one atomic update. */
-  redisWaitersPerChange: 256,
+  redisWaitersPerUpdate: 256,
   /**
    * The default and maximum number of stream entries in one read. The number is limited because `XREADGROUP` blocks the event loop while it
    * marks each entry as pending.
    */
-  streamEntriesAtOnce: 1_000,
+  streamEntriesDefault: 1_000,
   streamEntriesMax: 10_000,
   /**
    * Maximum bytes in one stream read: a quarter of `clientOutputBytesMax`. A reply larger than `clientOutputBytesMax` would disconnect the
@@ -204,7 +204,7 @@ export const clientLimits = {
    * If a pop on behalf of blocked clients has an unknown outcome, the node spends up to this long finding out whether the pop took effect.
    * This is enough to outlast a short network partition.
    */
-  redisTakenGraceMs: 10_000,
+  redisPopGraceMs: 10_000,
   /** Maximum pages of keys that one `SCAN` reads while it searches for a live key. */
   redisScanPagesMax: 16,
   /**

@@ -19,12 +19,12 @@ import type { ProcessStats } from '../frontends/http/monitoring/metric-table.ts'
 import { isLoopbackName } from '../frontends/http/access/cross-origin-guard.ts';
 import type { PeerTlsStatus } from '../frontends/http/monitoring/status-routes.ts';
 import type { JoinTerms } from '../frontends/http/admin/members-routes.ts';
-import { requestMemoryOf } from '../frontends/recent/request-memory.ts';
+import { createRequestHistory } from '../frontends/recent/request-history.ts';
 import { prepareScripts } from '../frontends/redis/command/command-table.ts';
 import { createRedisFrontend, type RedisFrontendConfig } from '../frontends/redis/redis-server.ts';
 import { compileLua } from '../frontends/redis/scripts/lua-machine.ts';
 import { SentinelPort } from '../frontends/redis/sentinel/sentinel-port.ts';
-import { certificateRefusals, plainRefusals } from '../frontends/sockets/tls-required.ts';
+import { createCertificateRefusalHandlers, tlsRequiredHandlers } from '../frontends/sockets/tls-required.ts';
 import { containerGateway } from '../platform/network/container-gateway.ts';
 import {
   canReusePort,
@@ -191,7 +191,7 @@ export class NodePorts {
     await startCaches({ node, caches: this.#options.caches, config, clock, observer: counters }, opened);
     const openPorts: SharedPort[] = [];
     const version = packageVersion();
-    const memory = requestMemoryOf(node);
+    const history = createRequestHistory(node);
     const redis = createRedisFrontend({
       node,
       observer,
@@ -200,7 +200,7 @@ export class NodePorts {
         valueBytesMax: config.valueBytesMax,
         version,
         access,
-        memory,
+        history,
         mayFlush: settings.redisFlush,
         transactions: settings.redisTransactions,
         machineHost: machineHostOf(settings),
@@ -228,8 +228,8 @@ export class NodePorts {
         tracing: this.#options.tracing,
         copies: this.#options.copies,
         joinTerms: joinTermsOf(settings),
-        memory,
-        redis: redis.byHttp,
+        memory: history,
+        redis: redis.gateway,
       },
     });
     opened.add(() => frontend.stop());
@@ -238,7 +238,7 @@ export class NodePorts {
     const listenOn = this.#listenerFor(opened, openPorts);
     const served: readonly PortProtocol[] = [
       {
-        claims: (_, firstBytes) => redis.claims(firstBytes),
+        claims: (_, firstBytes) => redis.matches(firstBytes),
         accept: withLua(redis.accept, clock),
         closeIdle: redis.closeIdle,
       },
@@ -308,12 +308,12 @@ export class NodePorts {
     const encrypted: PortProtocol = {
       ...this.#clientTls.protocolFor(
         (socket) => port().decide(socket, served),
-        (socket, reason) => port().decide(socket, certificateRefusals(reason)),
+        (socket, reason) => port().decide(socket, createCertificateRefusalHandlers(reason)),
       ),
       closeIdle: () => served.some(({ closeIdle }) => closeIdle?.()),
     };
     const isRequired = this.#options.settings.tls?.mode === 'required';
-    return [encrypted, ...peers, ...(isRequired ? plainRefusals : served)];
+    return [encrypted, ...peers, ...(isRequired ? tlsRequiredHandlers : served)];
   }
 
   #watchUsers(opened: CloserStack): void {

@@ -9,7 +9,7 @@ import { MemberSet } from '../frontends/values/collections/member-set.ts';
 import { SortedSet } from '../frontends/values/collections/sorted-set.ts';
 import { streams } from '../../test/support/values/random-streams.ts';
 import type { Collection } from '../frontends/values/collection-codec.ts';
-import { encodeValue } from '../frontends/values/key-value.ts';
+import { encodeValue } from '../frontends/values/redis-value.ts';
 import { keyOfLine, lineOf } from './json-line.ts';
 
 const bytes = (text: string): Uint8Array => Buffer.from(text);

@@ -13,7 +13,7 @@ import { startHarness, type Harness } from '../../test/support/frontends/test-ha
 import { treeRun } from '../../test/support/pages/tree-run.ts';
 import type { Collection } from '../frontends/values/collection-codec.ts';
 import { jsonOf } from '../frontends/values/json-value.ts';
-import { decodeValue, longValueOf, storedOf, type KeyValue } from '../frontends/values/key-value.ts';
+import { decodeValue, longValueOf, storedOf, type KeyValue } from '../frontends/values/redis-value.ts';
 import { Stream } from '../frontends/values/streams/stream.ts';
 import { withPages } from '../replica/pages/tree-pages.ts';
 import { readManifest } from './backup/backup-manifest.ts';

@@ -5,7 +5,7 @@
 
 import { decodeSiblings, siblingsType } from '../core/siblings/sibling-bytes.ts';
 import { decodeCollection } from '../frontends/values/collection-codec.ts';
-import { partsOf, type CollectionPart } from '../frontends/values/collection-parts.ts';
+import { partsOf, type CollectionPart } from '../frontends/values/collection-chunks.ts';
 import { keyPath } from '../program/api-client/node-client.ts';
 import { CommandFailure } from '../program/command-failure.ts';
 import { describeRefusal } from '../program/api-client/reply-fields.ts';

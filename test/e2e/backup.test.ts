@@ -15,7 +15,7 @@ import { hasStatus, statusText } from '../../src/program/api-client/key-client.t
 import { requestNode } from '../../src/program/api-client/node-client.ts';
 import { freePorts } from '../../src/server/local-cluster/free-ports.ts';
 import { ThrowawayCluster } from '../../src/testing/throwaway-cluster.ts';
-import { encodeValue } from '../../src/frontends/values/key-value.ts';
+import { encodeValue } from '../../src/frontends/values/redis-value.ts';
 import { connect } from '../../src/client/client.ts';
 import { eachInParallel } from './load.ts';
 import { runCommand, startCommand, type CommandResult } from './run-command.ts';

@@ -8,8 +8,8 @@ import { hashCommands } from '../../src/frontends/redis/collections/hash-command
 import { listCommands } from '../../src/frontends/redis/collections/list-commands.ts';
 import { setCommands } from '../../src/frontends/redis/collections/set-commands.ts';
 import { sortedSetCommands } from '../../src/frontends/redis/collections/sorted-set-commands.ts';
-import { optionOf } from '../../src/frontends/redis/command/command-args.ts';
-import { seededRandom } from '../../src/frontends/redis/engine/seeded-random.ts';
+import { toKeyword } from '../../src/frontends/redis/command/command-args.ts';
+import { createSeededRandom } from '../../src/frontends/redis/engine/seeded-random.ts';
 import { CommandKeys, valueOfReply } from '../support/redis/command-keys.ts';
 import { connectToReferenceRedis, withoutReferenceRedis } from '../support/redis/reference-redis.ts';
 import { multibulk } from '../support/redis/test-harness.ts';
@@ -168,7 +168,7 @@ test(
   async (context) => {
     const client = await connectToReferenceRedis(context);
     const keys = new CommandKeys([...hashCommands, ...setCommands, ...sortedSetCommands, ...listCommands]);
-    const random = seededRandom(7);
+    const random = createSeededRandom(7);
     const one = (list: readonly string[]): string => list[Math.floor(random() * list.length)] ?? '';
     const forms = requests.trim().split('\n');
     const choices = new Map(Object.entries(words).map(([letter, list]) => [letter, list.split(' ')]));
@@ -191,7 +191,7 @@ test(
         history.push(line.join(' '));
         const ours = keys.run(line.map((word) => Buffer.from(word)));
         const theirs = replies[index] ?? '';
-        const name = optionOf(Buffer.from(line[0] ?? ''));
+        const name = toKeyword(Buffer.from(line[0] ?? ''));
         assert.deepEqual(comparable(name, ours), comparable(name, theirs), history.slice(-30).join('\n'));
       }
     }

@@ -6,7 +6,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { dumpCommands } from '../../src/frontends/redis/keys/dump-commands.ts';
-import { seededRandom } from '../../src/frontends/redis/engine/seeded-random.ts';
+import { createSeededRandom } from '../../src/frontends/redis/engine/seeded-random.ts';
 import { CommandKeys } from '../support/redis/command-keys.ts';
 import { commandsOnStreams, comparable, randomStreamCalls } from '../support/redis/stream-calls.ts';
 import { connectToReferenceRedis, withoutReferenceRedis } from '../support/redis/reference-redis.ts';
@@ -21,7 +21,7 @@ test(
   async (context) => {
     const client = await connectToReferenceRedis(context);
     const commands = [...commandsOnStreams, ...dumpCommands];
-    const random = seededRandom(7);
+    const random = createSeededRandom(7);
     for (let batch = 0; batch < 50; batch++) {
       const stores = [new CommandKeys(commands, Number.MAX_VALUE), new CommandKeys(commands, 0)];
       const protocol = batch % 2 === 0 ? 2 : 3;

@@ -10,7 +10,7 @@ import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
 import { commands } from '../../src/frontends/redis/command/command-table.ts';
 import type { Command } from '../../src/frontends/redis/command/command.ts';
-import { seededRandom } from '../../src/frontends/redis/engine/seeded-random.ts';
+import { createSeededRandom } from '../../src/frontends/redis/engine/seeded-random.ts';
 import { treeThresholdBytes } from '../../src/replica/pages/tree-pages.ts';
 import { valueOfReply } from '../support/redis/command-keys.ts';
 import { oneOf, randomCall, type Vocabulary } from '../support/redis/random-calls.ts';
@@ -144,7 +144,7 @@ test(
   { skip },
   async (context) => {
     const send = await startBoth(context);
-    const random = seededRandom(seed);
+    const random = createSeededRandom(seed);
     const tried = commands.filter(
       ({ onKey, name, since }) => onKey !== undefined && !leftOut.test(name) && isKnown(since),
     );

@@ -39,7 +39,7 @@ import redisDriver from 'unstorage/drivers/redis';
 import manifest from '../../tooling/package.json' with { type: 'json' };
 import { ThrowawayCluster } from '../../src/testing/throwaway-cluster.ts';
 import { waitUntil } from '../../src/program/wait-until.ts';
-import { redisLimitsFor } from '../../src/frontends/redis/redis-limits.ts';
+import { computeRedisLimits } from '../../src/frontends/redis/redis-limits.ts';
 import { RequestParser } from '../../src/frontends/redis/protocol/request-parser.ts';
 import { openChat } from './chat-server.ts';
 import { boundMs } from './wait-bound.ts';
@@ -529,7 +529,7 @@ async function listen(server: Server): Promise<number> {
 function tap(port: number, sent: Set<string>): Server {
   return createServer((client) => {
     const node = connect({ port, host });
-    const parser = new RequestParser(redisLimitsFor(1 << 20));
+    const parser = new RequestParser(computeRedisLimits(1 << 20));
     let isHttp: boolean | undefined;
     client.on('data', (chunk) => {
       isHttp ??= !String(chunk).startsWith('*');

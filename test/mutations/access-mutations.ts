@@ -2,7 +2,7 @@
 
 import type { Mutation } from './mutation.ts';
 
-const passwords = 'src/frontends/access/password-check.test.ts';
+const passwords = 'src/frontends/access/password-checker.test.ts';
 const byHttp = 'src/frontends/http/access/request-admission.test.ts';
 const byRedis = 'src/frontends/redis/command/authorize-call.test.ts';
 
@@ -53,15 +53,15 @@ export const accessMutations: readonly Mutation[] = [
     name: 'access-keys-listed',
     guarantee: 'lists leave out keys that the user may not read',
     file: 'src/frontends/redis/keys/scan-commands.ts',
-    find: 'return own !== undefined && session.mayRead(own.key);',
-    replace: 'return own !== undefined;',
+    find: 'return visible !== undefined && session.mayRead(visible.key);',
+    replace: 'return visible !== undefined;',
     tests: [byRedis],
   },
   {
     name: 'access-cursors-tell-nothing',
     guarantee: 'a cursor does not tell whether keys exist that its user may not read',
     file: 'src/frontends/access/scan-readable.ts',
-    find: '.filter(isShown)',
+    find: '.filter(isVisible)',
     replace: '',
     tests: ['src/frontends/access/scan-readable.test.ts'],
   },
@@ -69,8 +69,7 @@ export const accessMutations: readonly Mutation[] = [
     name: 'access-transaction-broken',
     guarantee: 'a transaction with a refused command does not run',
     file: 'src/frontends/redis/connection/redis-connection.ts',
-    find: `if (refusal !== undefined) {
-        if (transaction !== undefined) transaction.isBroken = true;`,
+    find: 'if (refusal !== undefined) {\n        if (transaction !== undefined) transaction.isAborted = true;',
     replace: 'if (refusal !== undefined) {',
     tests: [byRedis],
   },
@@ -78,7 +77,7 @@ export const accessMutations: readonly Mutation[] = [
     name: 'access-transaction-judged-again',
     guarantee: 'a user who loses a right does not use it by a transaction begun before',
     file: 'src/frontends/redis/transactions/transaction.ts',
-    find: 'this.calls.some((call) => refusalOfCall(session, call) !== undefined)',
+    find: 'this.calls.some((call) => authorizeCall(session, call) !== undefined)',
     replace: 'this.calls.length < 0',
     tests: [byRedis],
   },
@@ -93,7 +92,7 @@ export const accessMutations: readonly Mutation[] = [
   {
     name: 'access-guesses-counted',
     guarantee: 'an address that guesses passwords has to wait',
-    file: 'src/frontends/access/password-check.ts',
+    file: 'src/frontends/access/password-checker.ts',
     find: 'if (!isValid) this.#failures.add(address);',
     replace: '',
     tests: [passwords],
@@ -101,7 +100,7 @@ export const accessMutations: readonly Mutation[] = [
   {
     name: 'access-guesses-that-wait',
     guarantee: 'guesses that came together are not checked once there were too many',
-    file: 'src/frontends/access/password-check.ts',
+    file: 'src/frontends/access/password-checker.ts',
     find: 'if ((findCached() ?? checkBlocked()) !== undefined) return;',
     replace: '',
     tests: [passwords],
@@ -109,7 +108,7 @@ export const accessMutations: readonly Mutation[] = [
   {
     name: 'access-login-remembered',
     guarantee: 'a password is checked once, not with each request',
-    file: 'src/frontends/access/password-check.ts',
+    file: 'src/frontends/access/password-checker.ts',
     find: 'const immediate = findCached() ?? checkBlocked();',
     replace: 'const immediate = checkBlocked();',
     tests: [passwords],

@@ -2,7 +2,7 @@
 
 import type { Mutation } from './mutation.ts';
 
-const redisClients = ['src/frontends/redis/home/distant-calls.test.ts'];
+const redisClients = ['src/frontends/redis/home/forwarded-calls.test.ts'];
 const scenario = ['src/sim/scenarios/home-requests.test.ts'];
 
 export const homeMutations: readonly Mutation[] = [
@@ -33,15 +33,15 @@ export const homeMutations: readonly Mutation[] = [
   {
     name: 'home-command-goes-no-further',
     guarantee: 'the same for Redis commands',
-    file: 'src/frontends/redis/home/served-calls.ts',
-    find: 'isFarAway: true',
-    replace: 'isFarAway: false',
+    file: 'src/frontends/redis/home/serve-forwarded-calls.ts',
+    find: 'isForwarded: true',
+    replace: 'isForwarded: false',
     tests: redisClients,
   },
   {
     name: 'home-knows-rights',
     guarantee: 'a script finds no keys at the home that its user may not have',
-    file: 'src/frontends/redis/home/served-calls.ts',
+    file: 'src/frontends/redis/home/serve-forwarded-calls.ts',
     find: 'rights && new Users([rights])',
     replace: 'undefined',
     tests: redisClients,
@@ -49,7 +49,7 @@ export const homeMutations: readonly Mutation[] = [
   {
     name: 'home-keeps-order',
     guarantee: 'a transaction does not overtake the commands before it on their way',
-    file: 'src/frontends/redis/home/sent-calls.ts',
+    file: 'src/frontends/redis/home/forward-calls.ts',
     find: 'if (!this.#isSending) void this.#sendAll();',
     replace: 'void this.#sendAll();',
     tests: redisClients,
@@ -60,7 +60,7 @@ export const homeMutations: readonly Mutation[] = [
     file: 'src/replica/regions/region-peers.ts',
     find: 'this.forwarder.onPeerLost(peer);',
     replace: '',
-    tests: ['src/frontends/redis/home/distant-waits.test.ts'],
+    tests: ['src/frontends/redis/home/forwarded-blocking.test.ts'],
   },
   {
     name: 'home-hears-who-has-given-up',
@@ -68,7 +68,7 @@ export const homeMutations: readonly Mutation[] = [
     file: 'src/replica/peers/forwarded-requests.ts',
     find: "if (outcome.kind === 'unknown') cancel();",
     replace: '',
-    tests: ['src/frontends/redis/home/distant-waits.test.ts'],
+    tests: ['src/frontends/redis/home/forwarded-blocking.test.ts'],
   },
   {
     name: 'home-answer-waits-until-shown',
@@ -76,14 +76,14 @@ export const homeMutations: readonly Mutation[] = [
     file: 'src/frontends/forwarding/read-your-writes.ts',
     find: 'if (changesByRecord.size === 0) return;',
     replace: 'if (changesByRecord.size >= 0) return;',
-    tests: ['src/frontends/redis/home/distant-waits.test.ts'],
+    tests: ['src/frontends/redis/home/forwarded-blocking.test.ts'],
   },
   {
     name: 'home-judges-who-waits',
     guarantee: 'a user who is removed while it waits far away gets nothing any more',
-    file: 'src/frontends/redis/home/sent-calls.ts',
+    file: 'src/frontends/redis/home/forward-calls.ts',
     find: 'if (refusal !== undefined) leave(() => refusal);',
     replace: '',
-    tests: ['src/frontends/redis/home/distant-waits.test.ts'],
+    tests: ['src/frontends/redis/home/forwarded-blocking.test.ts'],
   },
 ];

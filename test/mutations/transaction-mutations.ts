@@ -18,8 +18,8 @@ export const transactionMutations: readonly Mutation[] = [
     name: 'store-errors-abort-the-transaction',
     guarantee: 'an error of the store never stays with one command while the others commit',
     file: 'src/frontends/redis/engine/operation.ts',
-    find: 'if (!isRefusalOfCommand(error)) throw error;\n        reply = error.reply;',
-    replace: 'if (error instanceof MissingPagesError) throw error;\n        reply = replyOfThrown(error);',
+    find: 'if (!isCommandRefusal(error)) throw error;\n        reply = error.reply;',
+    replace: 'if (error instanceof MissingPagesError) throw error;\n        reply = errorToReply(error);',
     tests: [aborted],
   },
   {

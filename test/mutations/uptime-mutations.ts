@@ -85,7 +85,7 @@ export const uptimeMutations: readonly Mutation[] = [
     file: 'src/frontends/redis/engine/key-cell.ts',
     find: 'if (this.#value !== undefined) this.#expiryChanges++;',
     replace: '',
-    tests: ['src/frontends/redis/collections/field-expiry-at-nodes.test.ts'],
+    tests: ['src/frontends/redis/collections/field-expiry-across-nodes.test.ts'],
   },
   {
     name: 'message-number-wraps',

@@ -145,7 +145,7 @@ export const workerMutations: readonly Mutation[] = [
     name: 'workers-wait-counts',
     guarantee: 'WAIT covers forwarded updates',
     file: 'src/frontends/redis/workers/update-router.ts',
-    find: 'session.countHolders(acknowledged)',
+    find: 'session.recordAckCount(acknowledged)',
     replace: 'void 0',
     tests: forwarding,
   },

@@ -71,7 +71,7 @@ test('nothing is forwarded by a replica, by a tracking client, or for keys in se
 test('a forwarded update counts for WAIT, and runs in the selected database', () =>
   withPair('k', async ({ client, count }) => {
     await client.ask('INCR k');
-    assert.ok((client.session.takeFewestHolders() ?? 0) >= 2);
+    assert.ok((client.session.takeMinAckCount() ?? 0) >= 2);
     await client.ask('SELECT 3');
     for (let at = 0; at < 10; at++) assert.equal(await client.ask(`INCR k${at}`), 1);
     assert.ok(count('workers.forwarded') > 1);
@@ -137,7 +137,7 @@ test('an early script that pushes changes nothing until the earlier writes of it
     const finished = createDeferred<void>();
     let areRunning = true;
     limitMemory(client.session, world, world.random.fork('memory'));
-    const earlierWrites = { areRunning: () => areRunning, finished: () => finished.promise };
+    const earlierWrites = { isPending: () => areRunning, wait: () => finished.promise };
     Object.assign(client.session.request ?? assert.fail(), { earlierWrites });
     const reply = client.ask('EVAL return(redis.call([[rpush]],KEYS[1],0)) 1 k');
     await world.sleep(second);

@@ -6,8 +6,8 @@
 
 import type { Observer } from '../../ports/observer.ts';
 import { clientLimits } from '../client-limits.ts';
-import { toRateLimitSource } from './failure-count.ts';
-import { PasswordChecker, type Credentials, type LoginResult } from './password-check.ts';
+import { toRateLimitSource } from './failure-counter.ts';
+import { PasswordChecker, type Credentials, type LoginResult } from './password-checker.ts';
 import type { Permission } from './permission.ts';
 import type { User, Users } from './users.ts';
 
@@ -156,7 +156,7 @@ export function isAllowed(
     case 'write':
       return keys.length === 0 ? user.mayWriteAny : keys.every((key) => user.mayWrite(key));
     case 'script':
-      return (user.mayWriteAny || !user.isForStrangers) && keys.every((key) => user.mayRead(key));
+      return (user.mayWriteAny || !user.isAnonymous) && keys.every((key) => user.mayRead(key));
     case 'monitor':
       return user.isMonitor;
     case 'admin':

@@ -40,8 +40,8 @@ async function pageOf(
   { from = start, limit }: { readonly from?: Token; readonly limit: number },
   now = (): number => 0,
 ): Promise<Page> {
-  const isShown = ({ key }: KeyEntry): boolean => Buffer.from(key).toString().startsWith('own/');
-  const page = await scanReadable(store, { from, limit, isShown }, now);
+  const isVisible = ({ key }: KeyEntry): boolean => Buffer.from(key).toString().startsWith('own/');
+  const page = await scanReadable(store, { from, limit, isVisible }, now);
   assert.ok(page.kind === 'page');
   return { keys: page.entries.map(({ key }) => Buffer.from(key).toString()), next: page.next };
 }

@@ -14,38 +14,42 @@ import type { KeyEntry, ScanOutcome, ScanRequest } from '../../replica/requests/
 import { clientLimits } from '../client-limits.ts';
 
 /** Mask that rounds the upper half of a token down to one of the fixed cursor positions. */
-const roundPositions = 0xfff00000;
+const cursorMask = 0xfff00000;
 
 /**
- * Returns a page of about `limit` keys for which `isShown` is true. The returned cursor reveals only the position of such a key, or a fixed
+ * Returns a page of about `limit` keys for which `isVisible` is true. The returned cursor reveals only the position of such a key, or a fixed
  * position if the time limit was reached.
  */
 export async function scanReadable(
   node: Pick<KeyValueApi, 'partitioner' | 'scan'>,
-  request: ScanRequest & { readonly isShown: (entry: KeyEntry) => boolean },
+  request: ScanRequest & { readonly isVisible: (entry: KeyEntry) => boolean },
   now: () => number = () => performance.now(),
 ): Promise<ScanOutcome> {
-  const { isShown, ...asked } = request;
-  const { from, limit } = asked;
-  const endMs = now() + clientLimits.keysSearchMs;
-  const shown: { readonly entry: KeyEntry; readonly token: Token }[] = [];
+  const { isVisible, ...scanRequest } = request;
+  const { from, limit } = scanRequest;
+  const deadlineMs = now() + clientLimits.keysSearchMs;
+  const visible: { readonly entry: KeyEntry; readonly token: Token }[] = [];
   let next: Token | undefined = from;
-  for (let looked = limit + 1; next !== undefined; looked = Math.min(2 * looked, clientLimits.keysPageMax)) {
-    const page: ScanOutcome = await node.scan({ ...asked, from: next, limit: looked });
+  for (
+    let pageSize = limit + 1;
+    next !== undefined;
+    pageSize = Math.min(2 * pageSize, clientLimits.keysPageMax)
+  ) {
+    const page: ScanOutcome = await node.scan({ ...scanRequest, from: next, limit: pageSize });
     if (page.kind !== 'page') return page;
     next = page.next;
     const found = page.entries
-      .filter(isShown)
+      .filter(isVisible)
       .map((entry) => ({ entry, token: scanPositionOf(entry, node.partitioner) }));
-    shown.push(...found.sort((left, right) => compareTokens(left.token, right.token)));
-    const following = shown.slice(limit).find(({ token }) => token.high > from.high)?.token.high;
-    const place =
-      following ?? (next !== undefined && now() >= endMs ? (next.high & roundPositions) >>> 0 : 0);
-    if (place > from.high) {
-      const entries = shown.filter(({ token }) => token.high < place).map(({ entry }) => entry);
-      return { kind: 'page', entries, next: { high: place, low: 0 } };
+    visible.push(...found.sort((left, right) => compareTokens(left.token, right.token)));
+    const nextVisibleHigh = visible.slice(limit).find(({ token }) => token.high > from.high)?.token.high;
+    const cursorHigh =
+      nextVisibleHigh ?? (next !== undefined && now() >= deadlineMs ? (next.high & cursorMask) >>> 0 : 0);
+    if (cursorHigh > from.high) {
+      const entries = visible.filter(({ token }) => token.high < cursorHigh).map(({ entry }) => entry);
+      return { kind: 'page', entries, next: { high: cursorHigh, low: 0 } };
     }
     await nextTurn();
   }
-  return { kind: 'page', entries: shown.map(({ entry }) => entry), next: undefined };
+  return { kind: 'page', entries: visible.map(({ entry }) => entry), next: undefined };
 }

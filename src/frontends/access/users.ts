@@ -82,7 +82,7 @@ export class User {
   }
 
   /** Whether the user has neither a password nor a token, so that any client can act as this user. */
-  get isForStrangers(): boolean {
+  get isAnonymous(): boolean {
     return this.password === undefined && this.token === undefined;
   }
 
@@ -106,7 +106,7 @@ export class Users {
     this.#byName = new Map(users.map((user) => [user.name, user]));
     this.#byToken = new Map(users.flatMap((user) => (user.token === undefined ? [] : [[user.token, user]])));
     const user = this.findByName(defaultUser);
-    this.anonymous = user?.isForStrangers === true ? user : undefined;
+    this.anonymous = user?.isAnonymous === true ? user : undefined;
   }
 
   findByName(name: string): User | undefined {

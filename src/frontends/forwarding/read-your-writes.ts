@@ -1,7 +1,7 @@
 /**
  * Provides read-your-writes for writes that are forwarded to their key's home region. The reply to the client is delayed until the write
  * has replicated back to this region, so that the client never reads an older value afterwards. The wait is usually negligible, since the
- * home region sends the record no later than its own response. If the record does not arrive within `shownHereMsMax`, the client gets its
+ * home region sends the record no later than its own response. If the record does not arrive within `readYourWritesMsMax`, the client gets its
  * reply anyway.
  */
 
@@ -39,7 +39,7 @@ export async function waitUntilVisible(
   const cleanups: (() => void)[] = [];
   await new Promise<void>((resolve) => {
     const missing = new Set(changesByRecord.values());
-    cleanups.push(after(clientLimits.shownHereMsMax, resolve));
+    cleanups.push(after(clientLimits.readYourWritesMsMax, resolve));
     for (const change of changesByRecord.values()) {
       let isWatched = false;
       const check = async (): Promise<void> => {

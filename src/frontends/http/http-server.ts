@@ -11,11 +11,11 @@ import type { Socket } from 'node:net';
 import { Access } from '../access/access.ts';
 import { permissionForKey } from '../access/permission.ts';
 import type { User } from '../access/users.ts';
-import type { CommandsByHttp } from '../operations/redis-gateway.ts';
+import type { RedisGateway } from '../operations/redis-gateway.ts';
 import { createNodeAccess, type NodeAccess } from '../operations/execute-operation.ts';
 import { clientLimits } from '../client-limits.ts';
 import { getProcessReplyBudget, type ReplyBudget } from '../memory/reply-budget.ts';
-import { requestMemoryOf, type RequestMemory } from '../recent/request-memory.ts';
+import { createRequestHistory, type RequestHistory } from '../recent/request-history.ts';
 import type { Observer } from '../../ports/observer.ts';
 import type { Tracing } from '../../ports/tracing.ts';
 import type { NodeApi } from '../../replica/node-api.ts';
@@ -74,9 +74,9 @@ export interface HttpFrontendConfig {
   /** Manages the node's backup copies. Without this option there are no backup routes. */
   readonly copies?: CopiesOfStore;
   /** The history of recent requests, shared with the other frontends. */
-  readonly memory?: RequestMemory;
+  readonly memory?: RequestHistory;
   /** Runs Redis commands; without this option there are no Redis routes. */
-  readonly redis?: CommandsByHttp;
+  readonly redis?: RedisGateway;
   /** The settings and requirements reported to nodes that join the cluster through this node; none by default. */
   readonly joinTerms?: JoinTerms;
   /** The memory budget for replies; by default the budget of the process. */
@@ -238,7 +238,7 @@ function withDefaults(
     paths: { log: '', snapshot: '', hints: '' },
     others: unreachable,
     access: new Access({ observer }),
-    memory: requestMemoryOf(node, wallNow),
+    memory: createRequestHistory(node, wallNow),
     joinTerms: { settings: {}, needsCertificate: false, needsNodesFile: false },
     ...config,
   };
@@ -272,7 +272,7 @@ const knownMethods: ReadonlySet<string> = new Set([...serverMethods, 'PATCH', 'T
 
 const defaultPipelineLimits: Omit<PipelineLimits, 'replyBytesMax'> = {
   pipelineMax: clientLimits.clientPipelineMax,
-  heldMax: clientLimits.clientHeldRequestsMax,
+  heldMax: clientLimits.clientQueuedRequestsMax,
   outputBytesMax: clientLimits.clientOutputBytesMax,
   requestsMax: clientLimits.requestsInFlightMax,
   stallMs: clientLimits.clientStallMs,

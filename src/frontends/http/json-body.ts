@@ -41,7 +41,7 @@ export async function surveyJson(bytes: Uint8Array, valuesMax: number): Promise<
         'LIMIT_EXCEEDED',
         `the body has more than ${valuesMax} JSON values; split the request`,
       );
-    if (slices.isOver) await slices.next();
+    if (slices.isExpired) await slices.next();
   }
   return scanner;
 }

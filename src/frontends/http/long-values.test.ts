@@ -6,7 +6,7 @@ import { List } from '../values/collections/list.ts';
 import { SortedSet } from '../values/collections/sorted-set.ts';
 import { startHarness } from '../../../test/support/frontends/test-harness.ts';
 import { decodeCollection } from '../values/collection-codec.ts';
-import { storedOf } from '../values/key-value.ts';
+import { storedOf } from '../values/redis-value.ts';
 
 test('a large collection looks the same over HTTP as a small collection', async (t) => {
   const { node, request } = await startHarness(t);

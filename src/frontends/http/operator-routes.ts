@@ -22,11 +22,11 @@ import { keyAboutRoute } from './keys/key-about-route.ts';
 import { keyTreeRoute } from './keys/key-tree-route.ts';
 import { commandsRoutes } from './commands/commands-route.ts';
 import { recentRoutes } from './monitoring/recent-routes.ts';
-import type { CommandsByHttp } from '../operations/redis-gateway.ts';
+import type { RedisGateway } from '../operations/redis-gateway.ts';
 import { runMeteredRead, type ReadMeter } from '../memory/metered-read.ts';
 import type { ReplyBudget } from '../memory/reply-budget.ts';
 import { nextSlice } from '../operations/time-slices.ts';
-import type { RequestMemory } from '../recent/request-memory.ts';
+import type { RequestHistory } from '../recent/request-history.ts';
 import { EventStreams } from './connection/event-streams.ts';
 import { heapCosts, type HeapBudgets } from './connection/heap-budget.ts';
 import { jsonLimits, parseJson, surveyJson } from './json-body.ts';
@@ -69,9 +69,9 @@ export interface OperatorOptions {
   readonly others: PeerHttpClient;
   readonly copies: CopiesOfStore | undefined;
   readonly joinTerms: JoinTerms;
-  readonly memory: RequestMemory;
+  readonly memory: RequestHistory;
   /** Runs Redis commands; undefined if the node has no Redis frontend. */
-  readonly redis: CommandsByHttp | undefined;
+  readonly redis: RedisGateway | undefined;
 }
 
 type Release = () => void;

@@ -83,7 +83,7 @@ test('a waiter is refused at its deadline, or when its connection closes, and le
 test('a request that holds its lump never waits', async () => {
   const budget = budgetOf(64 * mebibyte);
   const [compound, other] = [ofNewClient(budget), ofNewClient(budget)];
-  compound.lumpBytes = 24 * mebibyte;
+  compound.upfrontBytes = 24 * mebibyte;
   assert.equal(compound.tryGrow(10 * mebibyte), true);
   assert.equal(other.tryGrow(24 * mebibyte), true);
   assert.equal(compound.tryGrow(24 * mebibyte), true);

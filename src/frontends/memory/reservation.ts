@@ -70,7 +70,7 @@ export class Reservation {
    * For a request that cannot start again, because it runs several commands: the least that it takes from the main pool. Once it holds
    * that, it never waits.
    */
-  lumpBytes = 0;
+  upfrontBytes = 0;
   readonly #replyOrder: ReplyOrder;
   #mainBytes = 0;
   #spareBytes = 0;
@@ -101,10 +101,12 @@ export class Reservation {
     if (account.isClosed) return false;
     const { isNext } = this.#replyOrder;
     if (isNext && bytes <= replySmallBytesMax) return this.#add(0, extraBytes);
-    if (isNext && this.lumpBytes === 0 && this.#takeMain(extraBytes)) return true;
+    if (isNext && this.upfrontBytes === 0 && this.#takeMain(extraBytes)) return true;
     if (extraBytes <= account.spareFreeBytes) return this.#add(0, extraBytes);
     return (
-      isNext && this.lumpBytes > 0 && this.#takeMain(Math.max(extraBytes, this.lumpBytes - this.#mainBytes))
+      isNext &&
+      this.upfrontBytes > 0 &&
+      this.#takeMain(Math.max(extraBytes, this.upfrontBytes - this.#mainBytes))
     );
   }
 
@@ -138,7 +140,7 @@ export class Reservation {
 
   async #wait(bytes: number, { retainedBytes = 0, timeoutMs }: WaitOptions): Promise<void> {
     const { budget } = this.account;
-    const hasUpfront = this.lumpBytes > 0 && this.#mainBytes > 0;
+    const hasUpfront = this.upfrontBytes > 0 && this.#mainBytes > 0;
     if (!hasUpfront) this.resize(retainedBytes);
     await this.#waitFor((resolve) => this.#replyOrder.whenNext(resolve));
     if (this.tryGrow(bytes)) return;
@@ -146,7 +148,7 @@ export class Reservation {
       this.#ticket = budget.nextTicket();
       this.#deadlineMs = performance.now() + (timeoutMs ?? budget.limits.waitMsMax);
     }
-    if (this.#mainBytes > 0 || !(await this.#waitForGrant(Math.max(bytes - this.bytes, this.lumpBytes)))) {
+    if (this.#mainBytes > 0 || !(await this.#waitForGrant(Math.max(bytes - this.bytes, this.upfrontBytes)))) {
       throw outOfMemoryError();
     }
   }

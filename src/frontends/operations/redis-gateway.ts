@@ -3,10 +3,10 @@
 import type { User } from '../access/users.ts';
 import type { Reservation } from '../memory/reservation.ts';
 
-export interface CallsByHttp {
+export interface GatewayRequest {
   readonly calls: readonly (readonly Buffer[])[];
   /** Whether the commands run as one transaction, as between `MULTI` and `EXEC`. */
-  readonly areTogether: boolean;
+  readonly isTransaction: boolean;
   /** If true, commands that modify anything are refused. Set it when the request may come from a cross-origin page. */
   readonly isReadOnly?: boolean;
   readonly user: User | undefined;
@@ -18,7 +18,7 @@ export interface CallsByHttp {
 }
 
 /** The help for one command. */
-export interface DescribedCommand {
+export interface CommandHelp {
   /** The command name, in lower case. */
   readonly name: string;
   /** The usage line, such as `GET key`. */
@@ -26,11 +26,11 @@ export interface DescribedCommand {
   readonly summary: string;
 }
 
-export interface CommandsByHttp {
-  readonly commands: readonly DescribedCommand[];
+export interface RedisGateway {
+  readonly commands: readonly CommandHelp[];
   /**
    * Resolves to the RESP2-encoded replies: one per command, or one for the whole transaction. They are returned in a `Buffer` to keep them
    * off the JavaScript heap.
    */
-  run(request: CallsByHttp): Promise<Buffer>;
+  run(request: GatewayRequest): Promise<Buffer>;
 }

@@ -20,31 +20,31 @@ function resumeOne(): void {
   if (paused.length > 0) setImmediate(resumeOne);
 }
 
-/** When `isTickLong` was first called in the current event-loop tick. */
-let tickBeganMs: number | undefined;
+/** When `isTickOverBudget` was first called in the current event-loop tick. */
+let tickStartMs: number | undefined;
 
 /** Whether this tick has run for two time slices since the first call in it. If so, work that may be slow should wait for `nextSlice`. */
-export function isTickLong(): boolean {
+export function isTickOverBudget(): boolean {
   const nowMs = performance.now();
-  if (tickBeganMs !== undefined) return nowMs - tickBeganMs > 2 * clientLimits.partMsMax;
-  tickBeganMs = nowMs;
-  setImmediate(() => (tickBeganMs = undefined));
+  if (tickStartMs !== undefined) return nowMs - tickStartMs > 2 * clientLimits.timeSliceMsMax;
+  tickStartMs = nowMs;
+  setImmediate(() => (tickStartMs = undefined));
   return false;
 }
 
 /**
- * Divides a loop into time slices. Use it as `if (slices.isOver) await slices.next()`. A loop that finishes within one slice never yields.
+ * Divides a loop into time slices. Use it as `if (slices.isExpired) await slices.next()`. A loop that finishes within one slice never yields.
  */
 export class TimeSlices {
-  #endMs = performance.now() + clientLimits.partMsMax;
+  #deadlineMs = performance.now() + clientLimits.timeSliceMsMax;
 
-  get isOver(): boolean {
-    return performance.now() >= this.#endMs;
+  get isExpired(): boolean {
+    return performance.now() >= this.#deadlineMs;
   }
 
   /** Yields to the event loop, and starts the next slice. */
   async next(): Promise<void> {
     await nextSlice();
-    this.#endMs = performance.now() + clientLimits.partMsMax;
+    this.#deadlineMs = performance.now() + clientLimits.timeSliceMsMax;
   }
 }

@@ -14,7 +14,7 @@ export interface Writer {
   readonly atMs: number;
 }
 
-export interface Change extends Writer {
+export interface RecentWrite extends Writer {
   readonly args: readonly string[];
 }
 
@@ -29,41 +29,41 @@ export interface Viewer {
 interface WatchedKey {
   untilMs: number;
   /** Recent changes, newest first. */
-  changes: readonly Change[];
+  changes: readonly RecentWrite[];
   readonly viewers: Map<string, Viewer & { readonly untilMs: number }>;
 }
 
-const slots = 2 ** 14;
+const slotCount = 2 ** 14;
 /** How long a key or viewer stays tracked after its last poll. The console polls every two seconds. */
-const watchedForMs = 10_000;
+const watchTtlMs = 10_000;
 const watchedKeysMax = 1_000;
 const changesMax = 20;
 const viewersMax = 100;
 
-function unwatched(): WatchedKey {
+function createWatchedKey(): WatchedKey {
   return { untilMs: 0, changes: [], viewers: new Map() };
 }
 
 export class KeyActivity {
   readonly #wallNow: () => number;
-  readonly #high = new Uint32Array(slots);
-  readonly #low = new Uint32Array(slots);
-  readonly #atMs = new Float64Array(slots);
-  readonly #clients: string[] = Array.from({ length: slots }, () => '');
+  readonly #high = new Uint32Array(slotCount);
+  readonly #low = new Uint32Array(slotCount);
+  readonly #atMs = new Float64Array(slotCount);
+  readonly #clients: string[] = Array.from({ length: slotCount }, () => '');
   readonly #watched = new Map<string, WatchedKey>();
 
   constructor(wallNow: () => number) {
     this.#wallNow = wallNow;
   }
 
-  /** Whether any key is open in the console. If so, callers should call `noteChange` for each write. */
+  /** Whether any key is open in the console. If so, callers should call `recordChange` for each write. */
   get isWatching(): boolean {
     return this.#watched.size > 0;
   }
 
   /** Records that a client wrote the key with this token (the key's hash). */
-  noteWriter({ high, low }: Token, client: string): void {
-    const slot = low & (slots - 1);
+  recordWriter({ high, low }: Token, client: string): void {
+    const slot = low & (slotCount - 1);
     this.#high[slot] = high;
     this.#low[slot] = low;
     this.#atMs[slot] = this.#wallNow();
@@ -71,32 +71,32 @@ export class KeyActivity {
   }
 
   /** The last client that wrote the key through this node; undefined if unknown. */
-  writerOf({ high, low }: Token): Writer | undefined {
-    const slot = low & (slots - 1);
+  findWriter({ high, low }: Token): Writer | undefined {
+    const slot = low & (slotCount - 1);
     const atMs = this.#atMs[slot] ?? 0;
     if (atMs === 0 || this.#high[slot] !== high || this.#low[slot] !== low) return undefined;
     return { client: this.#clients[slot] ?? '', atMs };
   }
 
   /** Records a write and its command, if the key is open in the console. */
-  noteChange(key: Uint8Array, client: string, describe: () => readonly string[]): void {
+  recordChange(key: Uint8Array, client: string, describe: () => readonly string[]): void {
     const watched = this.#watched.get(keyText(keyBytes(key)));
     if (watched === undefined) return;
     const change = { client, atMs: this.#wallNow(), args: describe() };
     watched.changes = [change, ...watched.changes].slice(0, changesMax);
   }
 
-  /** Registers `viewer`, and returns the key's changes and viewers. The key then stays tracked for `watchedForMs`. */
-  look(
+  /** Registers `viewer`, and returns the key's changes and viewers. The key then stays tracked for `watchTtlMs`. */
+  watch(
     key: Uint8Array,
     viewer: Viewer,
   ): Pick<WatchedKey, 'changes'> & { readonly viewers: readonly Viewer[] } {
     const nowMs = this.#wallNow();
     for (const [name, { untilMs }] of this.#watched) if (untilMs < nowMs) this.#watched.delete(name);
     const name = keyText(keyBytes(key));
-    const watched = this.#watched.get(name) ?? unwatched();
+    const watched = this.#watched.get(name) ?? createWatchedKey();
     if (this.#watched.size < watchedKeysMax) this.#watched.set(name, watched);
-    watched.untilMs = nowMs + watchedForMs;
+    watched.untilMs = nowMs + watchTtlMs;
     for (const { window, untilMs } of watched.viewers.values())
       if (untilMs < nowMs) watched.viewers.delete(window);
     if (watched.viewers.size < viewersMax || watched.viewers.has(viewer.window))

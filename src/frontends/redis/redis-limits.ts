@@ -39,7 +39,7 @@ export const batchCpuMsMax = 50;
  * How long a running batch of updates keeps accepting new requests. The time is limited because all requests in a batch share the first
  * request's deadline.
  */
-export const joinMsMax = 500;
+export const batchOpenMsMax = 500;
 
 /**
  * The maximum number of `SCAN` pages that one script may read, because the script is rerun for each page. The limit does not apply to
@@ -51,14 +51,14 @@ export const listingsMax = 100;
 export const argumentOverheadBytes = 64;
 
 /** The limits for a node that accepts values of up to `valueBytesMax`. */
-export function redisLimitsFor(valueBytesMax: number): RedisLimits {
+export function computeRedisLimits(valueBytesMax: number): RedisLimits {
   return {
     lineBytesMax: clientLimits.redisLineBytesMax,
     argumentsMax: clientLimits.redisArgumentsMax,
-    argumentBytesMax: valueBytesMax + clientLimits.redisArgumentRoomBytes,
+    argumentBytesMax: valueBytesMax + clientLimits.redisArgumentSlackBytes,
     requestBytesMax: Math.max(
       clientLimits.redisRequestBytesMax,
-      valueBytesMax + 2 * clientLimits.redisArgumentRoomBytes,
+      valueBytesMax + 2 * clientLimits.redisArgumentSlackBytes,
     ),
     pipelineMax: clientLimits.clientPipelineMax,
     outputBytesMax: clientLimits.clientOutputBytesMax,

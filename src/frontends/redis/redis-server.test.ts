@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { startsRedis } from './redis-server.ts';
+import { isRedisPreamble } from './redis-server.ts';
 
 function claim(text: string): boolean | undefined {
-  return startsRedis(Buffer.from(text, 'latin1'));
+  return isRedisPreamble(Buffer.from(text, 'latin1'));
 }
 
 test('a multibulk request is recognized by its first byte', () => {

@@ -22,35 +22,35 @@ import type { ReplyBudget } from '../memory/reply-budget.ts';
 import type { NodeApi } from '../../replica/node-api.ts';
 import type { ReadOutcome } from '../../replica/requests/api/request-outcomes.ts';
 import type { CommandError, ProtocolVersion, Reply } from './protocol/reply.ts';
-import { storedKeyOf, type Database } from './databases/database.ts';
+import { toStoredKey, type Database } from './databases/database.ts';
 import type { ClusterClients } from './cluster/cluster-clients.ts';
 import type { ClusterMember } from './cluster/cluster-slots.ts';
-import type { ClientsOfNodes } from './connection/clients-of-nodes.ts';
+import type { PeerClients } from './connection/peer-clients.ts';
 import { currentSpan } from './command/command-span.ts';
 import { SessionSubscriptions } from './pubsub/session-subscriptions.ts';
-import type { ScanPlaces } from './keys/scan-cursor.ts';
-import type { LastRead } from './engine/decoded-value-cache.ts';
+import type { ScanCursors } from './keys/scan-cursor.ts';
+import type { DecodedValueCache } from './engine/decoded-value-cache.ts';
 import type { MeteredRequest, OperationMeter } from './memory/operation-meter.ts';
-import type { EarlierWrites } from './scripts/early-scripts.ts';
-import type { EventPartitioner } from './pubsub/event-shares.ts';
+import type { EarlierWrites } from './scripts/speculative-scripts.ts';
+import type { EventPartitioner } from './pubsub/event-partitioner.ts';
 import type { ClientPause } from './connection/client-pause.ts';
-import type { KeyNotifiers } from './tracking/key-followers.ts';
+import type { KeyNotifiers } from './tracking/key-notifiers.ts';
 import type { Sentinel } from './sentinel/sentinel.ts';
 import type { CommandStats } from './admin/command-stats.ts';
-import type { KeySampler } from './admin/key-sample.ts';
+import type { KeySampler } from './admin/key-sampler.ts';
 import type { Monitors } from './admin/monitors.ts';
 import type { RecentRates } from './admin/recent-rates.ts';
-import type { RequestMemory } from '../recent/request-memory.ts';
-import type { Want } from './blocking/take-request.ts';
+import type { RequestHistory } from '../recent/request-history.ts';
+import type { TakeRequest } from './blocking/take-request.ts';
 
 /**
  * The server state that commands can access, scoped to one database. Plain reads and writes through this view return or store one value per
  * key, even for keys with siblings.
  */
-export interface ServerView extends NodeAccess, KeyNotifiers {
+export interface DatabaseContext extends NodeAccess, KeyNotifiers {
   readonly database: Database;
   /** The views of all databases. */
-  readonly databases: { at(index: number): ServerView | undefined };
+  readonly databases: { at(index: number): DatabaseContext | undefined };
   /** Version of this package. */
   readonly version: string;
   readonly valueBytesMax: number;
@@ -76,19 +76,19 @@ export interface ServerView extends NodeAccess, KeyNotifiers {
   readonly replyBudget: ReplyBudget;
   readonly startedAtMs: number;
   readonly sessions: ReadonlySet<Session>;
-  readonly figures: ServerStats;
-  readonly lastRead: LastRead;
-  readonly scanPlaces: ScanPlaces;
-  readonly keySample: KeySampler;
-  readonly waitingClients: {
+  readonly stats: ServerStats;
+  readonly valueCache: DecodedValueCache;
+  readonly scanCursors: ScanCursors;
+  readonly keySampler: KeySampler;
+  readonly blockedClients: {
     /** Blocks the client. Resolves to the reply once one of the keys has data for the client, or the timeout expires. */
-    take(session: Session, want: Want): Promise<Reply>;
+    take(session: Session, request: TakeRequest): Promise<Reply>;
   };
-  readonly memory: RequestMemory;
+  readonly history: RequestHistory;
   readonly monitors: Monitors;
   readonly pause: ClientPause;
   readonly eventPartitioner: EventPartitioner;
-  readonly clientsOfNodes: ClientsOfNodes;
+  readonly peerClients: PeerClients;
 }
 
 /** The commands that a connection has queued since `MULTI` (`transactions/transaction.ts`). */
@@ -96,16 +96,16 @@ export interface OpenTransaction {
   readonly calls: readonly { readonly args: readonly Buffer[] }[];
   readonly bytes: number;
   /** Set if a command was refused while it was being queued. `EXEC` then runs none of the commands. */
-  isBroken: boolean;
+  isAborted: boolean;
   /** Queues a command for `EXEC`. The queued commands together have the same size limit as a single request. */
   add(
     call: { readonly args: readonly Buffer[] },
     size: { readonly bytes: number; readonly bytesMax: number },
   ): Reply;
   /** Whether the commands must be forwarded to another region. */
-  isForHome(session: Session): boolean;
+  needsForwarding(session: Session): boolean;
   /** Runs the queued commands. Throws `CommandError` if the whole transaction is rejected. */
-  runNoted(session: Session, watched?: readonly WatchedKey[]): Promise<Reply>;
+  runAndRecord(session: Session, watched?: readonly WatchedKey[]): Promise<Reply>;
 }
 
 /** A key that must not change before `EXEC`. `dot` is its version id at the time of `WATCH`, or undefined if the key was missing. */
@@ -117,9 +117,9 @@ export interface WatchedKey {
 /** A handle on a client that is blocked on a key (`blocking/blocked-clients.ts`). */
 export interface SessionWaiter {
   /** Unblocks the client with this reply. If a pop for the client is in flight, the reply is used only if that pop finds nothing. */
-  end(reply: Reply): void;
+  unblock(reply: Reply): void;
   /** Called when the client has disconnected. */
-  leave(): void;
+  onDisconnect(): void;
   /** Unblocks the client by closing its connection, so that the client retries at another node. */
   hangUp(): void;
 }
@@ -144,24 +144,24 @@ export interface ServerStats {
 
 export interface SessionOptions {
   readonly id: number;
-  readonly server: ServerView;
+  readonly server: DatabaseContext;
   /** The remote and local `host:port` of the connection. */
   readonly address: string;
   readonly localAddress: string;
   /** Whether the session runs requests that were forwarded from another region or worker. Such requests are never forwarded again. */
-  readonly isFarAway?: boolean;
+  readonly isForwarded?: boolean;
 }
 
 export class Session implements WaitingClient {
   readonly id: number;
   /** The view of the client's database. */
-  server: ServerView;
+  server: DatabaseContext;
   readonly node: NodeApi;
   readonly address: string;
   readonly localAddress: string;
   readonly connectedAtMs: number;
   protocol: ProtocolVersion = 2;
-  /** The authenticated user; see `userOf`. */
+  /** The authenticated user; see `resolveUser`. */
   user: User | undefined = undefined;
   name = '';
   libraryName = '';
@@ -171,7 +171,7 @@ export class Session implements WaitingClient {
   /** The watched keys or, if `WATCH` failed, its error. After such an error, the next `EXEC` fails too. */
   watched: readonly WatchedKey[] | CommandError | undefined = undefined;
   /** Which replies `CLIENT REPLY` suppresses. `for-this` refers to the most recently started command. */
-  silence: 'for-all' | 'for-next' | 'for-this' | undefined = undefined;
+  replySuppression: 'for-all' | 'for-next' | 'for-this' | undefined = undefined;
   readonly subscriptions: SessionSubscriptions;
   /** The client's blocking wait; undefined unless the client is blocked on a key. */
   waiter: SessionWaiter | undefined = undefined;
@@ -182,7 +182,7 @@ export class Session implements WaitingClient {
   /** Called when the client has closed its side of the connection. */
   onLeave: (() => void) | undefined = undefined;
   /** If set, the connection closes after replying to the current command and all earlier ones. */
-  closing = false;
+  isClosing = false;
   /** Whether the client has closed its side of the connection. If so, its queued requests may be skipped. */
   isDisconnected = false;
   /**
@@ -190,14 +190,14 @@ export class Session implements WaitingClient {
    * count.
    */
   stallCountAtSend: number | undefined = undefined;
-  readonly isFarAway: boolean;
+  readonly isForwarded: boolean;
   /** For a client in another region, the version id that the client wrote to each stored key. Undefined for a local client. */
-  readonly changed: Map<string, Dot> | undefined;
+  readonly writtenVersions: Map<string, Dot> | undefined;
   /**
    * Whether reads are forwarded to their keys' home region, as writes are. The home region is the one that executes a key's writes.
    * `READWRITE` sets this flag.
    */
-  readsHome = false;
+  readsFromHome = false;
   /** The request that was started last, while it runs. Its operations charge their memory to it. */
   request: (MeteredRequest & { readonly earlierWrites?: EarlierWrites | undefined }) | undefined = undefined;
   /** The operations that are waiting for memory, or for an earlier operation that is. */
@@ -205,8 +205,8 @@ export class Session implements WaitingClient {
   lastCommand = '';
   lastCommandAtMs: number;
   /** The smallest number of replicas that acknowledged any write of this connection since the last `WAIT`. */
-  #fewestHolders: number | undefined;
-  #lastAnswered: number | undefined;
+  #ackCountMin: number | undefined;
+  #lastAckCount: number | undefined;
 
   constructor(options: SessionOptions) {
     this.id = options.id;
@@ -214,8 +214,8 @@ export class Session implements WaitingClient {
     this.node = options.server.node;
     this.address = options.address;
     this.localAddress = options.localAddress;
-    this.isFarAway = options.isFarAway === true;
-    this.changed = this.isFarAway ? new Map() : undefined;
+    this.isForwarded = options.isForwarded === true;
+    this.writtenVersions = this.isForwarded ? new Map() : undefined;
     this.subscriptions = new SessionSubscriptions(this);
     this.connectedAtMs = options.server.wallNow();
     this.lastCommandAtMs = this.connectedAtMs;
@@ -228,17 +228,17 @@ export class Session implements WaitingClient {
 
   /** A display name for the client: its name or, failing that, its user, library or address. */
   get label(): string {
-    const user = this.user?.isForStrangers === false ? this.user.name : '';
+    const user = this.user?.isAnonymous === false ? this.user.name : '';
     return this.name || user || this.libraryName || this.address;
   }
 
   /** Identifies a client application across connections and nodes, by its host and its library. */
-  get clientName(): string {
+  get applicationId(): string {
     return `${this.host} ${this.libraryName} ${this.libraryVersion}`;
   }
 
   /** Whether the client is a subscriber or runs `MONITOR`. Such a client is not expected to send requests. */
-  get isListening(): boolean {
+  get isSubscriberOrMonitor(): boolean {
     return this.subscriptions.total > 0 || this.server.monitors.has(this);
   }
 
@@ -246,7 +246,7 @@ export class Session implements WaitingClient {
    * Whether only subscription commands are accepted. This is the case for a RESP2 subscriber, which could not distinguish other replies
    * from pub/sub messages.
    */
-  get isListeningOnly(): boolean {
+  get isInSubscriberMode(): boolean {
     return this.protocol === 2 && this.subscriptions.total > 0;
   }
 
@@ -256,19 +256,19 @@ export class Session implements WaitingClient {
   }
 
   /** Looks up this connection's user in the current `users`; undefined if the user is unknown. */
-  userOf(users: Users): User | undefined {
+  resolveUser(users: Users): User | undefined {
     return this.user === undefined ? users.anonymous : users.findCurrent(this.user);
   }
 
   /** Whether the connection's current user passes a permission check. Always true if no users are configured. */
-  isPermitted(right: (user: User) => boolean): boolean {
+  isPermitted(check: (user: User) => boolean): boolean {
     const { users } = this.server.access;
-    const user = users && this.userOf(users);
-    return users === undefined || (user !== undefined && right(user));
+    const user = users && this.resolveUser(users);
+    return users === undefined || (user !== undefined && check(user));
   }
 
   /** Whether the client has a permission that is not tied to a key. */
-  may(permission: Permission): boolean {
+  hasPermission(permission: Permission): boolean {
     return this.isPermitted((user) => isAllowed(user, permission, []));
   }
 
@@ -293,60 +293,60 @@ export class Session implements WaitingClient {
   }
 
   /** Whether commands on these keys can run as one atomic operation. False if any key may have siblings. */
-  areTogether(keys: readonly Buffer[]): boolean {
+  canRunAtomically(keys: readonly Buffer[]): boolean {
     const [first, ...others] = keys.map((key) => this.toStoredKey(key));
     if (first === undefined || keys.some((key) => this.keepsSiblings(key))) return false;
-    return others.every((key) => areTogether(this.node, first, key));
+    return others.every((key) => canUpdateAtomically(this.node, first, key));
   }
 
   /** Whether these keys belong to one key group. */
-  areGrouped(keys: readonly Buffer[]): boolean {
+  isSingleGroup(keys: readonly Buffer[]): boolean {
     const group = keys[0] && this.node.groupOf(this.toStoredKey(keys[0]));
     return (
-      group !== undefined && keys.slice(1).every((key) => isOfGroup(this.node, group, this.toStoredKey(key)))
+      group !== undefined && keys.slice(1).every((key) => isInGroup(this.node, group, this.toStoredKey(key)))
     );
   }
 
   /** Whether a key is active-active: each region writes it independently. */
-  isFree(key: Buffer): boolean {
+  isActiveActive(key: Buffer): boolean {
     return this.node.isActiveActive(this.toStoredKey(key));
   }
 
   /** The stored name of a key in the client's database. User permissions apply to this name. */
   toStoredKey(key: Uint8Array): Uint8Array {
     const { database } = this.server;
-    return database.index === 0 ? key : storedKeyOf(database, key);
+    return database.index === 0 ? key : toStoredKey(database, key);
   }
 
   /**
    * Returns the smallest number of replicas that acknowledged any write since the last call, and starts a new count. If there were no
    * writes since then, returns the previous result. Undefined before the first write.
    */
-  takeFewestHolders(): number | undefined {
-    this.#lastAnswered = this.#fewestHolders ?? this.#lastAnswered;
-    this.#fewestHolders = undefined;
-    return this.#lastAnswered;
+  takeMinAckCount(): number | undefined {
+    this.#lastAckCount = this.#ackCountMin ?? this.#lastAckCount;
+    this.#ackCountMin = undefined;
+    return this.#lastAckCount;
   }
 
   /** Called when the client has closed its side of the connection. */
-  leave(): void {
+  onDisconnect(): void {
     this.isDisconnected = true;
-    this.waiter?.leave();
+    this.waiter?.onDisconnect();
     this.onLeave?.();
   }
 
   /** Counts a read as a hit or a miss for `INFO`. */
   onRead({ kind }: ReadOutcome): void {
-    if (kind === 'found') this.server.figures.hits++;
-    else if (kind === 'missing') this.server.figures.misses++;
+    if (kind === 'found') this.server.stats.hits++;
+    else if (kind === 'missing') this.server.stats.misses++;
   }
 
   /** Advances the `CLIENT REPLY` state at the start of a command, and returns whether that command's reply is suppressed. */
-  beginSilently(): boolean {
-    const { silence } = this;
-    if (silence === 'for-next') this.silence = 'for-this';
-    else if (silence === 'for-this') this.silence = undefined;
-    return silence === 'for-next' || silence === 'for-all';
+  advanceReplySuppression(): boolean {
+    const { replySuppression } = this;
+    if (replySuppression === 'for-next') this.replySuppression = 'for-this';
+    else if (replySuppression === 'for-this') this.replySuppression = undefined;
+    return replySuppression === 'for-next' || replySuppression === 'for-all';
   }
 
   /** Restores the defaults, for `RESET`. */
@@ -357,25 +357,25 @@ export class Session implements WaitingClient {
     this.name = '';
     this.transaction = undefined;
     this.watched = undefined;
-    this.silence = undefined;
-    this.readsHome = false;
+    this.replySuppression = undefined;
+    this.readsFromHome = false;
     this.subscriptions.clear();
     this.server.monitors.delete(this);
     this.server.tracking.disable(this);
   }
 
   /** Records the number of durable copies of a write, for the next `WAIT`. */
-  countHolders(acknowledged: number): void {
-    this.#fewestHolders = Math.min(this.#fewestHolders ?? Infinity, acknowledged);
+  recordAckCount(acknowledged: number): void {
+    this.#ackCountMin = Math.min(this.#ackCountMin ?? Infinity, acknowledged);
   }
 }
 
 /** Whether two stored keys can be updated atomically together. */
-export function areTogether(node: NodeApi, key: Uint8Array, other: Uint8Array): boolean {
-  return node.supportsTransactions || equalBytes(key, other) || isOfGroup(node, node.groupOf(key), other);
+export function canUpdateAtomically(node: NodeApi, key: Uint8Array, other: Uint8Array): boolean {
+  return node.supportsTransactions || equalBytes(key, other) || isInGroup(node, node.groupOf(key), other);
 }
 
-function isOfGroup(node: NodeApi, group: Uint8Array | undefined, key: Uint8Array): boolean {
-  const own = node.groupOf(key);
-  return group !== undefined && own !== undefined && equalBytes(group, own);
+function isInGroup(node: NodeApi, group: Uint8Array | undefined, key: Uint8Array): boolean {
+  const keyGroup = node.groupOf(key);
+  return group !== undefined && keyGroup !== undefined && equalBytes(group, keyGroup);
 }

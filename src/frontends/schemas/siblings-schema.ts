@@ -49,10 +49,12 @@ export const siblingListSchema = z
     // take quadratic time.
     if (context.issues.length > 0) return;
     entries.forEach(({ prefix }, index) => {
-      const other = entries.findIndex((each, at) => at !== index && prefix.startsWith(each.prefix));
+      const coveringIndex = entries.findIndex(
+        (entry, otherIndex) => otherIndex !== index && prefix.startsWith(entry.prefix),
+      );
       // If two prefixes are equal, report only the second.
-      if (other < 0 || (entries[other]?.prefix === prefix && other > index)) return;
-      const message = `must not begin with siblings[${other}], which already covers its keys: remove one of the two`;
+      if (coveringIndex < 0 || (entries[coveringIndex]?.prefix === prefix && coveringIndex > index)) return;
+      const message = `must not begin with siblings[${coveringIndex}], which already covers its keys: remove one of the two`;
       context.addIssue({ code: 'custom', path: [index], message });
     });
   });
@@ -61,7 +63,7 @@ export const siblingListSchema = z
 export const siblingsSchema = siblingListSchema.min(1, { error: listError });
 
 /** Converts the prefixes back to the format of a nodes file. */
-export function siblingsJson(
+export function siblingsToJson(
   prefixes: readonly SiblingPrefix[],
 ): readonly (string | { readonly prefix: string; readonly redis: string })[] {
   return prefixes.map(({ prefix, redis }) => (redis === 'refuse' ? prefix : { prefix, redis }));

@@ -21,6 +21,6 @@ export function closeLongestIdle(connections: Iterable<ClientSocket>, nowMs: num
       idle.push({ connection, sinceMs });
   }
   idle.sort((left, right) => left.sinceMs - right.sinceMs);
-  for (const { connection } of idle.slice(0, clientLimits.idleClosedAtOnceMax)) connection.destroy();
+  for (const { connection } of idle.slice(0, clientLimits.idleCloseBatchMax)) connection.destroy();
   return idle.length > 0;
 }

@@ -9,7 +9,7 @@ import { streams } from '../../../test/support/values/random-streams.ts';
 import { clientLimits } from '../client-limits.ts';
 import type { Collection } from './collection-codec.ts';
 import { jsonOf } from './json-value.ts';
-import { decodeValue, encodeValue, type KeyValue } from './key-value.ts';
+import { decodeValue, encodeValue, type KeyValue } from './redis-value.ts';
 
 const types = 'application/vnd.mini-dynamo';
 const bytes = (text: string): Uint8Array => Buffer.from(text, 'latin1');

@@ -4,7 +4,7 @@
  *   version  1 byte: 1, or 2 for a hash with fields that expire (collections/hash.ts)
  *   count    number of entries
  *   entries  hash: field and value, oldest field first; set: member, oldest first; list: item;
- *            sorted set: members by score, then by name; stream: see `Stream.inOnePiece`
+ *            sorted set: members by score, then by name; stream: see `Stream.inline`
  *   scores   of a sorted set: 8 bytes each (IEEE 754, big-endian), in the same order
  *
  * Fields, values, members and items are length-prefixed byte strings (see text-codec.ts).
@@ -69,7 +69,7 @@ export const collectionKinds: Readonly<Record<CollectionKind, KindOfCollection>>
   },
   stream: {
     contentType: `${type}.stream`,
-    create: (trees) => new Stream(trees, trees && 'long'),
+    create: (trees) => new Stream(trees, trees && 'large'),
     read: (...entries) => Stream.read(...entries),
   },
 };
@@ -89,10 +89,10 @@ export function collectionOf(
 
 /** Encodes a collection as one value. Throws `VALUE_TOO_LARGE` if the result would exceed `bytesMax`. */
 export function encodeCollection(
-  { kind, size, inOnePiece }: Collection,
+  { kind, size, inline }: Collection,
   bytesMax: number = clientLimits.collectionBytesMax,
 ): StoredValue {
-  const { text: entries, scores = [], format = formatVersion } = inOnePiece;
+  const { text: entries, scores = [], format = formatVersion } = inline;
   const text = String.fromCharCode(format) + numberText(size) + entries;
   const bytes = text.length + scoreBytes * scores.length;
   if (bytes > bytesMax) {

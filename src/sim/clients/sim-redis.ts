@@ -1,17 +1,17 @@
 /** The Redis frontends of simulated nodes. Commands and Lua scripts run as they would for a real connection, but without sockets. */
 
 import { Access } from '../../frontends/access/access.ts';
-import { keysOf } from '../../frontends/redis/command/command.ts';
-import { commandOf } from '../../frontends/redis/command/command-table.ts';
+import { extractKeys } from '../../frontends/redis/command/command.ts';
+import { lookupCommand } from '../../frontends/redis/command/command-table.ts';
 import { ClientPause } from '../../frontends/redis/connection/client-pause.ts';
-import { serveForwardedCalls } from '../../frontends/redis/home/served-calls.ts';
-import { jsonOfReply } from '../../frontends/redis/protocol/reply-json.ts';
-import { figuresFromZero, serverOf } from '../../frontends/redis/redis-server.ts';
+import { serveForwardedCalls } from '../../frontends/redis/home/serve-forwarded-calls.ts';
+import { replyToJson } from '../../frontends/redis/protocol/reply-json.ts';
+import { createServerStats, createDatabaseContext } from '../../frontends/redis/redis-server.ts';
 import type { Reply } from '../../frontends/redis/protocol/reply.ts';
 import { runCall } from '../../frontends/redis/engine/run-call.ts';
-import { Session, type ServerView } from '../../frontends/redis/session.ts';
-import { SingleValues } from '../../frontends/redis/engine/sibling-resolver.ts';
-import { replyOfThrown } from '../../frontends/redis/engine/store-replies.ts';
+import { Session, type DatabaseContext } from '../../frontends/redis/session.ts';
+import { SiblingResolver } from '../../frontends/redis/engine/sibling-resolver.ts';
+import { errorToReply } from '../../frontends/redis/engine/store-replies.ts';
 import { toTrackedCall } from '../../frontends/redis/tracking/tracking-commands.ts';
 import { serveWorkerUpdates } from '../../frontends/redis/workers/served-updates.ts';
 import { RequestBatcher } from '../../frontends/operations/request-batcher.ts';
@@ -26,7 +26,7 @@ const observer = { log: () => {}, count: () => {} };
 export class SimRedis {
   readonly #world: World;
   /** The frontend of each running node. A restarted node gets a new frontend. */
-  readonly #servers = new WeakMap<NodeApi, ServerView>();
+  readonly #servers = new WeakMap<NodeApi, DatabaseContext>();
   readonly #storeErrors: StoreErrors | undefined;
 
   constructor(world: World, storeErrors?: StoreErrors) {
@@ -52,19 +52,21 @@ export class SimRedis {
     }
   }
 
-  #serverOf(node: NodeApi, scope: ProcessScope): ServerView {
+  #serverOf(node: NodeApi, scope: ProcessScope): DatabaseContext {
     const server =
       this.#servers.get(node) ?? this.#createServer(this.#storeErrors?.around(node) ?? node, scope);
     this.#servers.set(node, server);
     return server;
   }
 
-  #createServer(node: NodeApi, scope: ProcessScope): ServerView {
+  #createServer(node: NodeApi, scope: ProcessScope): DatabaseContext {
     const { scheduler, random } = this.#world;
     const wallNow = (): number => node.wallNow();
     const after = (delayMs: number, callback: () => void): (() => void) =>
       scheduler.after(Math.ceil(delayMs * 1_000), () => scope.enter(callback));
-    const gathering = new RequestBatcher(new SingleValues(node), node.partitioner, (send) => after(0, send));
+    const gathering = new RequestBatcher(new SiblingResolver(node), node.partitioner, (send) =>
+      after(0, send),
+    );
     const config = {
       version: '',
       valueBytesMax: 1 << 20,
@@ -74,11 +76,11 @@ export class SimRedis {
         return ids.map((id) => ({ ids: [id], host: id, port: 1 }));
       },
     };
-    const server = serverOf({ node, batcher: gathering, wallNow, after }, config, {
+    const server = createDatabaseContext({ node, batcher: gathering, wallNow, after }, config, {
       observer,
       random: random.fork('redis'),
       sessions: new Set(),
-      figures: figuresFromZero(),
+      stats: createServerStats(),
       pause: new ClientPause({ after, wallNow }, () => {}),
     });
     void server.keyspaceEvents.watchSetting();
@@ -92,19 +94,19 @@ export class SimRedis {
 export async function runWords(session: Session, words: readonly Buffer[]): Promise<Reply> {
   try {
     const { server } = session;
-    const call = { command: commandOf(words), args: words };
+    const call = { command: lookupCommand(words), args: words };
     const { command } = call;
-    const transaction = command.runsInTransaction === true ? undefined : session.transaction;
+    const transaction = command.bypassesMulti === true ? undefined : session.transaction;
     if (transaction !== undefined) return transaction.add(call, { bytes: 0, bytesMax: 0 });
-    const [key] = keysOf(command, words);
-    if (key !== undefined) server.clusterClients.noteKey(session, key);
+    const [key] = extractKeys(command, words);
+    if (key !== undefined) server.clusterClients.sampleKey(session, key);
     return await server.tracking.run(session, toTrackedCall(call), () => runCall(session, call));
   } catch (error) {
-    return replyOfThrown(error);
+    return errorToReply(error);
   }
 }
 
-/** Runs commands sequentially and resolves to the last reply, converted by `jsonOfReply`. */
+/** Runs commands sequentially and resolves to the last reply, converted by `replyToJson`. */
 export async function runCommands(
   session: Session,
   commands: readonly (readonly string[])[],
@@ -114,5 +116,5 @@ export async function runCommands(
     const words = command.map((word) => Buffer.from(word));
     reply = await runWords(session, words);
   }
-  return reply && jsonOfReply(reply);
+  return reply && replyToJson(reply);
 }

@@ -1,8 +1,8 @@
 /** Opens the folders of a backup for reading, and reads its large collections in the parts that the HTTP API accepts. */
 
 import { StoreError } from '../../core/errors.ts';
-import { partFrom, type CollectionPart } from '../../frontends/values/collection-parts.ts';
-import { longValueOf } from '../../frontends/values/key-value.ts';
+import { partFrom, type CollectionPart } from '../../frontends/values/collection-chunks.ts';
+import { longValueOf } from '../../frontends/values/redis-value.ts';
 import { FileDisk } from '../../platform/disk/file-disk.ts';
 import { SystemClock } from '../../platform/system-clock.ts';
 import { SystemRandom } from '../../platform/system-random.ts';

@@ -47,13 +47,13 @@ export class CommonMoment implements Disposable {
     // Measure the round-trip time with a separate request, because the first requests may have included connection setup.
     const startMs = performance.now();
     await this.#ask('meet');
-    let holdMs = clientLimits.ledgersHeldMsDefault + 3 * Math.ceil(performance.now() - startMs);
+    let holdMs = clientLimits.commitPauseMsDefault + 3 * Math.ceil(performance.now() - startMs);
     for (let tries = 0; tries < triesMax; tries++, holdMs *= 2) {
       const areMarked = (await this.#ask('hold', holdMs)) && (await this.#ask('mark'));
       if ((await this.#ask('release')) && areMarked) return true;
       if (isOver()) return false;
       // Let the paused transactions commit before the next attempt.
-      await sleep(clientLimits.ledgersHeldMsDefault);
+      await sleep(clientLimits.commitPauseMsDefault);
     }
     throw new CommandFailure(
       'The nodes were too busy to finish their copies at the same moment, so the backup could contain a partial transaction.',

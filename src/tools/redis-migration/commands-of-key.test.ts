@@ -10,7 +10,7 @@ import { multibulk, startRedisHarness } from '../../../test/support/redis/test-h
 import { StoreError } from '../../core/errors.ts';
 import { siblingsType } from '../../core/siblings/sibling-bytes.ts';
 import { decodeCollection, type Collection } from '../../frontends/values/collection-codec.ts';
-import { partsOf } from '../../frontends/values/collection-parts.ts';
+import { partsOf } from '../../frontends/values/collection-chunks.ts';
 import { jsonOf } from '../../frontends/values/json-value.ts';
 import { streamOfContent } from '../../frontends/values/streams/stream-content.ts';
 import { idOf } from '../../frontends/values/streams/stream-id.ts';

@@ -6,8 +6,11 @@
 import { equalBytes } from '../../core/bytes/bytes.ts';
 import { StoreError } from '../../core/errors.ts';
 import { siblingsType } from '../../core/siblings/sibling-bytes.ts';
-import { databases, nameIn } from '../../frontends/redis/databases/database.ts';
-import { codesOfLibraries, storedLibrariesKey } from '../../frontends/redis/functions/stored-libraries.ts';
+import { databases, toKeyName } from '../../frontends/redis/databases/database.ts';
+import {
+  extractLibrarySources,
+  storedLibrariesKey,
+} from '../../frontends/redis/functions/stored-libraries.ts';
 import { decodeCollection, type Collection } from '../../frontends/values/collection-codec.ts';
 import {
   contentOfStream,
@@ -39,8 +42,8 @@ export class CommandWriter {
   commandsOf(part: ExportedPart): Buffer {
     const { key: stored, value, contentType = '', expiresAtMs = 0, first = 0, isLast } = part;
     if (equalBytes(stored, storedLibrariesKey)) return librariesIn(part);
-    const database = databases.find((each) => nameIn(each, stored) !== undefined);
-    const key = database && nameIn(database, stored);
+    const database = databases.find((each) => toKeyName(each, stored) !== undefined);
+    const key = database && toKeyName(database, stored);
     if (database === undefined || key === undefined) return Buffer.alloc(0);
     if (contentType === siblingsType) {
       throw new StoreError(
@@ -73,7 +76,7 @@ export class CommandWriter {
 }
 
 function librariesIn({ value, contentType = '' }: ExportedPart): Buffer {
-  const codes = codesOfLibraries(decodeCollection({ value, contentType }));
+  const codes = extractLibrarySources(decodeCollection({ value, contentType }));
   return Buffer.concat(codes.map((code) => bytesOfCommand(['FUNCTION', 'LOAD', 'REPLACE', code])));
 }
 

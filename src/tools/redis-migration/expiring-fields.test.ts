@@ -7,7 +7,7 @@ import { startHarness } from '../../../test/support/frontends/test-harness.ts';
 import { valueOfReply } from '../../../test/support/redis/command-keys.ts';
 import { startRedisHarness } from '../../../test/support/redis/test-harness.ts';
 import type { MemoryNode } from '../../../test/support/frontends/memory-node.ts';
-import { dumpOf } from '../../frontends/redis/keys/dumped-value.ts';
+import { dumpOf } from '../../frontends/redis/keys/dump-codec.ts';
 import { Hash } from '../../frontends/values/collections/hash.ts';
 import { exportKeys } from '../export-keys.ts';
 import type { ExportedPart } from '../unexpired-parts.ts';

@@ -7,7 +7,7 @@
  * hash fields are held, however distant, so that `GT` and `LT` never compare a moved time with an unmoved one.
  */
 
-import { optionOf } from '../../frontends/redis/command/command-args.ts';
+import { toKeyword } from '../../frontends/redis/command/command-args.ts';
 import { forEachAtOnce } from '../retrying-client.ts';
 import { fieldWords, groupedByExpiry } from './field-words.ts';
 import type { RedisReply, Word } from './resp.ts';
@@ -124,23 +124,23 @@ function isMovable(expiresAtMs: number): boolean {
 function instantIn(
   words: readonly Buffer[],
 ): { readonly at: number; readonly unitMs: number; readonly isOfFields?: boolean } | undefined {
-  const name = optionOf(words[0]);
+  const name = toKeyword(words[0]);
   if (name === 'hexpireat' || name === 'hpexpireat')
     return { at: 2, unitMs: name === 'hexpireat' ? 1_000 : 1, isOfFields: true };
   if (name === 'hsetex' || name === 'hgetex') return fieldInstantIn(words, name === 'hsetex' ? 2 : 1);
   if (name === 'expireat') return { at: 2, unitMs: 1_000 };
   if (name === 'pexpireat') return { at: 2, unitMs: 1 };
   if (name === 'restore')
-    return words.slice(4).some((word) => optionOf(word) === 'absttl') ? { at: 2, unitMs: 1 } : undefined;
+    return words.slice(4).some((word) => toKeyword(word) === 'absttl') ? { at: 2, unitMs: 1 } : undefined;
   if (name !== 'set') return undefined;
-  const option = words.findIndex((word, index) => index > 2 && /^[ep]xat$/.test(optionOf(word)));
-  return option < 0 ? undefined : { at: option + 1, unitMs: optionOf(words[option]) === 'exat' ? 1_000 : 1 };
+  const option = words.findIndex((word, index) => index > 2 && /^[ep]xat$/.test(toKeyword(word)));
+  return option < 0 ? undefined : { at: option + 1, unitMs: toKeyword(words[option]) === 'exat' ? 1_000 : 1 };
 }
 
 /** Locates the expiry time in `HSETEX` or `HGETEX`. EXAT or PXAT may come after the fields; each field takes `step` arguments. */
 function fieldInstantIn(words: readonly Buffer[], step: number): ReturnType<typeof instantIn> {
   for (let at = 2; at < words.length; at++) {
-    const option = optionOf(words[at]);
+    const option = toKeyword(words[at]);
     if (/^[ep]xat$/.test(option))
       return { at: at + 1, unitMs: option === 'exat' ? 1_000 : 1, isOfFields: true };
     if (option === 'fields') at += 1 + step * Math.max(0, Number(words[at + 1]));
@@ -152,14 +152,14 @@ function fieldInstantIn(words: readonly Buffer[], step: number): ReturnType<type
 function targetOf(words: readonly Buffer[], source: RedisKey): RedisKey | undefined {
   const [name, , second] = words;
   if (second === undefined) return undefined;
-  switch (optionOf(name)) {
+  switch (toKeyword(name)) {
     case 'rename':
     case 'renamenx':
       return { ...source, key: second };
     case 'move':
       return { ...source, database: Number(second) };
     case 'copy': {
-      const option = words.findIndex((word, index) => index > 2 && optionOf(word) === 'db');
+      const option = words.findIndex((word, index) => index > 2 && toKeyword(word) === 'db');
       return { database: option < 0 ? source.database : Number(words[option + 1]), key: second };
     }
     default:

@@ -3,7 +3,7 @@
  */
 
 import { StoreError } from '../../core/errors.ts';
-import { valueOfDump } from '../../frontends/redis/keys/dumped-value.ts';
+import { valueOfDump } from '../../frontends/redis/keys/dump-codec.ts';
 import { CommandError } from '../../frontends/redis/protocol/reply.ts';
 import { encodeCollection } from '../../frontends/values/collection-codec.ts';
 import { endingWithFields } from '../../frontends/values/field-expiry.ts';

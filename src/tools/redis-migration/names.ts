@@ -1,6 +1,6 @@
 /** Scans the key names of a Redis server or of a cluster, in batches. */
 
-import { databases, nameIn } from '../../frontends/redis/databases/database.ts';
+import { databases, toKeyName } from '../../frontends/redis/databases/database.ts';
 import { firstCursor, namesFrom, type NamesPage } from '../export-keys.ts';
 import type { DatabaseClients } from './database-clients.ts';
 import type { NodeClients } from './node-clients.ts';
@@ -37,7 +37,7 @@ export async function* keysInCluster(node: NodeClients): AsyncGenerator<readonly
 /** The names of a stored key in Redis databases; empty if the key is not visible in any database. */
 function redisKeysOf(stored: Uint8Array): readonly RedisKey[] {
   return databases.flatMap((database) => {
-    const key = nameIn(database, stored);
+    const key = toKeyName(database, stored);
     return key === undefined ? [] : [{ database: database.index, key }];
   });
 }

@@ -7,8 +7,8 @@
  *   *   a count; the rest of the layout repeats that many times
  */
 
-import { isStreamType } from '../../frontends/redis/keys/dumped-stream.ts';
-import { lengthIn, stringBytesIn } from '../../frontends/redis/keys/dumped-words.ts';
+import { isStreamType } from '../../frontends/redis/keys/dump-stream-codec.ts';
+import { lengthIn, stringBytesIn } from '../../frontends/redis/keys/dump-primitives.ts';
 import type { PulledBytes } from './pulled-bytes.ts';
 
 /** The layout of each value type, by RDB type code. */

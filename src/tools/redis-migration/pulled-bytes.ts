@@ -5,7 +5,7 @@
  */
 
 import { Crc64 } from '../../frontends/redis/keys/crc64.ts';
-import { DumpEnds, DumpReader } from '../../frontends/redis/keys/packed-lists.ts';
+import { DumpEnds, DumpReader } from '../../frontends/redis/keys/compact-encodings.ts';
 import { storageLimits } from '../../storage/storage-limits.ts';
 import { CommandFailure } from '../../program/command-failure.ts';
 

@@ -3,7 +3,7 @@ import { test, type TestContext } from 'node:test';
 
 import { multibulk, startRedisHarness, type RedisHarness } from '../../../test/support/redis/test-harness.ts';
 import { crc64Of } from '../../frontends/redis/keys/crc64.ts';
-import { lengthBytes } from '../../frontends/redis/keys/dumped-words.ts';
+import { lengthBytes } from '../../frontends/redis/keys/dump-primitives.ts';
 import { importKeys, type ImportResult } from '../import-keys.ts';
 import { LongTask } from '../long-task.ts';
 import { RetryingClient } from '../retrying-client.ts';

@@ -3,11 +3,11 @@
  * command only if the command took effect, so its conditions can be dropped on replay.
  */
 
-import { optionOf, type Args } from '../../frontends/redis/command/command-args.ts';
+import { toKeyword, type Args } from '../../frontends/redis/command/command-args.ts';
 
 /** The commands to send for one command of the file. */
 export function replayedWords(words: Args): readonly Args[] {
-  switch (optionOf(words[0])) {
+  switch (toKeyword(words[0])) {
     case 'xadd':
     case 'xtrim':
       return [withoutStreamOptions(words)];
@@ -37,28 +37,28 @@ const streamOptions = new Map([
 function withoutStreamOptions(words: Args): Args {
   const options: Args[] = [];
   let at = 2;
-  for (let count; (count = streamOptions.get(optionOf(words[at]))) !== undefined; at += count) {
-    if (/^m(?:axlen|inid)$/.test(optionOf(words[at])) && /^[=~]$/.test(optionOf(words[at + 1]))) count++;
+  for (let count; (count = streamOptions.get(toKeyword(words[at]))) !== undefined; at += count) {
+    if (/^m(?:axlen|inid)$/.test(toKeyword(words[at])) && /^[=~]$/.test(toKeyword(words[at + 1]))) count++;
     options.push(words.slice(at, at + count));
   }
-  const isRewritten = options.some(([, sign]) => optionOf(sign) === '=');
+  const isRewritten = options.some(([, sign]) => toKeyword(sign) === '=');
   const kept = options.filter(
-    ([name]) => !optionOf(name).startsWith('idmp') && !(isRewritten && optionOf(name) === 'limit'),
+    ([name]) => !toKeyword(name).startsWith('idmp') && !(isRewritten && toKeyword(name) === 'limit'),
   );
   return [...words.slice(0, 2), ...kept.flat(), ...words.slice(at)];
 }
 
 /** Removes the conditions `IFDEQ` and `IFDNE`, which compare a digest that mini-dynamo does not compute. */
 function withoutDigest(words: Args): Args {
-  const at = words.findIndex((word, index) => index > 2 && /^if(?:d?eq|d?ne)$/.test(optionOf(word)));
-  return optionOf(words[at]).startsWith('ifd') ? words.toSpliced(at, 2) : words;
+  const at = words.findIndex((word, index) => index > 2 && /^if(?:d?eq|d?ne)$/.test(toKeyword(word)));
+  return toKeyword(words[at]).startsWith('ifd') ? words.toSpliced(at, 2) : words;
 }
 
 /** Splits `MSETEX` into one `SET` per key, so that each key's expiry can be deferred separately (held-expiries.ts). */
 function setsOf(words: Args): readonly Args[] {
   const count = Number(words[1]);
   if (!Number.isInteger(count) || count < 1 || 2 + 2 * count > words.length) return [words];
-  const options = words.slice(2 + 2 * count).filter((word) => !/^[nx]x$/.test(optionOf(word)));
+  const options = words.slice(2 + 2 * count).filter((word) => !/^[nx]x$/.test(toKeyword(word)));
   return Array.from({ length: count }, (_, index) => [
     Buffer.from('SET'),
     ...words.slice(2 + 2 * index, 4 + 2 * index),

@@ -7,7 +7,7 @@
  * Lines end with CR LF. https://redis.io/docs/latest/develop/reference/protocol-spec/
  */
 
-import { DumpEnds, type DumpReader } from '../../frontends/redis/keys/packed-lists.ts';
+import { DumpEnds, type DumpReader } from '../../frontends/redis/keys/compact-encodings.ts';
 
 export type Word = string | Uint8Array;
 

@@ -7,7 +7,7 @@
 import * as z from 'zod';
 
 import { compareDots, type Dot } from '../../core/record/dot.ts';
-import { keptPrefix } from '../../frontends/redis/databases/database.ts';
+import { internalPrefix } from '../../frontends/redis/databases/database.ts';
 import { latestOfEntityTags } from '../../frontends/http/kv/entity-tag.ts';
 import { formatAddress, type Address } from '../../program/address.ts';
 import { keyPath } from '../../program/api-client/node-client.ts';
@@ -54,7 +54,7 @@ export class SavedPlace {
 
   constructor(node: NodeClients, server: Address) {
     this.#node = node;
-    this.#key = Buffer.concat([keptPrefix, Buffer.from(`follow/${formatAddress(server)}`)]);
+    this.#key = Buffer.concat([internalPrefix, Buffer.from(`follow/${formatAddress(server)}`)]);
   }
 
   async read(): Promise<FollowedPlace | undefined> {

@@ -6,9 +6,9 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 
 import { StoreError } from '../../core/errors.ts';
-import { commandOf } from '../../frontends/redis/command/command-table.ts';
-import { keysOf } from '../../frontends/redis/command/command.ts';
-import { optionOf } from '../../frontends/redis/command/command-args.ts';
+import { lookupCommand } from '../../frontends/redis/command/command-table.ts';
+import { extractKeys } from '../../frontends/redis/command/command.ts';
+import { toKeyword } from '../../frontends/redis/command/command-args.ts';
 import { CommandError } from '../../frontends/redis/protocol/reply.ts';
 import { CommandFailure } from '../../program/command-failure.ts';
 import type { Call, ImportEntry } from '../import-keys.ts';
@@ -34,7 +34,7 @@ const passedOver = new Set(['multi', 'exec', 'ping', 'publish', 'replconf', 'xid
 /** The key to show in error messages about a command. */
 function keyIn(words: readonly Buffer[]): Buffer {
   try {
-    const [key] = keysOf(commandOf(words), words);
+    const [key] = extractKeys(lookupCommand(words), words);
     if (key !== undefined) return key;
   } catch {
     // mini-dynamo does not know the command, so fall back to its first argument.
@@ -111,7 +111,7 @@ export class CommandSender implements Disposable {
         );
         return;
       }
-      const name = optionOf(words[0]);
+      const name = toKeyword(words[0]);
       if (name === 'select') database = Number(words[1]);
       if (name === 'multi') held = [];
       if (name === 'exec' && held !== undefined) {
@@ -121,7 +121,7 @@ export class CommandSender implements Disposable {
       if (name === '' || name === 'select' || passedOver.has(name)) continue;
       for (const known of replayedWords(words)) {
         const entry = this.#entryOf(expiries.ofCommand(known, database), {
-          name: optionOf(known[0]),
+          name: toKeyword(known[0]),
           database,
           number: number++,
         });
@@ -146,9 +146,9 @@ export class CommandSender implements Disposable {
 
   #callOf(words: readonly Buffer[], database: number): Call {
     try {
-      const command = commandOf(words);
-      const [first, ...others] = keysOf(command, words).map((key) => storeKeyOf({ database, key }));
-      const isRepeatable = command.isRepeatable?.(words) === true;
+      const command = lookupCommand(words);
+      const [first, ...others] = extractKeys(command, words).map((key) => storeKeyOf({ database, key }));
+      const isRepeatable = command.isIdempotent?.(words) === true;
       return {
         key: others.length === 0 ? first : undefined,
         run: async () => void (await this.#run(words, { database, isRepeatable })),

@@ -3,15 +3,15 @@
  *
  *   REDIS0011 or VALKEY080 · auxiliary fields · for each database, its number and keys · 0xff · CRC-64 of all preceding bytes
  *
- * A key is stored as its expiry, the type of its value, its name, and the value in `DUMP` format (frontends/redis/keys/dumped-value.ts).
+ * A key is stored as its expiry, the type of its value, its name, and the value in `DUMP` format (frontends/redis/keys/dump-codec.ts).
  * https://github.com/redis/redis/blob/7.0/src/rdb.h lists the opcodes that can appear instead of a value type.
  */
 
 import { sizeText } from '../../core/text/format-size.ts';
-import { isStreamType, nodeInDump, streamEndIn } from '../../frontends/redis/keys/dumped-stream.ts';
-import { formIn, lackIn } from '../../frontends/redis/keys/dumped-value.ts';
-import { lengthIn, stringIn } from '../../frontends/redis/keys/dumped-words.ts';
-import type { DumpReader } from '../../frontends/redis/keys/packed-lists.ts';
+import { isStreamType, nodeInDump, streamEndIn } from '../../frontends/redis/keys/dump-stream-codec.ts';
+import { formIn, lackIn } from '../../frontends/redis/keys/dump-codec.ts';
+import { lengthIn, stringIn } from '../../frontends/redis/keys/dump-primitives.ts';
+import type { DumpReader } from '../../frontends/redis/keys/compact-encodings.ts';
 import { CommandError } from '../../frontends/redis/protocol/reply.ts';
 import { collectionOf, encodeCollection, type StoredValue } from '../../frontends/values/collection-codec.ts';
 import type { Element } from '../../frontends/values/collections/collection.ts';

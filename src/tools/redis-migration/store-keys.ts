@@ -2,7 +2,12 @@
 
 import { StoreError } from '../../core/errors.ts';
 import { limits } from '../../core/limits.ts';
-import { databases, firstDatabase, nameIn, storedKeyOf } from '../../frontends/redis/databases/database.ts';
+import {
+  databases,
+  defaultDatabase,
+  toKeyName,
+  toStoredKey,
+} from '../../frontends/redis/databases/database.ts';
 import { endingWithFields } from '../../frontends/values/field-expiry.ts';
 import { keyNameOf } from '../../frontends/values/json-key.ts';
 import type { KeyVersion } from '../version-writer.ts';
@@ -26,11 +31,11 @@ export function shownKeyOf({ database, key }: RedisKey): string {
 export function storeKeyOf({ database, key }: RedisKey): Buffer {
   const found = databases[database];
   if (found === undefined) throw refused(`only databases 0 to ${databases.length - 1} are supported`);
-  const stored = storedKeyOf(found, key);
+  const stored = toStoredKey(found, key);
   if (stored.length > limits.keyBytesMax)
     throw refused(`the key has ${stored.length} bytes; the maximum is ${limits.keyBytesMax}`);
   if (key.length === 0) throw refused('the key is empty');
-  if (found === firstDatabase && nameIn(found, key) === undefined)
+  if (found === defaultDatabase && toKeyName(found, key) === undefined)
     throw refused('the key has a reserved prefix, which cannot be used in database 0');
   return stored;
 }

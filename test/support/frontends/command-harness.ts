@@ -19,7 +19,7 @@ export async function startCommandHarness(
   node = new MemoryNode(),
 ): Promise<CommandHarness> {
   const redis = await startRedisHarness(test, { node });
-  const http = await startHarness(test, { node, redis: redis.frontend.byHttp });
+  const http = await startHarness(test, { node, redis: redis.frontend.gateway });
   return { node, url: `http://127.0.0.1:${http.port}`, redisPort: redis.port, stop: () => http.stop() };
 }
 

@@ -6,17 +6,17 @@
  */
 
 import assert from 'node:assert/strict';
-import { textOf } from '../../../src/frontends/redis/collections/elements.ts';
-import { keysOf, type Command } from '../../../src/frontends/redis/command/command.ts';
-import { takesWords } from '../../../src/frontends/redis/command/command-table.ts';
-import { optionOf, wrongArguments } from '../../../src/frontends/redis/command/command-args.ts';
+import { argToText } from '../../../src/frontends/redis/collections/elements.ts';
+import { extractKeys, type Command } from '../../../src/frontends/redis/command/command.ts';
+import { matchesArity } from '../../../src/frontends/redis/command/command-table.ts';
+import { toKeyword, arityError } from '../../../src/frontends/redis/command/command-args.ts';
 import { KeyCell } from '../../../src/frontends/redis/engine/key-cell.ts';
 import { splitInlineArguments } from '../../../src/frontends/redis/protocol/inline-arguments.ts';
 import { ReplyEncoder } from '../../../src/frontends/redis/protocol/reply-encoder.ts';
 import type { ProtocolVersion, Reply } from '../../../src/frontends/redis/protocol/reply.ts';
 import { Outbox } from '../../../src/frontends/redis/pubsub/outbox.ts';
-import { seededRandom } from '../../../src/frontends/redis/engine/seeded-random.ts';
-import { replyOfThrown } from '../../../src/frontends/redis/engine/store-replies.ts';
+import { createSeededRandom } from '../../../src/frontends/redis/engine/seeded-random.ts';
+import { errorToReply } from '../../../src/frontends/redis/engine/store-replies.ts';
 import {
   createCurrentValue,
   type Mutation,
@@ -68,12 +68,12 @@ export class CommandKeys {
 
   /** Runs a command and returns its raw reply as a latin1 string. */
   run(words: readonly Buffer[]): string {
-    const name = optionOf(words[0]);
+    const name = toKeyword(words[0]);
     if (name === 'del')
-      return this.#encoded({ kind: 'integer', value: this.#held.delete(textOf(words[1])) ? 1 : 0 });
+      return this.#encoded({ kind: 'integer', value: this.#held.delete(argToText(words[1])) ? 1 : 0 });
     const command = this.#commands.get(name);
     assert.ok(command?.onKey !== undefined, `there is no ${name} on one key`);
-    const key = textOf(keysOf(command, words)[0]);
+    const key = argToText(extractKeys(command, words)[0]);
     this.#seed++;
     if ((this.#held.get(key)?.expiresAtMs || Infinity) <= this.nowMs) this.#held.delete(key);
     const first = this.#decide(command, words, this.#held.get(key));
@@ -113,17 +113,17 @@ export class CommandKeys {
       valueBytesMax,
       storesFieldExpiries: true,
       treeThresholdBytes: this.#treesFromBytes,
-      random: seededRandom(this.#seed),
+      random: createSeededRandom(this.#seed),
       outbox: noOutbox,
     };
-    const [name = Buffer.alloc(0)] = keysOf(command, words);
+    const [name = Buffer.alloc(0)] = extractKeys(command, words);
     const cell = new KeyCell(held && createCurrentValue(held, held.trees), step, { name, database: 0 });
     try {
-      if (!takesWords(command, words.length)) throw wrongArguments(command.name);
+      if (!matchesArity(command, words.length)) throw arityError(command.name);
       const reply = this.#encoded(command.onKey?.(cell, words) ?? { kind: 'null' });
       return { change: cell.change, reply };
     } catch (error) {
-      return { change: { kind: 'keep' }, reply: this.#encoded(replyOfThrown(error)) };
+      return { change: { kind: 'keep' }, reply: this.#encoded(errorToReply(error)) };
     }
   }
 

@@ -10,8 +10,8 @@ import { connect, createServer, type AddressInfo, type Server, type Socket } fro
 import type { TestContext } from 'node:test';
 
 import { crc64Of } from '../../../src/frontends/redis/keys/crc64.ts';
-import { lengthBytes } from '../../../src/frontends/redis/keys/dumped-words.ts';
-import type { DumpReader } from '../../../src/frontends/redis/keys/packed-lists.ts';
+import { lengthBytes } from '../../../src/frontends/redis/keys/dump-primitives.ts';
+import type { DumpReader } from '../../../src/frontends/redis/keys/compact-encodings.ts';
 import { PulledBytes } from '../../../src/tools/redis-migration/pulled-bytes.ts';
 import { bytesOfCommand, commandIn, replyIn } from '../../../src/tools/redis-migration/resp.ts';
 import { multibulk, startRedisHarness, type RedisHarness } from './test-harness.ts';

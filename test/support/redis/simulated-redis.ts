@@ -62,7 +62,7 @@ export class SimulatedRedisClient {
   close(): void {
     this.#scope.enter(() => {
       const { server } = this.session;
-      this.session.leave();
+      this.session.onDisconnect();
       this.session.subscriptions.clear();
       (server.sessions as Set<Session>).delete(this.session);
       server.clusterClients.onClosed(this.session);

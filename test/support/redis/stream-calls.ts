@@ -3,13 +3,13 @@
 import type { Command } from '../../../src/frontends/redis/command/command.ts';
 import { claimCommands } from '../../../src/frontends/redis/streams/claim-commands.ts';
 import { groupCommands } from '../../../src/frontends/redis/streams/group-commands.ts';
-import { readingCommands } from '../../../src/frontends/redis/streams/reading-commands.ts';
+import { streamReadCommands } from '../../../src/frontends/redis/streams/read-commands.ts';
 import { streamCommands } from '../../../src/frontends/redis/streams/stream-commands.ts';
 
 export const commandsOnStreams: readonly Command[] = [
   ...streamCommands,
   ...groupCommands,
-  ...readingCommands,
+  ...streamReadCommands,
   ...claimCommands,
 ];
 

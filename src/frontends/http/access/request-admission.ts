@@ -10,7 +10,7 @@
 
 import type { IncomingHttpHeaders } from 'node:http';
 import { isAllowed, type Access } from '../../access/access.ts';
-import { decodeSecret, type Credentials, type LoginResult } from '../../access/password-check.ts';
+import { decodeSecret, type Credentials, type LoginResult } from '../../access/password-checker.ts';
 import type { Permission } from '../../access/permission.ts';
 import type { User, Users } from '../../access/users.ts';
 import { isRedisPath, refuseUndone, type ErrorReply } from '../connection/error-reply.ts';

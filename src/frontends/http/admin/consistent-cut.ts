@@ -49,7 +49,7 @@ export class CommonMoment {
           'REQUEST_TIMEOUT',
           'the backup command stopped responding before the copy was finished',
         );
-        this.#silence = setTimeout(() => reject(gone), clientLimits.commonMomentMsMax).unref();
+        this.#silence = setTimeout(() => reject(gone), clientLimits.consistentCutMsMax).unref();
         this.#finish = resolve;
       });
     } finally {
@@ -59,13 +59,13 @@ export class CommonMoment {
     }
   }
 
-  async take(request: MomentRequest, holdMs: number = clientLimits.ledgersHeldMsDefault): Promise<boolean> {
+  async take(request: MomentRequest, holdMs: number = clientLimits.commitPauseMsDefault): Promise<boolean> {
     this.#silence?.refresh();
     switch (request) {
       case 'meet':
         return this.#mark !== undefined;
       case 'hold':
-        this.#release = await this.#operator.freezeLedgers(Math.min(holdMs, clientLimits.ledgersHeldMsMax));
+        this.#release = await this.#operator.freezeLedgers(Math.min(holdMs, clientLimits.commitPauseMsMax));
         return true;
       case 'mark':
         this.#mark?.();

@@ -6,7 +6,7 @@
 import { nodeOfActor } from '../../../core/record/dot.ts';
 import type { StoredRecord, VersionDigest } from '../../../core/record/record.ts';
 import { encodeBase64, keyFieldsOf } from '../../values/json-key.ts';
-import { shapeOf } from '../../values/value-shape.ts';
+import { shapeOf } from '../../values/collection-summary.ts';
 
 /** A version's metadata as JSON, without its value. */
 export function digestJsonOf(digest: VersionDigest): Record<string, unknown> {

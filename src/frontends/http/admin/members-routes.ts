@@ -27,7 +27,7 @@ import {
 import { toCliRecord, serializeClusterRecord } from '../../../core/ring/cluster-record-json.ts';
 import type { MembersApi, MemberStatus, NodeApi, RemovedMember } from '../../../replica/node-api.ts';
 import { cachesSchema } from '../../schemas/caches-schema.ts';
-import { siblingListSchema, siblingsJson } from '../../schemas/siblings-schema.ts';
+import { siblingListSchema, siblingsToJson } from '../../schemas/siblings-schema.ts';
 import { changeCaches } from './cache-settings.ts';
 import { nothing, wholeNumber } from '../checked-input.ts';
 import type { ClientReply } from '../connection/client-reply.ts';
@@ -344,7 +344,7 @@ function withAgreed(
   { settings }: ClusterRecord,
 ): JoinTerms['settings'] {
   const presentGroups = settings?.groups ?? groups;
-  const present = settings?.siblings === undefined ? siblings : siblingsJson(settings.siblings);
+  const present = settings?.siblings === undefined ? siblings : siblingsToJson(settings.siblings);
   const isNone = present === undefined || (Array.isArray(present) && present.length === 0);
   return {
     ...others,
@@ -359,7 +359,7 @@ function withAgreed(
  */
 function settingsJson({ record, settings }: Pick<MembersApi, 'record' | 'settings'>): object {
   return {
-    settings: { siblings: siblingsJson(settings.siblings), groups: settings.groups },
+    settings: { siblings: siblingsToJson(settings.siblings), groups: settings.groups },
     settings_agreed: (['siblings', 'groups'] as const).filter(
       (name) => record.settings?.[name] !== undefined,
     ),

@@ -26,7 +26,7 @@ export async function parseCommands(
       parsed.push('a command must be an array with its name and arguments');
     else if (command.length > clientLimits.redisArgumentsMax) parsed.push(tooMany);
     else parsed.push(await parseArguments(command, form, slices));
-    if (slices.isOver) await slices.next();
+    if (slices.isExpired) await slices.next();
   }
   return parsed;
 }
@@ -45,7 +45,7 @@ async function parseArguments(
         ? Buffer.from(String(value))
         : form.otherBytes(value);
     if (word === undefined) return `argument ${words.length} is ${kindOf(value)}; it must be ${form.allowed}`;
-    if (words.push(word) % 1_024 === 0 && slices.isOver) await slices.next();
+    if (words.push(word) % 1_024 === 0 && slices.isExpired) await slices.next();
   }
   return words;
 }

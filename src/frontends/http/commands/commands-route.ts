@@ -7,7 +7,7 @@
 import * as z from 'zod';
 import { badRequest, StoreError } from '../../../core/errors.ts';
 import { deadlineRefusal } from '../../../replica/requests/api/write-validation.ts';
-import type { CommandsByHttp } from '../../operations/redis-gateway.ts';
+import type { RedisGateway } from '../../operations/redis-gateway.ts';
 import { decodeBase64 } from '../../values/json-key.ts';
 import { checkedInput } from '../checked-input.ts';
 import { parseCommands, type ArgumentForm } from './command-arguments.ts';
@@ -44,7 +44,7 @@ const argumentForm: ArgumentForm = {
 };
 
 export function commandsRoutes(
-  redis: CommandsByHttp,
+  redis: RedisGateway,
   bodyBytesMax: number,
   wallNow: () => number,
 ): readonly Route[] {
@@ -58,7 +58,7 @@ export function commandsRoutes(
     if (wallNow() > (reply.clientDeadlineMs ?? Infinity))
       throw new StoreError(deadlineRefusal.code, deadlineRefusal.message);
     const { user, remoteAddress: address, reservation } = reply;
-    const replies = await redis.run({ calls, areTogether, user, address, reservation });
+    const replies = await redis.run({ calls, isTransaction: areTogether, user, address, reservation });
     return { type: jsonType, body: await bytesOfJson(fieldJson('replies', arrayJson(eachReply(replies)))) };
   });
   return [running, route('GET /commands', 'user', () => json({ commands: redis.commands }))];

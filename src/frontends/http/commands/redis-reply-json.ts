@@ -131,7 +131,7 @@ export async function bytesOfJson(pieces: JsonPieces): Promise<Buffer> {
     if (text.length < 16_384) continue;
     chunks.push(Buffer.from(text));
     text = '';
-    if (slices.isOver) await slices.next();
+    if (slices.isExpired) await slices.next();
   }
   return Buffer.concat([...chunks, Buffer.from(text)]);
 }

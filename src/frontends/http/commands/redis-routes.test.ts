@@ -29,7 +29,7 @@ async function openDoor(
   const http = await startHarness(context, {
     ...config,
     node,
-    redis: redis.frontend.byHttp,
+    redis: redis.frontend.gateway,
   });
   return {
     http,

@@ -16,7 +16,7 @@
 import * as z from 'zod';
 
 import { badRequest } from '../../../core/errors.ts';
-import type { CallsByHttp, CommandsByHttp } from '../../operations/redis-gateway.ts';
+import type { GatewayRequest, RedisGateway } from '../../operations/redis-gateway.ts';
 import { clientLimits } from '../../client-limits.ts';
 import type { ClientReply } from '../connection/client-reply.ts';
 import { parseCommands, type ArgumentForm, type ParsedCommand } from './command-arguments.ts';
@@ -47,16 +47,16 @@ const argumentForm: ArgumentForm = {
 
 const bodyBytesMax = clientLimits.redisRequestBytesMax;
 
-export function redisRoutes(redis: CommandsByHttp, streams: MessageStreams): readonly Route[] {
+export function redisRoutes(redis: RedisGateway, streams: MessageStreams): readonly Route[] {
   const run = async (
     reply: ClientReply,
     calls: readonly Words[],
-    options: Partial<Pick<CallsByHttp, 'areTogether' | 'isReadOnly'>> = {},
+    options: Partial<Pick<GatewayRequest, 'isTransaction' | 'isReadOnly'>> = {},
   ): Promise<Results> => {
     const { user, remoteAddress: address, requestHeaders, reservation } = reply;
     const replies = await redis.run({
       calls,
-      areTogether: false,
+      isTransaction: false,
       user,
       address,
       client: 'REST',
@@ -92,7 +92,7 @@ export function redisRoutes(redis: CommandsByHttp, streams: MessageStreams): rea
     }),
     routeWithCommands('POST /redis/multi-exec', commands, bodyBytesMax, async ({ body, reply }) => {
       const calls = allValid(await parseCommands(listOfCommands(body), argumentForm));
-      const results = await run(reply, calls, { areTogether: true });
+      const results = await run(reply, calls, { isTransaction: true });
       // A refused transaction returns a single error instead of one reply per command.
       if (results.isError) return await answerOne(results);
       results.enterArray();

@@ -9,8 +9,8 @@ import type { ReadMemoryBudget } from '../../../replica/requests/api/request-out
 import { clientLimits } from '../../client-limits.ts';
 import { readSummaries } from '../../memory/metered-read.ts';
 import { keyFields, keyFieldsOf, keyOfFields } from '../../values/json-key.ts';
-import { kindOf } from '../../values/key-value.ts';
-import { shapeOf } from '../../values/value-shape.ts';
+import { kindOf } from '../../values/redis-value.ts';
+import { shapeOf } from '../../values/collection-summary.ts';
 import type { AboutPage, ShownType } from '../console/console-schemas.ts';
 import { json, routeWithBody, type Route } from '../route.ts';
 
@@ -49,7 +49,11 @@ export function keyAboutRoute(node: NodeApi): Route {
       // Read in batches, because each read loads a whole value into memory.
       while (asked.length > 0)
         about.push(
-          ...(await readSummaries(reservation, asked.splice(0, clientLimits.redisKeysAtOnceMax), describe)),
+          ...(await readSummaries(
+            reservation,
+            asked.splice(0, clientLimits.redisKeyConcurrencyMax),
+            describe,
+          )),
         );
       return json({ keys: about } satisfies AboutPage);
     },

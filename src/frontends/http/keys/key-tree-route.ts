@@ -83,11 +83,11 @@ export function keyTreeRoute(node: NodeApi): Route {
       next !== undefined && looked < lookedMax && page.keys.length < namedMax;
       looked += stepMax
     ) {
-      const request: ScanRequest & { isShown: typeof isShown } = {
+      const request: ScanRequest & { isVisible: typeof isShown } = {
         from: next,
         limit: stepMax,
         prefix: wanted,
-        isShown,
+        isVisible: isShown,
       };
       const found: ScanOutcome =
         user?.mayReadAll === false

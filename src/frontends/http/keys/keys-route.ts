@@ -37,7 +37,7 @@ export function keysRoute(node: NodeApi): Route {
       user?.mayRead(key) !== false;
     const page =
       user?.mayReadAll === false
-        ? await scanReadable(node, { from, limit, prefix, isShown })
+        ? await scanReadable(node, { from, limit, prefix, isVisible: isShown })
         : await node.scan({ from, limit, prefix, splitsGroups: true });
     if (page.kind !== 'page') throw new StoreError(page.code, page.message);
     return json({

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
 import { Hash } from '../../values/collections/hash.ts';
 import { startHarness, type Harness, type Reply } from '../../../../test/support/frontends/test-harness.ts';
-import { encodeValue } from '../../values/key-value.ts';
+import { encodeValue } from '../../values/redis-value.ts';
 
 type Headers = Readonly<Record<string, string>>;
 const json = { Accept: 'application/json' };

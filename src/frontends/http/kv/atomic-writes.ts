@@ -18,7 +18,7 @@ import { silenceDetails } from '../connection/error-reply.ts';
 import type { KeyExchange } from './key-exchange.ts';
 import { versionHeaders, type Replicas } from './key-headers.ts';
 import type { KeyRequestOptions } from './request-options.ts';
-import { fits64Bits, integerIn, type WholeNumber } from '../../values/whole-number.ts';
+import { fits64Bits, integerIn, type WholeNumber } from '../../values/int64.ts';
 
 /** A request's condition on the current value. */
 interface Agreement {

@@ -12,7 +12,7 @@ import { keyOf } from '../../../core/record/key-bytes.ts';
 import { encodeRecord } from '../../../core/record/record.ts';
 import { murmur3 } from '../../../core/ring/partitioner.ts';
 import type { ReadRequest } from '../../../replica/requests/api/client-request.ts';
-import { encodeValue } from '../../values/key-value.ts';
+import { encodeValue } from '../../values/redis-value.ts';
 import { requestText, startHarness, type Reply } from '../../../../test/support/frontends/test-harness.ts';
 
 const dot = { wallMs: 5, counter: 1, actor: 'n2.x' };

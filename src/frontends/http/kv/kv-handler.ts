@@ -24,7 +24,7 @@ import { clientLimits } from '../../client-limits.ts';
 import { runMeteredRead, ReadMeter } from '../../memory/metered-read.ts';
 import { isExpiringHash } from '../../values/collection-codec.ts';
 import { checkFieldExpiry } from '../../values/field-expiry.ts';
-import { withWholeValue, type ShownRead } from '../../values/whole-value.ts';
+import { withWholeValue, type ShownRead } from '../../values/load-full-value.ts';
 import type { Span, Tracing } from '../../../ports/tracing.ts';
 import type { NodeApi } from '../../../replica/node-api.ts';
 import type {

@@ -13,12 +13,12 @@ import type { FrontendLoad, KeyExchange } from './key-exchange.ts';
 
 const { watchedKeysMax } = heapBudgetsFor();
 
-/** The wait requested by the `Prefer` header, capped at `newsWaitMsMax`; 0 if no wait is requested. */
+/** The wait requested by the `Prefer` header, capped at `longPollMsMax`; 0 if no wait is requested. */
 export function waitMsOf({ prefer }: IncomingHttpHeaders): number {
   if (prefer === undefined) return 0;
   const text = Array.isArray(prefer) ? prefer.join() : prefer;
   const [, seconds] = /(?:^|,)\s*wait\s*=\s*"?(\d{1,9})"?\s*(?:[,;]|$)/i.exec(text) ?? [];
-  return Math.min(Number(seconds ?? 0) * 1_000, clientLimits.newsWaitMsMax);
+  return Math.min(Number(seconds ?? 0) * 1_000, clientLimits.longPollMsMax);
 }
 
 /** The result of one read of the key, with the data needed to detect the next change. */

@@ -27,13 +27,13 @@ import {
   partFrom,
   withPart,
   type CollectionPart,
-} from '../../values/collection-parts.ts';
-import { longValueOf, storedOf, valueIn } from '../../values/key-value.ts';
+} from '../../values/collection-chunks.ts';
+import { longValueOf, storedOf, valueIn } from '../../values/redis-value.ts';
 import { agree, sendConflict, workOnKey } from './atomic-writes.ts';
 import { dotsOfEntityTags, entityTagOf } from './entity-tag.ts';
 import type { KeyExchange } from './key-exchange.ts';
 import { replicaHeaders, versionHeaders } from './key-headers.ts';
-import { outOfReach } from '../../values/whole-value.ts';
+import { outOfReach } from '../../values/load-full-value.ts';
 
 type Found = Extract<ReadOutcome, { readonly kind: 'found' }>;
 

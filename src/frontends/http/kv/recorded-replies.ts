@@ -6,7 +6,7 @@ import type { Partitioner } from '../../../core/ring/partitioner.ts';
 import type { User } from '../../access/users.ts';
 import type { KeyActivity } from '../../recent/key-activity.ts';
 import {
-  isFaultOfStore,
+  isStoreFault,
   type FinishedRequest,
   type Failure,
   type RecentRequests,
@@ -48,14 +48,14 @@ export class NotedReplies {
   note(request: AnsweredRequest, tookMs: number, failure: ErrorReply | undefined): void {
     const isStored = failure === undefined || (failure.details?.acknowledged ?? 0) > 0;
     if (!isRead(request) && isStored) this.#noteWrite(request);
-    if (failure !== undefined && isFaultOfStore(failure.code) && isOfClient(request.url)) {
-      this.#recent.noteFailed(failureOf(request, failure), () => this.#described(request, tookMs));
+    if (failure !== undefined && isStoreFault(failure.code) && isOfClient(request.url)) {
+      this.#recent.recordFailure(failureOf(request, failure), () => this.#described(request, tookMs));
     } else if (tookMs > this.#recent.slowerThanMs && !isWaiting(request)) {
       const described = this.#described(request, tookMs);
       // `NOT_FOUND` is a normal read result, so it is not recorded as a failure.
       const isDone = failure === undefined || failure.code === 'NOT_FOUND';
       if (described.keys.length > 0)
-        this.#recent.noteSlow(described, isDone ? undefined : failureOf(request, failure));
+        this.#recent.recordSlow(described, isDone ? undefined : failureOf(request, failure));
     }
   }
 
@@ -66,8 +66,8 @@ export class NotedReplies {
     const written = token ?? (key && this.#partitioner.tokenOf(key));
     if (written === undefined) return;
     const client = this.#nameOf(request);
-    this.#activity.noteWriter(written, client);
-    if (isWatching && key !== undefined) this.#activity.noteChange(key, client, () => [method]);
+    this.#activity.recordWriter(written, client);
+    if (isWatching && key !== undefined) this.#activity.recordChange(key, client, () => [method]);
   }
 
   #described(request: AnsweredRequest, tookMs: number): FinishedRequest {
@@ -93,7 +93,7 @@ export class NotedReplies {
 
   /** The client's name: the user name if there is one, otherwise the program in `User-Agent`, otherwise the address. */
   #nameOf({ user, requestHeaders, remoteAddress }: AnsweredRequest): string {
-    if (user?.isForStrangers === false) return user.name;
+    if (user?.isAnonymous === false) return user.name;
     let name = this.#names.get(requestHeaders);
     if (name === undefined) {
       const { 'user-agent': agent = '' } = requestHeaders;
@@ -113,7 +113,7 @@ function isRead({ method }: AnsweredRequest): boolean {
 function failureOf(request: AnsweredRequest, { code, message, details = {} }: ErrorReply): Failure {
   if (isRead(request) || /^\/keys\/(?:watch|turn)\b/.test(request.url))
     return { code, message, outcome: 'not-read' };
-  const { outcome = isFaultOfStore(code) ? 'unknown' : 'not-applied', acknowledged, required } = details;
+  const { outcome = isStoreFault(code) ? 'unknown' : 'not-applied', acknowledged, required } = details;
   return { code, message, outcome, acknowledged, required };
 }
 

@@ -14,7 +14,7 @@ import type { NodeConfig } from '../../../core/config.ts';
 import { badRequest, StoreError } from '../../../core/errors.ts';
 import { wallMsMax } from '../../../core/clock/hybrid-logical-clock.ts';
 import { clientLimits } from '../../client-limits.ts';
-import { integerIn, type WholeNumber } from '../../values/whole-number.ts';
+import { integerIn, type WholeNumber } from '../../values/int64.ts';
 
 export interface KeyRequestOptions {
   readonly r?: number;

@@ -9,7 +9,7 @@ import type * as z from 'zod';
 import type { NodeId } from '../../../core/config.ts';
 import { formatDuration } from '../../../core/text/format-duration.ts';
 import type { NodeApi, PeerStatus } from '../../../replica/node-api.ts';
-import { siblingsJson } from '../../schemas/siblings-schema.ts';
+import { siblingsToJson } from '../../schemas/siblings-schema.ts';
 import { antiEntropyJson } from './anti-entropy-json.ts';
 import { statsSchema, type ClusterStats } from '../console/console-schemas.ts';
 import { countOperations, type LoadSamples, type RecentLoad } from './recent-load.ts';
@@ -141,7 +141,7 @@ async function buildClusterStats(
     id: node.id,
     epoch,
     cluster_level: node.members.record.level,
-    siblings: siblingsJson(node.members.settings.siblings),
+    siblings: siblingsToJson(node.members.settings.siblings),
     quorum,
     read,
     write,

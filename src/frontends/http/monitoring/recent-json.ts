@@ -3,54 +3,60 @@
 import type { NodeApi } from '../../../replica/node-api.ts';
 import type { User } from '../../access/users.ts';
 import {
-  recentMs,
-  withoutTokens,
-  wordsFor,
+  recentWindowMs,
+  redactTokens,
+  getVisibleArgs,
   type Failure,
-  type NotedRequest,
+  type RecordedRequest,
 } from '../../recent/recent-requests.ts';
-import type { RequestMemory } from '../../recent/request-memory.ts';
+import type { RequestHistory } from '../../recent/request-history.ts';
 import { encodeBase64, keyFieldsOf, utf8TextOf } from '../../values/json-key.ts';
 import type { RequestsPage } from '../console/console-schemas.ts';
 
 const shownMax = 200;
 
 /** One node's recent requests. A request is listed only if the user may read its keys. */
-export function requestsPage(node: NodeApi, { recent }: RequestMemory, user: User | undefined): RequestsPage {
+export function requestsPage(
+  node: NodeApi,
+  { recent }: RequestHistory,
+  user: User | undefined,
+): RequestsPage {
   const nowMs = node.wallNow();
-  const isShown = ({ keys, hasMoreKeys }: NotedRequest): boolean => {
+  const isShown = ({ keys, hasMoreKeys }: RecordedRequest): boolean => {
     if (user === undefined) return true;
     if (keys.length === 0) return user.isMonitor;
     return hasMoreKeys ? user.mayReadAll : keys.every((key) => user.mayRead(key));
   };
   const failed = recent.failed.filter(isShown);
-  const shown = (requests: readonly NotedRequest[]): RequestsPage['slow'] =>
+  const shown = (requests: readonly RecordedRequest[]): RequestsPage['slow'] =>
     requests.slice(0, shownMax).map((request) => requestJson(node.id, request, user));
   return {
     failed_last_minute:
       user?.mayReadAll === false
-        ? failed.filter(({ beganAtMs }) => beganAtMs > nowMs - 60_000).length
-        : recent.failedWithin(60),
+        ? failed.filter(({ startedAtMs }) => startedAtMs > nowMs - 60_000).length
+        : recent.countRecentFailures(60),
     failed: shown(failed),
-    slow: shown(recent.slow.filter(isShown).filter(({ beganAtMs }) => beganAtMs > nowMs - recentMs)),
+    slow: shown(
+      recent.slow.filter(isShown).filter(({ startedAtMs }) => startedAtMs > nowMs - recentWindowMs),
+    ),
   };
 }
 
 function requestJson(
   node: string,
-  request: NotedRequest,
+  request: RecordedRequest,
   viewer: User | undefined,
 ): RequestsPage['slow'][number] {
-  const { beganAtMs, tookMs, client, address, keys, failure, cause } = request;
+  const { startedAtMs, tookMs, client, address, keys, failure, cause } = request;
   const { code = '', outcome = 'done', acknowledged, required } = failure ?? {};
   return {
     node,
-    at: Math.round(beganAtMs),
+    at: Math.round(startedAtMs),
     took_ms: Number(tookMs.toFixed(1)),
     client,
     address,
-    request: wordsFor(request, viewer).map(shownWord).join(' '),
-    ...(keys[0] === undefined ? {} : keyFieldsOf(withoutTokens(keys[0]))),
+    request: getVisibleArgs(request, viewer).map(shownWord).join(' '),
+    ...(keys[0] === undefined ? {} : keyFieldsOf(redactTokens(keys[0]))),
     code,
     ...(acknowledged === undefined ? { result: outcome } : { result: outcome, acknowledged, required }),
     outcome: outcomeText(failure),

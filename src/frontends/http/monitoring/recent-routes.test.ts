@@ -6,7 +6,7 @@ import { accessWith } from '../../../../test/support/access/known-users.ts';
 import { startHarness, type Reply } from '../../../../test/support/frontends/test-harness.ts';
 import { startRedisHarness } from '../../../../test/support/redis/test-harness.ts';
 import { MemoryNode } from '../../../../test/support/frontends/memory-node.ts';
-import { requestMemoryOf } from '../../recent/request-memory.ts';
+import { createRequestHistory } from '../../recent/request-history.ts';
 import type { ActivityPage, RequestsPage } from '../console/console-schemas.ts';
 import { requestRemarks } from './recent-json.ts';
 
@@ -16,24 +16,24 @@ const as = (name: string): { headers: Record<string, string> } => ({
 
 async function openDoors(context: TestContext, { hasRedisUsers = false } = {}) {
   const node = new MemoryNode();
-  const memory = requestMemoryOf(node);
+  const history = createRequestHistory(node);
   const { access } = accessWith({
     ops: { isAdmin: true },
     watcher: { isMonitor: true, read: [''] },
     alice: { channels: [''], read: ['shared/'], write: ['cart/'] },
   });
-  const redis = await startRedisHarness(context, { node, memory, ...(hasRedisUsers && { access }) });
+  const redis = await startRedisHarness(context, { node, history, ...(hasRedisUsers && { access }) });
   const http = await startHarness(context, {
     node,
-    memory,
+    memory: history,
     access,
-    redis: redis.frontend.byHttp,
+    redis: redis.frontend.gateway,
   });
   const read = async <Page>(path: string, name = 'ops'): Promise<Page> =>
     JSON.parse(String((await http.request('GET', path, as(name))).body)) as Page;
   const command = async (name: string, body: object): Promise<Reply> =>
     await http.request('POST', '/commands', { ...as(name), body: JSON.stringify(body) });
-  return { node, memory, http, redis, read, command };
+  return { node, memory: history, http, redis, read, command };
 }
 
 test('a failed request is listed with its client, cause and outcome, for users who may read its key', async (context) => {

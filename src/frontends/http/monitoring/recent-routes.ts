@@ -7,7 +7,7 @@
 import type * as z from 'zod';
 import { badRequest, StoreError } from '../../../core/errors.ts';
 import type { NodeApi } from '../../../replica/node-api.ts';
-import type { RequestMemory } from '../../recent/request-memory.ts';
+import type { RequestHistory } from '../../recent/request-history.ts';
 import { checkKeyLength, decodeBase64, encodeBase64 } from '../../values/json-key.ts';
 import type { PeerHttpClient } from './cluster-routes.ts';
 import {
@@ -22,7 +22,7 @@ import { json, route, type Route } from '../route.ts';
 
 interface RecentOptions {
   readonly node: NodeApi;
-  readonly memory: RequestMemory;
+  readonly memory: RequestHistory;
   readonly others: PeerHttpClient;
 }
 
@@ -87,12 +87,12 @@ export function recentRoutes({ node, memory, others }: RecentOptions): readonly 
 
 function activityPage(
   { id: node, partitioner }: Pick<NodeApi, 'id' | 'partitioner'>,
-  { activity }: RequestMemory,
+  { activity }: RequestHistory,
   key: Uint8Array,
-  viewer: Parameters<RequestMemory['activity']['look']>[1],
+  viewer: Parameters<RequestHistory['activity']['watch']>[1],
 ): ActivityPage {
-  const { changes, viewers } = activity.look(key, viewer);
-  const writer = activity.writerOf(partitioner.tokenOf(key));
+  const { changes, viewers } = activity.watch(key, viewer);
+  const writer = activity.findWriter(partitioner.tokenOf(key));
   return {
     writer: writer === undefined ? null : { node, at: writer.atMs, client: writer.client, request: '' },
     changes: changes.map(({ client, atMs, args }) => ({ node, at: atMs, client, request: args.join(' ') })),

@@ -21,7 +21,7 @@ import type { ProcessStats } from './metric-table.ts';
 import { metricsContentType, renderMetrics } from './metrics-text.ts';
 import { ringRoute } from '../admin/ring-route.ts';
 import { json, route, type Answer, type Route } from '../route.ts';
-import { shapeOf } from '../../values/value-shape.ts';
+import { shapeOf } from '../../values/collection-summary.ts';
 import { whyJson } from './why-json.ts';
 
 /** The paths of this node's data files, for `/debug/persist` and `/debug/hints`. */

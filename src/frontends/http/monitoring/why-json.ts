@@ -5,7 +5,7 @@ import type { TracedCopy } from '../../../protocol/key-trace-messages.ts';
 import { compareVersions } from '../../../core/record/merge.ts';
 import { readsAsDeleted, type VersionDigest } from '../../../core/record/record.ts';
 import { textOfToken } from '../../../core/ring/token.ts';
-import type { ValueShape } from '../../values/value-shape.ts';
+import type { ValueShape } from '../../values/collection-summary.ts';
 import { digestJsonOf } from '../admin/inspection-json.ts';
 import { keyFieldsOf, keyNameOf } from '../../values/json-key.ts';
 import { cameOf, verdictOf, type WhyFields } from './why-sentences.ts';

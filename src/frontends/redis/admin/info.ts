@@ -10,7 +10,7 @@ import os from 'node:os';
 import { Waiter } from '../blocking/blocked-clients.ts';
 import { countDatabases } from '../keys/scan-commands.ts';
 import type { Session } from '../session.ts';
-import { memoryStatusOf, type MemoryStatus } from './memory-settings.ts';
+import { getMemoryStatus, type MemoryStatus } from './memory-settings.ts';
 
 /**
  * The Redis version that `HELLO` and `INFO` report. Clients use it to decide which commands they can send. `INFO` also shows the version of
@@ -32,7 +32,8 @@ export async function formatInfo(session: Session, requested: readonly string[])
     ? await buildKeyspaceSection(session, requested.includes('keyspace') ? 'count' : 'estimate')
     : [];
   const isCluster =
-    isInClusterMode(session) || (requested.length === 0 && session.server.clusterClients.asksFirst(session));
+    isInClusterMode(session) ||
+    (requested.length === 0 && session.server.clusterClients.isProbingWithInfo(session));
   const Cluster = [['cluster_enabled', Number(isCluster)]] as const;
   const sections = Object.entries({ ...buildSections(session), Cluster, Keyspace: keyspace })
     .filter(([name]) => isRequested(name.toLowerCase()))
@@ -43,7 +44,7 @@ export async function formatInfo(session: Session, requested: readonly string[])
 }
 
 export function isInClusterMode(session: Session): boolean {
-  return session.server.clusterClients.shareOf(session) !== undefined;
+  return session.server.clusterClients.getSlotFilter(session) !== undefined;
 }
 
 /**
@@ -57,7 +58,7 @@ async function buildKeyspaceSection(session: Session, method: 'count' | 'estimat
   const counts =
     exactCounts ??
     // `INFO` must reply even if the store can't be read.
-    (await session.server.keySample
+    (await session.server.keySampler
       .estimate(isInClusterMode(session) ? 'share' : 'cluster', isVisible)
       .catch(() => []));
   return [
@@ -65,8 +66,11 @@ async function buildKeyspaceSection(session: Session, method: 'count' | 'estimat
       .filter(([, { keys }]) => keys >= 0.5)
       .toSorted(([left], [right]) => left - right)
       .map(
-        ([index, { keys, expires, ttlMs }]) =>
-          [`db${index}`, `keys=${Math.round(keys)},expires=${Math.round(expires)},avg_ttl=${ttlMs}`] as const,
+        ([index, { keys, expires, averageTtlMs }]) =>
+          [
+            `db${index}`,
+            `keys=${Math.round(keys)},expires=${Math.round(expires)},avg_ttl=${averageTtlMs}`,
+          ] as const,
       ),
     // The number of keys stored on this node, including deleted keys whose tombstones still exist.
     ...(session.mayReadAll ? [['keys_on_this_node', session.node.storage().keys] as const] : []),
@@ -75,15 +79,15 @@ async function buildKeyspaceSection(session: Session, method: 'count' | 'estimat
 
 function buildSections(session: Session): Readonly<Record<string, Section>> {
   const { server, node } = session;
-  const { figures } = server;
+  const { stats } = server;
   const ring = node.ring();
   const storage = node.storage();
   const readiness = node.readiness();
   const nowMs = server.wallNow();
-  const rates = figures.rates.compute(nowMs);
+  const rates = stats.rates.compute(nowMs);
   const uptimeSeconds = Math.max(0, Math.floor((nowMs - server.startedAtMs) / 1_000));
   const isWritable = storage.state === 'open';
-  const memoryStatus = memoryStatusOf(node);
+  const memoryStatus = getMemoryStatus(node);
   return {
     Server: [
       ['redis_version', redisVersion],
@@ -111,8 +115,8 @@ function buildSections(session: Session): Readonly<Record<string, Section>> {
       ['pubsub_clients', [...server.sessions].filter((client) => client.subscriptions.total > 0).length],
       ['watching_clients', [...server.sessions].filter((client) => client.watched !== undefined).length],
       ['total_blocking_keys', countBlockingKeys(server.sessions)],
-      ['clients_request_bytes', figures.requestBytes],
-      ['clients_reply_bytes', figures.replyBytes],
+      ['clients_request_bytes', stats.requestBytes],
+      ['clients_reply_bytes', stats.replyBytes],
     ],
     Memory: buildMemorySection(memoryStatus),
     Persistence: [
@@ -132,20 +136,20 @@ function buildSections(session: Session): Readonly<Record<string, Section>> {
       ['storage_bytes', storage.logBytes],
     ],
     Stats: [
-      ['total_connections_received', figures.connectionsReceived],
-      ['total_commands_processed', figures.commandsProcessed],
+      ['total_connections_received', stats.connectionsReceived],
+      ['total_commands_processed', stats.commandsProcessed],
       ['instantaneous_ops_per_sec', Math.round(rates.commandsProcessed)],
-      ['total_net_input_bytes', figures.inputBytes],
-      ['total_net_output_bytes', figures.outputBytes],
+      ['total_net_input_bytes', stats.inputBytes],
+      ['total_net_output_bytes', stats.outputBytes],
       ['instantaneous_input_kbps', (rates.inputBytes / 1_024).toFixed(2)],
       ['instantaneous_output_kbps', (rates.outputBytes / 1_024).toFixed(2)],
       ['rejected_connections', 0],
       // An expired key is counted only when the node purges it, which may be minutes after it expired.
       ['expired_keys', storage.expiredKeys ?? 0],
-      ['evicted_keys', memoryStatus.goneKeys],
-      ['keyspace_hits', figures.hits],
-      ['keyspace_misses', figures.misses],
-      ['total_error_replies', figures.commands.errorsTotal],
+      ['evicted_keys', memoryStatus.evictedKeys],
+      ['keyspace_hits', stats.hits],
+      ['keyspace_misses', stats.misses],
+      ['total_error_replies', stats.commands.errorsTotal],
       ['pubsub_channels', node.messages.count('channels')],
       ['pubsub_patterns', node.messages.count('patterns')],
       ['pubsubshard_channels', node.messages.count('shards')],
@@ -164,8 +168,8 @@ function buildSections(session: Session): Readonly<Record<string, Section>> {
     ],
     CPU: buildCpuSection(),
     Modules: [],
-    Commandstats: figures.commands.commands,
-    Errorstats: figures.commands.errors,
+    Commandstats: stats.commands.commands,
+    Errorstats: stats.commands.errors,
   };
 }
 
@@ -188,9 +192,9 @@ export function getLastSaveSeconds(
  * The `Memory` section. `used_memory` is normally the memory that the process uses. If the whole keyspace is a cache, `used_memory` is the
  * size of the cached data instead, because clients compare that field with `maxmemory`.
  */
-function buildMemorySection({ all, caches, policy }: MemoryStatus): Section {
+function buildMemorySection({ globalCache, caches, policy }: MemoryStatus): Section {
   const { rss, heapUsed, external } = process.memoryUsage();
-  const used = Math.max(1, all?.usedBytes ?? heapUsed + external);
+  const used = Math.max(1, globalCache?.usedBytes ?? heapUsed + external);
   const peak = Math.max(used, process.resourceUsage().maxRSS * 1_024);
   const total = os.totalmem();
   return [
@@ -202,8 +206,8 @@ function buildMemorySection({ all, caches, policy }: MemoryStatus): Section {
     ['used_memory_peak_human', formatBytes(peak)],
     ['total_system_memory', total],
     ['total_system_memory_human', formatBytes(total)],
-    ['maxmemory', all?.bytes ?? 0],
-    ['maxmemory_human', all === undefined ? '0B' : formatBytes(all.bytes)],
+    ['maxmemory', globalCache?.bytes ?? 0],
+    ['maxmemory_human', globalCache === undefined ? '0B' : formatBytes(globalCache.bytes)],
     ['maxmemory_policy', policy],
     ...caches.map(({ prefix, bytes, usedBytes }, index): [string, string] => [
       `cache${index}`,

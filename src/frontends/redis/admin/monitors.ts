@@ -3,9 +3,9 @@
 import { simpleReply, type Reply } from '../protocol/reply.ts';
 import type { Users, User } from '../../access/users.ts';
 import type { Database } from '../databases/database.ts';
-import { shownWordsOf, type ShownCall } from './shown-words.ts';
+import { formatArgs, type DisplayedCall } from './redact-args.ts';
 
-const shown = { argsMax: 1_000, bytesMax: 1_000 } as const;
+const displayLimits = { argsMax: 1_000, bytesMax: 1_000 } as const;
 const escapes: Readonly<Record<string, string>> = {
   '\n': '\\n',
   '\r': '\\r',
@@ -16,7 +16,7 @@ const escapes: Readonly<Record<string, string>> = {
   '\\': '\\\\',
 };
 
-export interface WatchedServer {
+export interface MonitoredServer {
   readonly wallNow: () => number;
   readonly database: Database;
   readonly access: { readonly users: Users | undefined };
@@ -24,37 +24,37 @@ export interface WatchedServer {
 
 /** The source of a command: a client connection, or a script, whose `address` is `lua`. */
 interface Sender {
-  readonly server: WatchedServer;
+  readonly server: MonitoredServer;
   readonly address: string;
 }
 
-interface Watcher {
-  userOf(users: Users): User | undefined;
+interface MonitorClient {
+  resolveUser(users: Users): User | undefined;
   push(reply: Reply): void;
   hangUp(reason: string): void;
 }
 
-export class Monitors extends Set<Watcher> {
+export class Monitors extends Set<MonitorClient> {
   /** Sends a command to all monitoring connections. */
-  tell({ server, address }: Sender, call: string): void {
+  broadcast({ server, address }: Sender, call: string): void {
     const seconds = (server.wallNow() / 1_000).toFixed(6);
     const text = `${seconds} [${server.database.index} ${address}] ${call}`;
     const { users } = server.access;
     for (const session of this) {
       // The user may have lost the admin permission since running `MONITOR`.
-      if (users !== undefined && session.userOf(users)?.isAdmin !== true) session.hangUp('not_allowed');
+      if (users !== undefined && session.resolveUser(users)?.isAdmin !== true) session.hangUp('not_allowed');
       else session.push(simpleReply(text));
     }
   }
 }
 
 /** Formats a command and its arguments for `MONITOR` output, with passwords redacted. */
-export function callText(call: ShownCall): string {
-  return shownWordsOf(call, shown).map(quoted).join(' ');
+export function formatCall(call: DisplayedCall): string {
+  return formatArgs(call, displayLimits).map(quoteArg).join(' ');
 }
 
 /** Quotes and escapes bytes in the syntax of `redis-cli`. */
-function quoted(arg: Buffer): string {
+function quoteArg(arg: Buffer): string {
   const text = arg
     .toString('latin1')
     .replaceAll(

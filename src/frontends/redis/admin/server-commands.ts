@@ -8,17 +8,22 @@
 
 import { clientLimits } from '../../client-limits.ts';
 import type { Command } from '../command/command.ts';
-import { optionOf, quotedOf, wrongArguments, type Args } from '../command/command-args.ts';
+import { toKeyword, formatForError, arityError, type Args } from '../command/command-args.ts';
 import { databaseCount } from '../databases/database.ts';
 import { defineCommand } from '../command/define-command.ts';
 import { matchesGlob } from '../../../core/keys/glob.ts';
 import { encodingSettings } from '../keys/value-encoding.ts';
-import { doubleOf, integerOf } from '../command/numbers.ts';
-import { KeyspaceEvents } from '../pubsub/key-events.ts';
+import { parseDouble, parseInteger } from '../command/numbers.ts';
+import { KeyspaceEvents } from '../pubsub/keyspace-events.ts';
 import { formatInfo, getLastSaveSeconds } from './info.ts';
 import { slowLog } from './slow-log.ts';
-import { isMemorySetting, memoryStatusOf, setMemory, type MemorySetting } from './memory-settings.ts';
-import { replyOfWrite } from '../engine/store-replies.ts';
+import {
+  isMemorySetting,
+  getMemoryStatus,
+  setMemorySettings,
+  type MemorySetting,
+} from './memory-settings.ts';
+import { writeToReply } from '../engine/store-replies.ts';
 import {
   arrayReply,
   CommandError,
@@ -29,12 +34,12 @@ import {
   type Reply,
 } from '../protocol/reply.ts';
 import type { ServerStats, Session } from '../session.ts';
-import { integerIn } from '../../values/whole-number.ts';
-import { bySubcommand, defineSubcommands } from '../command/subcommands.ts';
+import { integerIn } from '../../values/int64.ts';
+import { createDispatcher, defineSubcommands } from '../command/subcommands.ts';
 
 const configSyntax = 'GET parameter [parameter ...] | SET parameter value [parameter value ...] | RESETSTAT';
 /** The statistics that `CONFIG RESETSTAT` resets. The other fields are gauges. */
-const noStats = {
+const zeroStats = {
   connectionsReceived: 0,
   commandsProcessed: 0,
   inputBytes: 0,
@@ -42,16 +47,16 @@ const noStats = {
   hits: 0,
   misses: 0,
 } satisfies Partial<ServerStats>;
-const nothing = (): Reply => arrayReply([]);
-const unknownFlag = "Invalid event class character. Use 'Ag$lshzxeKEtmdn'.";
-const inNodesFile = 'edit nodes.json and restart the node to change its configuration';
-const config = bySubcommand(`config ${configSyntax}`, {
-  get: settings,
-  set: configure,
+const emptyArrayReply = (): Reply => arrayReply([]);
+const unknownFlagMessage = "Invalid event class character. Use 'Ag$lshzxeKEtmdn'.";
+const nodesFileHint = 'edit nodes.json and restart the node to change its configuration';
+const config = createDispatcher(`config ${configSyntax}`, {
+  get: configGet,
+  set: configSet,
   resetstat: resetStats,
-  rewrite,
+  rewrite: configRewrite,
 });
-const debugCall = 'debug ERROR message | SLEEP seconds';
+const debugSyntax = 'debug ERROR message | SLEEP seconds';
 
 export const serverCommands: readonly Command[] = [
   defineCommand(
@@ -61,7 +66,7 @@ export const serverCommands: readonly Command[] = [
     {
       run: async (session, args) => ({
         kind: 'verbatim',
-        text: await formatInfo(session, args.slice(1).map(optionOf)),
+        text: await formatInfo(session, args.slice(1).map(toKeyword)),
       }),
     },
   ),
@@ -72,8 +77,8 @@ export const serverCommands: readonly Command[] = [
       'Slow log settings apply only to this node, until it restarts. ' +
       'RESETSTAT resets the statistics of INFO.',
     {
-      changesShared: (args) =>
-        args.length === 4 && optionOf(args[1]) === 'set' && optionOf(args[2]) === 'notify-keyspace-events',
+      changesClusterState: (args) =>
+        args.length === 4 && toKeyword(args[1]) === 'set' && toKeyword(args[2]) === 'notify-keyspace-events',
       checkSubcommand: config.check,
       run: config,
     },
@@ -94,20 +99,20 @@ export const serverCommands: readonly Command[] = [
     'latency LATEST | HISTORY event | RESET [event ...]',
     'server admin loading stale 2.8.13 needs:monitor',
     'Returns an empty result: latency events are not recorded. See SLOWLOG.',
-    { latest: nothing, history: nothing, reset: () => integerReply(0) },
+    { latest: emptyArrayReply, history: emptyArrayReply, reset: () => integerReply(0) },
   ),
   defineSubcommands(
     'module LIST',
     'server admin 4.0.0 needs:monitor',
     'Returns an empty list: modules are not supported.',
-    { list: nothing },
+    { list: emptyArrayReply },
   ),
   defineCommand(
     'monitor',
     'server admin loading stale 1.0.0 noscript @dangerous @admin needs:admin',
     'Streams every command that Redis clients send to this node, with passwords redacted.',
     {
-      isSubscribing: true,
+      changesSubscriptions: true,
       run: (session) => {
         session.server.monitors.add(session);
         return okReply;
@@ -115,17 +120,17 @@ export const serverCommands: readonly Command[] = [
     },
   ),
   defineCommand(
-    debugCall,
+    debugSyntax,
     'server admin loading stale 1.0.0 needs:admin',
     'Helps to test clients. ERROR replies with the given error, and SLEEP replies OK after a delay.',
     // There is no `checkSubcommand`, because Redis validates a `DEBUG` subcommand only when it executes the command.
-    { run: bySubcommand(debugCall, { error: debugError, sleep: debugSleep }) },
+    { run: createDispatcher(debugSyntax, { error: debugError, sleep: debugSleep }) },
   ),
   defineCommand(
     'time',
     'server fast loading stale 2.6.0 nondeterministic_output needs:user',
     "Returns this node's wall-clock time in seconds and microseconds.",
-    { anywhere: ({ nowMs }) => timeReply(nowMs) },
+    { keyless: ({ nowMs }) => timeReply(nowMs) },
   ),
   defineCommand(
     'role',
@@ -157,76 +162,76 @@ function timeReply(nowMs: number): Reply {
 }
 
 function debugError(_session: Session, args: Args): never {
-  throw new CommandError(quotedOf(args[2], 1_024), 'latin1');
+  throw new CommandError(formatForError(args[2], 1_024), 'latin1');
 }
 
 /** Delays only this reply; other clients are not blocked. */
 function debugSleep({ server }: Session, args: Args): Promise<Reply> {
-  const sleepMs = Math.min(doubleOf(args[2]) * 1_000, 2 ** 31 - 1);
+  const sleepMs = Math.min(parseDouble(args[2]) * 1_000, 2 ** 31 - 1);
   return new Promise((resolve) => server.after(sleepMs, () => resolve(okReply)));
 }
 
 function wait(session: Session, args: Args): Reply {
-  integerOf(args[1]);
-  return integerReply(Math.max(0, holdersOf(session, args[2]) - 1));
+  parseInteger(args[1]);
+  return integerReply(Math.max(0, takeAckCount(session, args[2]) - 1));
 }
 
 function waitForSync(session: Session, args: Args): Reply {
-  const [local, replicas] = [integerOf(args[1]), integerOf(args[2])];
+  const [local, replicas] = [parseInteger(args[1]), parseInteger(args[2])];
   if (local !== 0 && local !== 1)
     throw new CommandError('ERR value is out of range, value must between 0 and 1');
   if (replicas < 0) throw new CommandError('ERR value is out of range, must be positive');
-  const holders = holdersOf(session, args[3]);
+  const ackCount = takeAckCount(session, args[3]);
   if (session.node.acknowledgesSynced)
-    return arrayReply([Math.min(1, holders), Math.max(0, holders - 1)].map(integerReply));
+    return arrayReply([Math.min(1, ackCount), Math.max(0, ackCount - 1)].map(integerReply));
   if (local + replicas === 0) return arrayReply([0, 0].map(integerReply));
   throw new CommandError('ERR WAITAOF cannot be used unless "durability" in nodes.json is "always"');
 }
 
 /** The smallest number of replicas that acknowledged any write of the connection since its last `WAIT`. Throws for an invalid timeout. */
-function holdersOf(session: Session, timeout: Buffer | undefined): number {
-  if (integerOf(timeout, 'timeout') < 0) throw new CommandError('ERR timeout is negative');
-  return session.takeFewestHolders() ?? session.node.ring().quorum.n;
+function takeAckCount(session: Session, timeout: Buffer | undefined): number {
+  if (parseInteger(timeout, 'timeout') < 0) throw new CommandError('ERR timeout is negative');
+  return session.takeMinAckCount() ?? session.node.ring().quorum.n;
 }
 
-function rewrite(): never {
-  throw new CommandError(`ERR CONFIG REWRITE is not supported; ${inNodesFile}`);
+function configRewrite(): never {
+  throw new CommandError(`ERR CONFIG REWRITE is not supported; ${nodesFileHint}`);
 }
 
-function resetStats({ server: { figures } }: Session): Reply {
-  figures.commands.clear();
-  Object.assign(figures, noStats);
+function resetStats({ server: { stats } }: Session): Reply {
+  stats.commands.clear();
+  Object.assign(stats, zeroStats);
   return okReply;
 }
 
-function settings(session: Session, args: Args): Reply {
-  const patterns = args.slice(2).map((arg) => Buffer.from(optionOf(arg)));
-  const chosen = Object.entries(settingsOf(session)).filter(([name]) =>
+function configGet(session: Session, args: Args): Reply {
+  const patterns = args.slice(2).map((arg) => Buffer.from(toKeyword(arg)));
+  const matching = Object.entries(getSettings(session)).filter(([name]) =>
     patterns.some((pattern) => matchesGlob(pattern, Buffer.from(name))),
   );
-  return mapReply(Object.fromEntries(chosen.map(([name, value]) => [name, textReply(String(value))])));
+  return mapReply(Object.fromEntries(matching.map(([name, value]) => [name, textReply(String(value))])));
 }
 
 /**
  * Runs `CONFIG SET`. Slow log settings apply to this node; if one is invalid, none is changed. Keyspace events and the memory limit apply
  * to the whole cluster. Any other setting can only be set to its current value.
  */
-function configure(session: Session, args: Args): Reply | Promise<Reply> {
-  const { memory: requestMemory, keyspaceEvents } = session.server;
-  const present = new Map(Object.entries(settingsOf(session)).map(([name, value]) => [name, String(value)]));
-  if (args.length % 2 !== 0) throw wrongArguments('config|set');
+function configSet(session: Session, args: Args): Reply | Promise<Reply> {
+  const { history, keyspaceEvents } = session.server;
+  const current = new Map(Object.entries(getSettings(session)).map(([name, value]) => [name, String(value)]));
+  if (args.length % 2 !== 0) throw arityError('config|set');
   const setters: Readonly<Record<string, ((value: number) => void) | undefined>> = {
-    'slowlog-log-slower-than': (value) => (requestMemory.recent.slowerThanMicros = value),
-    'slowlog-max-len': (value) => (requestMemory.recent.lengthMax = value),
+    'slowlog-log-slower-than': (value) => (history.recent.slowerThanMicros = value),
+    'slowlog-max-len': (value) => (history.recent.lengthMax = value),
   };
   const changes = new Map<string, () => void>();
   const memory: Partial<Record<MemorySetting, string>> = {};
   let events: string | undefined;
   for (let index = 2; index < args.length; index += 2) {
-    const name = optionOf(args[index]);
+    const name = toKeyword(args[index]);
     if (name === 'notify-keyspace-events' && events === undefined) {
       const flags = String(args[index + 1]);
-      if (!KeyspaceEvents.isValidFlags(flags)) throw refusedSetting(name, unknownFlag);
+      if (!KeyspaceEvents.isValidFlags(flags)) throw configError(name, unknownFlagMessage);
       events = flags;
       continue;
     }
@@ -235,38 +240,38 @@ function configure(session: Session, args: Args): Reply | Promise<Reply> {
       continue;
     }
     const set = setters[name];
-    if (set === undefined && present.get(name) === String(args[index + 1])) continue;
+    if (set === undefined && current.get(name) === String(args[index + 1])) continue;
     if (set === undefined)
       throw new CommandError(
-        `ERR CONFIG SET can't change '${quotedOf(args[index], 128)}'; ${inNodesFile}`,
+        `ERR CONFIG SET can't change '${formatForError(args[index], 128)}'; ${nodesFileHint}`,
         'latin1',
       );
     const value = Number(integerIn(args[index + 1]) ?? NaN);
-    const least = name === 'slowlog-max-len' ? 0 : -1;
-    const problem = changes.has(name)
+    const min = name === 'slowlog-max-len' ? 0 : -1;
+    const reason = changes.has(name)
       ? 'duplicate parameter'
       : Number.isNaN(value)
         ? "argument couldn't be parsed into an integer"
-        : value < least
-          ? `argument must be between ${least} and 9223372036854775807 inclusive`
+        : value < min
+          ? `argument must be between ${min} and 9223372036854775807 inclusive`
           : undefined;
-    if (problem !== undefined) throw refusedSetting(name, problem);
+    if (reason !== undefined) throw configError(name, reason);
     changes.set(name, () => set(value));
   }
   const finish = (): Reply | Promise<Reply> => {
     for (const change of changes.values()) change();
-    return events === undefined ? okReply : keyspaceEvents.storeFlags(events).then(replyOfWrite);
+    return events === undefined ? okReply : keyspaceEvents.storeFlags(events).then(writeToReply);
   };
-  return Object.keys(memory).length === 0 ? finish() : setMemory(session.node, memory).then(finish);
+  return Object.keys(memory).length === 0 ? finish() : setMemorySettings(session.node, memory).then(finish);
 }
 
-function refusedSetting(name: string, problem: string): CommandError {
-  return new CommandError(`ERR CONFIG SET failed (possibly related to argument '${name}') - ${problem}`);
+function configError(name: string, reason: string): CommandError {
+  return new CommandError(`ERR CONFIG SET failed (possibly related to argument '${name}') - ${reason}`);
 }
 
 /** The Redis settings that have a meaningful value in this store. */
-function settingsOf(session: Session): Readonly<Record<string, string | number>> {
-  const { all, policy } = memoryStatusOf(session.node);
+function getSettings(session: Session): Readonly<Record<string, string | number>> {
+  const { globalCache, policy } = getMemoryStatus(session.node);
   return {
     appendonly: 'yes',
     'busy-reply-threshold': clientLimits.operationCpuMsMax,
@@ -275,7 +280,7 @@ function settingsOf(session: Session): Readonly<Record<string, string | number>>
     ...encodingSettings,
     'latency-monitor-threshold': 0,
     'lua-time-limit': clientLimits.operationCpuMsMax,
-    maxmemory: all?.bytes ?? 0,
+    maxmemory: globalCache?.bytes ?? 0,
     'maxmemory-policy': policy,
     'min-replicas-to-write': session.node.ring().quorum.w - 1,
     'notify-keyspace-events': session.server.keyspaceEvents.flags,
@@ -284,8 +289,8 @@ function settingsOf(session: Session): Readonly<Record<string, string | number>>
     'replica-read-only': 'no',
     replicaof: '',
     save: '',
-    'slowlog-log-slower-than': session.server.memory.recent.slowerThanMicros,
-    'slowlog-max-len': session.server.memory.recent.lengthMax,
+    'slowlog-log-slower-than': session.server.history.recent.slowerThanMicros,
+    'slowlog-max-len': session.server.history.recent.lengthMax,
     timeout: 0,
   };
 }

@@ -3,8 +3,8 @@
  * requests are listed too.
  */
 
-import { wordsFor } from '../../recent/recent-requests.ts';
-import { integerIn } from '../../values/whole-number.ts';
+import { getVisibleArgs } from '../../recent/recent-requests.ts';
+import { integerIn } from '../../values/int64.ts';
 import { arrayReply, CommandError, integerReply, okReply, textReply, type Reply } from '../protocol/reply.ts';
 import type { Session } from '../session.ts';
 import type { Subcommands } from '../command/subcommands.ts';
@@ -14,29 +14,29 @@ export const slowLog: Subcommands<Session, Reply> = {
     const count = args[2] === undefined ? 10 : integerIn(args[2]);
     if (count === undefined || count < -1)
       throw new CommandError('ERR count should be greater than or equal to -1');
-    return latest(session, Number(count));
+    return latestEntriesReply(session, Number(count));
   },
-  len: ({ server }) => integerReply(server.memory.recent.slow.length),
+  len: ({ server }) => integerReply(server.history.recent.slow.length),
   reset: ({ server }) => {
-    server.memory.recent.clearSlow();
+    server.history.recent.clearSlow();
     return okReply;
   },
 };
 
 /** The latest `count` entries; all entries if `count` is negative. */
-function latest(session: Session, count: number): Reply {
-  const { slow, slowNumber } = session.server.memory.recent;
+function latestEntriesReply(session: Session, count: number): Reply {
+  const { slow, lastSlowId } = session.server.history.recent;
   const { users } = session.server.access;
-  const viewer = users && session.userOf(users);
+  const viewer = users && session.resolveUser(users);
   return arrayReply(
     slow
       .slice(0, count < 0 ? undefined : count)
       .map((request, index) =>
         arrayReply([
-          integerReply(slowNumber - index),
-          integerReply(Math.floor(request.beganAtMs / 1_000)),
+          integerReply(lastSlowId - index),
+          integerReply(Math.floor(request.startedAtMs / 1_000)),
           integerReply(Math.round(request.tookMs * 1_000)),
-          arrayReply(wordsFor(request, viewer).map((value) => ({ kind: 'bulk', value }))),
+          arrayReply(getVisibleArgs(request, viewer).map((value) => ({ kind: 'bulk', value }))),
           textReply(request.address),
           textReply(request.name),
         ]),

@@ -1,4 +1,4 @@
-/** Clients that block on a key at one node. `blocking-at-nodes.test.ts` covers several nodes under faults. */
+/** Clients that block on a key at one node. `blocking-across-nodes.test.ts` covers several nodes under faults. */
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';

@@ -3,47 +3,49 @@
 import { clientLimits } from '../../client-limits.ts';
 import { deferredReply, type OperationMeter } from '../memory/operation-meter.ts';
 import { chargeReply } from '../memory/reply-builder.ts';
-import { CommandError, okReply, replyBytesOf, StoppedOperation, type Reply } from '../protocol/reply.ts';
+import { CommandError, okReply, measureReply, OperationAbortedError, type Reply } from '../protocol/reply.ts';
 import type { Session } from '../session.ts';
-import { forEachKey } from '../engine/key-batches.ts';
+import { mapInBatches } from '../engine/key-batches.ts';
 import { crossGroupError, type OperationMode } from '../engine/operation-cells.ts';
 import { runOperation } from '../engine/operation.ts';
-import { nothingTaken, replyOfTaken, type Want } from './take-request.ts';
+import { timeoutReply, mergeTakeReplies, type TakeRequest } from './take-request.ts';
 
 /** Resolves to the reply once one of the keys has data for the client, or the timeout expires. Throws `CommandError`. */
-export async function takeOrWait(
+export async function takeOrBlock(
   session: Session,
   keys: readonly Buffer[],
-  want: Want,
+  request: TakeRequest,
   meter: OperationMeter,
 ): Promise<Reply> {
-  if (want.timeoutMs === undefined) return await takeAtOnce(session, want, meter);
-  if (want.isReading !== true && keys.some((key) => session.keepsSiblings(key))) {
+  if (request.timeoutMs === undefined) return await takeWithoutBlocking(session, request, meter);
+  if (request.isReadOnly !== true && keys.some((key) => session.keepsSiblings(key))) {
     throw new CommandError(
       'ERR this key keeps siblings (concurrent versions), so elements cannot be popped from it',
     );
   }
   // A command such as `BLMOVE` changes both its source and its destination, so it must be possible to update both keys atomically.
-  if (keys.length > want.keys.length && !session.areTogether(keys)) throw crossGroupError(keys);
+  if (keys.length > request.keys.length && !session.canRunAtomically(keys)) throw crossGroupError(keys);
   // If the reply merges data from several keys, try all keys before blocking, because a blocked client is served from only one key.
   const reply =
-    want.join !== undefined && keys.length > 1 ? await takeAtOnce(session, want, meter) : nothingTaken;
-  if (reply !== nothingTaken) return reply;
+    request.merge !== undefined && keys.length > 1
+      ? await takeWithoutBlocking(session, request, meter)
+      : timeoutReply;
+  if (reply !== timeoutReply) return reply;
   meter.isReadOnly = false;
-  return await meter.run(() => session.server.waitingClients.take(session, meteredWant(want, meter)));
+  return await meter.run(() => session.server.blockedClients.take(session, withMetering(request, meter)));
 }
 
 /**
  * Charges what a blocked client would get, in the dry run that precedes each update. Without memory, the client leaves the key's queue
  * with `deferredReply`, and joins it again once the memory is reserved.
  */
-function meteredWant(want: Want, meter: OperationMeter): Want {
-  const take: Want['take'] = (cell, at, look) => {
-    const taken = want.take(cell, at, look);
-    if (cell.operation.isTrial !== true) return taken;
+function withMetering(request: TakeRequest, meter: OperationMeter): TakeRequest {
+  const take: TakeRequest['take'] = (cell, keyIndex, attempt) => {
+    const taken = request.take(cell, keyIndex, attempt);
+    if (cell.operation.isDryRun !== true) return taken;
     if (taken === undefined) {
       // A client that goes on waiting holds no memory.
-      if (look === 'later' || at === want.keys.length - 1) meter.release();
+      if (attempt === 'retry' || keyIndex === request.keys.length - 1) meter.release();
       return undefined;
     }
     try {
@@ -52,24 +54,28 @@ function meteredWant(want: Want, meter: OperationMeter): Want {
       if (taken.reply === okReply && meter.isOverdrawn) meter.expectReply(clientLimits.streamReadBytesMax);
       return { reply: chargeReply(taken.reply, meter) };
     } catch (error) {
-      if (!(error instanceof StoppedOperation)) throw error;
+      if (!(error instanceof OperationAbortedError)) throw error;
       return { reply: error.reply };
     }
   };
   // Readers that want the same data share one encoded reply.
-  const alike: Want['alike'] = (at) => {
-    const name = want.alike(at);
+  const cacheKey: TakeRequest['cacheKey'] = (keyIndex) => {
+    const name = request.cacheKey(keyIndex);
     return name === undefined ? undefined : `${meter.protocol} ${name}`;
   };
-  return { ...want, take, alike };
+  return { ...request, take, cacheKey };
 }
 
-export async function takeAtOnce(session: Session, want: Want, meter: OperationMeter): Promise<Reply> {
-  const isReading = want.isReading === true;
+export async function takeWithoutBlocking(
+  session: Session,
+  request: TakeRequest,
+  meter: OperationMeter,
+): Promise<Reply> {
+  const isReadOnly = request.isReadOnly === true;
   /** The replies of several keys stay objects until they are joined, and take about this many times their size in heap. */
   const heapFactor = 4;
   let hasTaken = false;
-  const take = (mode: OperationMode, [at, key]: readonly [number, Buffer]): Promise<Reply> =>
+  const take = (mode: OperationMode, [keyIndex, key]: readonly [number, Buffer]): Promise<Reply> =>
     runOperation(session.server, [session], {
       mode,
       // Only `XREADGROUP` has a dry run here, which returns before it delivers anything.
@@ -78,10 +84,10 @@ export async function takeAtOnce(session: Session, want: Want, meter: OperationM
       options: mode === 'update' ? undefined : { memory: meter },
       work: (cell) => {
         if (meter.isDeferred) return deferredReply;
-        const reply = want.take(cell, at, 'first')?.reply ?? nothingTaken;
+        const reply = request.take(cell, keyIndex, 'first')?.reply ?? timeoutReply;
         // Once data has been taken from one key, the command cannot start again.
         if (!hasTaken)
-          meter.chargeReply(heapFactor * replyBytesOf(reply), want.keys.length === 1 ? 'last' : undefined);
+          meter.chargeReply(heapFactor * measureReply(reply), request.keys.length === 1 ? 'last' : undefined);
         return reply;
       },
     });
@@ -89,37 +95,39 @@ export async function takeAtOnce(session: Session, want: Want, meter: OperationM
     meter.restart();
     // Nothing is changed until the first update.
     meter.isReadOnly = true;
-    const taking: typeof take = async (mode, place) => {
+    const trackedTake: typeof take = async (mode, keyEntry) => {
       meter.isReadOnly &&= mode !== 'update';
-      const reply = await take(mode, place);
-      hasTaken ||= mode === 'update' && reply.kind !== 'error' && reply !== nothingTaken;
+      const reply = await take(mode, keyEntry);
+      hasTaken ||= mode === 'update' && reply.kind !== 'error' && reply !== timeoutReply;
       return reply;
     };
-    return await takeFromEach(want, isReading, taking);
+    return await takeFromEach(request, isReadOnly, trackedTake);
   });
 }
 
 async function takeFromEach(
-  want: Want,
-  isReading: boolean,
-  take: (mode: OperationMode, place: readonly [number, Buffer]) => Promise<Reply>,
+  request: TakeRequest,
+  isReadOnly: boolean,
+  take: (mode: OperationMode, keyEntry: readonly [number, Buffer]) => Promise<Reply>,
 ): Promise<Reply> {
-  let places = [...want.keys.entries()];
-  if (want.join !== undefined) {
+  let keyEntries = [...request.keys.entries()];
+  if (request.merge !== undefined) {
     // Read all keys first. This detects an error on any key before another key is modified, and avoids writing to empty keys.
-    const found = await forEachKey(places, (place) => take(isReading ? 'plain read' : 'dry run', place));
-    const parts = found.filter((reply) => reply !== nothingTaken);
-    const error = parts.find(({ kind }) => kind === 'error');
-    if (error !== undefined || isReading) return error ?? replyOfTaken(want, parts);
-    places = places.filter(([at]) => found[at] !== nothingTaken);
+    const found = await mapInBatches(keyEntries, (keyEntry) =>
+      take(isReadOnly ? 'plain read' : 'dry run', keyEntry),
+    );
+    const nonEmpty = found.filter((reply) => reply !== timeoutReply);
+    const error = nonEmpty.find(({ kind }) => kind === 'error');
+    if (error !== undefined || isReadOnly) return error ?? mergeTakeReplies(request, nonEmpty);
+    keyEntries = keyEntries.filter(([keyIndex]) => found[keyIndex] !== timeoutReply);
   }
   const replies: Reply[] = [];
-  for (const place of places) {
-    const reply = await take('update', place);
+  for (const keyEntry of keyEntries) {
+    const reply = await take('update', keyEntry);
     // Return an error only if nothing has been taken yet. Data already taken from other keys must reach the client.
     if (reply.kind === 'error' && replies.length === 0) return reply;
-    if (reply.kind !== 'error' && reply !== nothingTaken) replies.push(reply);
-    if (replies.length > 0 && want.join === undefined) break;
+    if (reply.kind !== 'error' && reply !== timeoutReply) replies.push(reply);
+    if (replies.length > 0 && request.merge === undefined) break;
   }
-  return replyOfTaken(want, replies);
+  return mergeTakeReplies(request, replies);
 }

@@ -7,10 +7,10 @@ import { readsAsDeleted } from '../../../core/record/record.ts';
 import { slotCount, slotOf } from '../../../core/ring/partitioner.ts';
 import { clientLimits } from '../../client-limits.ts';
 import type { Command } from '../command/command.ts';
-import { quotedOf, type Args } from '../command/command-args.ts';
+import { formatForError, type Args } from '../command/command-args.ts';
 import { defineCommand } from '../command/define-command.ts';
-import { pagesOf } from '../keys/key-pages.ts';
-import { integerOf } from '../command/numbers.ts';
+import { scanKeyPages } from '../keys/key-pages.ts';
+import { parseInteger } from '../command/numbers.ts';
 import {
   arrayReply,
   CommandError,
@@ -28,10 +28,10 @@ import {
   type ClusterMember,
   type SlotRange,
 } from './cluster-slots.ts';
-import { clusterIdOf, idOf, reachable } from './member-address.ts';
-import { bySubcommand } from '../command/subcommands.ts';
+import { toClusterId, memberClusterId, withReachableHost } from './member-address.ts';
+import { createDispatcher } from '../command/subcommands.ts';
 
-const none = Buffer.alloc(0);
+const emptyBuffer = Buffer.alloc(0);
 const syntax =
   'SLOTS | SHARDS | NODES | INFO | MYID | MYSHARDID | KEYSLOT key | COUNTKEYSINSLOT slot | GETKEYSINSLOT slot count | REPLICAS node-id';
 
@@ -39,7 +39,7 @@ const syntax =
  * `CLUSTER` is refused for these clients, because a successful reply would switch them to cluster mode. In cluster mode,
  * StackExchange.Redis refuses multi-key commands, and RedisInsight shows each key once per node.
  */
-const unaskedClients = { libraries: /^SE\.Redis/, names: /^redisinsight-/ };
+const standaloneOnlyClients = { libraries: /^SE\.Redis/, names: /^redisinsight-/ };
 
 export const clusterCommands: readonly Command[] = [
   defineCommand(
@@ -54,39 +54,42 @@ export const clusterCommands: readonly Command[] = [
     'Has no effect: any node serves any key.',
     { needsConnection: true, run: () => okReply },
   ),
-  readingAt('readonly', 'Serves reads from the local region, which is the default.', false),
-  readingAt(
+  defineReadMode('readonly', 'Serves reads from the local region, which is the default.', false),
+  defineReadMode(
     'readwrite',
     'Forwards reads to the region that executes writes to their keys (the home region).',
     true,
   ),
 ];
 
-function readingAt(name: string, summary: string, readsHome: boolean): Command {
+function defineReadMode(name: string, summary: string, readsFromHome: boolean): Command {
   return defineCommand(name, 'cluster fast loading stale 3.0.0 @connection needs:user', summary, {
     run: (session) => {
-      session.readsHome = readsHome;
+      session.readsFromHome = readsFromHome;
       return okReply;
     },
   });
 }
 
 function cluster(session: Session, args: Args): Reply | Promise<Reply> {
-  if (unaskedClients.libraries.test(session.libraryName) || unaskedClients.names.test(session.name)) {
+  if (
+    standaloneOnlyClients.libraries.test(session.libraryName) ||
+    standaloneOnlyClients.names.test(session.name)
+  ) {
     throw new CommandError('ERR This instance has cluster support disabled');
   }
   return subcommands(session, args);
 }
 
-const subcommands = bySubcommand<Session, Reply | Promise<Reply>>(`cluster ${syntax}`, {
-  slots: async (session) => arrayReply((await toldView(session)).slots.map(slotsEntry)),
-  shards: async (session) => arrayReply((await toldView(session)).nodes.map(shardEntry)),
-  nodes: async (session) => textReply((await toldView(session)).nodes.map(nodeLine).join('')),
+const subcommands = createDispatcher<Session, Reply | Promise<Reply>>(`cluster ${syntax}`, {
+  slots: async (session) => arrayReply((await announceView(session)).slots.map(slotsEntry)),
+  shards: async (session) => arrayReply((await announceView(session)).nodes.map(shardEntry)),
+  nodes: async (session) => textReply((await announceView(session)).nodes.map(nodeLine).join('')),
   info: (session) => textReply(clusterInfo(session)),
-  myid: ({ node }) => textReply(clusterIdOf(node.id)),
+  myid: ({ node }) => textReply(toClusterId(node.id)),
   // Each node is a shard of its own.
-  myshardid: ({ node }) => textReply(clusterIdOf(`shard of ${node.id}`)),
-  keyslot: (_session, [, , key = none]) => integerReply(slotOf(key)),
+  myshardid: ({ node }) => textReply(toClusterId(`shard of ${node.id}`)),
+  keyslot: (_session, [, , key = emptyBuffer]) => integerReply(slotOf(key)),
   countkeysinslot: countKeysInSlot,
   getkeysinslot: listKeysInSlot,
   replicas,
@@ -94,9 +97,9 @@ const subcommands = bySubcommand<Session, Reply | Promise<Reply>>(`cluster ${syn
 });
 
 /** Returns the topology for a cluster-mode client. First tells all nodes which topology this client is about to receive. */
-async function toldView(session: Session): Promise<ClusterView> {
+async function announceView(session: Session): Promise<ClusterView> {
   const view = new ClusterView(session);
-  await session.server.clusterClients.tell(session, view.liveNodes, view.primaries);
+  await session.server.clusterClients.announceTopology(session, view.liveNodes, view.primaries);
   return view;
 }
 
@@ -119,7 +122,7 @@ class ClusterView {
     const { node, server } = session;
     const up = new Set<string>([node.id, ...node.peers().flatMap((peer) => (peer.up ? [peer.id] : []))]);
     const isUp = ({ ids }: ClusterMember): boolean => ids.some((id) => up.has(id));
-    const members = server.members.map((member) => reachable(member, session));
+    const members = server.members.map((member) => withReachableHost(member, session));
     this.liveNodes = members.filter(isUp);
     this.primaries =
       node.partitioner.name === 'redis-slots' && this.liveNodes.length > 0
@@ -128,7 +131,7 @@ class ClusterView {
     this.slots = this.primaries === undefined ? slotRanges(members, isUp) : partitionRanges(this.primaries);
     this.nodes = members.map((member) => ({
       ...member,
-      id: idOf(member),
+      id: memberClusterId(member),
       isMyself: member.ids.includes(node.id),
       isUp: isUp(member),
       slots: this.slots.filter((range) => range.node === member),
@@ -137,7 +140,7 @@ class ClusterView {
 }
 
 function slotsEntry({ from, to, node }: SlotRange<ClusterMember>): Reply {
-  const address = [textReply(node.host), integerReply(node.port), textReply(idOf(node))];
+  const address = [textReply(node.host), integerReply(node.port), textReply(memberClusterId(node))];
   return arrayReply([integerReply(from), integerReply(to), arrayReply(address)]);
 }
 
@@ -151,8 +154,8 @@ function shardEntry({ id, host, port, isUp, slots }: NodeView): Reply {
     'replication-offset': integerReply(0),
     health: textReply(isUp ? 'online' : 'fail'),
   });
-  const ends = slots.flatMap(({ from, to }) => [integerReply(from), integerReply(to)]);
-  return mapReply({ slots: arrayReply(ends), nodes: arrayReply([node]) });
+  const slotBounds = slots.flatMap(({ from, to }) => [integerReply(from), integerReply(to)]);
+  return mapReply({ slots: arrayReply(slotBounds), nodes: arrayReply([node]) });
 }
 
 function nodeLine({ id, host, port, isMyself, isUp, slots }: NodeView): string {
@@ -182,20 +185,20 @@ function clusterInfo(session: Session): string {
 }
 
 /** `CLUSTER REPLICAS`. The list is always empty, since every node is presented as a master. */
-function replicas(session: Session, [, , id = none]: Args): Reply {
+function replicas(session: Session, [, , id = emptyBuffer]: Args): Reply {
   const text = id.toString('latin1');
   if (new ClusterView(session).nodes.some((node) => node.id === text)) return arrayReply([]);
-  throw new CommandError(`ERR Unknown node ${quotedOf(id, 128)}`, 'latin1');
+  throw new CommandError(`ERR Unknown node ${formatForError(id, 128)}`, 'latin1');
 }
 
 async function countKeysInSlot(session: Session, [, , arg]: Args): Promise<Reply> {
-  const slot = integerOf(arg);
+  const slot = parseInteger(arg);
   if (slot < 0 || slot >= slotCount) throw new CommandError('ERR Invalid slot');
   return integerReply((await keysInSlot(session, slot)).length);
 }
 
 async function listKeysInSlot(session: Session, [, , arg, countArg]: Args): Promise<Reply> {
-  const [slot, count] = [integerOf(arg), integerOf(countArg)];
+  const [slot, count] = [parseInteger(arg), parseInteger(countArg)];
   if (slot < 0 || slot >= slotCount || count < 0)
     throw new CommandError('ERR Invalid slot or number of keys');
   const keys = await keysInSlot(session, slot);
@@ -210,7 +213,7 @@ async function keysInSlot(session: Session, slot: number): Promise<readonly Uint
     );
   }
   const keys: Uint8Array[] = [];
-  for await (const entries of pagesOf(session)) {
+  for await (const entries of scanKeyPages(session)) {
     const nowMs = session.server.wallNow();
     for (const { key, digest } of entries) {
       if (!readsAsDeleted(digest, nowMs) && slotOf(key) === slot) keys.push(key);

@@ -28,11 +28,11 @@ export function slotRanges<Node>(
   nodes: readonly Node[],
   isUp: (node: Node) => boolean,
 ): readonly SlotRange<Node>[] {
-  const takers = nodes.filter(isUp);
-  if (takers.length === 0) return [];
+  const liveNodes = nodes.filter(isUp);
+  if (liveNodes.length === 0) return [];
   return nodes.flatMap((node, index) => {
     const share = { from: shareStart(index, nodes.length), end: shareStart(index + 1, nodes.length) };
-    return divided(share, isUp(node) ? [node] : takers);
+    return divideRange(share, isUp(node) ? [node] : liveNodes);
   });
 }
 
@@ -67,12 +67,12 @@ function shareStart(index: number, count: number): number {
   return Math.floor((index * slotCount) / count);
 }
 
-function divided<Node>(
+function divideRange<Node>(
   { from, end }: { readonly from: number; readonly end: number },
   nodes: readonly Node[],
 ): SlotRange<Node>[] {
-  const startOf = (index: number): number => from + Math.floor((index * (end - from)) / nodes.length);
+  const rangeStart = (index: number): number => from + Math.floor((index * (end - from)) / nodes.length);
   return nodes
-    .map((node, index) => ({ from: startOf(index), to: startOf(index + 1) - 1, node }))
+    .map((node, index) => ({ from: rangeStart(index), to: rangeStart(index + 1) - 1, node }))
     .filter((range) => range.from <= range.to);
 }

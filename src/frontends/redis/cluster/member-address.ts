@@ -5,35 +5,35 @@ import { isIP } from 'node:net';
 import type { ClusterMember } from './cluster-slots.ts';
 
 /** The remote and local addresses of a client's connection, as `host:port`. */
-export interface ClientRoute {
+export interface ClientAddresses {
   readonly server: { readonly machineHost: string | undefined };
   readonly address: string;
   readonly localAddress: string;
 }
 
 /** Returns the member with its host replaced by the address at which this client can reach it. */
-export function reachable(
+export function withReachableHost(
   member: ClusterMember,
-  { server, address, localAddress }: ClientRoute,
+  { server, address, localAddress }: ClientAddresses,
 ): ClusterMember {
   const isWildcard = /^(?:|0\.0\.0\.0|::)$/.test(member.host);
   // If the client runs on the container's host machine, it can't resolve container names. It reaches the containers through their ports on
   // localhost. An IP address is never replaced: with host networking, the gateway is a router, and its clients are on other machines.
   const isContainerName = isWildcard || isIP(member.host) === 0;
-  if (isContainerName && hostOf(address) === server.machineHost) return { ...member, host: '127.0.0.1' };
+  if (isContainerName && parseHost(address) === server.machineHost) return { ...member, host: '127.0.0.1' };
   // If a node listens on all interfaces, advertise the address to which the client has connected.
-  return isWildcard ? { ...member, host: hostOf(localAddress) } : member;
+  return isWildcard ? { ...member, host: parseHost(localAddress) } : member;
 }
 
 /** Converts a node id to the Redis Cluster format of 40 hexadecimal digits. */
-export function clusterIdOf(id: string): string {
+export function toClusterId(id: string): string {
   return createHash('sha1').update(id).digest('hex');
 }
 
-export function idOf({ ids }: ClusterMember): string {
-  return clusterIdOf(ids[0] ?? '');
+export function memberClusterId({ ids }: ClusterMember): string {
+  return toClusterId(ids[0] ?? '');
 }
 
-function hostOf(address: string): string {
+function parseHost(address: string): string {
   return address.replace(/:\d+$/, '').replace(/^::ffff:/, '');
 }

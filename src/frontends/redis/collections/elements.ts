@@ -9,8 +9,8 @@ import {
   arrayReply,
   itemBytesMin,
   nullReply,
-  replyBytesOf,
-  replyTooLarge,
+  measureReply,
+  replyTooLargeError,
   type LazyReply,
   type Reply,
   type ReplyShape,
@@ -23,7 +23,7 @@ const elementHeapBytes = 128;
 const estimatedCountMin = 64;
 
 /** Converts an argument to the string form that collections store, with one character per byte. */
-export function textOf(arg: Buffer | undefined): BinaryText {
+export function argToText(arg: Buffer | undefined): BinaryText {
   return arg?.toString('latin1') ?? '';
 }
 
@@ -34,39 +34,41 @@ export function elementReply(element: BinaryText | undefined): Reply {
 
 /**
  * A reply that is encoded page by page while `elements` is iterated; see `LazyReply`. Use it if the size of the reply depends on the data.
- * `itemsOf` must not change any key.
+ * `toItems` must not change any key.
  */
 export function lazyReply<Element, Shape extends ReplyShape>(
   shape: Shape,
   elements: Iterable<Element>,
-  itemsOf: (element: Element) => Shape extends 'map' | 'pairs' ? readonly [Reply, Reply] : Reply,
+  toItems: (element: Element) => Shape extends 'map' | 'pairs' ? readonly [Reply, Reply] : Reply,
   expectedBytes = 0,
 ): Reply {
-  return { kind: 'lazy', shape, elements, itemsOf: itemsOf as LazyReply['itemsOf'], expectedBytes };
+  return { kind: 'lazy', shape, elements, toItems: toItems as LazyReply['toItems'], expectedBytes };
 }
 
 /**
  * Estimates the size of a reply with `count` elements of a collection, without reading them. Throws `CommandError` if so many elements
  * cannot fit in a reply.
  */
-export function expectedBytesOf(collection: AnyCollection, count = collection.size): number {
+export function estimateReplyBytes(collection: AnyCollection, count = collection.size): number {
   checkReplyCount(count);
   if (count < estimatedCountMin || collection.size === 0) return 0;
-  return Math.ceil(Math.max(count * itemBytesMin, (contentBytesOf(collection) * count) / collection.size));
+  return Math.ceil(
+    Math.max(count * itemBytesMin, (estimateContentBytes(collection) * count) / collection.size),
+  );
 }
 
 /**
- * Like `expectedBytesOf`, for `count` random elements; a negative count allows repeats. Also reserves the heap for remembering which
+ * Like `estimateReplyBytes`, for `count` random elements; a negative count allows repeats. Also reserves the heap for remembering which
  * elements have been chosen.
  */
-export function expectedOfChoice(cell: KeyCell, collection: AnyCollection, count: number): number {
-  const chosen = collection.size === 0 ? 0 : count < 0 ? -count : Math.min(count, collection.size);
-  const bytes = expectedBytesOf(collection, chosen);
-  if (count > 0 && bytes > 0) cell.operation.meter?.reserveScratch((chosen * elementHeapBytes) / 2);
+export function estimateSampleBytes(cell: KeyCell, collection: AnyCollection, count: number): number {
+  const sampleSize = collection.size === 0 ? 0 : count < 0 ? -count : Math.min(count, collection.size);
+  const bytes = estimateReplyBytes(collection, sampleSize);
+  if (count > 0 && bytes > 0) cell.operation.meter?.reserveScratch((sampleSize * elementHeapBytes) / 2);
   return bytes;
 }
 
-function contentBytesOf(collection: AnyCollection): number {
+function estimateContentBytes(collection: AnyCollection): number {
   const [tree] = collection.isLong ? collection.trees : [];
   if (tree === undefined) return 0;
   // The tree of a hash also holds its expired fields.
@@ -78,62 +80,68 @@ function contentBytesOf(collection: AnyCollection): number {
 
 /** Reserves the heap for holding every element of these collections at once, as sorting or set algebra does. May abort the operation. */
 export function reserveElements(cell: KeyCell, collections: readonly AnyCollection[]): void {
-  const bytesOf = (each: AnyCollection): number =>
-    each.isLong ? each.size * elementHeapBytes + contentBytesOf(each) : 0;
-  cell.operation.meter?.reserveScratch(collections.reduce((sum, each) => sum + bytesOf(each), 0));
+  const estimateHeapBytes = (collection: AnyCollection): number =>
+    collection.isLong ? collection.size * elementHeapBytes + estimateContentBytes(collection) : 0;
+  cell.operation.meter?.reserveScratch(
+    collections.reduce((sum, collection) => sum + estimateHeapBytes(collection), 0),
+  );
 }
 
 /** An array reply with one item per element, built at once. Throws `CommandError` if the reply grows too large. */
-export function arrayOf<Element>(elements: Iterable<Element>, replyOf: (element: Element) => Reply): Reply {
-  return arrayReply(bounded(elements, (element) => [replyOf(element)]).flat());
+export function toArrayReply<Element>(
+  elements: Iterable<Element>,
+  toReply: (element: Element) => Reply,
+): Reply {
+  return arrayReply(mapWithinLimit(elements, (element) => [toReply(element)]).flat());
 }
 
-/** Like `arrayOf`, but each element becomes a pair: a name, and its value or score. */
-export function pairsOf<Element>(
+/** Like `toArrayReply`, but each element becomes a pair: a name, and its value or score. */
+export function toPairsReply<Element>(
   elements: Iterable<Element>,
-  pairOf: (element: Element) => readonly [Reply, Reply],
+  toPair: (element: Element) => readonly [Reply, Reply],
 ): Reply {
-  return { kind: 'pairs', entries: bounded(elements, pairOf) };
+  return { kind: 'pairs', entries: mapWithinLimit(elements, toPair) };
 }
 
 /** Collects the elements that a command pops from a collection. Throws `CommandError` if they are too large for the reply. */
-export function takenOf(elements: Iterable<BinaryText>): BinaryText[] {
-  const taken: BinaryText[] = [];
+export function collectPopped(elements: Iterable<BinaryText>): BinaryText[] {
+  const popped: BinaryText[] = [];
   let bytes = 0;
   for (const element of elements) {
     bytes += element.length + itemBytesMin;
-    if (bytes > bytesMax && taken.length > 0) throw replyTooLarge();
-    taken.push(element);
+    if (bytes > bytesMax && popped.length > 0) throw replyTooLargeError();
+    popped.push(element);
   }
-  return taken;
+  return popped;
 }
 
 /** Reserves the heap for `count` elements that a command pops, and for their replies. May abort the operation. */
-export function reserveTaken(cell: KeyCell, collection: AnyCollection, count: number): void {
-  const taken = Math.min(count, collection.size);
-  const bytes = expectedBytesOf(collection, taken);
-  if (bytes > 0) cell.operation.meter?.reserveScratch(Math.min(bytes, bytesMax) + taken * elementHeapBytes);
+export function reservePopMemory(cell: KeyCell, collection: AnyCollection, count: number): void {
+  const popCount = Math.min(count, collection.size);
+  const bytes = estimateReplyBytes(collection, popCount);
+  if (bytes > 0)
+    cell.operation.meter?.reserveScratch(Math.min(bytes, bytesMax) + popCount * elementHeapBytes);
 }
 
 /** Throws `CommandError` if a reply with `count` elements would be too large even if every element were empty. */
 export function checkReplyCount(count: number): void {
-  if (count * itemBytesMin > bytesMax) throw replyTooLarge();
+  if (count * itemBytesMin > bytesMax) throw replyTooLargeError();
 }
 
 /**
  * Converts elements to replies. Throws `CommandError` if their total size exceeds the client output limit. A single element is always
  * allowed.
  */
-function bounded<Element, Replies extends readonly Reply[]>(
+function mapWithinLimit<Element, Replies extends readonly Reply[]>(
   elements: Iterable<Element>,
-  repliesOf: (element: Element) => Replies,
+  toReplies: (element: Element) => Replies,
 ): Replies[] {
   const items: Replies[] = [];
   let bytes = 0;
   for (const element of elements) {
-    const replies = repliesOf(element);
-    for (const reply of replies) bytes += replyBytesOf(reply) + itemBytesMin;
-    if (bytes > bytesMax && items.length > 0) throw replyTooLarge();
+    const replies = toReplies(element);
+    for (const reply of replies) bytes += measureReply(reply) + itemBytesMin;
+    if (bytes > bytesMax && items.length > 0) throw replyTooLargeError();
     items.push(replies);
   }
   return items;

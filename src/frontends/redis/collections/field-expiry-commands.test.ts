@@ -5,7 +5,7 @@ import { CommandKeys, valueOfReply, wordsOf } from '../../../../test/support/red
 import { ask, startRedisHarness } from '../../../../test/support/redis/test-harness.ts';
 import { decodeCollection } from '../../values/collection-codec.ts';
 import { commands } from '../command/command-table.ts';
-import { dumpOf, valueOfDump } from '../keys/dumped-value.ts';
+import { dumpOf, valueOfDump } from '../keys/dump-codec.ts';
 
 const names = Array.from({ length: 60 }, (_, number) => `f${number}`);
 const action = fc.record({

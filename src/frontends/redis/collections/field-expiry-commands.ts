@@ -8,22 +8,22 @@ import type { Hash } from '../../values/collections/hash.ts';
 import type { BinaryText } from '../../values/text-codec.ts';
 import type { Command } from '../command/command.ts';
 import {
-  instantOf,
+  parseExpiryMs,
   isExpiryOption,
-  optionOf,
+  toKeyword,
   type ExpiryOption,
   type Args,
 } from '../command/command-args.ts';
 import { defineCommand } from '../command/define-command.ts';
 import type { KeyCell } from '../engine/key-cell.ts';
-import { integerOf } from '../command/numbers.ts';
+import { parseInteger } from '../command/numbers.ts';
 import { arrayReply, CommandError, integerReply, type Reply } from '../protocol/reply.ts';
-import { arrayOf, elementReply } from './elements.ts';
-import { fieldArgumentsOf, type FieldArguments } from './field-arguments.ts';
-import { fieldsFor } from './hash-commands.ts';
+import { toArrayReply, elementReply } from './elements.ts';
+import { parseFieldArguments, type FieldArguments } from './field-arguments.ts';
+import { prefetchFields } from './hash-commands.ts';
 
 /** The per-field result codes. */
-const replies = { missing: -2, noExpiry: -1, unmet: 0, set: 1, deleted: 2 } as const;
+const resultCodes = { missing: -2, noExpiry: -1, conditionNotMet: 0, set: 1, deleted: 2 } as const;
 /** The expiry that a command sets: wall-clock milliseconds, or `passed` for a time in the past, which deletes the field. */
 type NewExpiry = number | 'passed';
 
@@ -32,27 +32,31 @@ const expiryOptions = ['ex', 'px', 'exat', 'pxat'];
 const expirySyntax = 'EX seconds | PX milliseconds | EXAT unix-time-seconds | PXAT unix-time-milliseconds';
 
 export const fieldExpiryCommands: readonly Command[] = [
-  expireCommand('hexpire key seconds', 'ex', 'in seconds from now'),
-  expireCommand('hpexpire key milliseconds', 'px', 'in milliseconds from now'),
-  expireCommand('hexpireat key unix-time-seconds', 'exat', 'as a Unix time in seconds'),
-  expireCommand('hpexpireat key unix-time-milliseconds', 'pxat', 'as a Unix time in milliseconds'),
+  defineExpire('hexpire key seconds', 'ex', 'in seconds from now'),
+  defineExpire('hpexpire key milliseconds', 'px', 'in milliseconds from now'),
+  defineExpire('hexpireat key unix-time-seconds', 'exat', 'as a Unix time in seconds'),
+  defineExpire('hpexpireat key unix-time-milliseconds', 'pxat', 'as a Unix time in milliseconds'),
   defineCommand(`hpersist key ${fieldList}`, 'hash write fast 7.4.0', 'Removes the expiry of fields.', {
-    isRepeatable: () => true,
+    isIdempotent: () => true,
     onKey: persist,
   }),
-  expiryQuery('httl', 'Returns the TTL of fields in seconds', (atMs, time) =>
+  defineExpiryQuery('httl', 'Returns the TTL of fields in seconds', (atMs, time) =>
     Math.ceil(remainingTtlMs(atMs, time) / 1_000),
   ),
-  expiryQuery('hpttl', 'Returns the TTL of fields in milliseconds', remainingTtlMs),
-  expiryQuery('hexpiretime', 'Returns the expiry of fields as a Unix time in seconds', (atMs) =>
+  defineExpiryQuery('hpttl', 'Returns the TTL of fields in milliseconds', remainingTtlMs),
+  defineExpiryQuery('hexpiretime', 'Returns the expiry of fields as a Unix time in seconds', (atMs) =>
     Math.ceil(atMs / 1_000),
   ),
-  expiryQuery('hpexpiretime', 'Returns the expiry of fields as a Unix time in milliseconds', (atMs) => atMs),
+  defineExpiryQuery(
+    'hpexpiretime',
+    'Returns the expiry of fields as a Unix time in milliseconds',
+    (atMs) => atMs,
+  ),
   defineCommand(
     `hgetex key [${expirySyntax} | PERSIST] ${fieldList}`,
     'hash write fast 8.0.0',
     'Returns the values of fields, and sets or removes their expiry.',
-    { event: '', isAlone: () => true, onKey: getAndExpire },
+    { event: '', isPipelineBarrier: () => true, onKey: getAndExpire },
   ),
   defineCommand(
     `hsetex key [NX | XX] [FNX | FXX] [${expirySyntax} | KEEPTTL] FIELDS numfields field value [field value ...]`,
@@ -62,47 +66,47 @@ export const fieldExpiryCommands: readonly Command[] = [
   ),
 ];
 
-function expireCommand(call: string, option: ExpiryOption, when: string): Command {
+function defineExpire(syntax: string, option: ExpiryOption, timeDescription: string): Command {
   return defineCommand(
-    `${call} [NX | XX | GT | LT] ${fieldList}`,
+    `${syntax} [NX | XX | GT | LT] ${fieldList}`,
     'hash write fast 7.4.0',
-    `Sets the expiry of fields ${when}. For each field, returns 1 if set, 2 if deleted, 0 if the condition is not met, -2 if missing.`,
+    `Sets the expiry of fields ${timeDescription}. For each field, returns 1 if set, 2 if deleted, 0 if the condition is not met, -2 if missing.`,
     { event: '', onKey: (cell, args) => expire(cell, args, option) },
   );
 }
 
-function expiryQuery(
+function defineExpiryQuery(
   name: string,
   summary: string,
-  answer: (atMs: number, time: TimeBounds) => number,
+  toResult: (atMs: number, time: TimeBounds) => number,
 ): Command {
   return defineCommand(
     `${name} key ${fieldList}`,
     `hash readonly fast 7.4.0${name.endsWith('ttl') ? (' nondeterministic_output' as const) : ''}`,
     `${summary}; -1 if a field has no expiry, -2 if it is missing.`,
     (cell, args) => {
-      const { names } = fieldArgumentsOf(args);
-      const hash = fieldsFor(cell, names);
-      return arrayOf(names, (field) => {
-        if (!hash.has(field)) return integerReply(replies.missing);
+      const { names } = parseFieldArguments(args);
+      const hash = prefetchFields(cell, names);
+      return toArrayReply(names, (field) => {
+        if (!hash.has(field)) return integerReply(resultCodes.missing);
         const atMs = hash.expiryOf(field);
-        return integerReply(atMs === 0 ? replies.noExpiry : answer(atMs, cell.time));
+        return integerReply(atMs === 0 ? resultCodes.noExpiry : toResult(atMs, cell.time));
       });
     },
   );
 }
 
 function expire(cell: KeyCell, args: Args, option: ExpiryOption): Reply {
-  const { names, options } = fieldArgumentsOf(args, {
-    from: 3,
+  const { names, options } = parseFieldArguments(args, {
+    firstIndex: 3,
     choices: [['nx', 'xx', 'gt', 'lt']],
     isExpire: true,
   });
-  const atMs = instantFor(cell, args, option, args[2]);
-  const expiry = newExpiryOf(cell, atMs);
-  const hash = fieldsFor(cell, names);
+  const atMs = parseExpiryTime(cell, args, option, args[2]);
+  const expiry = toNewExpiry(cell, atMs);
+  const hash = prefetchFields(cell, names);
   const results = names.map((name) => {
-    if (!hash.has(name)) return replies.missing;
+    if (!hash.has(name)) return resultCodes.missing;
     // A field without an expiry is treated as having an infinite TTL.
     const current = hash.expiryOf(name) || Infinity;
     const isMet = {
@@ -111,33 +115,34 @@ function expire(cell: KeyCell, args: Args, option: ExpiryOption): Reply {
       gt: atMs > current,
       lt: atMs < current,
     };
-    if (Object.entries(isMet).some(([condition, is]) => options.has(condition) && !is)) return replies.unmet;
+    if (Object.entries(isMet).some(([condition, isSatisfied]) => options.has(condition) && !isSatisfied))
+      return resultCodes.conditionNotMet;
     applyExpiry(hash, name, expiry);
-    return expiry === 'passed' ? replies.deleted : replies.set;
+    return expiry === 'passed' ? resultCodes.deleted : resultCodes.set;
   });
   if (results.some((result) => result > 0)) putExpiries(cell, hash, expiry);
   return arrayReply(results.map(integerReply));
 }
 
 function persist(cell: KeyCell, args: Args): Reply {
-  const { names } = fieldArgumentsOf(args);
-  const hash = fieldsFor(cell, names);
+  const { names } = parseFieldArguments(args);
+  const hash = prefetchFields(cell, names);
   const results = names.map((name) => {
-    if (!hash.has(name)) return replies.missing;
-    if (hash.expiryOf(name) === 0) return replies.noExpiry;
+    if (!hash.has(name)) return resultCodes.missing;
+    if (hash.expiryOf(name) === 0) return resultCodes.noExpiry;
     hash.expireAt(name, 0);
-    return replies.set;
+    return resultCodes.set;
   });
-  if (results.includes(replies.set)) cell.putExpiries(hash);
+  if (results.includes(resultCodes.set)) cell.putExpiries(hash);
   return arrayReply(results.map(integerReply));
 }
 
 function getAndExpire(cell: KeyCell, args: Args): Reply {
-  const { names, options } = fieldArgumentsOf(args, { choices: [[...expiryOptions, 'persist']] });
-  const expiry = options.has('persist') ? 0 : expiryAmong(cell, args, options);
-  const hash = fieldsFor(cell, names);
+  const { names, options } = parseFieldArguments(args, { choices: [[...expiryOptions, 'persist']] });
+  const expiry = options.has('persist') ? 0 : parseExpiryOption(cell, args, options);
+  const hash = prefetchFields(cell, names);
   // Build the reply first: if it is too large, the call fails before anything changes.
-  const reply = arrayOf(names, (name) => elementReply(hash.get(name)));
+  const reply = toArrayReply(names, (name) => elementReply(hash.get(name)));
   if (expiry === undefined) return reply;
   const changed = names.filter((name) => hash.has(name) && hash.expiryOf(name) !== expiry);
   for (const name of changed) applyExpiry(hash, name, expiry);
@@ -151,44 +156,48 @@ function setAndExpire(cell: KeyCell, args: Args): Reply {
     ['fnx', 'fxx'],
     [...expiryOptions, 'keepttl'],
   ];
-  const { names, values, options } = fieldArgumentsOf(args, { choices, hasValues: true });
-  const expiry = expiryAmong(cell, args, options);
-  const hash = fieldsFor(cell, names);
+  const { names, values, options } = parseFieldArguments(args, { choices, hasValues: true });
+  const expiry = parseExpiryOption(cell, args, options);
+  const hash = prefetchFields(cell, names);
   const isRefused =
     options.has(hash.size > 0 ? 'nx' : 'xx') ||
     names.some((name) => options.has(hash.has(name) ? 'fnx' : 'fxx'));
   if (isRefused) return integerReply(0);
-  for (const [at, name] of names.entries()) {
-    if (options.has('keepttl')) hash.update(name, values[at] ?? '');
-    else hash.set(name, values[at] ?? '');
+  for (const [index, name] of names.entries()) {
+    if (options.has('keepttl')) hash.update(name, values[index] ?? '');
+    else hash.set(name, values[index] ?? '');
     if (expiry !== undefined) applyExpiry(hash, name, expiry);
   }
   cell.put(hash);
-  raiseEvents(cell, hash, ['hset', ...(expiry === undefined ? [] : [eventOf(expiry)])]);
+  raiseEvents(cell, hash, ['hset', ...(expiry === undefined ? [] : [expiryEventName(expiry)])]);
   return integerReply(1);
 }
 
 /** The expiry given by `EX`, `PX`, `EXAT` or `PXAT`; undefined if none of these options is present. */
-function expiryAmong(cell: KeyCell, args: Args, options: FieldArguments['options']): NewExpiry | undefined {
+function parseExpiryOption(
+  cell: KeyCell,
+  args: Args,
+  options: FieldArguments['options'],
+): NewExpiry | undefined {
   const option = [...options.keys()].find(isExpiryOption);
-  return option && newExpiryOf(cell, instantFor(cell, args, option, options.get(option)));
+  return option && toNewExpiry(cell, parseExpiryTime(cell, args, option, options.get(option)));
 }
 
-function instantFor(
+function parseExpiryTime(
   { time }: KeyCell,
   [command]: Args,
   option: ExpiryOption,
   amount: Buffer | undefined,
 ): number {
-  if (integerOf(amount) < 0) throw new CommandError('ERR invalid expire time, must be >= 0');
-  return instantOf(option, amount, { time, command: optionOf(command) });
+  if (parseInteger(amount) < 0) throw new CommandError('ERR invalid expire time, must be >= 0');
+  return parseExpiryMs(option, amount, { time, command: toKeyword(command) });
 }
 
 /**
  * Converts an expiry time to a `NewExpiry`. Throws if too few clocks confirm that the time has passed, or if the cluster can't store field
  * expiries yet. Call it before making any change.
  */
-function newExpiryOf(cell: KeyCell, atMs: number): NewExpiry {
+function toNewExpiry(cell: KeyCell, atMs: number): NewExpiry {
   if (hasPassed(atMs, cell.time)) return 'passed';
   cell.checkFieldExpiry();
   return atMs;
@@ -199,13 +208,13 @@ function applyExpiry(hash: Hash, name: BinaryText, expiry: NewExpiry): void {
   else hash.expireAt(name, expiry);
 }
 
-function eventOf(expiry: NewExpiry): string {
+function expiryEventName(expiry: NewExpiry): string {
   return expiry === 'passed' ? 'hdel' : expiry === 0 ? 'hpersist' : 'hexpire';
 }
 
 function putExpiries(cell: KeyCell, hash: Hash, expiry: NewExpiry): void {
   cell.putExpiries(hash);
-  raiseEvents(cell, hash, [eventOf(expiry)]);
+  raiseEvents(cell, hash, [expiryEventName(expiry)]);
 }
 
 function raiseEvents(cell: KeyCell, hash: Hash, events: readonly string[]): void {

@@ -2,27 +2,27 @@
 
 import type { BinaryText } from '../../values/text-codec.ts';
 import type { Command } from '../command/command.ts';
-import { optionOf, syntaxError, wrongArguments, type Args } from '../command/command-args.ts';
+import { toKeyword, syntaxError, arityError, type Args } from '../command/command-args.ts';
 import { defineCommand } from '../command/define-command.ts';
 import type { KeyCell } from '../engine/key-cell.ts';
-import { integerOf } from '../command/numbers.ts';
+import { parseInteger } from '../command/numbers.ts';
 import { CommandError, integerReply, nullReply, okReply, type Reply } from '../protocol/reply.ts';
-import { elementReply, expectedBytesOf, lazyReply, textOf } from './elements.ts';
-import { addItems, itemsOf, replaceItems, takeItems, type End } from './list.ts';
-import { boundsOf, countOf, rangeOf, signedCountOf } from './positions.ts';
+import { elementReply, estimateReplyBytes, lazyReply, argToText } from './elements.ts';
+import { pushItems, getList, replaceItems, popListItems, type ListEnd } from './list.ts';
+import { parseBounds, parseCount, toIndexRange, parseSignedCount } from './positions.ts';
 
 export const listCommands: readonly Command[] = [
   defineCommand(
     'lpush key element [element ...]',
     'list write fast 1.0.0 denyoom',
     'Prepends elements to a list, one after the other. Returns the length of the list.',
-    { elements: { each: 1 }, onKey: (cell, args) => push(cell, args, 'head') },
+    { elements: { argsPerElement: 1 }, onKey: (cell, args) => push(cell, args, 'head') },
   ),
   defineCommand(
     'rpush key element [element ...]',
     'list write fast 1.0.0 denyoom',
     'Appends elements to a list. Returns the length of the list.',
-    { elements: { each: 1 }, onKey: (cell, args) => push(cell, args, 'tail') },
+    { elements: { argsPerElement: 1 }, onKey: (cell, args) => push(cell, args, 'tail') },
   ),
   defineCommand(
     'lpushx key element [element ...]',
@@ -55,23 +55,23 @@ export const listCommands: readonly Command[] = [
     (cell, args) => pop(cell, args, 'tail'),
   ),
   defineCommand('llen key', 'list readonly fast 1.0.0', 'Returns the length of a list.', (cell) =>
-    integerReply(itemsOf(cell).size),
+    integerReply(getList(cell).size),
   ),
   defineCommand(
     'lrange key start stop',
     'list readonly 1.0.0',
     'Returns the elements in a range of indexes.',
     {
-      effort: 'The command reads many elements. Request a smaller range',
+      slowHint: 'The command reads many elements. Request a smaller range',
       onKey: (cell, args) => {
-        const bounds = boundsOf(args[2], args[3]);
-        const items = itemsOf(cell);
-        const range = rangeOf(bounds, items.size);
+        const bounds = parseBounds(args[2], args[3]);
+        const items = getList(cell);
+        const range = toIndexRange(bounds, items.size);
         return lazyReply(
           'array',
           items.walk(range),
           elementReply,
-          expectedBytesOf(items, range.end - range.start),
+          estimateReplyBytes(items, range.end - range.start),
         );
       },
     },
@@ -82,7 +82,7 @@ export const listCommands: readonly Command[] = [
     'Returns the element at an index.',
     (cell, args) => {
       const items = cell.as('list');
-      return items === undefined ? nullReply : elementReply(items.at(integerOf(args[2])));
+      return items === undefined ? nullReply : elementReply(items.at(parseInteger(args[2])));
     },
   ),
   defineCommand(
@@ -108,9 +108,9 @@ export const listCommands: readonly Command[] = [
     'list write 1.0.0',
     'Removes the elements outside a range of indexes.',
     (cell, args) => {
-      const bounds = boundsOf(args[2], args[3]);
-      const items = itemsOf(cell);
-      const { start, end } = rangeOf(bounds, items.size);
+      const bounds = parseBounds(args[2], args[3]);
+      const items = getList(cell);
+      const { start, end } = toIndexRange(bounds, items.size);
       if (end < items.size) replaceItems(cell, { start: end, end: items.size });
       if (start > 0) replaceItems(cell, { start: 0, end: start });
       return okReply;
@@ -124,14 +124,14 @@ export const listCommands: readonly Command[] = [
   ),
 ];
 
-function push(cell: KeyCell, args: Args, end: End): Reply {
-  return integerReply(addItems(cell, args.slice(2).map(textOf), end));
+function push(cell: KeyCell, args: Args, end: ListEnd): Reply {
+  return integerReply(pushItems(cell, args.slice(2).map(argToText), end));
 }
 
-function pop(cell: KeyCell, args: Args, end: End): Reply {
-  if (args.length > 3) throw wrongArguments(optionOf(args[0]));
-  const count = args.length === 3 ? countOf(args[2]) : undefined;
-  const taken = takeItems(cell, count ?? 1, end);
+function pop(cell: KeyCell, args: Args, end: ListEnd): Reply {
+  if (args.length > 3) throw arityError(toKeyword(args[0]));
+  const count = args.length === 3 ? parseCount(args[2]) : undefined;
+  const taken = popListItems(cell, count ?? 1, end);
   if (taken === undefined) return count === undefined ? nullReply : { kind: 'null-array' };
   return count === undefined ? elementReply(taken[0]) : lazyReply('array', taken, elementReply);
 }
@@ -139,56 +139,56 @@ function pop(cell: KeyCell, args: Args, end: End): Reply {
 function replace(cell: KeyCell, args: Args): Reply {
   const items = cell.as('list');
   if (items === undefined) throw new CommandError('ERR no such key');
-  const index = integerOf(args[2]);
+  const index = parseInteger(args[2]);
   const position = index < 0 ? items.size + index : index;
   if (position < 0 || position >= items.size) throw new CommandError('ERR index out of range');
-  replaceItems(cell, { start: position, end: position + 1 }, [textOf(args[3])]);
+  replaceItems(cell, { start: position, end: position + 1 }, [argToText(args[3])]);
   return okReply;
 }
 
 function insert(cell: KeyCell, args: Args): Reply {
-  const place = optionOf(args[2]);
-  if (place !== 'before' && place !== 'after') throw syntaxError();
+  const side = toKeyword(args[2]);
+  if (side !== 'before' && side !== 'after') throw syntaxError();
   const items = cell.as('list');
   if (items === undefined) return integerReply(0);
-  const [pivot] = positionsOf(items, textOf(args[3]), 1);
+  const [pivot] = findPositions(items, argToText(args[3]), 1);
   if (pivot === undefined) return integerReply(-1);
-  const at = place === 'before' ? pivot : pivot + 1;
-  return integerReply(replaceItems(cell, { start: at, end: at }, [textOf(args[4])]));
+  const position = side === 'before' ? pivot : pivot + 1;
+  return integerReply(replaceItems(cell, { start: position, end: position }, [argToText(args[4])]));
 }
 
 function removeEqual(cell: KeyCell, args: Args): Reply {
-  const count = integerOf(args[2]);
-  const items = itemsOf(cell);
-  const equal = positionsOf(items, textOf(args[3]));
-  const removed = count < 0 ? equal.slice(count) : equal.slice(0, count === 0 ? undefined : count);
+  const count = parseInteger(args[2]);
+  const items = getList(cell);
+  const matches = findPositions(items, argToText(args[3]));
+  const removed = count < 0 ? matches.slice(count) : matches.slice(0, count === 0 ? undefined : count);
   for (const position of removed.toReversed()) replaceItems(cell, { start: position, end: position + 1 });
   return integerReply(removed.length);
 }
 
 function findEqual(cell: KeyCell, args: Args): Reply {
-  let [rank, count, length]: [number, number | undefined, number] = [1, undefined, 0];
+  let [rank, count, maxLength]: [number, number | undefined, number] = [1, undefined, 0];
   for (let index = 3; index < args.length; index += 2) {
-    const [option, value] = [optionOf(args[index]), args[index + 1]];
+    const [option, value] = [toKeyword(args[index]), args[index + 1]];
     if (value === undefined) throw syntaxError();
-    if (option === 'rank') rank = rankOf(value);
-    else if (option === 'count') count = countOf(value, "COUNT can't be negative");
-    else if (option === 'maxlen') length = countOf(value, "MAXLEN can't be negative");
+    if (option === 'rank') rank = parseRank(value);
+    else if (option === 'count') count = parseCount(value, "COUNT can't be negative");
+    else if (option === 'maxlen') maxLength = parseCount(value, "MAXLEN can't be negative");
     else throw syntaxError();
   }
-  const items = itemsOf(cell);
-  const looked = length === 0 ? items.size : Math.min(length, items.size);
+  const items = getList(cell);
+  const scanLength = maxLength === 0 ? items.size : Math.min(maxLength, items.size);
   const isReverse = rank < 0;
-  const start = isReverse ? items.size - looked : 0;
-  const equal = positionsOf(items.walk({ start, end: start + looked }), textOf(args[2]));
-  const found = (isReverse ? equal.reverse() : equal).slice(Math.abs(rank) - 1);
-  const replyOf = (position: number): Reply => integerReply(start + position);
-  if (count === undefined) return found[0] === undefined ? nullReply : replyOf(found[0]);
-  return lazyReply('array', count === 0 ? found : found.slice(0, count), replyOf);
+  const start = isReverse ? items.size - scanLength : 0;
+  const matches = findPositions(items.walk({ start, end: start + scanLength }), argToText(args[2]));
+  const found = (isReverse ? matches.reverse() : matches).slice(Math.abs(rank) - 1);
+  const positionReply = (position: number): Reply => integerReply(start + position);
+  if (count === undefined) return found[0] === undefined ? nullReply : positionReply(found[0]);
+  return lazyReply('array', count === 0 ? found : found.slice(0, count), positionReply);
 }
 
-function rankOf(arg: Buffer): number {
-  const rank = signedCountOf(arg);
+function parseRank(arg: Buffer): number {
+  const rank = parseSignedCount(arg);
   if (rank !== 0) return rank;
   throw new CommandError(
     "ERR RANK can't be zero: use 1 to start from the first match, 2 from the second ... " +
@@ -196,12 +196,12 @@ function rankOf(arg: Buffer): number {
   );
 }
 
-/** Returns the positions of up to `countMax` items that equal `wanted`. */
-function positionsOf(items: Iterable<BinaryText>, wanted: BinaryText, countMax = Infinity): number[] {
+/** Returns the positions of up to `countMax` items that equal `target`. */
+function findPositions(items: Iterable<BinaryText>, target: BinaryText, countMax = Infinity): number[] {
   const positions: number[] = [];
   let position = 0;
   for (const item of items) {
-    if (item === wanted) positions.push(position);
+    if (item === target) positions.push(position);
     if (positions.length >= countMax) break;
     position++;
   }

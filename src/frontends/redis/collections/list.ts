@@ -2,40 +2,40 @@
 
 import type { BinaryText } from '../../values/text-codec.ts';
 import { List } from '../../values/collections/list.ts';
-import { reserveTaken, takenOf } from './elements.ts';
-import type { TreeRange } from '../../values/collections/edited-tree.ts';
+import { reservePopMemory, collectPopped } from './elements.ts';
+import type { TreeRange } from '../../values/collections/tree-editor.ts';
 import type { KeyCell } from '../engine/key-cell.ts';
 
-export type End = 'head' | 'tail';
+export type ListEnd = 'head' | 'tail';
 
 /** Returns the key's list, or an empty list if the key does not exist. */
-export function itemsOf(cell: KeyCell): List {
+export function getList(cell: KeyCell): List {
   return cell.as('list') ?? new List();
 }
 
 /** Replaces a range of a list with `added`; returns the new length. */
 export function replaceItems(cell: KeyCell, range: TreeRange, added: readonly BinaryText[] = []): number {
-  const items = itemsOf(cell);
+  const items = getList(cell);
   items.replace(range, added);
   cell.put(items);
   return items.size;
 }
 
 /** Pushes items at one end, one after the other; returns the new length. */
-export function addItems(cell: KeyCell, added: readonly BinaryText[], end: End): number {
-  const at = end === 'head' ? 0 : itemsOf(cell).size;
-  return replaceItems(cell, { start: at, end: at }, end === 'head' ? added.toReversed() : added);
+export function pushItems(cell: KeyCell, added: readonly BinaryText[], end: ListEnd): number {
+  const index = end === 'head' ? 0 : getList(cell).size;
+  return replaceItems(cell, { start: index, end: index }, end === 'head' ? added.toReversed() : added);
 }
 
 /** Pops items from one end, and returns them in the order of removal; undefined if the list does not exist. */
-export function takeItems(cell: KeyCell, count: number, end: End): BinaryText[] | undefined {
+export function popListItems(cell: KeyCell, count: number, end: ListEnd): BinaryText[] | undefined {
   const items = cell.as('list');
   if (items === undefined) return undefined;
   const { size } = items;
-  const taken = Math.min(count, size);
-  const range = end === 'head' ? { start: 0, end: taken } : { start: size - taken, end: size };
-  reserveTaken(cell, items, taken);
-  const gone = takenOf(items.walk(range));
-  if (taken > 0) replaceItems(cell, range);
-  return end === 'head' ? gone : gone.reverse();
+  const popCount = Math.min(count, size);
+  const range = end === 'head' ? { start: 0, end: popCount } : { start: size - popCount, end: size };
+  reservePopMemory(cell, items, popCount);
+  const popped = collectPopped(items.walk(range));
+  if (popCount > 0) replaceItems(cell, range);
+  return end === 'head' ? popped : popped.reverse();
 }

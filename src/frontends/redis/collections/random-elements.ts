@@ -1,11 +1,11 @@
 /** Picks random elements of a collection, for `SPOP`, `SRANDMEMBER`, `HRANDFIELD` and `ZRANDMEMBER`. */
 
 import type { Positioned } from '../../values/collections/collection.ts';
-import { syntaxError, optionOf, type Args } from '../command/command-args.ts';
+import { syntaxError, toKeyword, type Args } from '../command/command-args.ts';
 import type { KeyCell } from '../engine/key-cell.ts';
 import { CommandError } from '../protocol/reply.ts';
 import { checkReplyCount } from './elements.ts';
-import { signedCountOf } from './positions.ts';
+import { parseSignedCount } from './positions.ts';
 
 export interface RandomRequest {
   /**
@@ -13,26 +13,26 @@ export interface RandomRequest {
    */
   readonly count: number | undefined;
   /** Whether values or scores are returned with the names. */
-  readonly withPartners: boolean;
+  readonly withValues: boolean;
 }
 
 /** Parses `key [count [option]]`. Throws `CommandError`. */
-export function randomRequestOf(args: Args, option: 'withvalues' | 'withscores'): RandomRequest {
-  if (args.length < 3) return { count: undefined, withPartners: false };
-  const count = signedCountOf(args[2]);
-  if (args.length === 3) return { count, withPartners: false };
-  if (args.length > 4 || optionOf(args[3]) !== option) throw syntaxError();
+export function parseRandomRequest(args: Args, option: 'withvalues' | 'withscores'): RandomRequest {
+  if (args.length < 3) return { count: undefined, withValues: false };
+  const count = parseSignedCount(args[2]);
+  if (args.length === 3) return { count, withValues: false };
+  if (args.length > 4 || toKeyword(args[3]) !== option) throw syntaxError();
   if (Math.abs(count) >= 2 ** 62) throw new CommandError('ERR value is out of range');
-  return { count, withPartners: true };
+  return { count, withValues: true };
 }
 
 /** Returns one random element. The collection must not be empty. */
-export function chooseOne<Element>(cell: KeyCell, elements: Positioned<Element>): Element {
+export function pickRandom<Element>(cell: KeyCell, elements: Positioned<Element>): Element {
   return elements.at(Math.floor(cell.random() * elements.length)) as Element;
 }
 
 /** Yields up to `count` distinct random elements. For a negative count, yields exactly `-count` elements, which may repeat. */
-export function* choose<Element>(
+export function* sampleRandom<Element>(
   cell: KeyCell,
   elements: Positioned<Element>,
   count: number,
@@ -40,15 +40,17 @@ export function* choose<Element>(
   if (elements.length === 0) return;
   if (count < 0) {
     checkReplyCount(-count);
-    for (let left = -count; left > 0; left--) yield chooseOne(cell, elements);
+    for (let remaining = -count; remaining > 0; remaining--) yield pickRandom(cell, elements);
     return;
   }
   const isAll = count >= elements.length;
-  // A partial Fisher-Yates shuffle. `moved` maps each swapped position to the original index of the element that is now there.
-  const moved = new Map<number, number>();
-  for (let chosen = 0; chosen < Math.min(count, elements.length); chosen++) {
-    const index = isAll ? chosen : chosen + Math.floor(cell.random() * (elements.length - chosen));
-    yield elements.at(moved.get(index) ?? index) as Element;
-    moved.set(index, moved.get(chosen) ?? chosen);
+  // A partial Fisher-Yates shuffle. `swapped` maps each swapped position to the original index of the element that is now there.
+  const swapped = new Map<number, number>();
+  for (let pickedCount = 0; pickedCount < Math.min(count, elements.length); pickedCount++) {
+    const index = isAll
+      ? pickedCount
+      : pickedCount + Math.floor(cell.random() * (elements.length - pickedCount));
+    yield elements.at(swapped.get(index) ?? index) as Element;
+    swapped.set(index, swapped.get(pickedCount) ?? pickedCount);
   }
 }

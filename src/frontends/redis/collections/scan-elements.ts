@@ -7,9 +7,9 @@
 import type { Hash } from '../../values/collections/hash.ts';
 import type { MemberSet } from '../../values/collections/member-set.ts';
 import type { SortedSet } from '../../values/collections/sorted-set.ts';
-import { encodingOf } from '../keys/value-encoding.ts';
-import { doubleText, integerOf } from '../command/numbers.ts';
-import { optionOf, syntaxError, type Args } from '../command/command-args.ts';
+import { chooseEncoding } from '../keys/value-encoding.ts';
+import { formatDouble, parseInteger } from '../command/numbers.ts';
+import { toKeyword, syntaxError, type Args } from '../command/command-args.ts';
 import { matchesGlob } from '../../../core/keys/glob.ts';
 import { arrayReply, CommandError, textReply, type Reply } from '../protocol/reply.ts';
 import { elementReply } from './elements.ts';
@@ -20,7 +20,7 @@ const countDefault = 10;
 const countMax = 10_000;
 
 /** Parses the cursor of a scan. Throws `CommandError` if it is invalid. */
-export function cursorOf(args: Args): number {
+export function parseElementCursor(args: Args): number {
   const text = args[2]?.toString('latin1', 0, 64) ?? '';
   const isNumber = /^(?:[+-]?\d+)?$/.test(text);
   const cursor = isNumber ? BigInt(text.replace(/^[+-]/, '')) : 1n << 64n;
@@ -31,46 +31,47 @@ export function cursorOf(args: Args): number {
 
 /** The reply to a scan of a collection: names with their values or scores. */
 export function scanReply(args: Args, collection: Hash | MemberSet | SortedSet): Reply {
-  const { pattern, hasPartners, count } = scanOptionsOf(args);
+  const { pattern, withValues, count } = parseScanOptions(args);
   const isOnePage =
-    !collection.isLong && (collection.size <= count || /^(?:listpack|intset)$/.test(encodingOf(collection)));
+    !collection.isLong &&
+    (collection.size <= count || /^(?:listpack|intset)$/.test(chooseEncoding(collection)));
   const { elements, next } = isOnePage
     ? { elements: collection, next: 0 }
-    : collection.scan(cursorOf(args), count);
+    : collection.scan(parseElementCursor(args), count);
   const found: Reply[] = [];
-  for (const [name, partner] of elements) {
+  for (const [name, value] of elements) {
     if (pattern !== undefined && !matchesGlob(pattern, Buffer.from(name, 'latin1'))) continue;
     found.push(elementReply(name));
-    if (partner === undefined || !hasPartners) continue;
-    found.push(typeof partner === 'number' ? textReply(doubleText(partner + 0)) : elementReply(partner));
+    if (value === undefined || !withValues) continue;
+    found.push(typeof value === 'number' ? textReply(formatDouble(value + 0)) : elementReply(value));
   }
   return arrayReply([textReply(String(next)), arrayReply(found)]);
 }
 
 /** The reply to a scan of a missing key, whatever its options. */
-export const emptyScan: Reply = arrayReply([textReply('0'), arrayReply([])]);
+export const emptyScanReply: Reply = arrayReply([textReply('0'), arrayReply([])]);
 
-function scanOptionsOf(args: Args): {
+function parseScanOptions(args: Args): {
   readonly pattern: Buffer | undefined;
-  readonly hasPartners: boolean;
+  readonly withValues: boolean;
   readonly count: number;
 } {
   let pattern: Buffer | undefined;
   let count = countDefault;
-  let hasPartners = true;
+  let withValues = true;
   for (let index = 3; index < args.length; index++) {
-    const option = optionOf(args[index]);
-    if (/^(?:hscan novalues|zscan noscores)$/.test(`${optionOf(args[0])} ${option}`)) {
-      hasPartners = false;
+    const option = toKeyword(args[index]);
+    if (/^(?:hscan novalues|zscan noscores)$/.test(`${toKeyword(args[0])} ${option}`)) {
+      withValues = false;
       continue;
     }
     const value = args[++index];
     if (value === undefined) throw syntaxError();
     if (option === 'match') pattern = value;
     else {
-      if (option === 'count') count = Math.min(integerOf(value), countMax);
+      if (option === 'count') count = Math.min(parseInteger(value), countMax);
       if (option !== 'count' || count < 1) throw syntaxError();
     }
   }
-  return { pattern, hasPartners, count };
+  return { pattern, withValues, count };
 }

@@ -2,23 +2,23 @@
 
 import type { ScoredMember } from '../../values/collections/sorted-set.ts';
 import type { Command } from '../command/command.ts';
-import { optionOf, syntaxError, wrongArguments, type Args } from '../command/command-args.ts';
+import { toKeyword, syntaxError, arityError, type Args } from '../command/command-args.ts';
 import { defineCommand } from '../command/define-command.ts';
 import type { KeyCell } from '../engine/key-cell.ts';
-import { doubleOf } from '../command/numbers.ts';
+import { parseDouble } from '../command/numbers.ts';
 import { arrayReply, CommandError, integerReply, nullReply, type Reply } from '../protocol/reply.ts';
-import { elementReply, expectedOfChoice, lazyReply, pairsOf, textOf } from './elements.ts';
-import { countOf } from './positions.ts';
-import { choose, chooseOne, randomRequestOf } from './random-elements.ts';
-import { cursorOf, emptyScan, scanReply } from './scan-elements.ts';
+import { elementReply, estimateSampleBytes, lazyReply, toPairsReply, argToText } from './elements.ts';
+import { parseCount } from './positions.ts';
+import { sampleRandom, pickRandom, parseRandomRequest } from './random-elements.ts';
+import { parseElementCursor, emptyScanReply, scanReply } from './scan-elements.ts';
 import {
   removeMembers,
   membersReply,
-  scoredReply,
+  scoredMemberReplies,
   scoreReply,
-  scoresFor,
-  scoresOf,
-  takeMembers,
+  prefetchScores,
+  getSortedSet,
+  popSortedMembers,
 } from './sorted-set.ts';
 import { sortedSetRangeCommands } from './sorted-set-range-commands.ts';
 
@@ -30,43 +30,43 @@ export const sortedSetCommands: readonly Command[] = [
     'sorted-set write fast 1.2.0 denyoom',
     'Adds members to a sorted set, or updates their scores. Returns the number of new members. With CH, also counts updated members.',
     {
-      isRepeatable: (args) => !addOptions.has(optionOf(args[2])),
-      elements: { each: 2, from: firstScoreIn, check: (score) => doubleOf(score) },
-      onKey: (cell, args) => add(cell, args, { increments: false }),
+      isIdempotent: (args) => !addOptions.has(toKeyword(args[2])),
+      elements: { argsPerElement: 2, findFirst: findFirstScore, check: (score) => parseDouble(score) },
+      onKey: (cell, args) => add(cell, args, { isIncrement: false }),
     },
   ),
   defineCommand(
     'zincrby key increment member',
     'sorted-set write fast 1.2.0 denyoom',
     'Increments the score of a member.',
-    { event: 'zincr', onKey: (cell, args) => add(cell, args, { increments: true }) },
+    { event: 'zincr', onKey: (cell, args) => add(cell, args, { isIncrement: true }) },
   ),
   defineCommand(
     'zrem key member [member ...]',
     'sorted-set write fast 1.2.0',
     'Removes members. Returns the number of members removed.',
     {
-      isRepeatable: () => true,
-      elements: { each: 1 },
-      onKey: (cell, args) => integerReply(removeMembers(cell, args.slice(2).map(textOf))),
+      isIdempotent: () => true,
+      elements: { argsPerElement: 1 },
+      onKey: (cell, args) => integerReply(removeMembers(cell, args.slice(2).map(argToText))),
     },
   ),
   defineCommand('zcard key', 'sorted-set readonly fast 1.2.0', 'Returns the number of members.', (cell) =>
-    integerReply(scoresOf(cell).size),
+    integerReply(getSortedSet(cell).size),
   ),
   defineCommand(
     'zscore key member',
     'sorted-set readonly fast 1.2.0',
     'Returns the score of a member.',
-    (cell, args) => scoreReply(scoresOf(cell).get(textOf(args[2]))),
+    (cell, args) => scoreReply(getSortedSet(cell).get(argToText(args[2]))),
   ),
   defineCommand(
     'zmscore key member [member ...]',
     'sorted-set readonly fast 6.2.0',
     'Returns the scores of several members.',
     (cell, args) => {
-      const names = args.slice(2).map(textOf);
-      const scores = scoresFor(cell, names);
+      const names = args.slice(2).map(argToText);
+      const scores = prefetchScores(cell, names);
       return lazyReply('array', names, (name) => scoreReply(scores.get(name)));
     },
   ),
@@ -74,13 +74,13 @@ export const sortedSetCommands: readonly Command[] = [
     'zrank key member [WITHSCORE]',
     'sorted-set readonly fast 2.0.0',
     'Returns the rank of a member, counted from the lowest score.',
-    (cell, args) => rankOf(cell, args, 'min'),
+    (cell, args) => rankReply(cell, args, 'min'),
   ),
   defineCommand(
     'zrevrank key member [WITHSCORE]',
     'sorted-set readonly fast 2.0.0',
     'Returns the rank of a member, counted from the highest score.',
-    (cell, args) => rankOf(cell, args, 'max'),
+    (cell, args) => rankReply(cell, args, 'max'),
   ),
   ...sortedSetRangeCommands,
   defineCommand(
@@ -106,108 +106,110 @@ export const sortedSetCommands: readonly Command[] = [
     'sorted-set readonly 2.8.0 nondeterministic_output',
     'Returns one page of matching members with their scores. A small sorted set is returned whole.',
     (cell, args) => {
-      cursorOf(args);
+      parseElementCursor(args);
       const zset = cell.as('zset');
-      return zset === undefined ? emptyScan : scanReply(args, zset);
+      return zset === undefined ? emptyScanReply : scanReply(args, zset);
     },
   ),
 ];
 
-function add(cell: KeyCell, args: Args, { increments }: { readonly increments: boolean }): Reply {
-  const first = firstScoreIn(args);
-  const given = new Set([...(increments ? ['incr'] : []), ...args.slice(2, first).map(optionOf)]);
+function add(cell: KeyCell, args: Args, { isIncrement }: { readonly isIncrement: boolean }): Reply {
+  const first = findFirstScore(args);
+  const options = new Set([...(isIncrement ? ['incr'] : []), ...args.slice(2, first).map(toKeyword)]);
   const count = (args.length - first) / 2;
   if (count === 0 || !Number.isInteger(count)) throw syntaxError();
-  checkTogether(given, count);
+  checkOptions(options, count);
   const members = Array.from({ length: count }, (_, index): ScoredMember => {
-    const at = first + 2 * index;
-    return [textOf(args[at + 1]), doubleOf(args[at])];
+    const scoreIndex = first + 2 * index;
+    return [argToText(args[scoreIndex + 1]), parseDouble(args[scoreIndex])];
   });
-  const scores = scoresFor(
+  const scores = prefetchScores(
     cell,
     members.map(([member]) => member),
     members.map(([, score]) => score),
   );
-  const before = scores.size;
+  const sizeBefore = scores.size;
   let changed = 0;
-  let last: number | undefined;
+  let newScore: number | undefined;
   for (const [member, score] of members) {
-    const held = scores.get(member);
-    last = nextScoreOf(held, score, given);
-    if (last === undefined || last === held) continue;
-    if (held !== undefined) changed++;
-    scores.set(member, last);
+    const current = scores.get(member);
+    newScore = computeScore(current, score, options);
+    if (newScore === undefined || newScore === current) continue;
+    if (current !== undefined) changed++;
+    scores.set(member, newScore);
   }
-  const added = scores.size - before;
-  const event = given.has('incr') ? 'zincr' : 'zadd';
-  if (added + changed > 0) cell.during(event, () => cell.put(scores));
-  if (given.has('incr')) return scoreReply(last);
-  return integerReply(given.has('ch') ? added + changed : added);
+  const added = scores.size - sizeBefore;
+  const event = options.has('incr') ? 'zincr' : 'zadd';
+  if (added + changed > 0) cell.withEvent(event, () => cell.put(scores));
+  if (options.has('incr')) return scoreReply(newScore);
+  return integerReply(options.has('ch') ? added + changed : added);
 }
 
 /** The position of the first score, after the options. */
-function firstScoreIn(args: Args): number {
+function findFirstScore(args: Args): number {
   let first = 2;
-  while (addOptions.has(optionOf(args[first]))) first++;
+  while (addOptions.has(toKeyword(args[first]))) first++;
   return first;
 }
 
 /** Throws `CommandError` if incompatible options are combined. */
-function checkTogether(given: ReadonlySet<string>, count: number): void {
-  const [nx, gt, lt] = ['nx', 'gt', 'lt'].map((option) => given.has(option));
-  if (nx && given.has('xx')) {
+function checkOptions(options: ReadonlySet<string>, count: number): void {
+  const [nx, gt, lt] = ['nx', 'gt', 'lt'].map((option) => options.has(option));
+  if (nx && options.has('xx')) {
     throw new CommandError('ERR XX and NX options at the same time are not compatible');
   }
   if ((gt && nx) || (lt && nx) || (gt && lt)) {
     throw new CommandError('ERR GT, LT, and/or NX options at the same time are not compatible');
   }
-  if (given.has('incr') && count > 1) {
+  if (options.has('incr') && count > 1) {
     throw new CommandError('ERR INCR option supports a single increment-element pair');
   }
 }
 
 /** A member's new score; undefined if an option forbids the update. */
-function nextScoreOf(
-  held: number | undefined,
+function computeScore(
+  current: number | undefined,
   score: number,
-  given: ReadonlySet<string>,
+  options: ReadonlySet<string>,
 ): number | undefined {
-  if (held === undefined) return given.has('xx') ? undefined : score;
-  if (given.has('nx')) return undefined;
-  const next = given.has('incr') ? held + score : score;
+  if (current === undefined) return options.has('xx') ? undefined : score;
+  if (options.has('nx')) return undefined;
+  const next = options.has('incr') ? current + score : score;
   if (Number.isNaN(next)) throw new CommandError('ERR resulting score is not a number (NaN)');
-  return (given.has('gt') && next <= held) || (given.has('lt') && next >= held) ? undefined : next;
+  return (options.has('gt') && next <= current) || (options.has('lt') && next >= current) ? undefined : next;
 }
 
 /** Replies with a member's rank, counted from the lowest score (`min`) or from the highest (`max`). */
-function rankOf(cell: KeyCell, args: Args, from: 'min' | 'max'): Reply {
-  if (args.length > 4) throw wrongArguments(optionOf(args[0]));
+function rankReply(cell: KeyCell, args: Args, from: 'min' | 'max'): Reply {
+  if (args.length > 4) throw arityError(toKeyword(args[0]));
   const withScore = args.length === 4;
-  if (withScore && optionOf(args[3]) !== 'withscore') throw syntaxError();
-  const scores = scoresOf(cell);
-  const member = textOf(args[2]);
+  if (withScore && toKeyword(args[3]) !== 'withscore') throw syntaxError();
+  const scores = getSortedSet(cell);
+  const member = argToText(args[2]);
   const score = scores.get(member);
   if (score === undefined) return withScore ? { kind: 'null-array' } : nullReply;
-  const lower = scores.rankOf(member, score);
-  const rank = from === 'min' ? lower : scores.size - 1 - lower;
+  const ascendingRank = scores.rankOf(member, score);
+  const rank = from === 'min' ? ascendingRank : scores.size - 1 - ascendingRank;
   return withScore ? arrayReply([integerReply(rank), scoreReply(score)]) : integerReply(rank);
 }
 
 function pop(cell: KeyCell, args: Args, end: 'min' | 'max'): Reply {
   if (args.length > 3) throw syntaxError();
-  const count = args.length === 3 ? countOf(args[2]) : undefined;
-  const taken = takeMembers(cell, count ?? 1, end);
-  return count === undefined ? arrayReply(taken.flatMap(scoredReply)) : pairsOf(taken, scoredReply);
+  const count = args.length === 3 ? parseCount(args[2]) : undefined;
+  const popped = popSortedMembers(cell, count ?? 1, end);
+  return count === undefined
+    ? arrayReply(popped.flatMap(scoredMemberReplies))
+    : toPairsReply(popped, scoredMemberReplies);
 }
 
 function randomMembers(cell: KeyCell, args: Args): Reply {
-  const { count, withPartners } = randomRequestOf(args, 'withscores');
-  const members = scoresOf(cell).elements;
+  const { count, withValues } = parseRandomRequest(args, 'withscores');
+  const members = getSortedSet(cell).elements;
   if (count === undefined)
-    return members.length === 0 ? nullReply : elementReply(chooseOne(cell, members)[0]);
-  const chosen = choose(cell, members, count);
-  return membersReply(chosen, {
-    withScores: withPartners,
-    expectedBytes: expectedOfChoice(cell, scoresOf(cell), count),
+    return members.length === 0 ? nullReply : elementReply(pickRandom(cell, members)[0]);
+  const sample = sampleRandom(cell, members, count);
+  return membersReply(sample, {
+    withScores: withValues,
+    expectedBytes: estimateSampleBytes(cell, getSortedSet(cell), count),
   });
 }

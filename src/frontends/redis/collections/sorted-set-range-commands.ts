@@ -1,17 +1,17 @@
 /** Commands on a range of a sorted set: `ZRANGE`, its legacy variants, and commands that count or remove members. */
 
 import type { Positioned } from '../../values/collections/collection.ts';
-import type { TreeRange } from '../../values/collections/edited-tree.ts';
+import type { TreeRange } from '../../values/collections/tree-editor.ts';
 import type { ScoredMember } from '../../values/collections/sorted-set.ts';
 import type { Command } from '../command/command.ts';
-import { optionOf, syntaxError, type Args } from '../command/command-args.ts';
+import { toKeyword, syntaxError, type Args } from '../command/command-args.ts';
 import { defineCommand } from '../command/define-command.ts';
 import type { KeyCell } from '../engine/key-cell.ts';
-import { integerOf } from '../command/numbers.ts';
+import { parseInteger } from '../command/numbers.ts';
 import { CommandError, integerReply, type Reply } from '../protocol/reply.ts';
-import { expectedBytesOf } from './elements.ts';
-import { checkRemoval, membersReply, removeMembers, scoresOf } from './sorted-set.ts';
-import { selectionOf, type RangeKind } from './sorted-set-ranges.ts';
+import { estimateReplyBytes } from './elements.ts';
+import { checkRemoval, membersReply, removeMembers, getSortedSet } from './sorted-set.ts';
+import { parseRangeSelector, type RangeKind } from './sorted-set-ranges.ts';
 
 export const sortedSetRangeCommands: readonly Command[] = [
   defineCommand(
@@ -19,7 +19,7 @@ export const sortedSetRangeCommands: readonly Command[] = [
     'sorted-set readonly 1.2.0',
     'Returns the members in a range of ranks, scores or names.',
     {
-      effort: 'The command reads many members. Request a smaller range',
+      slowHint: 'The command reads many members. Request a smaller range',
       onKey: (cell, args) => readRange(cell, args, {}),
     },
   ),
@@ -98,66 +98,66 @@ interface RangeRequest extends Required<RangeDirection> {
   readonly limit: number;
 }
 
-function readRange(cell: KeyCell, args: Args, named: RangeDirection): Reply {
-  const { members, count, withScores } = selectedIn(cell, args, named);
-  return membersReply(members, { withScores, expectedBytes: expectedBytesOf(scoresOf(cell), count) });
+function readRange(cell: KeyCell, args: Args, implied: RangeDirection): Reply {
+  const { members, count, withScores } = selectRange(cell, args, implied);
+  return membersReply(members, { withScores, expectedBytes: estimateReplyBytes(getSortedSet(cell), count) });
 }
 
 /**
- * The members selected by `ZRANGE`, or by a variant such as `ZREVRANGE`. `named` holds the options that the variant's name implies. Throws
+ * The members selected by `ZRANGE`, or by a variant such as `ZREVRANGE`. `implied` holds the options that the variant's name implies. Throws
  * `CommandError`.
  */
-export function selectedIn(
+export function selectRange(
   cell: KeyCell,
   args: Args,
-  named: RangeDirection,
+  implied: RangeDirection,
 ): { readonly members: Iterable<ScoredMember>; readonly count: number; readonly withScores: boolean } {
-  const { kind, isReverse, withScores, offset, limit } = rangeRequestOf(args, named);
+  const { kind, isReverse, withScores, offset, limit } = parseRangeRequest(args, implied);
   // With `REV`, score and lexicographical bounds are given as max, then min.
   const [low, high] = isReverse && kind !== 'rank' ? [args[3], args[2]] : [args[2], args[3]];
-  const selection = selectionOf(kind, low, high);
-  const scores = scoresOf(cell);
+  const selector = parseRangeSelector(kind, low, high);
+  const scores = getSortedSet(cell);
   if (offset < 0) return { members: [], count: 0, withScores };
   const { size, elements } = scores;
   const count = limit < 0 ? Infinity : limit;
-  let { start, end } = selection(scores);
+  let { start, end } = selector(scores);
   // With `REV`, ranks count from the highest score.
   if (isReverse && kind === 'rank') [start, end] = [size - end, size - start];
   const length = Math.max(0, Math.min(end - start - offset, count));
   const first = isReverse ? end - offset - length : start + offset;
   return {
-    members: membersIn(elements, { start: first, end: first + length }, isReverse),
+    members: iterateMembers(elements, { start: first, end: first + length }, isReverse),
     count: length,
     withScores,
   };
 }
 
 /** The number of members that are read from a large sorted set at a time. */
-const membersAtOnce = 1_024;
+const memberBatchSize = 1_024;
 
-function* membersIn(
+function* iterateMembers(
   elements: Positioned<ScoredMember>,
   { start, end }: TreeRange,
   isReverse: boolean,
 ): Generator<ScoredMember> {
-  for (let done = 0; done < end - start; done += membersAtOnce) {
+  for (let offset = 0; offset < end - start; offset += memberBatchSize) {
     if (isReverse)
-      yield* elements.slice(Math.max(start, end - done - membersAtOnce), end - done).toReversed();
-    else yield* elements.slice(start + done, Math.min(end, start + done + membersAtOnce));
+      yield* elements.slice(Math.max(start, end - offset - memberBatchSize), end - offset).toReversed();
+    else yield* elements.slice(start + offset, Math.min(end, start + offset + memberBatchSize));
   }
 }
 
-function rangeRequestOf(args: Args, named: RangeDirection): RangeRequest {
-  let { kind, isReverse } = named;
+function parseRangeRequest(args: Args, implied: RangeDirection): RangeRequest {
+  let { kind, isReverse } = implied;
   let withScores = false;
   let [offset, limit] = [0, -1];
   for (let index = 4; index < args.length; index++) {
-    const option = optionOf(args[index]);
+    const option = toKeyword(args[index]);
     if (option === 'withscores') {
       withScores = true;
     } else if (option === 'limit' && index + 2 < args.length) {
-      offset = integerOf(args[++index]);
-      limit = integerOf(args[++index]);
+      offset = parseInteger(args[++index]);
+      limit = parseInteger(args[++index]);
     } else if (option === 'rev' && isReverse === undefined) {
       isReverse = true;
     } else if ((option === 'bylex' || option === 'byscore') && kind === undefined) {
@@ -181,14 +181,14 @@ function rangeRequestOf(args: Args, named: RangeDirection): RangeRequest {
 }
 
 function countRange(cell: KeyCell, args: Args, kind: RangeKind): number {
-  const { start, end } = selectionOf(kind, args[2], args[3])(scoresOf(cell));
+  const { start, end } = parseRangeSelector(kind, args[2], args[3])(getSortedSet(cell));
   return end - start;
 }
 
 function removeRange(cell: KeyCell, args: Args, kind: RangeKind): Reply {
-  const selection = selectionOf(kind, args[2], args[3]);
-  const scores = scoresOf(cell);
-  const { start, end } = selection(scores);
+  const selector = parseRangeSelector(kind, args[2], args[3]);
+  const scores = getSortedSet(cell);
+  const { start, end } = selector(scores);
   checkRemoval(scores, end - start);
   const removed = scores.elements.slice(start, end).map(([member]) => member);
   return integerReply(removeMembers(cell, removed));

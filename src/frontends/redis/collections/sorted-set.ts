@@ -10,25 +10,25 @@ import { elementReply, lazyReply } from './elements.ts';
 const removedMax = 50_000;
 
 /** Returns the key's sorted set, or an empty one if the key does not exist. */
-export function scoresOf(cell: KeyCell): SortedSet {
+export function getSortedSet(cell: KeyCell): SortedSet {
   return cell.as('zset') ?? new SortedSet();
 }
 
-/** Like `scoresOf`, but also prefetches the named members. For a large sorted set, their B+tree pages are fetched in one batch. */
-export function scoresFor(
+/** Like `getSortedSet`, but also prefetches the named members. For a large sorted set, their B+tree pages are fetched in one batch. */
+export function prefetchScores(
   cell: KeyCell,
   names: readonly BinaryText[],
   newScores: readonly number[] = [],
 ): SortedSet {
-  const scores = scoresOf(cell);
+  const scores = getSortedSet(cell);
   scores.prepare(names, newScores);
   return scores;
 }
 
 /** Removes members; returns how many existed. */
 export function removeMembers(cell: KeyCell, names: readonly BinaryText[]): number {
-  checkRemoval(scoresOf(cell), names.length);
-  const scores = scoresFor(cell, names);
+  checkRemoval(getSortedSet(cell), names.length);
+  const scores = prefetchScores(cell, names);
   const removed = names.filter((name) => scores.delete(name)).length;
   if (removed > 0) cell.put(scores);
   return removed;
@@ -41,17 +41,17 @@ export function checkRemoval({ isLong }: SortedSet, count: number): void {
 }
 
 /** Removes and returns up to `count` members with the lowest (`min`) or highest (`max`) scores. */
-export function takeMembers(cell: KeyCell, count: number, end: 'min' | 'max'): readonly ScoredMember[] {
-  const scores = scoresOf(cell);
+export function popSortedMembers(cell: KeyCell, count: number, end: 'min' | 'max'): readonly ScoredMember[] {
+  const scores = getSortedSet(cell);
   const { size, elements } = scores;
   checkRemoval(scores, Math.min(count, size));
-  const taken =
+  const popped =
     end === 'min' ? elements.slice(0, count) : elements.slice(Math.max(0, size - count), size).toReversed();
   removeMembers(
     cell,
-    taken.map(([member]) => member),
+    popped.map(([member]) => member),
   );
-  return taken;
+  return popped;
 }
 
 /** The reply for a member's score, or null if the member is missing. -0 is returned as 0. */
@@ -59,7 +59,7 @@ export function scoreReply(score: number | undefined): Reply {
   return score === undefined ? nullReply : { kind: 'double', value: score + 0 };
 }
 
-export function scoredReply([member, score]: ScoredMember): readonly [Reply, Reply] {
+export function scoredMemberReplies([member, score]: ScoredMember): readonly [Reply, Reply] {
   return [elementReply(member), scoreReply(score)];
 }
 
@@ -68,6 +68,6 @@ export function membersReply(
   members: Iterable<ScoredMember>,
   { withScores, expectedBytes }: { readonly withScores: boolean; readonly expectedBytes: number },
 ): Reply {
-  if (withScores) return lazyReply('pairs', members, scoredReply, expectedBytes);
+  if (withScores) return lazyReply('pairs', members, scoredMemberReplies, expectedBytes);
   return lazyReply('array', members, ([member]) => elementReply(member), expectedBytes);
 }

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { argumentsOf } from './argument-docs.ts';
+import { argumentDocsReply } from './argument-docs.ts';
 import type { Reply } from '../protocol/reply.ts';
 
 interface Told {
@@ -49,10 +49,10 @@ test('the arguments of a command are described in the format that redis-cli read
     ['LEN | GET [count] | RESET', 'LEN|GET [count]|RESET'],
     ['key [start [end [BYTE | BIT]]]', 'key [start [end [BYTE|BIT]]]'],
   ] as const) {
-    const told = plain(argumentsOf(call)) as readonly Told[];
+    const told = plain(argumentDocsReply(call)) as readonly Told[];
     assert.equal(told.map(shown).join(' '), expected);
   }
-  assert.deepEqual(plain(argumentsOf('key [NX | GT]')), [
+  assert.deepEqual(plain(argumentDocsReply('key [NX | GT]')), [
     { name: 'key', type: 'key', display_text: 'key' },
     {
       name: 'choice',

@@ -13,65 +13,68 @@ interface Argument {
   readonly type: 'string' | 'key' | 'pure-token' | 'block' | 'oneof';
   readonly isOptional?: boolean;
   readonly isMultiple?: boolean;
-  readonly parts?: readonly Argument[];
+  readonly children?: readonly Argument[];
 }
 
 /** Argument names that denote a key in a syntax string. */
-export const keyName = /^(?:\w*key\d?|source|destination|src|dst)$/;
+export const keyNamePattern = /^(?:\w*key\d?|source|destination|src|dst)$/;
 
 /** Converts a syntax string to the `arguments` reply: an array with one map per argument. */
-export function argumentsOf(syntax: string): Reply {
-  const words = syntax.match(/[[\]<>|]|[^\s[\]<>|]+/g) ?? [];
-  const whole = choiceIn(words.values());
-  const isSequence = whole.type === 'block' && whole.isOptional !== true;
-  return arrayReply((isSequence ? (whole.parts ?? []) : [whole]).map(replyOf));
+export function argumentDocsReply(syntax: string): Reply {
+  const tokens = syntax.match(/[[\]<>|]|[^\s[\]<>|]+/g) ?? [];
+  const root = parseChoice(tokens.values());
+  const isSequence = root.type === 'block' && root.isOptional !== true;
+  return arrayReply((isSequence ? (root.children ?? []) : [root]).map(argumentReply));
 }
 
 /** Parses tokens up to a closing bracket, or to the end. */
-function choiceIn(words: Iterator<string>): Argument {
+function parseChoice(tokens: Iterator<string>): Argument {
   const choices: Argument[][] = [[]];
   let isMultiple = false;
-  for (let next = words.next(); next.done !== true && !/^[\]>]$/.test(next.value); next = words.next()) {
-    const word = next.value;
+  for (let next = tokens.next(); next.done !== true && !/^[\]>]$/.test(next.value); next = tokens.next()) {
+    const token = next.value;
     const sequence = choices.at(-1) ?? [];
-    if (word === '|') choices.push([]);
-    else if (word === '...') isMultiple = true;
-    else if (word === '<') sequence.push(choiceIn(words));
-    else if (word === '[') addOptional(sequence, choiceIn(words));
-    else if (/[a-z]/.test(word)) sequence.push({ name: word, type: keyName.test(word) ? 'key' : 'string' });
-    else sequence.push({ name: word, type: 'pure-token' });
+    if (token === '|') choices.push([]);
+    else if (token === '...') isMultiple = true;
+    else if (token === '<') sequence.push(parseChoice(tokens));
+    else if (token === '[') addOptional(sequence, parseChoice(tokens));
+    else if (/[a-z]/.test(token))
+      sequence.push({ name: token, type: keyNamePattern.test(token) ? 'key' : 'string' });
+    else sequence.push({ name: token, type: 'pure-token' });
   }
-  const parts = choices.map(together);
-  const [only] = parts;
-  const one =
-    parts.length === 1 && only !== undefined ? only : { name: 'choice', type: 'oneof' as const, parts };
-  return isMultiple ? { ...one, isMultiple } : one;
+  const children = choices.map(toBlock);
+  const [first] = children;
+  const argument =
+    children.length === 1 && first !== undefined
+      ? first
+      : { name: 'choice', type: 'oneof' as const, children };
+  return isMultiple ? { ...argument, isMultiple } : argument;
 }
 
-function together(sequence: readonly Argument[]): Argument {
-  const [only] = sequence;
-  return sequence.length === 1 && only !== undefined
-    ? only
-    : { name: 'words', type: 'block', parts: sequence };
+function toBlock(sequence: readonly Argument[]): Argument {
+  const [first] = sequence;
+  return sequence.length === 1 && first !== undefined
+    ? first
+    : { name: 'words', type: 'block', children: sequence };
 }
 
 /** Appends an optional argument to `sequence`. The pattern `x [x ...]` is merged into one repeatable argument. */
 function addOptional(sequence: Argument[], argument: Argument): void {
-  const { isMultiple: _, ...once } = argument;
-  const length = once.type === 'block' ? (once.parts?.length ?? 1) : 1;
-  const before = together(sequence.slice(-length));
-  const isRepeated = argument.isMultiple === true && JSON.stringify(before) === JSON.stringify(once);
+  const { isMultiple: _, ...single } = argument;
+  const length = single.type === 'block' ? (single.children?.length ?? 1) : 1;
+  const previous = toBlock(sequence.slice(-length));
+  const isRepeated = argument.isMultiple === true && JSON.stringify(previous) === JSON.stringify(single);
   if (isRepeated) sequence.splice(-length, length, argument);
   else sequence.push({ ...argument, isOptional: true });
 }
 
-function replyOf({ name, type, isOptional, isMultiple, parts }: Argument): Reply {
+function argumentReply({ name, type, isOptional, isMultiple, children }: Argument): Reply {
   const flags = [...(isOptional ? ['optional'] : []), ...(isMultiple ? ['multiple'] : [])];
   return mapReply({
     name: textReply(name.toLowerCase()),
     type: textReply(type),
     ...(type === 'pure-token' ? { token: textReply(name) } : { display_text: textReply(name) }),
     ...(flags.length === 0 ? {} : { flags: { kind: 'set', items: flags.map(simpleReply) } }),
-    ...(parts === undefined ? {} : { arguments: arrayReply(parts.map(replyOf)) }),
+    ...(children === undefined ? {} : { arguments: arrayReply(children.map(argumentReply)) }),
   });
 }

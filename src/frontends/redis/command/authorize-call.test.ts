@@ -13,10 +13,10 @@ import {
 } from '../../../../test/support/redis/test-harness.ts';
 import { hashToken } from '../../access/password-hash.ts';
 import { Users } from '../../access/users.ts';
-import { refusalOfCall } from './authorize-call.ts';
-import { keysOf, permissionOf, type Command } from './command.ts';
+import { authorizeCall } from './authorize-call.ts';
+import { extractKeys, getRequiredPermission, type Command } from './command.ts';
 import { commands } from './command-table.ts';
-import { Session, type ServerView } from '../session.ts';
+import { Session, type DatabaseContext } from '../session.ts';
 
 const rights: Readonly<Record<string, Rights>> = {
   alice: { read: ['shared/'], write: ['cart/'] },
@@ -64,7 +64,7 @@ function callOf({ name, arity, keys, syntax, checkSubcommand }: Command, named: 
     checkSubcommand && /[A-Z]+(?: [a-z<][\w-]*)*/.exec(syntax.replace('[REPLACE] ', ''))?.[0];
   if (subcommand !== undefined) args.splice(1, Infinity, ...subcommand.split(' '));
   if (keys === undefined) return args;
-  if (keys.among !== undefined) {
+  if (keys.extract !== undefined) {
     return [name, ...(name === 'xread' ? [] : ['GROUP', 'g', 'c']), 'STREAMS', key, other, '0', '0'];
   }
   args[keys.first] = key;
@@ -98,11 +98,11 @@ test('no command runs without the permission that its definition requires', asyn
       client.send(multibulk(...args));
       const reply = await client.reply();
 
-      const permission = permissionOf(command, Buffer.from(args[1] ?? ''));
+      const permission = getRequiredPermission(command, Buffer.from(args[1] ?? ''));
       assert.ok(permission !== undefined, `${command.name} names no permission`);
       if (permission === 'none') return;
       const named = [
-        ...keysOf(
+        ...extractKeys(
           command,
           args.map((arg) => Buffer.from(arg)),
         ),
@@ -137,7 +137,7 @@ test('no command runs without the permission that its definition requires', asyn
 
 test('every command has a permission, and each subcommand with its own permission is in the syntax', () => {
   assert.deepEqual(
-    commands.filter((command) => permissionOf(command) === undefined),
+    commands.filter((command) => getRequiredPermission(command) === undefined),
     [],
   );
   for (const { name, syntax, permissions } of commands) {
@@ -198,12 +198,12 @@ test('a command that declares no permission is refused even to an admin', () => 
   const { users } = access;
   const known = commands.find(({ name }) => name === 'ping');
   assert.ok(known !== undefined && users !== undefined);
-  const server = { access, wallNow: () => 0 } as unknown as ServerView;
+  const server = { access, wallNow: () => 0 } as unknown as DatabaseContext;
   const session = new Session({ id: 1, server, address: '', localAddress: '' });
   session.user = users.findByName('ops');
   const args = ['x', 'a'].map((arg) => Buffer.from(arg));
-  assert.equal(refusalOfCall(session, { command: known, args }), undefined);
-  const refusal = refusalOfCall(session, { command: { ...known, permissions: new Map() }, args });
+  assert.equal(authorizeCall(session, { command: known, args }), undefined);
+  const refusal = authorizeCall(session, { command: { ...known, permissions: new Map() }, args });
   assert.match(JSON.stringify(refusal), /NOPERM/);
 });
 

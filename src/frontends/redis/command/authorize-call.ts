@@ -1,38 +1,38 @@
 /** Checks authentication and permissions for a command, if users are configured. The error replies match Redis. */
 
 import { isAllowed } from '../../access/access.ts';
-import { keysOf, permissionOf, type Call } from './command.ts';
+import { extractKeys, getRequiredPermission, type Call } from './command.ts';
 import { errorReply, type ErrorReply } from '../protocol/reply.ts';
 import { isSentinelSubscription } from '../sentinel/sentinel-channels.ts';
 import type { Session } from '../session.ts';
 
-const loginWanted = errorReply('NOAUTH Authentication required.');
+const noAuthReply = errorReply('NOAUTH Authentication required.');
 
 /** Returns the error reply if the connection's user may not run this command; otherwise undefined. */
-export function refusalOfCall(session: Session, { command, args }: Call): ErrorReply | undefined {
+export function authorizeCall(session: Session, { command, args }: Call): ErrorReply | undefined {
   const { access } = session.server;
   const { users } = access;
   if (users === undefined) return undefined;
   const { name } = command;
-  const permission = permissionOf(command, args[1]);
+  const permission = getRequiredPermission(command, args[1]);
   if (permission === 'none') return undefined;
-  const user = session.userOf(users);
+  const user = session.resolveUser(users);
   if (user === undefined) {
     if (session.user === undefined && isSentinelSubscription({ name, args }, session.subscriptions))
       return undefined;
     const reason = `${name.toUpperCase()} without a login`;
     access.recordRefusal({ user: session.user?.name, address: session.host, reason });
     // As in Redis, a client whose user was removed must reconnect and authenticate again.
-    if (session.user !== undefined) session.closing = true;
-    return loginWanted;
+    if (session.user !== undefined) session.isClosing = true;
+    return noAuthReply;
   }
-  const keys = keysOf(command, args).map((key) => session.toStoredKey(key));
+  const keys = extractKeys(command, args).map((key) => session.toStoredKey(key));
   if (isAllowed(user, permission, keys)) return undefined;
   const reason = `${name.toUpperCase()} without permission`;
   access.recordRefusal({ user: user.name, address: session.host, reason });
-  const isForKey = permission === 'write' ? keys.length > 0 : keys.some((key) => !user.mayRead(key));
+  const isKeyDenied = permission === 'write' ? keys.length > 0 : keys.some((key) => !user.mayRead(key));
   return errorReply(
-    isForKey
+    isKeyDenied
       ? 'NOPERM No permissions to access a key'
       : `NOPERM User ${user.name} has no permissions to run the '${name}' command`,
   );

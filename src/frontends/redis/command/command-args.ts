@@ -2,24 +2,24 @@
 
 import { wallMsMax } from '../../../core/clock/hybrid-logical-clock.ts';
 import { ttlStartMs, type TimeBounds } from '../../../core/clock/time-bounds.ts';
-import { integerOf, wholeNumberOf } from './numbers.ts';
+import { parseInteger, parseInt64 } from './numbers.ts';
 import { CommandError } from '../protocol/reply.ts';
-import { fits64Bits } from '../../values/whole-number.ts';
+import { fits64Bits } from '../../values/int64.ts';
 
 /** A parsed request: the command name, followed by its arguments. */
 export type Args = readonly Buffer[];
 
 /** Formats client input for an error message as Redis does: one character per byte, up to the first zero byte. */
-export function quotedOf(arg: Buffer | undefined, bytesMax: number): string {
+export function formatForError(arg: Buffer | undefined, bytesMax: number): string {
   return arg?.toString('latin1', 0, bytesMax).replace(/\0[^]*/, '') ?? '';
 }
 
-export function wrongArguments(name: string): CommandError {
+export function arityError(name: string): CommandError {
   return new CommandError(`ERR wrong number of arguments for '${name}' command`);
 }
 
 /** Converts an option or command name to lower case. Input longer than any valid name is truncated. */
-export function optionOf(arg: Buffer | undefined): string {
+export function toKeyword(arg: Buffer | undefined): string {
   return arg === undefined ? '' : arg.toString('latin1', 0, 64).toLowerCase();
 }
 
@@ -38,30 +38,30 @@ export function isExpiryOption(option: string): option is ExpiryOption {
  * Converts an expiry option and its argument to a wall-clock time in milliseconds, which may be in the past. Like Redis, throws
  * `CommandError` if that time overflows 64 bits. The result is capped at the store's maximum time, in the year 10889.
  */
-export function instantOf(
+export function parseExpiryMs(
   option: ExpiryOption,
   arg: Buffer | undefined,
-  about: { readonly time: TimeBounds; readonly command: string },
+  context: { readonly time: TimeBounds; readonly command: string },
 ): number {
-  const amount = BigInt(wholeNumberOf(arg));
+  const amount = BigInt(parseInt64(arg));
   const milliseconds = option === 'ex' || option === 'exat' ? amount * 1_000n : amount;
   // A zero or negative TTL is not added to the current time, so the key expires immediately, regardless of clock skew.
   const isTtl = (option === 'ex' || option === 'px') && amount > 0n;
-  const instantMs = isTtl ? BigInt(ttlStartMs(about.time)) + milliseconds : milliseconds;
-  if (![milliseconds, instantMs].every(fits64Bits)) throw invalidExpiry(about.command);
-  return Math.max(-wallMsMax, Math.min(Number(instantMs), wallMsMax));
+  const expiresAtMs = isTtl ? BigInt(ttlStartMs(context.time)) + milliseconds : milliseconds;
+  if (![milliseconds, expiresAtMs].every(fits64Bits)) throw invalidExpiryError(context.command);
+  return Math.max(-wallMsMax, Math.min(Number(expiresAtMs), wallMsMax));
 }
 
-/** Like `instantOf`, but throws `CommandError` unless the argument is positive. */
-export function expiryOf(
+/** Like `parseExpiryMs`, but throws `CommandError` unless the argument is positive. */
+export function parsePositiveExpiryMs(
   option: ExpiryOption,
   arg: Buffer | undefined,
-  about: { readonly time: TimeBounds; readonly command: string },
+  context: { readonly time: TimeBounds; readonly command: string },
 ): number {
-  if (integerOf(arg) <= 0) throw invalidExpiry(about.command);
-  return instantOf(option, arg, about);
+  if (parseInteger(arg) <= 0) throw invalidExpiryError(context.command);
+  return parseExpiryMs(option, arg, context);
 }
 
-function invalidExpiry(command: string): CommandError {
+function invalidExpiryError(command: string): CommandError {
   return new CommandError(`ERR invalid expire time in '${command}' command`);
 }

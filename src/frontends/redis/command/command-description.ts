@@ -2,14 +2,14 @@
  * Describes commands for `COMMAND` and `ACL CAT`, as Redis does. Cluster-mode clients use the description to route a command and to
  * merge the replies of several nodes.
  *
- * Everything is derived from the command's definition (`define-command.ts`). A definition may end with annotations (`remarks`): extra
+ * Everything is derived from the command's definition (`define-command.ts`). A definition may end with annotations (`extraFlags`): extra
  * flags, command tips and ACL `@category` names. A command's default category comes from its command group. Any listed category other than
  * `@dangerous` and `@admin` replaces that default.
  */
 
-import { argumentsOf } from './argument-docs.ts';
+import { argumentDocsReply } from './argument-docs.ts';
 import type { Command, CommandGroup } from './command.ts';
-import { keySpecifications } from './key-specs.ts';
+import { keySpecsReply } from './key-specs.ts';
 import { arrayReply, integerReply, mapReply, simpleReply, textReply, type Reply } from '../protocol/reply.ts';
 
 /** Flags that `COMMAND` reports in addition to `command.flags`, in output order. */
@@ -18,9 +18,9 @@ const reportedFlags =
     ' ',
   );
 /** Tips tell cluster-mode clients how to route a command, and how to merge the replies. */
-const tip = /^(?:(?:request|response)_policy:\w+|nondeterministic_output(?:_order)?)$/;
+const tipPattern = /^(?:(?:request|response)_policy:\w+|nondeterministic_output(?:_order)?)$/;
 
-const categoryOfGroup: Partial<Readonly<Record<CommandGroup, string>>> = {
+const categoryByGroup: Partial<Readonly<Record<CommandGroup, string>>> = {
   'sorted-set': 'sortedset',
   generic: 'keyspace',
   transactions: 'transaction',
@@ -34,78 +34,80 @@ export const categories = (
   'dangerous connection transaction scripting'
 ).split(' ');
 
-/** Whether `word` is a valid annotation (flag, tip or ACL category) in a command definition. */
-export function isRemark(word: string): boolean {
+/** Whether `flag` is a valid annotation (flag, tip or ACL category) in a command definition. */
+export function isExtraFlag(flag: string): boolean {
   return (
-    [...reportedFlags, 'secret', 'while_listening'].includes(word) ||
-    tip.test(word) ||
-    categories.some((name) => word === `@${name}`)
+    [...reportedFlags, 'secret', 'while_listening'].includes(flag) ||
+    tipPattern.test(flag) ||
+    categories.some((name) => flag === `@${name}`)
   );
 }
 
-export function categoriesOf(command: Command): readonly string[] {
-  const { group, remarks } = command;
-  const flags = flagsOf(command);
-  const own = remarks.filter((word) => word.startsWith('@')).map((word) => word.slice(1));
-  const keepsGroup = own.every((category) => category === 'dangerous' || category === 'admin');
-  const found = [
+export function listCategories(command: Command): readonly string[] {
+  const { group, extraFlags } = command;
+  const flags = listFlags(command);
+  const declared = extraFlags.filter((flag) => flag.startsWith('@')).map((flag) => flag.slice(1));
+  const keepsDefault = declared.every((category) => category === 'dangerous' || category === 'admin');
+  const candidates = [
     ...['read', 'write', 'admin', 'pubsub', 'blocking'].filter((category) =>
       flags.includes(category === 'read' ? 'readonly' : category),
     ),
     ...(flags.includes('admin') ? ['dangerous'] : []),
-    ...(keepsGroup ? [categoryOfGroup[group] ?? group] : []),
-    ...own,
+    ...(keepsDefault ? [categoryByGroup[group] ?? group] : []),
+    ...declared,
     flags.includes('fast') ? 'fast' : 'slow',
   ];
-  return [...new Set(found)].filter((category) => category !== '');
+  return [...new Set(candidates)].filter((category) => category !== '');
 }
 
-function flagsOf(command: Command): readonly string[] {
-  const found = [
-    ...command.remarks,
+function listFlags(command: Command): readonly string[] {
+  const candidates = [
+    ...command.extraFlags,
     command.group === 'pubsub' &&
-      (command.isSentAhead === true || command.isSubscribing === true) &&
+      (command.publishes === true || command.changesSubscriptions === true) &&
       'pubsub',
     command.permissions.get('') === 'none' && 'no_auth',
   ];
   // `GEORADIUS` runs as a read unless it has a `STORE` option, but clients must expect a write.
   const mayStore = /\bSTORE key/.test(command.syntax);
   const flags = command.flags.map((flag) => (mayStore && flag === 'readonly' ? 'write' : flag));
-  return [...new Set([...flags, ...reportedFlags.filter((flag) => found.includes(flag))])];
+  return [...new Set([...flags, ...reportedFlags.filter((flag) => candidates.includes(flag))])];
 }
 
 /** A command's entry in the reply to `COMMAND`. */
-export function infoOf(command: Command): Reply {
+export function commandInfoReply(command: Command): Reply {
   const { keys } = command;
   const isMovable =
-    keys?.among !== undefined || keys?.countedAt !== undefined || command.otherFor !== undefined;
+    keys?.extract !== undefined || keys?.numKeysIndex !== undefined || command.selectVariant !== undefined;
   const isSharded = /^\[?shardchannel/.test(command.syntax);
   const { first, last, step } =
-    keys === undefined || keys.countedAt !== undefined ? { first: 0, last: 0, step: 0 } : keys;
+    keys === undefined || keys.numKeysIndex !== undefined ? { first: 0, last: 0, step: 0 } : keys;
   return arrayReply([
     textReply(command.name),
     integerReply(command.arity),
     // `movablekeys` tells clients to find the keys with `COMMAND GETKEYS`.
-    setOf([...flagsOf(command), ...(isMovable ? ['movablekeys'] : [])]),
+    setReply([...listFlags(command), ...(isMovable ? ['movablekeys'] : [])]),
     // Shard channels hash to slots just as keys do, so channel arguments are reported as key positions.
-    ...(isSharded ? [1, command.isSubscribing === true ? -1 : 1, 1] : [first, last, step]).map(integerReply),
-    setOf(categoriesOf(command).map((category) => `@${category}`)),
-    arrayReply(command.remarks.filter((word) => tip.test(word)).map(textReply)),
-    keySpecifications(command),
+    ...(isSharded ? [1, command.changesSubscriptions === true ? -1 : 1, 1] : [first, last, step]).map(
+      integerReply,
+    ),
+    setReply(listCategories(command).map((category) => `@${category}`)),
+    arrayReply(command.extraFlags.filter((flag) => tipPattern.test(flag)).map(textReply)),
+    keySpecsReply(command),
     arrayReply([]),
   ]);
 }
 
-function setOf(words: readonly string[]): Reply {
-  return { kind: 'set', items: words.map(simpleReply) };
+function setReply(names: readonly string[]): Reply {
+  return { kind: 'set', items: names.map(simpleReply) };
 }
 
 /** A command's entry in the reply to `COMMAND DOCS`. */
-export function docsOf(command: Command): Reply {
+export function commandDocsReply(command: Command): Reply {
   return mapReply({
     summary: textReply(command.summary),
     since: textReply(command.since),
     group: textReply(command.group),
-    ...(command.syntax === '' ? {} : { arguments: argumentsOf(command.syntax) }),
+    ...(command.syntax === '' ? {} : { arguments: argumentDocsReply(command.syntax) }),
   });
 }

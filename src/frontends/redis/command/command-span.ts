@@ -10,16 +10,16 @@ import { AsyncLocalStorage } from 'node:async_hooks';
 import type { Span, Tracing } from '../../../ports/tracing.ts';
 import type { Reply } from '../protocol/reply.ts';
 
-const running = new AsyncLocalStorage<Span | undefined>();
+const spanStorage = new AsyncLocalStorage<Span | undefined>();
 
 /** The span of the running command; undefined if the command is not traced. */
 export function currentSpan(): Span | undefined {
-  return running.getStore();
+  return spanStorage.getStore();
 }
 
 /** Runs `work` with `span` as the current span. */
 export function withinSpan<Result>(span: Span | undefined, work: () => Result): Result {
-  return span === currentSpan() ? work() : running.run(span, work);
+  return span === currentSpan() ? work() : spanStorage.run(span, work);
 }
 
 /** Begins the span of a command; undefined if the command is not traced. */

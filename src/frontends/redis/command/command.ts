@@ -15,7 +15,7 @@ import type { KeyCell } from '../engine/key-cell.ts';
 import type { Outbox } from '../pubsub/outbox.ts';
 import type { Reply } from '../protocol/reply.ts';
 import type { Session } from '../session.ts';
-import type { Want } from '../blocking/take-request.ts';
+import type { TakeRequest } from '../blocking/take-request.ts';
 
 /** Runs a command. `args[0]` is the command name as the client sent it. Throws `CommandError` to reject the call. */
 export type CommandHandler = (session: Session, args: readonly Buffer[]) => Reply | Promise<Reply>;
@@ -42,11 +42,11 @@ export type CommandGroup =
   | 'server'
   | 'transactions';
 
-export interface ElementWords {
+export interface ElementLayout {
   /** The number of arguments per element, such as 2 for a field and its value. */
-  readonly each: number;
+  readonly argsPerElement: number;
   /** Returns the index of the first element in `args`. By default, the elements start right after the key. */
-  readonly from?: (args: readonly Buffer[]) => number;
+  readonly findFirst?: (args: readonly Buffer[]) => number;
   /** Validates the first argument of an element. Throws `CommandError` if the command would reject the element. */
   readonly check?: (arg: Buffer | undefined) => unknown;
 }
@@ -58,16 +58,16 @@ export interface CommandKeys {
   readonly last: number;
   readonly step: number;
   /** The index of the `numkeys` argument, for commands that have one. */
-  readonly countedAt?: number;
-  /** Extracts the keys if their positions depend on other arguments. If set, `keysOf` uses it instead of `first`, `last` and `step`. */
-  readonly among?: (args: readonly Buffer[]) => readonly Buffer[];
+  readonly numKeysIndex?: number;
+  /** Extracts the keys if their positions depend on other arguments. If set, `extractKeys` uses it instead of `first`, `last` and `step`. */
+  readonly extract?: (args: readonly Buffer[]) => readonly Buffer[];
 }
 
 /**
  * The context in which a keyless command runs. In a transaction or script, the context is one of the operation's cells. Otherwise the
  * context is built from the client's session.
  */
-export interface Scene {
+export interface KeylessContext {
   /** The current wall-clock time in milliseconds. */
   readonly nowMs: number;
   /** The index of the selected database. */
@@ -81,18 +81,18 @@ export interface Scene {
 /**
  * The kinds of handler. A command has exactly one. `plan.ts` decides whether the handler runs as a read, a plain write or a Paxos update.
  */
-export interface Bodies {
-  /** Works on the value of the command's key. A multi-key command reaches its other keys through the first cell (`KeyCell.beside`). */
+export interface Handlers {
+  /** Works on the value of the command's key. A multi-key command reaches its other keys through the first cell (`KeyCell.forKey`). */
   readonly onKey: KeyHandler;
   /**
-   * For commands that may block, such as `BLPOP`. Parses the call into a `Want`, which describes what to pop or read once a key has data.
+   * For commands that may block, such as `BLPOP`. Parses the call into a `TakeRequest`, which describes what to pop or read once a key has data.
    * Throws `CommandError` for invalid arguments.
    */
-  readonly wants: (args: readonly Buffer[], keys: readonly Buffer[]) => Want;
+  readonly blocking: (args: readonly Buffer[], keys: readonly Buffer[]) => TakeRequest;
   /** Runs a script. `cell` is any cell of the enclosing operation, and gives the script access to the other keys. */
   readonly script: (cell: KeyCell, args: readonly Buffer[]) => Parts<Reply>;
   /** Runs a command that needs no key and never blocks, and is therefore also allowed in scripts. */
-  readonly anywhere: (scene: Scene, args: readonly Buffer[]) => Reply;
+  readonly keyless: (context: KeylessContext, args: readonly Buffer[]) => Reply;
   /** Runs a command that acts on the connection, the node, or the whole keyspace. */
   readonly run: CommandHandler;
 }
@@ -120,7 +120,7 @@ export interface CommandSpec {
    * The flags, `@categories` and tips that `COMMAND` reports (`command-description.ts`). The list also includes `secret` if the arguments
    * may contain a password, and `while_listening` if a RESP2 subscriber may send the command.
    */
-  readonly remarks: readonly string[];
+  readonly extraFlags: readonly string[];
   /** The permission that each subcommand requires. The entry for the empty string applies to all other calls. */
   readonly permissions: ReadonlyMap<string, Permission>;
   /** The key positions; undefined for a command without keys. */
@@ -129,13 +129,13 @@ export interface CommandSpec {
   readonly isBlocking: boolean;
 }
 
-export interface Command extends CommandSpec, Partial<Bodies> {
+export interface Command extends CommandSpec, Partial<Handlers> {
   /** The index of the key in `args`, for commands that always have exactly one key. */
-  readonly keyAt?: number;
+  readonly keyIndex?: number;
   /** The keyspace event that `onKey` raises; empty for none. For a write, the default is the command's name. */
   readonly event: string;
   /** The layout of the trailing arguments, for commands that may receive thousands of collection elements in one call. */
-  readonly elements?: ElementWords;
+  readonly elements?: ElementLayout;
   /**
    * Fetches any other data that the command needs before it runs, such as a script's source. Returns undefined if the data is already
    * loaded.
@@ -149,50 +149,50 @@ export interface Command extends CommandSpec, Partial<Bodies> {
   /** Throws `CommandError` for an unknown subcommand, or a wrong number of arguments for the subcommand (`subcommands.ts`). */
   readonly checkSubcommand?: (args: readonly Buffer[]) => void;
   /** The variant of this command that scripts call. */
-  readonly inScripts?: Command;
+  readonly scriptVariant?: Command;
   /** Whether this call is a blind write: it does not read its keys, so plain writes are enough. */
   readonly isBlind?: (args: readonly Buffer[]) => boolean;
   /**
    * Set for commands that delete their keys. With `plainly`, the delete needs no consensus, so the returned count may be wrong under
    * concurrent writes.
    */
-  readonly deletes?: 'exactly' | 'plainly';
+  readonly deleteMode?: 'atomic' | 'quorum';
   /**
    * How to merge the per-key replies of a split call. A call is split if its keys are not in one key group. The replies are added up
    * (`sum`), concatenated (`list`), or reduced to one `OK` (`all`).
    */
-  readonly byKey?: 'sum' | 'list' | 'all';
+  readonly mergeMode?: 'sum' | 'list' | 'all';
   /**
    * Enables a fast path. If `args` has exactly this length, the call is a plain read or write of the key `args[1]`, and the connection
    * passes it straight to the store.
    */
-  readonly plainWords?: number;
+  readonly fastPathArgCount?: number;
   /**
    * Whether a pipelined call may start while earlier calls on the same key are in flight. Such calls are queued, and run in order as one
    * batch.
    */
-  readonly followsTogether?: boolean;
+  readonly batchesByKey?: boolean;
   /**
-   * Like `followsTogether`, but for calls that may access any key of a key group, such as scripts. Returns whether this call may be batched
+   * Like `batchesByKey`, but for calls that may access any key of a key group, such as scripts. Returns whether this call may be batched
    * with other calls on the same key group. The connection's other commands wait until its batched calls have finished.
    */
-  readonly followsInGroup?: (args: readonly Buffer[]) => boolean;
+  readonly batchesByGroup?: (args: readonly Buffer[]) => boolean;
   /**
    * Returns a variant of the command that must handle this call instead, for example because an option turns a read into a write. Returns
    * undefined for an ordinary call.
    */
-  readonly otherFor?: (args: readonly Buffer[]) => Command | undefined;
+  readonly selectVariant?: (args: readonly Buffer[]) => Command | undefined;
   /**
    * Whether this call must not overlap with other pipelined calls of its connection, even if it has only one key. True by default for most
    * multi-key commands.
    */
-  readonly isAlone?: (args: readonly Buffer[]) => boolean;
+  readonly isPipelineBarrier?: (args: readonly Buffer[]) => boolean;
   /** Whether this call writes the same result regardless of the current values of its keys, so that running it twice is harmless. */
-  readonly isRepeatable?: (args: readonly Buffer[]) => boolean;
+  readonly isIdempotent?: (args: readonly Buffer[]) => boolean;
   /** Whether this call is read-only, although the command can write. */
-  readonly isReading?: (args: readonly Buffer[]) => boolean;
+  readonly isReadOnly?: (args: readonly Buffer[]) => boolean;
   /** Whether the command changes only the expiry of its key. */
-  readonly keepsValue?: boolean;
+  readonly changesOnlyExpiry?: boolean;
   /**
    * Whether this call can wake a blocked client. Such a call waits for the earlier writes of its connection, because the woken client may
    * read those writes. True by default for scripts, and for commands that add to a list, a sorted set or a stream.
@@ -202,41 +202,41 @@ export interface Command extends CommandSpec, Partial<Bodies> {
    * Set for commands that publish a message. The call waits for earlier requests of its connection, but later requests don't wait for the
    * call's reply.
    */
-  readonly isSentAhead?: boolean;
+  readonly publishes?: boolean;
   /** Whether this call changes cluster-wide state, although it has no key arguments. */
-  readonly changesShared?: (args: readonly Buffer[]) => boolean;
+  readonly changesClusterState?: (args: readonly Buffer[]) => boolean;
   /** Marks the command, or the listed subcommands, as acting on the client's connection. Such commands are unavailable over HTTP. */
   readonly needsConnection?: true | readonly string[];
   /** Advice for an operator: why the command may be slow, and which alternative is faster. */
-  readonly effort?: string;
+  readonly slowHint?: string;
   /** Whether the command changes the subscriptions of its connection. */
-  readonly isSubscribing?: boolean;
+  readonly changesSubscriptions?: boolean;
   /** Whether the command runs immediately between `MULTI` and `EXEC`, instead of being queued. */
-  readonly runsInTransaction?: boolean;
+  readonly bypassesMulti?: boolean;
 }
 
 /** Extracts the keys of a call, in argument order. */
-export function keysOf({ keys }: Pick<Command, 'keys'>, args: readonly Buffer[]): readonly Buffer[] {
+export function extractKeys({ keys }: Pick<Command, 'keys'>, args: readonly Buffer[]): readonly Buffer[] {
   if (keys === undefined) return [];
-  if (keys.among !== undefined) return keys.among(args);
+  if (keys.extract !== undefined) return keys.extract(args);
   let last = keys.last < 0 ? args.length + keys.last : keys.last;
-  if (keys.countedAt !== undefined) {
-    const count = Number(args[keys.countedAt]?.toString('latin1'));
+  if (keys.numKeysIndex !== undefined) {
+    const count = Number(args[keys.numKeysIndex]?.toString('latin1'));
     last = keys.first + count * keys.step - 1;
   }
-  const all = args.slice(keys.first, last + 1);
-  return keys.step === 1 ? all : all.filter((_, index) => index % keys.step === 0);
+  const keyArgs = args.slice(keys.first, last + 1);
+  return keys.step === 1 ? keyArgs : keyArgs.filter((_, index) => index % keys.step === 0);
 }
 
 /** The permission that a call needs. `argument` selects the subcommand. Undefined if the command declares no permission and has no key. */
-export function permissionOf(
+export function getRequiredPermission(
   { permissions, keys, flags }: Command,
   argument?: Buffer,
 ): Permission | undefined {
-  const own =
+  const subcommandPermission =
     permissions.size > 1
       ? permissions.get(argument?.toString('latin1', 0, 64).toLowerCase() ?? '')
       : undefined;
-  const ofKeys = flags.includes('write') ? 'write' : flags.includes('readonly') ? 'read' : undefined;
-  return own ?? permissions.get('') ?? (keys && ofKeys);
+  const keyPermission = flags.includes('write') ? 'write' : flags.includes('readonly') ? 'read' : undefined;
+  return subcommandPermission ?? permissions.get('') ?? (keys && keyPermission);
 }

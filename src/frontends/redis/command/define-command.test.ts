@@ -1,14 +1,14 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { permissionOf } from './command.ts';
-import { isRemark } from './command-description.ts';
+import { getRequiredPermission } from './command.ts';
+import { isExtraFlag } from './command-description.ts';
 import { commands } from './command-table.ts';
 import { defineCommand } from './define-command.ts';
 import { okReply } from '../protocol/reply.ts';
 
 const oneKey = { first: 1, last: 1, step: 1 };
 const keysToEnd = { first: 1, last: -1, step: 1 };
-const countedFrom = (at: number): object => ({ first: at + 1, last: at + 1, step: 1, countedAt: at });
+const countedFrom = (at: number): object => ({ first: at + 1, last: at + 1, step: 1, numKeysIndex: at });
 
 const defined = (call: string): ReturnType<typeof defineCommand> =>
   defineCommand(call, 'generic readonly fast 7.0.0', 'What it does.', { run: () => okReply });
@@ -25,7 +25,7 @@ test('the definition of a command determines its properties, its arity and the p
     group: 'generic',
     flags: ['readonly', 'fast'],
     since: '7.0.0',
-    remarks: [],
+    extraFlags: [],
     permissions: new Map(),
     isBlocking: false,
     summary: 'What it does.',
@@ -51,19 +51,24 @@ test('the definition of a command determines its properties, its arity and the p
 });
 
 test('remarks follow the version, and COMMAND knows every remark in use', () => {
-  const { flags, since, remarks } = defineCommand('a key', 'set write 1.0.0 denyoom @geo', '', () => okReply);
-  assert.deepEqual([flags, since, remarks], [['write'], '1.0.0', ['denyoom', '@geo']]);
-  assert.deepEqual(['denyom', '@maps', 'geo'].filter(isRemark), []);
-  const unknown = commands.flatMap((command) => command.remarks).filter((arg) => !isRemark(arg));
+  const { flags, since, extraFlags } = defineCommand(
+    'a key',
+    'set write 1.0.0 denyoom @geo',
+    '',
+    () => okReply,
+  );
+  assert.deepEqual([flags, since, extraFlags], [['write'], '1.0.0', ['denyoom', '@geo']]);
+  assert.deepEqual(['denyom', '@maps', 'geo'].filter(isExtraFlag), []);
+  const unknown = commands.flatMap((command) => command.extraFlags).filter((arg) => !isExtraFlag(arg));
   assert.deepEqual(unknown, []);
 });
 
 test('the definition declares the permission of a command, and of single subcommands', () => {
   const traits = 'server 7.0.0 needs:user needs:admin=kill,pause';
   const command = defineCommand('a ID | KILL | PAUSE', traits, '', { run: () => okReply });
-  const needed = ['id', 'KILL', 'pause', ''].map((arg) => permissionOf(command, Buffer.from(arg)));
-  assert.deepEqual([needed, command.remarks], [['user', 'admin', 'admin', 'user'], []]);
-  assert.equal(permissionOf(defined('time')), undefined);
+  const needed = ['id', 'KILL', 'pause', ''].map((arg) => getRequiredPermission(command, Buffer.from(arg)));
+  assert.deepEqual([needed, command.extraFlags], [['user', 'admin', 'admin', 'user'], []]);
+  assert.equal(getRequiredPermission(defined('time')), undefined);
 });
 
 test('a wrong group, flag or version, or a second handler, is a type error', () => {

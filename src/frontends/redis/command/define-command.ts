@@ -12,10 +12,10 @@
  */
 
 import type { Permission } from '../../access/permission.ts';
-import { keyName } from './argument-docs.ts';
+import { keyNamePattern } from './argument-docs.ts';
 import {
-  keysOf,
-  type Bodies,
+  extractKeys,
+  type Handlers,
   type Command,
   type CommandFlag,
   type CommandGroup,
@@ -39,99 +39,107 @@ export type Traits = `${CommandGroup} ${Flags}${Version}${'' | ` ${string}`}`;
  * Properties that can't be derived from the definition. `arity` and `keys` are given only if the values derived from the syntax would be
  * wrong.
  */
-type Facts = Partial<Omit<Command, keyof Bodies | Exclude<keyof CommandSpec, 'arity' | 'keys'>>>;
+type CommandOptions = Partial<Omit<Command, keyof Handlers | Exclude<keyof CommandSpec, 'arity' | 'keys'>>>;
 /** Exactly one kind of handler. */
-type Body = {
-  [Kind in keyof Bodies]: Pick<Bodies, Kind> & { [Other in Exclude<keyof Bodies, Kind>]?: never };
-}[keyof Bodies];
+type SingleHandler = {
+  [Kind in keyof Handlers]: Pick<Handlers, Kind> & { [Other in Exclude<keyof Handlers, Kind>]?: never };
+}[keyof Handlers];
 
-/** Builds a command from its definition. A function given as `behaviour` is the `onKey` handler. */
+/** Builds a command from its definition. A function given as `definition` is the `onKey` handler. */
 export function defineCommand(
-  call: string,
+  syntax: string,
   traits: Traits,
   summary: string,
-  behaviour: (Facts & Body) | KeyHandler,
+  definition: (CommandOptions & SingleHandler) | KeyHandler,
 ): Command {
-  const given: Facts & Partial<Bodies> = typeof behaviour === 'function' ? { onKey: behaviour } : behaviour;
-  const spec = specOf(call, traits, summary);
-  const command = { ...spec, event: '', mayWake: mayWake(spec), ...given };
-  const { name, flags, keys, wants, byKey, isAlone, isBlind } = command;
-  if (wants !== undefined) {
-    const onKey: KeyHandler = (cell, args) => takeInOperation(cell, wants(args, keysOf(command, args)));
-    return { isAlone: always, ...command, onKey };
+  const options: CommandOptions & Partial<Handlers> =
+    typeof definition === 'function' ? { onKey: definition } : definition;
+  const spec = parseSpec(syntax, traits, summary);
+  const command = { ...spec, event: '', mayWake: mayWake(spec), ...options };
+  const { name, flags, keys, blocking, mergeMode, isPipelineBarrier, isBlind } = command;
+  if (blocking !== undefined) {
+    const onKey: KeyHandler = (cell, args) =>
+      takeInOperation(cell, blocking(args, extractKeys(command, args)));
+    return { isPipelineBarrier: always, ...command, onKey };
   }
   if (command.onKey === undefined) return command;
   const isWrite = flags.includes('write');
-  const onKeys = { ...command, event: given.event ?? (isWrite ? name : '') };
+  const keyCommand = { ...command, event: options.event ?? (isWrite ? name : '') };
   // A multi-key command may have a large reply or read undeclared keys, so it does not run concurrently with other pipelined commands.
   // Commands that only return a count are exempt.
-  if (keys === undefined || !isOneKey(keys)) return byKey === 'sum' ? onKeys : { isAlone: always, ...onKeys };
+  if (keys === undefined || !isOneKey(keys))
+    return mergeMode === 'sum' ? keyCommand : { isPipelineBarrier: always, ...keyCommand };
   // Only updates are batched, because a batch of reads with large replies could exhaust memory.
-  return { ...onKeys, keyAt: keys.first, followsTogether: isWrite && (isAlone ?? isBlind) === undefined };
-}
-
-function specOf(call: string, traits: Traits, summary: string): CommandSpec {
-  const [name = ''] = call.split(' ', 1);
-  const [group, ...others] = traits.split(' ');
-  const versionAt = others.findIndex((word) => /^\d/.test(word));
   return {
-    name,
-    arity: arityOfCall(call),
-    flags: others.slice(0, versionAt) as CommandFlag[],
-    group: group as CommandGroup,
-    summary,
-    syntax: call.slice(name.length + 1),
-    since: others.at(versionAt) ?? '',
-    remarks: others.slice(versionAt + 1).filter((word) => !word.startsWith('needs:')),
-    permissions: new Map(others.flatMap(permissionsIn)),
-    isBlocking: others.includes('blocking'),
-    keys: keysOfCall(call),
+    ...keyCommand,
+    keyIndex: keys.first,
+    batchesByKey: isWrite && (isPipelineBarrier ?? isBlind) === undefined,
   };
 }
 
-function mayWake({ name, group, flags, remarks }: CommandSpec): boolean {
+function parseSpec(syntax: string, traits: Traits, summary: string): CommandSpec {
+  const [name = ''] = syntax.split(' ', 1);
+  const [group, ...traitTokens] = traits.split(' ');
+  const versionIndex = traitTokens.findIndex((token) => /^\d/.test(token));
+  return {
+    name,
+    arity: parseArity(syntax),
+    flags: traitTokens.slice(0, versionIndex) as CommandFlag[],
+    group: group as CommandGroup,
+    summary,
+    syntax: syntax.slice(name.length + 1),
+    since: traitTokens.at(versionIndex) ?? '',
+    extraFlags: traitTokens.slice(versionIndex + 1).filter((token) => !token.startsWith('needs:')),
+    permissions: new Map(traitTokens.flatMap(parsePermissions)),
+    isBlocking: traitTokens.includes('blocking'),
+    keys: parseKeyPositions(syntax),
+  };
+}
+
+function mayWake({ name, group, flags, extraFlags }: CommandSpec): boolean {
   if (!flags.includes('write')) return false;
   // Redis marks commands that add data with `denyoom`. `XGROUP SETID` can make old entries deliverable again.
-  const adds = ['list', 'sorted-set', 'stream'].includes(group) && remarks.includes('denyoom');
-  return adds || group === 'scripting' || name === 'xgroup';
+  const addsData = ['list', 'sorted-set', 'stream'].includes(group) && extraFlags.includes('denyoom');
+  return addsData || group === 'scripting' || name === 'xgroup';
 }
 
 function always(): true {
   return true;
 }
 
-function permissionsIn(remark: string): readonly (readonly [subcommand: string, Permission])[] {
-  const [, permission, subcommands = ''] = /^needs:(\w+)(?:=(.+))?$/.exec(remark) ?? [];
+function parsePermissions(trait: string): readonly (readonly [subcommand: string, Permission])[] {
+  const [, permission, subcommands = ''] = /^needs:(\w+)(?:=(.+))?$/.exec(trait) ?? [];
   return permission === undefined
     ? []
     : subcommands.split(',').map((name) => [name, permission as Permission]);
 }
 
 /** Derives the arity from a syntax string; negative if there are optional arguments. Subcommands check their own arity. */
-export function arityOfCall(call: string): number {
-  if (/^\S+ [A-Z]/.test(call)) return -2;
-  let needed = call;
-  for (let before = ''; before !== needed;) [before, needed] = [needed, needed.replace(/ ?\[[^[\]]*\]/g, '')];
+export function parseArity(syntax: string): number {
+  if (/^\S+ [A-Z]/.test(syntax)) return -2;
+  let required = syntax;
+  for (let previous = ''; previous !== required;)
+    [previous, required] = [required, required.replace(/ ?\[[^[\]]*\]/g, '')];
   // For a choice such as `<A | B>`, count only the first alternative, which is always the shortest.
-  for (let before = ''; before !== needed;)
-    [before, needed] = [needed, needed.replace(/<([^<>|]*) \|[^<>]*>/g, '$1')];
-  const words = needed.split(' ').length;
-  return call.includes('[') ? -words : words;
+  for (let previous = ''; previous !== required;)
+    [previous, required] = [required, required.replace(/<([^<>|]*) \|[^<>]*>/g, '$1')];
+  const count = required.split(' ').length;
+  return syntax.includes('[') ? -count : count;
 }
 
 /** Derives the key positions from a syntax string. Undefined if it has no keys, or if subcommands or options precede the keys. */
-function keysOfCall(call: string): CommandKeys | undefined {
-  const words = call.replaceAll(/<[^<>]*>/g, 'choice').split(' ');
-  const countedAt = words.indexOf('numkeys');
-  if (countedAt > 0) return { first: countedAt + 1, last: countedAt + 1, step: 1, countedAt };
-  const first = words.findIndex((word, at) => at > 0 && keyName.test(word));
-  if (first < 0 || words.slice(0, first).some((word) => /[A-Z[]/.test(word))) return undefined;
-  if (call.includes('[key value ...]')) return { first, last: -1, step: 2 };
-  if (call.includes('key ...]')) return { first, last: call.endsWith(' timeout') ? -2 : -1, step: 1 };
-  return { first, last: keyName.test(words[first + 1] ?? '') ? first + 1 : first, step: 1 };
+function parseKeyPositions(syntax: string): CommandKeys | undefined {
+  const tokens = syntax.replaceAll(/<[^<>]*>/g, 'choice').split(' ');
+  const numKeysIndex = tokens.indexOf('numkeys');
+  if (numKeysIndex > 0) return { first: numKeysIndex + 1, last: numKeysIndex + 1, step: 1, numKeysIndex };
+  const first = tokens.findIndex((token, index) => index > 0 && keyNamePattern.test(token));
+  if (first < 0 || tokens.slice(0, first).some((token) => /[A-Z[]/.test(token))) return undefined;
+  if (syntax.includes('[key value ...]')) return { first, last: -1, step: 2 };
+  if (syntax.includes('key ...]')) return { first, last: syntax.endsWith(' timeout') ? -2 : -1, step: 1 };
+  return { first, last: keyNamePattern.test(tokens[first + 1] ?? '') ? first + 1 : first, step: 1 };
 }
 
 /** Whether every call has exactly one key, at a fixed position. */
-function isOneKey({ first, last, countedAt, among }: CommandKeys): boolean {
-  return first === last && countedAt === undefined && among === undefined;
+function isOneKey({ first, last, numKeysIndex, extract }: CommandKeys): boolean {
+  return first === last && numKeysIndex === undefined && extract === undefined;
 }

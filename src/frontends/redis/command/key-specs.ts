@@ -3,12 +3,12 @@
  * each. Clients and proxies use them to route commands, and to tell reads from writes. The store itself finds keys by `Command.keys`.
  */
 
-import { keysOf, type Command, type CommandKeys } from './command.ts';
-import { optionOf, type Args } from './command-args.ts';
+import { extractKeys, type Command, type CommandKeys } from './command.ts';
+import { toKeyword, type Args } from './command-args.ts';
 import { arrayReply, integerReply, mapReply, simpleReply, textReply, type Reply } from '../protocol/reply.ts';
 
 /** The flags of commands that use all their keys alike. Any other command has `RO access` if it is read-only, or else `RW update`. */
-const flagsOfCommands = byName({
+const flagsByCommand = invertTable({
   RO: 'exists hexists hlen hstrlen llen memory object scard sismember strlen touch type watch xlen zcard',
   'RW access': 'pfcount',
   'RW access update':
@@ -32,7 +32,7 @@ const flagsOfCommands = byName({
  *   #2         `numkeys` is at index 2          ?            depends on the options
  *   STORE@6    follows that keyword, which is searched for from index 6. After `STREAMS`, half of the remaining arguments are keys
  */
-const irregularCommands = byName({
+const irregularCommands = invertTable({
   'RW access delete:1, RW insert:2': 'blmove brpoplpush lmove rpoplpush smove',
   'RW access delete:1, OW update:2': 'rename',
   'RW access delete:1, OW insert:2': 'renamenx',
@@ -53,75 +53,75 @@ const irregularCommands = byName({
 });
 
 /** The key specifications in a command's entry of `COMMAND`. */
-export function keySpecifications(command: Command): Reply {
+export function keySpecsReply(command: Command): Reply {
   const irregular = irregularCommands.get(command.name)?.split(', ');
-  if (irregular !== undefined) return arrayReply(irregular.map(irregularSpecification));
+  if (irregular !== undefined) return arrayReply(irregular.map(parseIrregularSpec));
   const { keys } = command;
   return arrayReply(
-    keys === undefined || keys.among !== undefined ? [] : [specification(flagsOf(command), keys)],
+    keys === undefined || keys.extract !== undefined ? [] : [keySpecReply(getCommandFlags(command), keys)],
   );
 }
 
 /** The reply to `COMMAND GETKEYSANDFLAGS`. */
-export function keysWithFlags(command: Command, call: Args): Reply {
+export function keysAndFlagsReply(command: Command, args: Args): Reply {
   const irregular = irregularCommands
     .get(command.name)
     ?.split(', ')
     .map((text) => text.replace(/:.*/, ''));
   return arrayReply(
-    keysOf(command, call).map((value, index) => {
-      const flags = irregular?.at(index === 0 ? 0 : -1) ?? flagsOfCall(command, call);
+    extractKeys(command, args).map((value, index) => {
+      const flags = irregular?.at(index === 0 ? 0 : -1) ?? getCallFlags(command, args);
       return arrayReply([{ kind: 'bulk', value }, flagsReply(flags)]);
     }),
   );
 }
 
-function flagsOf({ name, flags }: Command): string {
-  return flagsOfCommands.get(name) ?? (flags.includes('readonly') ? 'RO access' : 'RW update');
+function getCommandFlags({ name, flags }: Command): string {
+  return flagsByCommand.get(name) ?? (flags.includes('readonly') ? 'RO access' : 'RW update');
 }
 
-function flagsOfCall(command: Command, call: Args): string {
+function getCallFlags(command: Command, args: Args): string {
   const has = (option: string, from: number): boolean =>
-    call.slice(from).some((arg) => optionOf(arg) === option);
+    args.slice(from).some((arg) => toKeyword(arg) === option);
   if (command.name === 'set') return has('get', 3) ? 'RW access update' : 'OW update';
   if (command.name === 'bitfield')
     return has('set', 2) || has('incrby', 2) ? 'RW access update' : 'RO access';
-  return flagsOfCommands.get(`${command.name}|${optionOf(call[1])}`) ?? flagsOf(command);
+  return flagsByCommand.get(`${command.name}|${toKeyword(args[1])}`) ?? getCommandFlags(command);
 }
 
-function irregularSpecification(text: string): Reply {
+function parseIrregularSpec(text: string): Reply {
   const [flags = '', position = ''] = text.split(':');
   const [keyword, from] = position.split('@');
   if (from !== undefined) {
     const range =
       keyword === 'STREAMS' ? { lastkey: -1, keystep: 1, limit: 2 } : { lastkey: 0, keystep: 1, limit: 0 };
-    return described(
+    return specReply(
       flags,
-      search('keyword', { keyword: keyword ?? '', startfrom: Number(from) }),
-      search('range', range),
+      searchReply('keyword', { keyword: keyword ?? '', startfrom: Number(from) }),
+      searchReply('range', range),
     );
   }
-  if (position === '?') return described(flags, search('unknown', {}), search('unknown', {}));
-  const at = Number(/\d+/.exec(position));
+  if (position === '?') return specReply(flags, searchReply('unknown', {}), searchReply('unknown', {}));
+  const index = Number(/\d+/.exec(position));
   if (position.startsWith('#'))
-    return specification(flags, { first: at + 1, last: at + 1, step: 1, countedAt: at });
-  return specification(flags, { first: at, last: position.endsWith('..') ? -1 : at, step: 1 });
+    return keySpecReply(flags, { first: index + 1, last: index + 1, step: 1, numKeysIndex: index });
+  return keySpecReply(flags, { first: index, last: position.endsWith('..') ? -1 : index, step: 1 });
 }
 
-function specification(flags: string, { first, last, step, countedAt }: CommandKeys): Reply {
-  const found =
-    countedAt === undefined
+function keySpecReply(flags: string, { first, last, step, numKeysIndex }: CommandKeys): Reply {
+  const findKeys =
+    numKeysIndex === undefined
       ? // A non-negative `lastkey` is relative to the first key.
-        search('range', { lastkey: last < 0 ? last : last - first, keystep: step, limit: 0 })
-      : search('keynum', { keynumidx: 0, firstkey: first - countedAt, keystep: step });
-  return described(flags, search('index', { index: countedAt ?? first }), found);
+        searchReply('range', { lastkey: last < 0 ? last : last - first, keystep: step, limit: 0 })
+      : searchReply('keynum', { keynumidx: 0, firstkey: first - numKeysIndex, keystep: step });
+  return specReply(flags, searchReply('index', { index: numKeysIndex ?? first }), findKeys);
 }
 
-function described(flags: string, begin: Reply, find: Reply): Reply {
+function specReply(flags: string, begin: Reply, find: Reply): Reply {
   return mapReply({ flags: flagsReply(flags), begin_search: begin, find_keys: find });
 }
 
-function search(type: string, spec: Readonly<Record<string, number | string>>): Reply {
+function searchReply(type: string, spec: Readonly<Record<string, number | string>>): Reply {
   const fields = Object.entries(spec).map(
     ([name, value]) => [name, typeof value === 'string' ? textReply(value) : integerReply(value)] as const,
   );
@@ -133,7 +133,7 @@ function flagsReply(flags: string): Reply {
 }
 
 /** Inverts a table whose values are lists of command names. */
-function byName(table: Readonly<Record<string, string>>): ReadonlyMap<string, string> {
+function invertTable(table: Readonly<Record<string, string>>): ReadonlyMap<string, string> {
   return new Map(
     Object.entries(table).flatMap(([value, names]) => names.split(' ').map((name) => [name, value] as const)),
   );

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { addFloats, addIntegers, doubleIn, doubleOf, doubleText, wholeNumberOf } from './numbers.ts';
-import { integerIn } from '../../values/whole-number.ts';
+import { addFloats, addIntegers, tryParseDouble, parseDouble, formatDouble, parseInt64 } from './numbers.ts';
+import { integerIn } from '../../values/int64.ts';
 
 test('a floating-point number is written as `%.17g` writes it in C', () => {
   for (const [value, text] of [
@@ -24,7 +24,7 @@ test('a floating-point number is written as `%.17g` writes it in C', () => {
     [-Infinity, '-inf'],
     [NaN, 'nan'],
   ] as const) {
-    assert.equal(doubleText(value), text);
+    assert.equal(formatDouble(value), text);
   }
 });
 
@@ -44,7 +44,7 @@ test('an argument parses as a float exactly when it does in Redis', () => {
     ['0x0p99999', 0],
     ['0x1e2', 482],
   ] as const) {
-    assert.equal(doubleOf(Buffer.from(text)), value);
+    assert.equal(parseDouble(Buffer.from(text)), value);
   }
   for (const text of [
     '',
@@ -68,9 +68,15 @@ test('an argument parses as a float exactly when it does in Redis', () => {
     '0x1p9999',
     '0xap-9999',
   ]) {
-    assert.throws(() => doubleOf(Buffer.from(text)), /ERR value is not a valid float/, text);
+    assert.throws(() => parseDouble(Buffer.from(text)), /ERR value is not a valid float/, text);
   }
-  assert.deepEqual([' 1', '1e400', '1e-400', ' -inf', ' 0x1'].map(doubleIn), [1, Infinity, 0, -Infinity, 1]);
+  assert.deepEqual([' 1', '1e400', '1e-400', ' -inf', ' 0x1'].map(tryParseDouble), [
+    1,
+    Infinity,
+    0,
+    -Infinity,
+    1,
+  ]);
 });
 
 const longest = 9_223_372_036_854_775_807n;
@@ -101,7 +107,7 @@ test('integers have 64 bits and one notation, and are exact', () => {
     assert.equal(integerIn(Buffer.from(text)), undefined, text);
   }
   assert.throws(
-    () => wholeNumberOf(Buffer.from('x')),
+    () => parseInt64(Buffer.from('x')),
     /^CommandError: ERR value is not an integer or out of range$/,
   );
 });

@@ -1,11 +1,11 @@
 /**
  * Numbers in commands, values and replies, parsed and formatted as in Redis.
  *
- * Integers have 64 bits (`values/whole-number.ts`). `INCRBYFLOAT` adds in decimal arithmetic, so that 0.1 + 0.2 is 0.3.
+ * Integers have 64 bits (`values/int64.ts`). `INCRBYFLOAT` adds in decimal arithmetic, so that 0.1 + 0.2 is 0.3.
  */
 
 import { CommandError } from '../protocol/reply.ts';
-import { integerIn, fits64Bits, type WholeNumber } from '../../values/whole-number.ts';
+import { integerIn, fits64Bits, type WholeNumber } from '../../values/int64.ts';
 
 /** The maximum length of a float's text, as in Redis. */
 const floatBytesMax = 5 * 1024;
@@ -14,16 +14,16 @@ const fractionDigitsMax = 17;
 const decimalPattern = /^([+-]?)(?:(\d+)\.?(\d*)|\.(\d+))(?:e([+-]?\d+))?$/i;
 const hexadecimalPattern = /^([+-]?)0x(?=\.?[\da-f])([\da-f]*)\.?([\da-f]*)(?:p([+-]?\d+))?$/i;
 
-/** Parses an integer. Throws `CommandError` for invalid input; `what` names the argument in the error message. */
-export function wholeNumberOf(bytes: Uint8Array | undefined, what = 'value'): WholeNumber {
+/** Parses an integer. Throws `CommandError` for invalid input; `argumentName` names the argument in the error message. */
+export function parseInt64(bytes: Uint8Array | undefined, argumentName = 'value'): WholeNumber {
   const value = integerIn(bytes);
-  if (value === undefined) throw new CommandError(`ERR ${what} is not an integer or out of range`);
+  if (value === undefined) throw new CommandError(`ERR ${argumentName} is not an integer or out of range`);
   return value;
 }
 
-/** Like `wholeNumberOf`, but returns a `number`, which loses precision beyond 2^53. Use it for counts, positions and times. */
-export function integerOf(bytes: Uint8Array | undefined, what?: string): number {
-  return Number(wholeNumberOf(bytes, what));
+/** Like `parseInt64`, but returns a `number`, which loses precision beyond 2^53. Use it for counts, positions and times. */
+export function parseInteger(bytes: Uint8Array | undefined, argumentName?: string): number {
+  return Number(parseInt64(bytes, argumentName));
 }
 
 /** Adds two integers. Throws `CommandError` if the sum overflows 64 bits. */
@@ -37,28 +37,28 @@ export function addIntegers(left: WholeNumber, right: WholeNumber): WholeNumber 
 }
 
 /** Negates a number. Throws `CommandError` for -2^63, whose negation exceeds 64 bits. */
-export function minusOf(value: WholeNumber): WholeNumber {
+export function negate(value: WholeNumber): WholeNumber {
   if (typeof value === 'bigint' && !fits64Bits(-value))
     throw new CommandError('ERR decrement would overflow');
   return -value;
 }
 
 /** Parses a number as C's `strtod` does. Returns undefined if the text is `nan` or has trailing characters. */
-export function doubleIn(text: string): number | undefined {
+export function tryParseDouble(text: string): number | undefined {
   const infinity = /^\s*([+-]?)inf(?:inity)?$/i.exec(text);
   if (infinity !== null) return infinity[1] === '-' ? -Infinity : Infinity;
-  const binary = binaryIn(text.trimStart());
-  if (binary !== undefined) {
-    const value = binary.digits === 0n ? 0 : Number(binary.digits) * 2 ** binary.exponent;
-    return binary.isNegative ? -value : value;
+  const hexFloat = parseHexFloat(text.trimStart());
+  if (hexFloat !== undefined) {
+    const value = hexFloat.digits === 0n ? 0 : Number(hexFloat.digits) * 2 ** hexFloat.exponent;
+    return hexFloat.isNegative ? -value : value;
   }
   return /^\s*[+-]?(?:\d+\.?\d*|\.\d+)(?:e[+-]?\d+)?$/i.test(text) ? Number(text) : undefined;
 }
 
 /** Parses an argument as a float. Throws `CommandError` for invalid text, overflow and underflow. */
-export function doubleOf(arg: Buffer | undefined, message = 'value is not a valid float'): number {
+export function parseDouble(arg: Buffer | undefined, message = 'value is not a valid float'): number {
   const text = arg?.toString('latin1') ?? '';
-  const value = doubleIn(text);
+  const value = tryParseDouble(text);
   const isExact = value !== undefined && !/^\s/.test(text);
   const isOverflow = isExact && !Number.isFinite(value) && /\d/.test(text);
   const isUnderflow = value === 0 && /^(?:[^ex]*[1-9]|[^p]*x[^p]*[1-9a-f])/i.test(text);
@@ -67,65 +67,66 @@ export function doubleOf(arg: Buffer | undefined, message = 'value is not a vali
 }
 
 /** Formats a float as C's `%.17g` does: 17 digits, without trailing zeros. */
-export function doubleText(value: number): string {
+export function formatDouble(value: number): string {
   if (Number.isNaN(value)) return 'nan';
   if (!Number.isFinite(value)) return value > 0 ? 'inf' : '-inf';
   if (Number.isSafeInteger(value) && Math.abs(value) < 1e15)
     return Object.is(value, -0) ? '-0' : String(value);
-  const [digits = '', power = ''] = rounded(value).split('e');
+  const [digits = '', power = ''] = toExponential17(value).split('e');
   const exponent = Number(power);
   if (exponent < -4 || exponent >= 17) {
     const sign = exponent < 0 ? '-' : '+';
-    return `${trimmed(digits)}e${sign}${String(Math.abs(exponent)).padStart(2, '0')}`;
+    return `${trimTrailingZeros(digits)}e${sign}${String(Math.abs(exponent)).padStart(2, '0')}`;
   }
-  // Place the decimal point by hand, because `toFixed` would break rounding ties differently from `rounded`.
+  // Place the decimal point by hand, because `toFixed` would break rounding ties differently from `toExponential17`.
   const sign = value < 0 ? '-' : '';
-  const all = digits.replace(/[-.]/g, '');
-  if (exponent < 0) return trimmed(`${sign}0.${'0'.repeat(-exponent - 1)}${all}`);
-  return trimmed(`${sign}${all.slice(0, exponent + 1)}.${all.slice(exponent + 1)}`);
+  const significand = digits.replace(/[-.]/g, '');
+  if (exponent < 0) return trimTrailingZeros(`${sign}0.${'0'.repeat(-exponent - 1)}${significand}`);
+  return trimTrailingZeros(`${sign}${significand.slice(0, exponent + 1)}.${significand.slice(exponent + 1)}`);
 }
 
 /**
  * Adds two floats and returns the sum as text, for `INCRBYFLOAT` and `HINCRBYFLOAT`. Throws `CommandError` for invalid input or a
- * non-finite sum. `message` is the error text to use if the stored value, `held`, is not a float.
+ * non-finite sum. `message` is the error text to use if the stored value, `current`, is not a float.
  */
-export function addFloats(held: Uint8Array, increment: Uint8Array, message?: string): string {
-  const [left, right] = [floatWordOf(held), floatWordOf(increment)];
-  const isFinite = Number.isFinite(doubleOf(left, message)) && Number.isFinite(doubleOf(right));
-  const sum = isFinite ? decimalText(decimalOf(left) + decimalOf(right)) : 'inf';
+export function addFloats(current: Uint8Array, increment: Uint8Array, message?: string): string {
+  const [left, right] = [toFloatBuffer(current), toFloatBuffer(increment)];
+  const isFinite = Number.isFinite(parseDouble(left, message)) && Number.isFinite(parseDouble(right));
+  const sum = isFinite ? formatFixedPoint(parseFixedPoint(left) + parseFixedPoint(right)) : 'inf';
   if (!Number.isFinite(Number(sum))) throw new CommandError('ERR increment would produce NaN or Infinity');
   return sum;
 }
 
 /** Parses a hexadecimal float, such as `0x1F` or `0x1.8p3`; undefined for any other text. */
-function binaryIn(
+function parseHexFloat(
   text: string,
 ): { readonly isNegative: boolean; readonly digits: bigint; readonly exponent: number } | undefined {
-  const [, sign, whole = '', fraction = '', exponent = '0'] = hexadecimalPattern.exec(text) ?? [];
+  const [, sign, integerPart = '', fraction = '', exponent = '0'] = hexadecimalPattern.exec(text) ?? [];
   if (sign === undefined) return undefined;
   return {
     isNegative: sign === '-',
-    digits: BigInt(`0x${whole}${fraction}`),
+    digits: BigInt(`0x${integerPart}${fraction}`),
     exponent: Number(exponent) - 4 * fraction.length,
   };
 }
 
 /** Parses a float into a fixed-point number with `fractionDigitsMax` decimal places. */
-function decimalOf(arg: Buffer): bigint {
+function parseFixedPoint(arg: Buffer): bigint {
   const text = arg.toString('latin1');
-  const binary = binaryIn(text);
-  if (binary !== undefined) {
-    const { isNegative, exponent } = binary;
-    const units = binary.digits * 10n ** BigInt(fractionDigitsMax);
+  const hexFloat = parseHexFloat(text);
+  if (hexFloat !== undefined) {
+    const { isNegative, exponent } = hexFloat;
+    const units = hexFloat.digits * 10n ** BigInt(fractionDigitsMax);
     // Without this check, `0x0p999999999` would be shifted by a billion bits.
     if (units === 0n) return 0n;
-    const places = BigInt(-exponent);
-    const size = exponent >= 0 ? units << -places : (units + (1n << (places - 1n))) >> places;
-    return isNegative ? -size : size;
+    const shiftBits = BigInt(-exponent);
+    const magnitude = exponent >= 0 ? units << -shiftBits : (units + (1n << (shiftBits - 1n))) >> shiftBits;
+    return isNegative ? -magnitude : magnitude;
   }
-  const [, sign, whole = '', behind = '', alone = '', exponent = '0'] = decimalPattern.exec(text) ?? [];
-  const fraction = behind + alone;
-  const digits = (whole + fraction).replace(/^0+/, '');
+  const [, sign, integerPart = '', trailingFraction = '', bareFraction = '', exponent = '0'] =
+    decimalPattern.exec(text) ?? [];
+  const fraction = trailingFraction + bareFraction;
+  const digits = (integerPart + fraction).replace(/^0+/, '');
   const shift = fractionDigitsMax - fraction.length + Number(exponent);
   // Without this check, `0e999999999` would be a number of a billion digits.
   if (digits === '' || digits.length + shift < 0) return 0n;
@@ -134,15 +135,15 @@ function decimalOf(arg: Buffer): bigint {
   return sign === '-' ? -value : value;
 }
 
-function decimalText(value: bigint): string {
+function formatFixedPoint(value: bigint): string {
   const digits = String(value < 0n ? -value : value).padStart(fractionDigitsMax + 1, '0');
   const fraction = digits.slice(-fractionDigitsMax).replace(/0+$/, '');
-  const whole = digits.slice(0, -fractionDigitsMax);
-  return `${value < 0n ? '-' : ''}${whole}${fraction === '' ? '' : '.'}${fraction}`;
+  const integerPart = digits.slice(0, -fractionDigitsMax);
+  return `${value < 0n ? '-' : ''}${integerPart}${fraction === '' ? '' : '.'}${fraction}`;
 }
 
 /** Wraps the bytes in a `Buffer`. If they are too long to be a float, returns an empty buffer, so that parsing fails. */
-function floatWordOf(bytes: Uint8Array): Buffer {
+function toFloatBuffer(bytes: Uint8Array): Buffer {
   return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length < floatBytesMax ? bytes.length : 0);
 }
 
@@ -150,7 +151,7 @@ function floatWordOf(bytes: Uint8Array): Buffer {
  * Formats a number in exponential notation with 17 significant digits. Ties are rounded to even as in C, whereas JavaScript rounds them
  * away from zero.
  */
-function rounded(value: number): string {
+function toExponential17(value: number): string {
   const text = value.toExponential(16);
   const end = text.indexOf('e');
   // Detect a tie: an exact value of 18 significant digits that ends in 5. The 18th digit is at decimal place `places`. The decimal
@@ -161,6 +162,6 @@ function rounded(value: number): string {
   return isTie && last % 2 === 1 ? `${text.slice(0, end - 1)}${last - 1}${text.slice(end)}` : text;
 }
 
-function trimmed(decimal: string): string {
+function trimTrailingZeros(decimal: string): string {
   return decimal.includes('.') ? decimal.replace(/\.?0*$/, '') : decimal;
 }

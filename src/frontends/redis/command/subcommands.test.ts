@@ -2,13 +2,13 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { wordsOf } from '../../../../test/support/redis/command-keys.ts';
 import { okReply } from '../protocol/reply.ts';
-import { replyOfThrown } from '../engine/store-replies.ts';
-import { bySubcommand } from './subcommands.ts';
+import { errorToReply } from '../engine/store-replies.ts';
+import { createDispatcher } from './subcommands.ts';
 
 const call =
   'door OPEN | LOCK key [NOW | LATER] | KNOCK times | KNOCK <SOFT | LOUD> [BY name | OPEN word [word ...]]';
 const ok = (): typeof okReply => okReply;
-const run = bySubcommand(call, { open: ok, lock: ok, knock: ok, hidden: ok });
+const run = createDispatcher(call, { open: ok, lock: ok, knock: ok, hidden: ok });
 
 function answerTo(request: string): string {
   try {
@@ -16,7 +16,7 @@ function answerTo(request: string): string {
     const [shown] = reply.kind === 'array' ? reply.items : [reply];
     return shown?.kind === 'simple' ? shown.text : '';
   } catch (error) {
-    return replyOfThrown(error).text;
+    return errorToReply(error).text;
   }
 }
 

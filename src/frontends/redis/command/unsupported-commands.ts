@@ -5,14 +5,14 @@
  * gets Redis' "unknown command" error.
  */
 
-const administrative =
+const internalsReason =
   'is specific to Redis internals, and is not supported. See INFO, and the HTTP routes under /debug';
 
 const reasons: readonly (readonly [string, string])[] = [
   ['is not supported. Use GET, and compute the digest in the client', 'digest'],
   ['is not supported, because it would have to rename every key of both databases', 'swapdb'],
   [
-    administrative,
+    internalsReason,
     'save bgsave bgrewriteaof shutdown replicaof slaveof ' +
       'sync psync failover lolwut migrate replconf pfdebug pfselftest restore-asking',
   ],
@@ -23,7 +23,7 @@ const byName: ReadonlyMap<string, string> = new Map(
 );
 
 /** The error message for an unsupported command; undefined for any other name. */
-export function whyRefused(name: string): string | undefined {
+export function findUnsupportedMessage(name: string): string | undefined {
   const reason = byName.get(name);
   return reason === undefined ? undefined : `ERR ${name.toUpperCase()} ${reason}`;
 }

@@ -7,31 +7,38 @@ import { randomBytes } from 'node:crypto';
 import { isAllowed } from '../../access/access.ts';
 import { defaultUser, User, type UserEntry } from '../../access/users.ts';
 import type { Command } from '../command/command.ts';
-import { categories, categoriesOf } from '../command/command-description.ts';
-import { optionOf, quotedOf, type Args } from '../command/command-args.ts';
+import { categories, listCategories } from '../command/command-description.ts';
+import { toKeyword, formatForError, type Args } from '../command/command-args.ts';
 import { defineCommand } from '../command/define-command.ts';
-import { integerOf } from '../command/numbers.ts';
+import { parseInteger } from '../command/numbers.ts';
 import { arrayReply, CommandError, mapReply, nullReply, textReply, type Reply } from '../protocol/reply.ts';
 import type { Session } from '../session.ts';
-import { bySubcommand } from '../command/subcommands.ts';
+import { createDispatcher } from '../command/subcommands.ts';
 
 const syntax = 'WHOAMI | LIST | USERS | GETUSER username | CAT [category] | GENPASS [bits]';
-const passwordBits = { usual: 256, max: 4_096 } as const;
+const passwordBits = { default: 256, max: 4_096 } as const;
 /** The default user, with all permissions. It is shown if no users are configured. */
-const everything: UserEntry = { name: defaultUser, read: [], write: [''], isMonitor: true, isAdmin: true };
+const unrestrictedUser: UserEntry = {
+  name: defaultUser,
+  read: [],
+  write: [''],
+  isMonitor: true,
+  isAdmin: true,
+};
 
 /** Defines the `ACL` command. `commands` returns the full command table. */
 export function aclCommands(commands: () => readonly Command[]): readonly Command[] {
-  const run = bySubcommand<Session, Reply>(`acl ${syntax}`, {
+  const run = createDispatcher<Session, Reply>(`acl ${syntax}`, {
     whoami: ({ user }) => textReply(user?.name ?? defaultUser),
-    list: (session) => arrayReply(usersOf(session).map((entry) => textReply(ruleOf(entry, commands())))),
-    users: (session) => arrayReply(usersOf(session).map(({ name }) => textReply(name))),
+    list: (session) =>
+      arrayReply(listUsers(session).map((entry) => textReply(formatRule(entry, commands())))),
+    users: (session) => arrayReply(listUsers(session).map(({ name }) => textReply(name))),
     getuser: (session, args) => {
-      const entry = usersOf(session).find(({ name }) => name === args[2]?.toString());
+      const entry = listUsers(session).find(({ name }) => name === args[2]?.toString());
       return entry === undefined ? nullReply : describe(entry, commands());
     },
-    cat: (_session, args) => arrayReply(listed(commands(), args[2]).map(textReply)),
-    genpass: (_session, args) => textReply(newPassword(args[2])),
+    cat: (_session, args) => arrayReply(listCategory(commands(), args[2]).map(textReply)),
+    genpass: (_session, args) => textReply(generatePassword(args[2])),
     ...Object.fromEntries('deluser dryrun load log save setuser'.split(' ').map((name) => [name, refuse])),
   });
   return [
@@ -45,14 +52,14 @@ export function aclCommands(commands: () => readonly Command[]): readonly Comman
 }
 
 function refuse(_session: Session, args: Args): never {
-  const name = optionOf(args[1]).toUpperCase();
+  const name = toKeyword(args[1]).toUpperCase();
   throw new CommandError(
     `ERR ACL ${name} is not supported: users are defined in the nodes file. Change them with \`mini-dynamo user\``,
   );
 }
 
-function usersOf({ server }: Session): readonly UserEntry[] {
-  return server.access.users?.entries ?? [everything];
+function listUsers({ server }: Session): readonly UserEntry[] {
+  return server.access.users?.entries ?? [unrestrictedUser];
 }
 
 interface Rules {
@@ -63,48 +70,50 @@ interface Rules {
   readonly channels: string;
 }
 
-function rulesOf(entry: UserEntry, all: readonly Command[]): Rules {
+function buildRules(entry: UserEntry, allCommands: readonly Command[]): Rules {
   const { token, read, write, channels = [], isAdmin } = entry;
   const user = new User(entry);
-  const rules = (sign: string, prefixes: readonly string[]): string[] =>
+  const toPatterns = (sign: string, prefixes: readonly string[]): string[] =>
     prefixes.map((prefix) => `${sign}${prefix.replaceAll(/[\\*?[\]]/g, String.raw`\$&`)}*`);
   return {
-    flags: ['on', ...(user.isForStrangers ? ['nopass'] : [])],
+    flags: ['on', ...(user.isAnonymous ? ['nopass'] : [])],
     // Redis lists the SHA-256 hash of each password. This server uses SHA-256 only for access tokens. Passwords use a slower hash, so they
     // are not listed.
     passwords: token === undefined ? [] : [Buffer.from(token.slice(8), 'base64').toString('hex')],
-    commands: ['+@all', ...exceptionsOf(user, all)].join(' '),
-    keys: [...rules('~', isAdmin ? [''] : write), ...rules('%R~', isAdmin ? [] : read)].join(' '),
-    channels: rules('&', isAdmin ? [''] : channels).join(' '),
+    commands: ['+@all', ...listExceptions(user, allCommands)].join(' '),
+    keys: [...toPatterns('~', isAdmin ? [''] : write), ...toPatterns('%R~', isAdmin ? [] : read)].join(' '),
+    channels: toPatterns('&', isAdmin ? [''] : channels).join(' '),
   };
 }
 
 /**
  * Returns a `-name` ACL rule for each command that the user may not run, whatever the key. A subcommand whose permission differs from its
- * command's gets a separate rule, `+name|sub` or `-name|sub`.
+ * command's gets a separate rule, `+name|subcommand` or `-name|subcommand`.
  */
-function exceptionsOf(user: User, commands: readonly Command[]): readonly string[] {
+function listExceptions(user: User, commands: readonly Command[]): readonly string[] {
   return commands.flatMap(({ name, permissions, keys }) => {
     // Skip commands that need only key permissions, since the key patterns cover them.
     if (keys !== undefined && !permissions.has('')) return [];
-    const mayUsual = isAllowed(user, permissions.get(''), []);
-    const others = [...permissions].filter(([, needed]) => isAllowed(user, needed, []) !== mayUsual);
+    const isAllowedByDefault = isAllowed(user, permissions.get(''), []);
+    const exceptions = [...permissions].filter(
+      ([, permission]) => isAllowed(user, permission, []) !== isAllowedByDefault,
+    );
     return [
-      ...(mayUsual ? [] : [`-${name}`]),
-      ...others.map(([sub]) => `${mayUsual ? '-' : '+'}${name}|${sub}`),
+      ...(isAllowedByDefault ? [] : [`-${name}`]),
+      ...exceptions.map(([subcommand]) => `${isAllowedByDefault ? '-' : '+'}${name}|${subcommand}`),
     ];
   });
 }
 
-function ruleOf(entry: UserEntry, all: readonly Command[]): string {
-  const { flags, passwords, commands, keys, channels } = rulesOf(entry, all);
+function formatRule(entry: UserEntry, allCommands: readonly Command[]): string {
+  const { flags, passwords, commands, keys, channels } = buildRules(entry, allCommands);
   const secrets = passwords.map((hash) => `#${hash}`);
   const rules = [...flags, ...secrets, keys, entry.isAdmin ? '' : 'resetchannels', channels, commands];
   return ['user', entry.name, ...rules].filter((rule) => rule !== '').join(' ');
 }
 
-function describe(entry: UserEntry, all: readonly Command[]): Reply {
-  const { flags, passwords, commands, keys, channels } = rulesOf(entry, all);
+function describe(entry: UserEntry, allCommands: readonly Command[]): Reply {
+  const { flags, passwords, commands, keys, channels } = buildRules(entry, allCommands);
   return mapReply({
     flags: { kind: 'set', items: flags.map(textReply) },
     passwords: arrayReply(passwords.map(textReply)),
@@ -116,17 +125,17 @@ function describe(entry: UserEntry, all: readonly Command[]): Reply {
 }
 
 /** Lists all ACL categories, or the commands in `category` if it is given. */
-function listed(commands: readonly Command[], category: Buffer | undefined): readonly string[] {
+function listCategory(commands: readonly Command[], category: Buffer | undefined): readonly string[] {
   if (category === undefined) return categories;
-  const name = optionOf(category);
+  const name = toKeyword(category);
   if (!categories.includes(name)) {
-    throw new CommandError(`ERR Unknown category '${quotedOf(category, 128)}'`, 'latin1');
+    throw new CommandError(`ERR Unknown category '${formatForError(category, 128)}'`, 'latin1');
   }
-  return commands.filter((command) => categoriesOf(command).includes(name)).map((command) => command.name);
+  return commands.filter((command) => listCategories(command).includes(name)).map((command) => command.name);
 }
 
-function newPassword(arg: Buffer | undefined): string {
-  const bits = arg === undefined ? passwordBits.usual : integerOf(arg);
+function generatePassword(arg: Buffer | undefined): string {
+  const bits = arg === undefined ? passwordBits.default : parseInteger(arg);
   if (bits <= 0 || bits > passwordBits.max) {
     throw new CommandError(
       `ERR ACL GENPASS argument must be the number of bits for the output password, a positive number up to ${passwordBits.max}`,

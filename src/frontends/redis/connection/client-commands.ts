@@ -2,9 +2,9 @@
 
 import { defaultUser } from '../../access/users.ts';
 import type { Command } from '../command/command.ts';
-import { optionOf, quotedOf, syntaxError, wrongArguments, type Args } from '../command/command-args.ts';
+import { toKeyword, formatForError, syntaxError, arityError, type Args } from '../command/command-args.ts';
 import { defineCommand } from '../command/define-command.ts';
-import { integerOf, wholeNumberOf } from '../command/numbers.ts';
+import { parseInteger, parseInt64 } from '../command/numbers.ts';
 import {
   CommandError,
   errorReply,
@@ -14,38 +14,38 @@ import {
   textReply,
   type Reply,
 } from '../protocol/reply.ts';
-import type { ServerView, Session } from '../session.ts';
-import type { AnswerAboutClients } from './clients-of-nodes.ts';
+import type { DatabaseContext, Session } from '../session.ts';
+import type { ClientQueryResult } from './peer-clients.ts';
 import { getRedirectId, setCaching, track, trackingInfo } from '../tracking/tracking-commands.ts';
-import { nothingTaken } from '../blocking/take-request.ts';
-import { integerIn } from '../../values/whole-number.ts';
-import { bySubcommand } from '../command/subcommands.ts';
+import { timeoutReply } from '../blocking/take-request.ts';
+import { integerIn } from '../../values/int64.ts';
+import { createDispatcher } from '../command/subcommands.ts';
 
-const unblocked = errorReply('UNBLOCKED client unblocked via CLIENT UNBLOCK');
+const unblockedReply = errorReply('UNBLOCKED client unblocked via CLIENT UNBLOCK');
 
 const syntax =
   'ID | GETNAME | SETNAME name | SETINFO LIB-NAME name | SETINFO LIB-VER version | LIST [TYPE type | ID id [id ...]] | INFO | ' +
   'NO-EVICT <ON | OFF> | NO-TOUCH <ON | OFF> | TRACKING <ON | OFF> [REDIRECT id] [PREFIX prefix ...] [BCAST] [OPTIN] [OPTOUT] [NOLOOP] | CACHING <YES | NO> | TRACKINGINFO | GETREDIR | PAUSE milliseconds [WRITE | ALL] | UNPAUSE | REPLY <ON | OFF | SKIP> | UNBLOCK id [TIMEOUT | ERROR] | KILL addr | KILL <ID id | TYPE type | USER username | ADDR addr | LADDR addr | MAXAGE seconds | SKIPME <YES | NO>> [filter value ...]';
 
-const subcommands = bySubcommand<Session, Reply | Promise<Reply>>(`client ${syntax}`, {
+const subcommands = createDispatcher<Session, Reply | Promise<Reply>>(`client ${syntax}`, {
   id: (session) => integerReply(session.id),
   getname: ({ name }) => (name === '' ? nullReply : textReply(name)),
   setname: (session, args) => {
     setClientName(session, args[2] ?? Buffer.alloc(0));
     return okReply;
   },
-  setinfo: (session, args) => setLibrary(session, optionOf(args[2]), args[3] ?? Buffer.alloc(0)),
+  setinfo: (session, args) => setLibrary(session, toKeyword(args[2]), args[3] ?? Buffer.alloc(0)),
   list,
-  info: (session) => ({ kind: 'verbatim', text: describe(session) }),
-  'no-evict': accepted,
-  'no-touch': accepted,
+  info: (session) => ({ kind: 'verbatim', text: formatClient(session) }),
+  'no-evict': ignoreSetting,
+  'no-touch': ignoreSetting,
   tracking: track,
   caching: setCaching,
   trackinginfo: trackingInfo,
-  reply: setReplies,
+  reply: setReplyMode,
   getredir: (session) => integerReply(getRedirectId(session)),
-  unblock: count,
-  kill: count,
+  unblock: countAffected,
+  kill: countAffected,
   pause,
   unpause: ({ server }) => {
     server.pause.end();
@@ -67,76 +67,76 @@ export const clientCommands: readonly Command[] = [
 ];
 
 function client(session: Session, args: Args): Reply | Promise<Reply> {
-  const name = optionOf(args[1]);
+  const name = toKeyword(args[1]);
   // `CLIENT LIST` prints the subcommand in its `cmd` field. Do not record a name whose characters could break that line's format.
   if (/^[a-z-]+$/.test(name)) session.lastCommand = `client|${name}`;
   return subcommands(session, args);
 }
 
 /** Replies `OK` to an `ON`/`OFF` setting that this server accepts but ignores. */
-function accepted(_session: Session, args: Args): Reply {
-  if (!/^(?:on|off)$/.test(optionOf(args[2]))) throw syntaxError();
+function ignoreSetting(_session: Session, args: Args): Reply {
+  if (!/^(?:on|off)$/.test(toKeyword(args[2]))) throw syntaxError();
   return okReply;
 }
 
 /** Pauses the requests of all clients of this node, or only their writes. */
 function pause({ server }: Session, args: Args): Reply {
-  const forMs = integerOf(args[2], 'timeout');
-  if (forMs < 0) throw new CommandError('ERR timeout is negative');
-  const mode = args[3] === undefined ? 'all' : optionOf(args[3]);
+  const durationMs = parseInteger(args[2], 'timeout');
+  if (durationMs < 0) throw new CommandError('ERR timeout is negative');
+  const mode = args[3] === undefined ? 'all' : toKeyword(args[3]);
   if (mode !== 'write' && mode !== 'all')
     throw new CommandError('ERR CLIENT PAUSE mode must be WRITE or ALL');
-  server.pause.begin(forMs, mode);
+  server.pause.begin(durationMs, mode);
   return okReply;
 }
 
 /** Sets whether the client gets replies. The new setting already applies to this command. */
-function setReplies(session: Session, args: Args): Reply {
-  const setting = optionOf(args[2]);
+function setReplyMode(session: Session, args: Args): Reply {
+  const setting = toKeyword(args[2]);
   if (!/^(?:on|off|skip)$/.test(setting)) throw syntaxError();
-  if (setting !== 'skip') session.silence = setting === 'off' ? 'for-all' : undefined;
-  else if (session.silence !== 'for-all') session.silence = 'for-next';
+  if (setting !== 'skip') session.replySuppression = setting === 'off' ? 'for-all' : undefined;
+  else if (session.replySuppression !== 'for-all') session.replySuppression = 'for-next';
   return okReply;
 }
 
 /**
  * Executes `CLIENT LIST`, `KILL` or `UNBLOCK` for this node's clients. Returns one line per client, or the number of clients affected.
- * Throws for invalid arguments. `by` is the requesting client, if it is connected to this node.
+ * Throws for invalid arguments. `requester` is the requesting client, if it is connected to this node.
  */
-export function answerAboutClients(server: ServerView, args: Args, by?: Session): AnswerAboutClients {
-  switch (optionOf(args[1])) {
+export function runClientQuery(server: DatabaseContext, args: Args, requester?: Session): ClientQueryResult {
+  switch (toKeyword(args[1])) {
     case 'list':
-      return listed(server, args);
+      return listClients(server, args);
     case 'kill':
-      return kill(server, args, by);
+      return kill(server, args, requester);
     default:
       return unblock(server, args);
   }
 }
 
 /**
- * Runs `answerAboutClients` on all nodes and collects the results. A cluster-mode client gets only this node's result, since it queries
+ * Runs `runClientQuery` on all nodes and collects the results. A cluster-mode client gets only this node's result, since it queries
  * each node and merges the replies itself.
  */
-async function answersOfAll(session: Session, args: Args): Promise<readonly AnswerAboutClients[]> {
+async function queryAllNodes(session: Session, args: Args): Promise<readonly ClientQueryResult[]> {
   const { server } = session;
-  const own = answerAboutClients(server, args, session);
-  if (server.clusterClients.shareOf(session) !== undefined) return [own];
-  return [own, ...(await server.clientsOfNodes.askOthers(args))];
+  const localResult = runClientQuery(server, args, session);
+  if (server.clusterClients.getSlotFilter(session) !== undefined) return [localResult];
+  return [localResult, ...(await server.peerClients.queryPeers(args))];
 }
 
 async function list(session: Session, args: Args): Promise<Reply> {
-  return { kind: 'verbatim', text: (await answersOfAll(session, args)).join('') };
+  return { kind: 'verbatim', text: (await queryAllNodes(session, args)).join('') };
 }
 
 /** Replies to `KILL` or `UNBLOCK` with the number of clients affected. */
-async function count(session: Session, args: Args): Promise<Reply> {
+async function countAffected(session: Session, args: Args): Promise<Reply> {
   // Require at least one filter, since `KILL` without a filter would close all connections.
-  if (args.length === 2) throw wrongArguments('client|kill');
-  const counts = (await answersOfAll(session, args)).map(Number);
+  if (args.length === 2) throw arityError('client|kill');
+  const counts = (await queryAllNodes(session, args)).map(Number);
   const sum = counts.reduce((left, right) => left + right);
-  if (optionOf(args[1]) !== 'kill') return integerReply(sum);
-  if (sum === 0) throwForNone(session.server, args);
+  if (toKeyword(args[1]) !== 'kill') return integerReply(sum);
+  if (sum === 0) checkKillTarget(session.server, args);
   return args.length > 3 ? integerReply(sum) : okReply;
 }
 
@@ -144,19 +144,19 @@ async function count(session: Session, args: Args): Promise<Reply> {
  * Called when `KILL` found no connection to close. Throws if the given address or user is unknown. The user is not validated earlier,
  * because a deleted user may still have connections to close.
  */
-function throwForNone({ access }: ServerView, args: Args): void {
+function checkKillTarget({ access }: DatabaseContext, args: Args): void {
   if (args.length === 3) throw new CommandError('ERR No such client');
-  const user = args.find((_, index) => index % 2 === 1 && optionOf(args[index - 1]) === 'user');
+  const user = args.find((_, index) => index % 2 === 1 && toKeyword(args[index - 1]) === 'user');
   const name = user?.toString('latin1') ?? defaultUser;
   if (name !== defaultUser && access.users?.findByName(name) === undefined)
-    throw new CommandError(`ERR No such user '${quotedOf(user, 128)}'`, 'latin1');
+    throw new CommandError(`ERR No such user '${formatForError(user, 128)}'`, 'latin1');
 }
 
-function listed(server: ServerView, args: Args): string {
+function listClients(server: DatabaseContext, args: Args): string {
   let sessions = [...server.sessions];
-  const option = optionOf(args[2]);
+  const option = toKeyword(args[2]);
   if (option === 'type' && args.length === 4) {
-    sessions = sessions.filter(isOfType(args[3]));
+    sessions = sessions.filter(createTypeFilter(args[3]));
   } else if (option === 'id' && args.length > 3) {
     const ids = args.slice(3).map(integerIn);
     if (ids.some((id) => id === undefined || id < 1)) throw new CommandError('ERR Invalid client ID');
@@ -164,110 +164,114 @@ function listed(server: ServerView, args: Args): string {
   } else if (args.length > 2) {
     throw syntaxError();
   }
-  return sessions.map(describe).join('');
+  return sessions.map(formatClient).join('');
 }
 
-function isOfType(arg: Buffer | undefined): (session: Session) => boolean {
-  const type = optionOf(arg);
+function createTypeFilter(arg: Buffer | undefined): (session: Session) => boolean {
+  const type = toKeyword(arg);
   if (!/^(?:normal|master|replica|slave|pubsub)$/.test(type)) {
-    throw new CommandError(`ERR Unknown client type '${quotedOf(arg, 128)}'`, 'latin1');
+    throw new CommandError(`ERR Unknown client type '${formatForError(arg, 128)}'`, 'latin1');
   }
   return ({ subscriptions }) => type === (subscriptions.total > 0 ? 'pubsub' : 'normal');
 }
 
 /** Closes the connection with a given address, or all connections that match every filter. */
-function kill(server: ServerView, args: Args, by: Session | undefined): number {
+function kill(server: DatabaseContext, args: Args, requester: Session | undefined): number {
   const sessions = [...server.sessions];
   if (args.length === 3) {
     const address = args[2]?.toString('latin1');
-    const found = sessions.filter((other) => other.address === address);
-    for (const other of found) hangUp(other, by);
+    const found = sessions.filter((candidate) => candidate.address === address);
+    for (const candidate of found) hangUp(candidate, requester);
     return found.length;
   }
   if (args.length % 2 !== 0) throw syntaxError();
-  const conditions: ((other: Session) => boolean)[] = [];
-  let sparesOwn = true;
+  const conditions: ((candidate: Session) => boolean)[] = [];
+  let skipsRequester = true;
   for (let index = 2; index < args.length; index += 2) {
     const value = args[index + 1];
     const text = value?.toString('latin1') ?? '';
-    switch (optionOf(args[index])) {
+    switch (toKeyword(args[index])) {
       case 'id': {
         const id = integerIn(value);
         if (id === undefined || id < 1) throw new CommandError('ERR client-id should be greater than 0');
-        conditions.push((other) => other.id === id);
+        conditions.push((candidate) => candidate.id === id);
         break;
       }
       case 'type':
-        conditions.push(isOfType(value));
+        conditions.push(createTypeFilter(value));
         break;
       case 'user':
-        conditions.push((other) => (other.user?.name ?? defaultUser) === text);
+        conditions.push((candidate) => (candidate.user?.name ?? defaultUser) === text);
         break;
       case 'addr':
-        conditions.push((other) => other.address === text);
+        conditions.push((candidate) => candidate.address === text);
         break;
       case 'laddr':
-        conditions.push((other) => other.localAddress === text);
+        conditions.push((candidate) => candidate.localAddress === text);
         break;
       case 'maxage': {
-        const latestMs = server.wallNow() - 1_000 * integerOf(value);
-        conditions.push((other) => other.connectedAtMs <= latestMs);
+        const latestMs = server.wallNow() - 1_000 * parseInteger(value);
+        conditions.push((candidate) => candidate.connectedAtMs <= latestMs);
         break;
       }
       case 'skipme':
         if (!/^(?:yes|no)$/i.test(text)) throw syntaxError();
-        sparesOwn = /^yes$/i.test(text);
+        skipsRequester = /^yes$/i.test(text);
         break;
       default:
         throw syntaxError();
     }
   }
-  const chosen = sessions.filter(
-    (other) => conditions.every((isMet) => isMet(other)) && !(sparesOwn && other === by),
+  const matching = sessions.filter(
+    (candidate) =>
+      conditions.every((isMet) => isMet(candidate)) && !(skipsRequester && candidate === requester),
   );
-  for (const other of chosen) hangUp(other, by);
-  return chosen.length;
+  for (const candidate of matching) hangUp(candidate, requester);
+  return matching.length;
 }
 
 /** Closes a connection. If a client kills its own connection, the reply is sent first. */
-function hangUp(session: Session, by: Session | undefined): void {
-  if (session === by) session.closing = true;
+function hangUp(session: Session, requester: Session | undefined): void {
+  if (session === requester) session.isClosing = true;
   else session.hangUp('killed');
 }
 
 /** Unblocks a client with either a timeout reply or an error. Returns the number of clients unblocked, 0 or 1. */
-function unblock(server: ServerView, args: Args): number {
-  const id = wholeNumberOf(args[2]);
-  const reason = optionOf(args[3]);
+function unblock(server: DatabaseContext, args: Args): number {
+  const id = parseInt64(args[2]);
+  const reason = toKeyword(args[3]);
   if (!/^(?:|timeout|error)$/.test(reason)) {
     throw new CommandError('ERR CLIENT UNBLOCK reason should be TIMEOUT or ERROR');
   }
   const waiter = [...server.sessions].find((session) => session.id === id)?.waiter;
-  waiter?.end(reason === 'error' ? unblocked : nothingTaken);
+  waiter?.unblock(reason === 'error' ? unblockedReply : timeoutReply);
   return waiter === undefined ? 0 : 1;
 }
 
 /** Sets the name that `CLIENT LIST` shows. Throws `CommandError` for a name that would break the output format. */
 export function setClientName(session: Session, name: Buffer): void {
-  session.name = plainText(name, 'Client names cannot contain spaces, newlines or special characters.');
+  session.name = parseClientLabel(
+    name,
+    'Client names cannot contain spaces, newlines or special characters.',
+  );
 }
 
 function setLibrary(session: Session, attribute: string, value: Buffer): Reply {
-  const refusal = `${attribute} cannot contain spaces, newlines or special characters.`;
-  if (attribute === 'lib-name') session.libraryName = plainText(value, refusal);
-  else if (attribute === 'lib-ver') session.libraryVersion = plainText(value, refusal);
+  const errorMessage = `${attribute} cannot contain spaces, newlines or special characters.`;
+  if (attribute === 'lib-name') session.libraryName = parseClientLabel(value, errorMessage);
+  else if (attribute === 'lib-ver') session.libraryVersion = parseClientLabel(value, errorMessage);
   else throw new CommandError(`ERR Unrecognized option '${attribute}'`, 'latin1');
   return okReply;
 }
 
-function plainText(arg: Buffer, refusal: string): string {
+function parseClientLabel(arg: Buffer, errorMessage: string): string {
   const text = arg.toString('latin1');
-  if (text.length > 256 || !/^[!-~]*$/.test(text)) throw new CommandError(`ERR ${refusal}`);
+  if (text.length > 256 || !/^[!-~]*$/.test(text)) throw new CommandError(`ERR ${errorMessage}`);
   return text;
 }
 
 /** Formats one line of `CLIENT LIST`, with every field of Redis 7. Fields that don't apply to this server are 0. */
-function describe(session: Session): string {
+function formatClient(session: Session): string {
   const { subscriptions } = session;
   const nowMs = session.server.wallNow();
   const seconds = (sinceMs: number): number => Math.max(0, Math.floor((nowMs - sinceMs) / 1_000));
@@ -279,14 +283,25 @@ function describe(session: Session): string {
     ['name', session.name],
     ['age', seconds(session.connectedAtMs)],
     ['idle', seconds(session.lastCommandAtMs)],
-    ['flags', flagsOf(session)],
+    ['flags', formatFlags(session)],
     ['db', session.server.database.index],
     ['sub', subscriptions.count('channels')],
     ['psub', subscriptions.count('patterns')],
     ['ssub', subscriptions.count('shards')],
     ['multi', session.transaction?.calls.length ?? -1],
     ['watch', session.watched instanceof CommandError ? 0 : (session.watched?.length ?? 0)],
-    ...zeros('qbuf', 'qbuf-free', 'argv-mem', 'multi-mem', 'rbs', 'rbp', 'obl', 'oll', 'omem', 'tot-mem'),
+    ...zeroFields(
+      'qbuf',
+      'qbuf-free',
+      'argv-mem',
+      'multi-mem',
+      'rbs',
+      'rbp',
+      'obl',
+      'oll',
+      'omem',
+      'tot-mem',
+    ),
     ['events', 'r'],
     ['cmd', session.lastCommand === '' ? 'NULL' : session.lastCommand],
     ['user', session.user?.name ?? defaultUser],
@@ -298,22 +313,22 @@ function describe(session: Session): string {
   return `${fields.map(([name, value]) => `${name}=${value}`).join(' ')}\n`;
 }
 
-function flagsOf(session: Session): string {
+function formatFlags(session: Session): string {
   const { server, subscriptions, transaction, waiter } = session;
   const isMonitor = server.monitors.has(session);
-  const tracked = server.tracking.getState(session);
+  const tracking = server.tracking.getState(session);
   const flags = [
     isMonitor && 'O',
     subscriptions.total > 0 && 'P',
     transaction && 'x',
     waiter && 'b',
-    tracked && 't',
-    tracked?.isRedirectBroken === true && 'R',
-    tracked?.mode === 'bcast' && 'B',
+    tracking && 't',
+    tracking?.isRedirectBroken === true && 'R',
+    tracking?.mode === 'bcast' && 'B',
   ];
   return flags.filter(Boolean).join('') || 'N';
 }
 
-function zeros(...names: readonly string[]): readonly (readonly [string, number])[] {
+function zeroFields(...names: readonly string[]): readonly (readonly [string, number])[] {
   return names.map((name) => [name, 0]);
 }

@@ -28,8 +28,8 @@ export class ClientPause {
   }
 
   /** Starts a pause. A pause that is already in effect is neither shortened nor downgraded from `all` to `write`. */
-  begin(forMs: number, mode: PauseMode): void {
-    this.#untilMs = Math.max(this.#untilMs, this.#wallNow() + forMs);
+  begin(durationMs: number, mode: PauseMode): void {
+    this.#untilMs = Math.max(this.#untilMs, this.#wallNow() + durationMs);
     if (this.mode !== 'all') this.mode = mode;
     this.#cancel();
     this.#cancel = this.#after(Math.min(this.#untilMs - this.#wallNow(), 2 ** 31 - 1), () => this.end());

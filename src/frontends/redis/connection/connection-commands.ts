@@ -1,9 +1,9 @@
 /** Connection commands, which take no key: `PING`, `HELLO`, `SELECT`, `QUIT` and others. */
 
-import type { Command, Scene } from '../command/command.ts';
-import { wrongArguments, type Args } from '../command/command-args.ts';
+import type { Command, KeylessContext } from '../command/command.ts';
+import { arityError, type Args } from '../command/command-args.ts';
 import { defineCommand } from '../command/define-command.ts';
-import { integerOf } from '../command/numbers.ts';
+import { parseInteger } from '../command/numbers.ts';
 import {
   arrayReply,
   CommandError,
@@ -16,7 +16,7 @@ import {
 } from '../protocol/reply.ts';
 import { isInClusterMode, redisVersion } from '../admin/info.ts';
 import { setClientName } from './client-commands.ts';
-import { helloWithoutLogin, logIn, parseHello } from './login-commands.ts';
+import { helloNoAuthError, logIn, parseHello } from './login-commands.ts';
 import type { Session } from '../session.ts';
 
 const pong = simpleReply('PONG');
@@ -26,14 +26,14 @@ export const connectionCommands: readonly Command[] = [
     'ping [message]',
     'connection fast 1.0.0 request_policy:all_shards response_policy:all_succeeded needs:user while_listening',
     'Returns `PONG`, or the given message.',
-    { anywhere: ping },
+    { keyless: ping },
   ),
   defineCommand(
     'echo message',
     'connection fast loading stale 1.0.0 needs:user',
     'Returns the given message.',
     {
-      anywhere: (_scene, args) => ({ kind: 'bulk', value: args[1] ?? Buffer.alloc(0) }),
+      keyless: (_context, args) => ({ kind: 'bulk', value: args[1] ?? Buffer.alloc(0) }),
     },
   ),
   defineCommand(
@@ -46,7 +46,7 @@ export const connectionCommands: readonly Command[] = [
     'select index',
     'connection fast loading stale 1.0.0 needs:user',
     'Selects a database, 0 to 15.',
-    { needsConnection: true, anywhere: select },
+    { needsConnection: true, keyless: select },
   ),
   defineCommand(
     'quit',
@@ -54,9 +54,9 @@ export const connectionCommands: readonly Command[] = [
     'Closes the connection after all earlier replies are sent.',
     {
       arity: -1,
-      runsInTransaction: true,
+      bypassesMulti: true,
       run: (session) => {
-        session.closing = true;
+        session.isClosing = true;
         return okReply;
       },
     },
@@ -66,7 +66,7 @@ export const connectionCommands: readonly Command[] = [
     'connection fast loading stale 6.2.0 noscript allow_busy needs:none while_listening',
     'Resets the connection to its initial state, such as RESP2 and no name.',
     {
-      runsInTransaction: true,
+      bypassesMulti: true,
       run: (session) => {
         session.reset();
         return simpleReply('RESET');
@@ -75,16 +75,16 @@ export const connectionCommands: readonly Command[] = [
   ),
 ];
 
-function ping({ client }: Scene, args: Args): Reply {
-  if (args.length > 2) throw wrongArguments('ping');
+function ping({ client }: KeylessContext, args: Args): Reply {
+  if (args.length > 2) throw arityError('ping');
   const message: Reply | undefined = args[1] && { kind: 'bulk', value: args[1] };
   // A RESP2 subscriber expects every reply in the form of a pub/sub message.
-  if (client?.isListeningOnly === true) return arrayReply([textReply('pong'), message ?? textReply('')]);
+  if (client?.isInSubscriberMode === true) return arrayReply([textReply('pong'), message ?? textReply('')]);
   return message ?? pong;
 }
 
-function select({ client, database }: Scene, args: Args): Reply {
-  const index = integerOf(args[1]);
+function select({ client, database }: KeylessContext, args: Args): Reply {
+  const index = parseInteger(args[1]);
   if (index === database) return okReply;
   if (client === undefined)
     throw new CommandError(
@@ -103,18 +103,18 @@ function hello(session: Session, args: Args): Reply | Promise<Reply> {
   const greet = (): Reply => {
     if (name !== undefined) setClientName(session, name);
     session.protocol = protocol;
-    return greeting(session);
+    return helloReply(session);
   };
   if (login !== undefined) {
-    const answer = logIn(session, login);
-    return answer instanceof Promise ? answer.then(greet) : greet();
+    const loginResult = logIn(session, login);
+    return loginResult instanceof Promise ? loginResult.then(greet) : greet();
   }
   const { users } = session.server.access;
-  if (users !== undefined && session.userOf(users) === undefined) throw helloWithoutLogin();
+  if (users !== undefined && session.resolveUser(users) === undefined) throw helloNoAuthError();
   return greet();
 }
 
-function greeting(session: Session): Reply {
+function helloReply(session: Session): Reply {
   return mapReply({
     // Clients check for this name before they use Redis-only features. `INFO` gives more detail about this server.
     server: textReply('redis'),

@@ -1,12 +1,12 @@
 /** `AUTH`: authenticates a connection. Users are defined in the nodes file, see `docs/operations/security.md#users`. */
 
 import type { Access } from '../../access/access.ts';
-import { decodeSecret } from '../../access/password-check.ts';
+import { decodeSecret } from '../../access/password-checker.ts';
 import { defaultUser, type User } from '../../access/users.ts';
 import type { Command } from '../command/command.ts';
-import { optionOf, quotedOf, syntaxError, type Args } from '../command/command-args.ts';
+import { toKeyword, formatForError, syntaxError, type Args } from '../command/command-args.ts';
 import { defineCommand } from '../command/define-command.ts';
-import { integerOf } from '../command/numbers.ts';
+import { parseInteger } from '../command/numbers.ts';
 import { CommandError, okReply, type ProtocolVersion, type Reply } from '../protocol/reply.ts';
 
 /** The connection that logs in, on the client port or on the Sentinel port. */
@@ -51,15 +51,15 @@ export function logIn(session: LoginClient, args: Args): Reply | Promise<Reply> 
       return okReply;
     }
   }
-  if (users === undefined) throw wrongPassword();
+  if (users === undefined) throw wrongPasswordError();
   const login = access.login(users, { name, secret: decodeSecret(args.at(-1)) }, session.host);
-  const receive = (result: Awaited<typeof login>): Reply => {
+  const toReply = (result: Awaited<typeof login>): Reply => {
     switch (result.kind) {
       case 'authenticated':
         session.user = result.user;
         return okReply;
       case 'wrong':
-        throw wrongPassword();
+        throw wrongPasswordError();
       case 'blocked': {
         const seconds = Math.ceil(result.waitMs / 1_000);
         throw new CommandError(
@@ -70,7 +70,7 @@ export function logIn(session: LoginClient, args: Args): Reply | Promise<Reply> 
         throw new CommandError('BUSY too many authentication attempts are in progress; try again');
     }
   };
-  return login instanceof Promise ? login.then(receive) : receive(login);
+  return login instanceof Promise ? login.then(toReply) : toReply(login);
 }
 
 interface HelloOptions {
@@ -86,31 +86,34 @@ export function parseHello(args: Args): HelloOptions {
   let login: Args | undefined;
   let name: Buffer | undefined;
   if (args.length > 1) {
-    const version = integerOf(args[1], 'Protocol version');
+    const version = parseInteger(args[1], 'Protocol version');
     if (version !== 2 && version !== 3) throw new CommandError('NOPROTO unsupported protocol version');
     protocol = version;
   }
   for (let index = 2; index < args.length; index++) {
-    const option = optionOf(args[index]);
+    const option = toKeyword(args[index]);
     if (option === 'auth' && index + 2 < args.length) {
       login = args.slice(index + 1, index + 3);
       index += 2;
     } else if (option === 'setname' && index + 1 < args.length) {
       name = args[++index];
     } else {
-      throw new CommandError(`ERR Syntax error in HELLO option '${quotedOf(args[index], 128)}'`, 'latin1');
+      throw new CommandError(
+        `ERR Syntax error in HELLO option '${formatForError(args[index], 128)}'`,
+        'latin1',
+      );
     }
   }
   return { protocol, login, name };
 }
 
-export function helloWithoutLogin(): CommandError {
+export function helloNoAuthError(): CommandError {
   return new CommandError(
     'NOAUTH HELLO must be called with the client already authenticated, otherwise the HELLO <proto> AUTH <user> ' +
       '<pass> option can be used to authenticate the client and select the RESP protocol version at the same time',
   );
 }
 
-function wrongPassword(): CommandError {
+function wrongPasswordError(): CommandError {
   return new CommandError('WRONGPASS invalid username-password pair or user is disabled.');
 }

@@ -3,55 +3,55 @@ import { test } from 'node:test';
 import fc from 'fast-check';
 import { compareTokens, type Token } from '../../../core/ring/token.ts';
 import { PendingQueue } from './pending-queue.ts';
-import { PendingReply, type Access, type Requester } from './pending-reply.ts';
+import { PendingRequest, type RequestAccess, type Requester } from './pending-request.ts';
 import { okReply } from '../protocol/reply.ts';
 
 interface Request {
-  readonly access: Access;
+  readonly access: RequestAccess;
   readonly token: Token;
   readonly isPlain: boolean;
-  readonly followsTogether: boolean;
+  readonly batchesByKey: boolean;
   readonly mayWake: boolean;
 }
 
-function requestFor({ access, token, isPlain, followsTogether, mayWake }: Request): PendingReply {
+function requestFor({ access, token, isPlain, batchesByKey, mayWake }: Request): PendingRequest {
   // The queue makes no call to the connection.
-  const pending = new PendingReply({ settle: () => {} } as Pick<Requester, 'settle'> as Requester);
+  const pending = new PendingRequest({ settle: () => {} } as Pick<Requester, 'settle'> as Requester);
   pending.access = access;
   pending.isPlain = isPlain;
   pending.token = token;
-  pending.followsTogether = followsTogether;
+  pending.batchesByKey = batchesByKey;
   pending.mayWake = mayWake;
   return pending;
 }
 
 /** The reference rule for whether two requests may run concurrently. */
-function mayRunBeside(next: PendingReply, other: PendingReply): boolean {
-  if (other.access === 'ahead') return true;
-  if (next.access === 'ahead') return false;
+function mayRunBeside(next: PendingRequest, other: PendingRequest): boolean {
+  if (other.access === 'publish') return true;
+  if (next.access === 'publish') return false;
   const isSame = compareTokens(next.token, other.token) === 0;
-  const followsTogether = next.followsTogether && other.followsTogether;
-  if (next.access === 'alone') return other.access === 'alone' && isSame && followsTogether;
-  if (other.access === 'alone') return false;
+  const batchesByKey = next.batchesByKey && other.batchesByKey;
+  if (next.access === 'exclusive') return other.access === 'exclusive' && isSame && batchesByKey;
+  if (other.access === 'exclusive') return false;
   if (next.mayWake && other.access === 'write' && !isSame) return false;
-  if (!isSame || followsTogether) return true;
+  if (!isSame || batchesByKey) return true;
   return next.access === other.access && (next.access === 'read' || (next.isPlain && other.isPlain));
 }
 
 test('a request may start exactly when it conflicts with no running request', () => {
   // Few keys, some of which share a bit in the queue's filter.
   const token = fc.record({ high: fc.constantFrom(1, 2), low: fc.constantFrom(1, 2, 33, 0xffff_ffff) });
-  const access = fc.constantFrom<Access>('read', 'read', 'write', 'write', 'alone', 'ahead');
-  const kind = { access, token, isPlain: fc.boolean(), followsTogether: fc.boolean(), mayWake: fc.boolean() };
+  const access = fc.constantFrom<RequestAccess>('read', 'read', 'write', 'write', 'exclusive', 'publish');
+  const kind = { access, token, isPlain: fc.boolean(), batchesByKey: fc.boolean(), mayWake: fc.boolean() };
   const request = fc.record({ ...kind, ends: fc.nat(3), index: fc.nat() });
   const steps = fc.array(request, { maxLength: 40 });
   fc.assert(
     fc.property(steps, (requests) => {
       const queue = new PendingQueue();
-      const running: PendingReply[] = [];
+      const running: PendingRequest[] = [];
       for (const request of requests) {
         const next = requestFor(request);
-        const isAllowed = running.length === 0 || queue.allows(next);
+        const isAllowed = running.length === 0 || queue.canStart(next);
         assert.equal(
           isAllowed,
           running.every((other) => mayRunBeside(next, other)),
@@ -64,7 +64,7 @@ test('a request may start exactly when it conflicts with no running request', ()
           const [ended] = running.splice(request.index % running.length, 1);
           if (ended === undefined) continue;
           queue.end(ended);
-          ended.answer(okReply, 0);
+          ended.setReply(okReply, 0);
         }
         while (queue.head?.reply !== undefined) queue.shift();
         assert.equal(queue.running, running.length);

@@ -16,12 +16,12 @@
 import { limits } from '../../../core/limits.ts';
 import type { Token } from '../../../core/ring/token.ts';
 import type { ReplyOrder } from '../../memory/reservation.ts';
-import type { PendingReply } from './pending-reply.ts';
+import type { PendingRequest } from './pending-request.ts';
 
 export class PendingQueue {
   /** The oldest request. */
-  head: PendingReply | undefined = undefined;
-  #tail: PendingReply | undefined;
+  head: PendingRequest | undefined = undefined;
+  #tail: PendingRequest | undefined;
   length = 0;
   running = 0;
   /** The total size of the running requests. */
@@ -30,12 +30,12 @@ export class PendingQueue {
    * The number of running requests that need exclusive access (`alone`). The number exceeds 1 only if the requests are batched on the same
    * key group.
    */
-  #runningAlone = 0;
-  #groupOfAlone: Token | undefined;
+  #runningExclusive = 0;
+  #exclusiveGroup: Token | undefined;
   /** The number of running requests that don't block later requests (`ahead`). */
-  #runningAhead = 0;
+  #runningPublishes = 0;
   /** The number of running requests that are forwarded to another region. */
-  #runningAtHome = 0;
+  #runningForwarded = 0;
   /**
    * 32-bit Bloom filters of the keys read and written since the connection was last idle. Each key's token (hash) selects one bit. The
    * filters rule out most conflicts without a scan of the queue.
@@ -43,9 +43,9 @@ export class PendingQueue {
   #readKeys = 0;
   #writtenKeys = 0;
   /** The scripts that wait for earlier writes. */
-  #awaiting: Map<PendingReply, () => void> | undefined;
+  #waitingScripts: Map<PendingRequest, () => void> | undefined;
 
-  push(pending: PendingReply): void {
+  push(pending: PendingRequest): void {
     if (this.#tail === undefined) this.head = pending;
     else this.#tail.next = pending;
     this.#tail = pending;
@@ -65,107 +65,107 @@ export class PendingQueue {
   }
 
   /** Appends a request and marks it as running. */
-  begin(pending: PendingReply): void {
+  begin(pending: PendingRequest): void {
     this.push(pending);
-    if (this.running === this.#runningAhead) {
+    if (this.running === this.#runningPublishes) {
       this.#readKeys = 0;
       this.#writtenKeys = 0;
     }
-    pending.running = true;
-    if (pending.isForHome) this.#runningAtHome++;
+    pending.isRunning = true;
+    if (pending.needsForwarding) this.#runningForwarded++;
     this.running++;
     this.runningBytes += pending.requestBytes;
-    if (pending.access === 'read') this.#readKeys |= bitOf(pending.token);
-    else if (pending.access === 'write') this.#writtenKeys |= bitOf(pending.token);
-    else if (pending.access === 'ahead') this.#runningAhead++;
+    if (pending.access === 'read') this.#readKeys |= filterBit(pending.token);
+    else if (pending.access === 'write') this.#writtenKeys |= filterBit(pending.token);
+    else if (pending.access === 'publish') this.#runningPublishes++;
     else {
-      this.#runningAlone++;
-      this.#groupOfAlone = pending.followsTogether ? pending.token : undefined;
+      this.#runningExclusive++;
+      this.#exclusiveGroup = pending.batchesByKey ? pending.token : undefined;
     }
   }
 
   /** Marks a request as finished. Its reply may still have to wait for earlier replies. */
-  end(pending: PendingReply): void {
-    pending.running = false;
+  end(pending: PendingRequest): void {
+    pending.isRunning = false;
     this.running--;
     this.runningBytes -= pending.requestBytes;
-    if (pending.isForHome) this.#runningAtHome--;
-    if (pending.access === 'alone') this.#runningAlone--;
-    else if (pending.access === 'ahead') this.#runningAhead--;
-    if (this.#awaiting !== undefined) this.#resumeFirstWrite(this.#awaiting);
+    if (pending.needsForwarding) this.#runningForwarded--;
+    if (pending.access === 'exclusive') this.#runningExclusive--;
+    else if (pending.access === 'publish') this.#runningPublishes--;
+    if (this.#waitingScripts !== undefined) this.#resumeFirstWrite(this.#waitingScripts);
   }
 
   /** The number of running requests that later requests may have to wait for. */
-  get blocking(): number {
-    return this.running - this.#runningAhead;
+  get blockingCount(): number {
+    return this.running - this.#runningPublishes;
   }
 
   /** Whether only the order of waking writes, and no exclusive request, keeps this request from starting. */
-  holdsBackWakingWrite(next: PendingReply): boolean {
-    return this.#runningAlone === 0 && this.#writesOtherThan(next.token);
+  isBlockedOnlyByWrites(next: PendingRequest): boolean {
+    return this.#runningExclusive === 0 && this.#hasWriteToOtherKey(next.token);
   }
 
   /** Whether a write that precedes this running request has not finished. */
-  hasWriteBefore(request: PendingReply): boolean {
+  hasWriteBefore(request: PendingRequest): boolean {
     for (let pending = this.head; pending !== undefined && pending !== request; pending = pending.next) {
-      if (pending.running && pending.access === 'write') return true;
+      if (pending.isRunning && pending.access === 'write') return true;
     }
     return false;
   }
 
   /** Resolves once `hasWriteBefore` is false. */
-  afterWritesBefore(request: PendingReply): Promise<void> {
+  waitForWritesBefore(request: PendingRequest): Promise<void> {
     if (!this.hasWriteBefore(request)) return Promise.resolve();
-    return new Promise((resume) => (this.#awaiting ??= new Map()).set(request, resume));
+    return new Promise((resume) => (this.#waitingScripts ??= new Map()).set(request, resume));
   }
 
   /** Resumes the oldest running write, if it is waiting for earlier ones. */
-  #resumeFirstWrite(awaiting: Map<PendingReply, () => void>): void {
+  #resumeFirstWrite(waitingScripts: Map<PendingRequest, () => void>): void {
     let first = this.head;
-    while (first !== undefined && !(first.running && first.access === 'write')) first = first.next;
+    while (first !== undefined && !(first.isRunning && first.access === 'write')) first = first.next;
     if (first === undefined) return;
-    awaiting.get(first)?.();
-    awaiting.delete(first);
-    if (awaiting.size === 0) this.#awaiting = undefined;
+    waitingScripts.get(first)?.();
+    waitingScripts.delete(first);
+    if (waitingScripts.size === 0) this.#waitingScripts = undefined;
   }
 
   /** Whether a request may start while the current requests are running. */
-  allows(next: PendingReply, proviso?: 'unless it wakes'): boolean {
-    if (this.running === this.#runningAhead) return true;
+  canStart(next: PendingRequest, option?: 'ignore waking'): boolean {
+    if (this.running === this.#runningPublishes) return true;
     // Forward requests to the other region concurrently. Sent one by one, each would cost a cross-region round trip.
-    if (next.isForHome && this.running === this.#runningAtHome) return true;
-    if (next.access === 'ahead') return false;
-    if (next.access === 'alone') return next.followsTogether && this.#isAllOf(next.token);
-    if (this.#runningAlone > 0) return false;
-    if (next.mayWake && proviso === undefined && this.#writesOtherThan(next.token)) return false;
+    if (next.needsForwarding && this.running === this.#runningForwarded) return true;
+    if (next.access === 'publish') return false;
+    if (next.access === 'exclusive') return next.batchesByKey && this.#isRunningOnlyGroup(next.token);
+    if (this.#runningExclusive > 0) return false;
+    if (next.mayWake && option === undefined && this.#hasWriteToOtherKey(next.token)) return false;
     const isWrite = next.access === 'write';
     const keys = isWrite ? this.#writtenKeys | this.#readKeys : this.#writtenKeys;
-    return (keys & bitOf(next.token)) === 0 || !this.#conflictsWith(next);
+    return (keys & filterBit(next.token)) === 0 || !this.#conflictsWith(next);
   }
 
   /** Whether all running requests are scripts or similar calls on this key group. */
-  #isAllOf({ high, low }: Token): boolean {
-    const group = this.#runningAlone > 0 ? this.#groupOfAlone : undefined;
+  #isRunningOnlyGroup({ high, low }: Token): boolean {
+    const group = this.#runningExclusive > 0 ? this.#exclusiveGroup : undefined;
     return group?.low === low && group.high === high;
   }
 
-  #writesOtherThan({ high, low }: Token): boolean {
+  #hasWriteToOtherKey({ high, low }: Token): boolean {
     for (let pending = this.head; pending !== undefined; pending = pending.next) {
-      const { running, access, token } = pending;
-      if (running && access === 'write' && (token.low !== low || token.high !== high)) return true;
+      const { isRunning, access, token } = pending;
+      if (isRunning && access === 'write' && (token.low !== low || token.high !== high)) return true;
     }
     return false;
   }
 
-  #conflictsWith(next: PendingReply): boolean {
+  #conflictsWith(next: PendingRequest): boolean {
     const { high, low } = next.token;
     const isWrite = next.access === 'write';
-    const isShortWrite = isShortPlainWrite(next);
+    const isSmallWrite = isSmallPlainWrite(next);
     for (let pending = this.head; pending !== undefined; pending = pending.next) {
-      if (!pending.running || pending.access === 'ahead') continue;
+      if (!pending.isRunning || pending.access === 'publish') continue;
       if (pending.token.low !== low || pending.token.high !== high) continue;
-      if (isShortWrite && isShortPlainWrite(pending)) continue;
-      if (next.followsTogether && pending.followsTogether) continue;
+      if (isSmallWrite && isSmallPlainWrite(pending)) continue;
+      if (next.batchesByKey && pending.batchesByKey) continue;
       if (isWrite || pending.access === 'write') return true;
     }
     return false;
@@ -173,16 +173,16 @@ export class PendingQueue {
 }
 
 /** The turn of a request to send its reply, which comes when the request reaches the head of its queue. */
-export class TurnInQueue implements ReplyOrder {
-  readonly #pending: PendingReply;
+export class QueueReplyOrder implements ReplyOrder {
+  readonly #pending: PendingRequest;
   readonly #queue: PendingQueue;
-  readonly #checkSoon: () => void;
+  readonly #scheduleCheck: () => void;
 
-  /** `checkSoon` makes the connection call `PendingReply.onTurn` of its oldest request, if the client is reading. */
-  constructor(pending: PendingReply, queue: PendingQueue, checkSoon: () => void) {
+  /** `scheduleCheck` makes the connection call `PendingRequest.onHeadOfQueue` of its oldest request, if the client is reading. */
+  constructor(pending: PendingRequest, queue: PendingQueue, scheduleCheck: () => void) {
     this.#pending = pending;
     this.#queue = queue;
-    this.#checkSoon = checkSoon;
+    this.#scheduleCheck = scheduleCheck;
   }
 
   get isNext(): boolean {
@@ -190,8 +190,8 @@ export class TurnInQueue implements ReplyOrder {
   }
 
   whenNext(callback: () => void): void {
-    this.#pending.onTurn = callback;
-    this.#checkSoon();
+    this.#pending.onHeadOfQueue = callback;
+    this.#scheduleCheck();
   }
 }
 
@@ -199,10 +199,10 @@ export class TurnInQueue implements ReplyOrder {
  * Whether a request is a small blind write. Large writes must not run concurrently: a large value is not stored until a later event-loop
  * tick, so the next write could overtake it.
  */
-function isShortPlainWrite({ isPlain, access, requestBytes }: PendingReply): boolean {
+function isSmallPlainWrite({ isPlain, access, requestBytes }: PendingRequest): boolean {
   return isPlain && access === 'write' && requestBytes <= limits.batchBytesMax;
 }
 
-function bitOf({ low }: Token): number {
+function filterBit({ low }: Token): number {
   return 1 << (low & 31);
 }

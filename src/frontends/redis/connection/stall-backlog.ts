@@ -15,27 +15,27 @@ import type { AdmissionApi } from '../../../replica/node-api.ts';
 /** The diagnostics channel on which Node.js publishes every accepted connection, whatever its protocol. */
 const acceptChannel = 'net.server.socket';
 /** How long to wait before draining the backlog. If the whole machine was paused, the kernel must first deliver delayed packets. */
-const deliveryMs = 50;
+const packetDelayMs = 50;
 /** The number of event-loop ticks between accepting a connection and reading its first request, plus one as a margin. */
-const quietTurns = 4;
+const quietTicksMin = 4;
 
 export class StallBacklog {
   /** The number of stalls whose backlog has been fully read. Any input that is read from now on was sent after these stalls. */
-  drained = 0;
+  drainedStalls = 0;
 
   constructor(node: Pick<AdmissionApi, 'watchStalls'>) {
     node.watchStalls((stalls) => {
-      if (stalls > this.drained) void this.#drain(stalls);
+      if (stalls > this.drainedStalls) void this.#drain(stalls);
     });
   }
 
   async #drain(stalls: number): Promise<void> {
-    await sleep(deliveryMs, undefined, { ref: false });
-    let quiet = 0;
-    const onAccept = (): void => void (quiet = 0);
+    await sleep(packetDelayMs, undefined, { ref: false });
+    let quietTicks = 0;
+    const onAccept = (): void => void (quietTicks = 0);
     subscribe(acceptChannel, onAccept);
-    while (quiet++ < quietTurns) await nextTurn();
+    while (quietTicks++ < quietTicksMin) await nextTurn();
     unsubscribe(acceptChannel, onAccept);
-    this.drained = Math.max(this.drained, stalls);
+    this.drainedStalls = Math.max(this.drainedStalls, stalls);
   }
 }

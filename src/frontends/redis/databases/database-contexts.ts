@@ -1,32 +1,32 @@
 /**
- * One `ServerView` per `SELECT` database (`database.ts`). Commands access keys only through the view of their database, so they see key
+ * One `DatabaseContext` per `SELECT` database (`database.ts`). Commands access keys only through the view of their database, so they see key
  * names without the database's prefix.
  */
 
 import { databases } from './database.ts';
-import type { ServerView } from '../session.ts';
-import { WaitingClients } from '../blocking/blocked-clients.ts';
+import type { DatabaseContext } from '../session.ts';
+import { BlockedClients } from '../blocking/blocked-clients.ts';
 
-export class DatabaseViews {
-  readonly #views: ServerView[];
+export class DatabaseContexts {
+  readonly #contexts: DatabaseContext[];
 
-  constructor(first: ServerView) {
-    this.#views = [first];
+  constructor(first: DatabaseContext) {
+    this.#contexts = [first];
   }
 
   /** Returns the view of a database; undefined if the index is out of range. */
-  at(index: number): ServerView | undefined {
+  at(index: number): DatabaseContext | undefined {
     const database = databases[index];
-    const [first] = this.#views;
+    const [first] = this.#contexts;
     if (database === undefined || first === undefined) return undefined;
-    return (this.#views[index] ??= Object.assign(Object.create(first) as ServerView, {
+    return (this.#contexts[index] ??= Object.assign(Object.create(first) as DatabaseContext, {
       database,
-      waitingClients: new WaitingClients(),
+      blockedClients: new BlockedClients(),
     }));
   }
 }
 
 /** The view of database 0, which stores the scripts and function libraries of all databases. */
-export function inFirstDatabase(server: ServerView): ServerView {
+export function getDefaultContext(server: DatabaseContext): DatabaseContext {
   return server.databases.at(0) ?? server;
 }

@@ -16,28 +16,28 @@ export const databases: readonly Database[] = Array.from({ length: databaseCount
   index,
   prefix: Buffer.from(index === 0 ? '' : `@db${index}/`),
 }));
-export const firstDatabase: Database = { index: 0, prefix: Buffer.alloc(0) };
+export const defaultDatabase: Database = { index: 0, prefix: Buffer.alloc(0) };
 /** The prefix of internal keys, which belong to no database. */
-export const keptPrefix = Buffer.from('@db0/');
-const otherPrefixes = [keptPrefix, ...databases.slice(1).map(({ prefix }) => prefix)];
+export const internalPrefix = Buffer.from('@db0/');
+const otherPrefixes = [internalPrefix, ...databases.slice(1).map(({ prefix }) => prefix)];
 
 /** Converts a key name in a database to the stored key, by adding the database's prefix. */
-export function storedKeyOf({ prefix }: Database, name: Uint8Array): Buffer {
+export function toStoredKey({ prefix }: Database, name: Uint8Array): Buffer {
   return prefix.length === 0 && Buffer.isBuffer(name) ? name : Buffer.concat([prefix, name]);
 }
 
 /** Converts a stored key to its name in a database, by removing the prefix. Returns undefined if the key is not in that database. */
-export function nameIn({ index, prefix }: Database, stored: Uint8Array): Uint8Array | undefined {
+export function toKeyName({ index, prefix }: Database, stored: Uint8Array): Uint8Array | undefined {
   if (index === 0) {
-    const isElsewhere = stored[0] === 0x40 && otherPrefixes.some((other) => startsWith(stored, other));
-    return isElsewhere ? undefined : stored;
+    const isInOtherDatabase = stored[0] === 0x40 && otherPrefixes.some((other) => startsWith(stored, other));
+    return isInOtherDatabase ? undefined : stored;
   }
   return startsWith(stored, prefix) ? stored.subarray(prefix.length) : undefined;
 }
 
 /** The database of a stored key; undefined for an internal key of this frontend. */
-export function databaseOf(stored: Uint8Array): Database | undefined {
-  return databases.find((database) => nameIn(database, stored) !== undefined);
+export function findDatabase(stored: Uint8Array): Database | undefined {
+  return databases.find((database) => toKeyName(database, stored) !== undefined);
 }
 
 function startsWith(bytes: Uint8Array, prefix: Uint8Array): boolean {

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { SortedSet } from '../../values/collections/sorted-set.ts';
-import { encodeValue, type KeyValue } from '../../values/key-value.ts';
-import { LastRead } from './decoded-value-cache.ts';
+import { encodeValue, type KeyValue } from '../../values/redis-value.ts';
+import { DecodedValueCache } from './decoded-value-cache.ts';
 
 const board = { name: Buffer.from('board'), database: 0 };
 
@@ -12,13 +12,13 @@ function versionOf(counter: number, score: number) {
 }
 
 test('reads of one version decode it once, and another version, key or database is decoded again', () => {
-  const lastRead = new LastRead();
-  const first = lastRead.valueOf(board, versionOf(0, 5));
-  assert.equal(lastRead.valueOf(board, versionOf(0, 5)), first);
+  const lastRead = new DecodedValueCache();
+  const first = lastRead.decode(board, versionOf(0, 5));
+  assert.equal(lastRead.decode(board, versionOf(0, 5)), first);
   const scoreIn = (value: KeyValue): number | undefined =>
     value.kind === 'zset' ? value.get('ada') : undefined;
-  assert.equal(scoreIn(lastRead.valueOf({ ...board, database: 1 }, versionOf(0, 8))), 8);
-  assert.equal(scoreIn(lastRead.valueOf({ name: Buffer.from('other'), database: 1 }, versionOf(0, 6))), 6);
-  assert.equal(scoreIn(lastRead.valueOf(board, versionOf(0, 5))), 5);
-  assert.equal(scoreIn(lastRead.valueOf(board, versionOf(1, 7))), 7);
+  assert.equal(scoreIn(lastRead.decode({ ...board, database: 1 }, versionOf(0, 8))), 8);
+  assert.equal(scoreIn(lastRead.decode({ name: Buffer.from('other'), database: 1 }, versionOf(0, 6))), 6);
+  assert.equal(scoreIn(lastRead.decode(board, versionOf(0, 5))), 5);
+  assert.equal(scoreIn(lastRead.decode(board, versionOf(1, 7))), 7);
 });

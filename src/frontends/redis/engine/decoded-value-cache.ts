@@ -7,29 +7,33 @@
 
 import { compareDots, type Dot } from '../../../core/record/dot.ts';
 import type { CurrentValue } from '../../../replica/requests/api/update-request.ts';
-import { valueIn, type KeyValue } from '../../values/key-value.ts';
+import { valueIn, type KeyValue } from '../../values/redis-value.ts';
 
 /** Identifies a key by its name and its database index. */
-interface Place {
+interface CacheKey {
   readonly name: Buffer;
   readonly database: number;
 }
 
-export class LastRead {
-  #last: (Place & { readonly dot: Dot; readonly value: KeyValue }) | undefined;
+export class DecodedValueCache {
+  #last: (CacheKey & { readonly dot: Dot; readonly value: KeyValue }) | undefined;
 
   /** Returns the decoded value of a key. The object may be shared with other callers, so it must not be modified. */
-  valueOf(
-    { name, database }: Place,
-    held: Pick<CurrentValue, 'value' | 'trees' | 'contentType' | 'dot'>,
+  decode(
+    { name, database }: CacheKey,
+    stored: Pick<CurrentValue, 'value' | 'trees' | 'contentType' | 'dot'>,
   ): KeyValue {
-    const [last, { dot }] = [this.#last, held];
+    const [last, { dot }] = [this.#last, stored];
     if (last?.database === database && compareDots(last.dot, dot) === 0 && last.name.equals(name))
       return last.value;
-    const value = valueIn(held);
+    const value = valueIn(stored);
     // Do not cache a large collection, because only some of its B+tree pages are loaded. Do not cache a hash with field expiries either,
     // because its contents depend on the time of the read.
-    if (value.kind !== 'string' && held.trees === undefined && !(value.kind === 'hash' && value.hasExpiries))
+    if (
+      value.kind !== 'string' &&
+      stored.trees === undefined &&
+      !(value.kind === 'hash' && value.hasExpiries)
+    )
       this.#last = { name: Buffer.from(name), database, dot, value };
     return value;
   }

@@ -7,56 +7,61 @@ import type { MaybeParts, Parts } from '../../../core/async/time-slicing.ts';
 import type { Args } from '../command/command-args.ts';
 import type { Call, KeyHandler } from '../command/command.ts';
 import type { KeyCell } from './key-cell.ts';
-import { CommandError, integerReply, StoppedOperation, type Reply } from '../protocol/reply.ts';
+import { CommandError, integerReply, OperationAbortedError, type Reply } from '../protocol/reply.ts';
 
 /** The maximum number of elements per part. Applying this many to a large collection takes about 100 ms, whatever their order. */
-const elementsAtOnce = 4_000;
+const chunkSize = 4_000;
 
 /** Runs a command on the value of its key, in parts if the call has many elements. */
-export function inElementParts(cell: KeyCell, { command, args }: Call, onKey: KeyHandler): MaybeParts<Reply> {
-  const { event, elements = { each: 1 } } = command;
-  const { each, from: firstIn = () => 2, check } = elements;
-  const from = firstIn(args);
-  const count = (args.length - from) / each;
+export function runInElementChunks(
+  cell: KeyCell,
+  { command, args }: Call,
+  onKey: KeyHandler,
+): MaybeParts<Reply> {
+  const { event, elements = { argsPerElement: 1 } } = command;
+  const { argsPerElement, findFirst = () => 2, check } = elements;
+  const from = findFirst(args);
+  const count = (args.length - from) / argsPerElement;
   // If the last element lacks an argument, do not split the command, so that its handler reports the error.
-  if (count <= elementsAtOnce || !Number.isInteger(count)) return cell.during(event, onKey, args);
+  if (count <= chunkSize || !Number.isInteger(count)) return cell.withEvent(event, onKey, args);
   // Validate first: an invalid element in a later part would abort the whole transaction that contains the command.
-  if (check !== undefined) for (let at = from; at < args.length; at += each) check(args[at]);
+  if (check !== undefined)
+    for (let index = from; index < args.length; index += argsPerElement) check(args[index]);
   const head = args.slice(0, from);
-  const parts = Array.from({ length: Math.ceil(count / elementsAtOnce) }, (_, part) => {
-    const start = from + part * each * elementsAtOnce;
-    return [...head, ...args.slice(start, start + each * elementsAtOnce)];
+  const chunks = Array.from({ length: Math.ceil(count / chunkSize) }, (_, chunk) => {
+    const start = from + chunk * argsPerElement * chunkSize;
+    return [...head, ...args.slice(start, start + argsPerElement * chunkSize)];
   });
-  const run: KeyHandler = (_, part) => cell.during(event, onKey, part);
-  return partByPart(cell, parts, run, command.group === 'list' ? 'last' : 'sum');
+  const run: KeyHandler = (_, chunk) => cell.withEvent(event, onKey, chunk);
+  return runChunks(cell, chunks, run, command.group === 'list' ? 'last' : 'sum');
 }
 
 /** Runs the parts in order. The reply is the sum of their integer replies or, for a list, the final length. */
-function* partByPart(
+function* runChunks(
   cell: KeyCell,
-  parts: readonly Args[],
+  chunks: readonly Args[],
   onKey: KeyHandler,
-  answer: 'sum' | 'last',
+  replyMode: 'sum' | 'last',
 ): Parts<Reply> {
   const eventsBefore = cell.events.length;
   const replies: Reply[] = [];
-  for (const args of parts) {
+  for (const args of chunks) {
     if (replies.length > 0) yield;
     try {
       replies.push(onKey(cell, args));
     } catch (error) {
       // Abort the whole operation, so that the changes of the earlier parts are discarded.
-      if (replies.length > 0 && error instanceof CommandError) throw new StoppedOperation(error);
+      if (replies.length > 0 && error instanceof CommandError) throw new OperationAbortedError(error);
       throw error;
     }
     yield;
-    cell.makeEdits();
+    cell.flushEdits();
   }
   // Each part has raised the same keyspace events, so remove the duplicates.
-  const told = new Set(cell.events.splice(eventsBefore));
-  cell.events.push(...told);
+  const uniqueEvents = new Set(cell.events.splice(eventsBefore));
+  cell.events.push(...uniqueEvents);
   const [last = integerReply(0)] = replies.slice(-1);
-  if (answer === 'last' || last.kind !== 'integer') return last;
+  if (replyMode === 'last' || last.kind !== 'integer') return last;
   return integerReply(
     replies.reduce((sum, reply) => sum + (reply.kind === 'integer' ? Number(reply.value) : 0), 0),
   );

@@ -2,14 +2,14 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { clientLimits } from '../../client-limits.ts';
 import { limits } from '../../../core/limits.ts';
-import { distinct, forEachKey } from './key-batches.ts';
+import { distinct, mapInBatches } from './key-batches.ts';
 import { multibulk, startRedisHarness } from '../../../../test/support/redis/test-harness.ts';
 
 test('results keep the order of the keys, and the number of concurrent requests is limited', async () => {
   const items = Array.from({ length: 500 }, (_, index) => index);
   let running = 0;
   let most = 0;
-  const results = await forEachKey(items, async (item) => {
+  const results = await mapInBatches(items, async (item) => {
     most = Math.max(most, ++running);
     for (let turn = 0; turn <= item % 7; turn++) await undefined;
     running--;
@@ -19,14 +19,14 @@ test('results keep the order of the keys, and the number of concurrent requests 
     results,
     items.map((item) => item * 2),
   );
-  assert.equal(most, clientLimits.redisKeysAtOnceMax);
+  assert.equal(most, clientLimits.redisKeyConcurrencyMax);
 });
 
 test('after a failure no further key is requested, and requests in flight are awaited', async () => {
   const started: number[] = [];
   const ended: number[] = [];
   await assert.rejects(
-    forEachKey(
+    mapInBatches(
       Array.from({ length: 500 }, (_, index) => index),
       async (item) => {
         started.push(item);

@@ -3,34 +3,34 @@
 import { clientLimits } from '../../client-limits.ts';
 import { limits } from '../../../core/limits.ts';
 
-const { redisKeysAtOnceMax } = clientLimits;
+const { redisKeyConcurrencyMax } = clientLimits;
 
 /**
- * Returns the size of the next batch of keys, given that the first `done` keys returned `bytes` in total. A batch holds all its values in
+ * Returns the size of the next batch of keys, given that the first `doneCount` keys returned `bytes` in total. A batch holds all its values in
  * memory, so batches are smaller if values are large.
  */
-export function keysAtOnce(done: number, bytes: number): number {
-  const areShort = done > 0 && bytes <= done * limits.sampledReplyBytesMax;
-  return areShort ? limits.keysPerMessageMax : redisKeysAtOnceMax;
+export function computeBatchSize(doneCount: number, bytes: number): number {
+  const areSmall = doneCount > 0 && bytes <= doneCount * limits.sampledReplyBytesMax;
+  return areSmall ? limits.keysPerMessageMax : redisKeyConcurrencyMax;
 }
 
 /**
- * Runs the operation for each item, in concurrent batches. Resolves to the results in order, or rejects with the first failure. `countOf`
+ * Runs the operation for each item, in concurrent batches. Resolves to the results in order, or rejects with the first failure. `getBatchSize`
  * receives the number of finished items and returns the size of the next batch, or 0 to stop.
  */
-export async function forEachKey<Item, Result>(
+export async function mapInBatches<Item, Result>(
   items: readonly Item[],
   operation: (item: Item) => Promise<Result>,
-  countOf: (done: number) => number = () => redisKeysAtOnceMax,
+  getBatchSize: (doneCount: number) => number = () => redisKeyConcurrencyMax,
 ): Promise<Result[]> {
   const results: Result[] = [];
   for (;;) {
-    const next = items.slice(results.length, results.length + countOf(results.length));
-    if (next.length === 0) return results;
+    const batch = items.slice(results.length, results.length + getBatchSize(results.length));
+    if (batch.length === 0) return results;
     // Wait for the whole batch, so that no part of a failed command is still running after its reply.
-    for (const ended of await Promise.allSettled(next.map(operation))) {
-      if (ended.status === 'rejected') throw ended.reason;
-      results.push(ended.value);
+    for (const result of await Promise.allSettled(batch.map(operation))) {
+      if (result.status === 'rejected') throw result.reason;
+      results.push(result.value);
     }
   }
 }

@@ -21,7 +21,7 @@ function cellOf(held: CurrentValue | undefined): KeyCell {
 
 test('a key with an unreadable value can be deleted, and every other access fails', () => {
   const cell = cellOf(unreadable);
-  assert.equal(cell.isThere, true);
+  assert.equal(cell.exists, true);
   for (const look of [
     () => cell.value,
     () => cell.expiresAtMs,
@@ -33,15 +33,15 @@ test('a key with an unreadable value can be deleted, and every other access fail
   }
   assert.deepEqual(cell.change, { kind: 'keep' });
   cell.delete();
-  assert.equal(cell.isThere, false);
+  assert.equal(cell.exists, false);
   assert.deepEqual(cell.change, { kind: 'delete' });
 });
 
 test('the key of an empty cell does not exist until a value is put', () => {
   const cell = cellOf(undefined);
-  assert.deepEqual([cell.isThere, cell.value, cell.expiresAtMs], [false, undefined, 0]);
+  assert.deepEqual([cell.exists, cell.value, cell.expiresAtMs], [false, undefined, 0]);
   cell.put({ kind: 'string', bytes: Buffer.from('a'), contentType: '' });
-  assert.equal(cell.isThere, true);
+  assert.equal(cell.exists, true);
   assert.equal(cell.change.kind, 'put');
 });
 

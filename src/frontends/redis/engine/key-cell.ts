@@ -22,16 +22,16 @@ import {
   isEmptyValue,
   type KeyValue,
   type ValueKind,
-} from '../../values/key-value.ts';
+} from '../../values/redis-value.ts';
 import type { Database } from '../databases/database.ts';
-import type { ScanPlaces } from '../keys/scan-cursor.ts';
-import type { LastRead } from './decoded-value-cache.ts';
+import type { ScanCursors } from '../keys/scan-cursor.ts';
+import type { DecodedValueCache } from './decoded-value-cache.ts';
 import type { OperationMeter } from '../memory/operation-meter.ts';
 import type { Outbox } from '../pubsub/outbox.ts';
-import { wrongType, type Reply } from '../protocol/reply.ts';
+import { wrongTypeError, type Reply } from '../protocol/reply.ts';
 
 /** The context that all cells of one operation (`operation.ts`) share. */
-export interface OperationOfCells {
+export interface CellContext {
   /** The time against which expiries are checked. */
   readonly time: TimeBounds;
   /** The maximum value size of the store. A command that would exceed it is refused before it allocates memory. */
@@ -47,19 +47,19 @@ export interface OperationOfCells {
   /** Collects the operation's pub/sub messages. */
   readonly outbox: Outbox;
   /** Whether any client is running `MONITOR`. If so, each command that a script runs must be reported to those clients. */
-  readonly isWatched?: boolean;
+  readonly isMonitored?: boolean;
   /** The operation's key group; absent in a single-key operation. */
-  readonly group?: GroupInOperation | undefined;
+  readonly group?: OperationGroup | undefined;
   /** Whether this is a dry run, which only finds out whether the operation would change anything. */
-  readonly isTrial?: boolean;
+  readonly isDryRun?: boolean;
   /** A cache of the last decoded value. It is set only for read-only commands, which can safely share the decoded object. */
-  readonly lastRead?: LastRead | undefined;
-  /** Set while a script runs early (scripts/early-scripts.ts). Aborts the run unless its connection's earlier writes have finished. */
-  requireOrder?: (() => void) | undefined;
+  readonly valueCache?: DecodedValueCache | undefined;
+  /** Set while a script runs early (scripts/speculative-scripts.ts). Aborts the run unless its connection's earlier writes have finished. */
+  ensureOrdered?: (() => void) | undefined;
   /** Lists keys of the whole database, including the operation's changes so far. Absent in a single-key operation. */
   listKeys?(query: KeyQuery): KeyListing;
-  /** Returns the cell of another key. Absent in a single-key operation; `KeyCell.beside` then returns the same cell for every key. */
-  beside?(key: Buffer, database: number, use?: 'once'): KeyCell;
+  /** Returns the cell of another key. Absent in a single-key operation; `KeyCell.forKey` then returns the same cell for every key. */
+  forKey?(key: Buffer, database: number, use?: 'once'): KeyCell;
   /** The meter of the command, script or transaction that is running; absent if its memory is not limited. */
   meter?: OperationMeter | undefined;
 }
@@ -78,16 +78,16 @@ export interface KeyListing {
 }
 
 /** Identifies a cell's key by its name and its database index. */
-export interface CellPlace {
+export interface CellKey {
   readonly name: Buffer;
   readonly database: number;
 }
 
 /** The key group on which an operation runs, with a function to list the group's keys. */
-export interface GroupInOperation {
+export interface OperationGroup {
   readonly server: {
     readonly database: Database;
-    readonly scanPlaces: ScanPlaces;
+    readonly scanCursors: ScanCursors;
     readonly node: { readonly partitioner: Partitioner };
   };
   /** The key of the record that stores the group. */
@@ -109,22 +109,22 @@ export interface GroupInOperation {
  * A run throws `MissingPagesError` if it needs B+tree pages that are not loaded yet. A run is also discarded if it needs a key that has not been
  * read from the store.
  */
-export type Repeated<Answer = Reply> = (cell: KeyCell) => MaybeParts<Answer>;
+export type OperationBody<Result = Reply> = (cell: KeyCell) => MaybeParts<Result>;
 
-type ValueOf<Kind extends ValueKind> = Extract<KeyValue, { readonly kind: Kind }>;
+type ValueOfKind<Kind extends ValueKind> = Extract<KeyValue, { readonly kind: Kind }>;
 
-const nowhere: CellPlace = { name: Buffer.alloc(0), database: 0 };
+const emptyKey: CellKey = { name: Buffer.alloc(0), database: 0 };
 
 export class KeyCell {
-  readonly operation: OperationOfCells;
+  readonly operation: CellContext;
   readonly name: Buffer;
   /** The index of the key's database. */
   readonly database: number;
   /** The keyspace notification events, such as `del`, that commands have raised for this key so far. */
   events: string[] = [];
-  readonly #held: CurrentValue | undefined;
+  readonly #stored: CurrentValue | undefined;
   /** Whether the stored value has been decoded or replaced. A delete skips decoding, so it also works on a corrupt value. */
-  #isRead = false;
+  #isDecoded = false;
   #value: KeyValue | undefined;
   #expiresAtMs = 0;
   #changes = 0;
@@ -132,11 +132,11 @@ export class KeyCell {
   #expiryChanges = 0;
 
   constructor(
-    held: CurrentValue | undefined,
-    operation: OperationOfCells,
-    { name, database }: CellPlace = nowhere,
+    stored: CurrentValue | undefined,
+    operation: CellContext,
+    { name, database }: CellKey = emptyKey,
   ) {
-    this.#held = held;
+    this.#stored = stored;
     this.operation = operation;
     this.name = name;
     this.database = database;
@@ -170,44 +170,44 @@ export class KeyCell {
    * Returns the cell of another key in the same operation, or this cell if `key` names this cell's key. Throws `CommandError` if the key
    * can't be added to the operation.
    */
-  beside(key: Buffer, database = this.database): KeyCell {
+  forKey(key: Buffer, database = this.database): KeyCell {
     if (database === this.database && key.length > 0 && key.equals(this.name)) return this;
-    return this.operation.beside?.(key, database) ?? this;
+    return this.operation.forKey?.(key, database) ?? this;
   }
 
-  /** Like `beside`, for a key that is only read once. The operation does not keep a new cell, so the cell must not be changed. */
+  /** Like `forKey`, for a key that is only read once. The operation does not keep a new cell, so the cell must not be changed. */
   peek(key: Buffer): KeyCell {
     if (key.length > 0 && key.equals(this.name)) return this;
-    return this.operation.beside?.(key, this.database, 'once') ?? this;
+    return this.operation.forKey?.(key, this.database, 'once') ?? this;
   }
 
   /**
    * Adds all `keys` to the operation and returns the cell of the first key, or this cell if `keys` is empty. Throws `CommandError` if a key
    * can't be added.
    */
-  firstOf(keys: readonly Buffer[]): KeyCell {
-    const [first = this] = keys.map((key) => this.beside(key));
+  forKeys(keys: readonly Buffer[]): KeyCell {
+    const [first = this] = keys.map((key) => this.forKey(key));
     return first;
   }
 
-  /** Whether the key still has the version that a client has seen. `seen` is undefined if the key was missing. */
-  isVersion(seen: Dot | undefined): boolean {
-    if (this.#held === undefined || seen === undefined) return this.#held === seen;
-    return this.#held.isVersion(seen);
+  /** Whether the key still has the version that a client has seen. `expectedDot` is undefined if the key was missing. */
+  hasVersion(expectedDot: Dot | undefined): boolean {
+    if (this.#stored === undefined || expectedDot === undefined) return this.#stored === expectedDot;
+    return this.#stored.isVersion(expectedDot);
   }
 
-  #read(): void {
-    if (this.#isRead) return;
-    const held = this.#held;
-    const value = held && (this.operation.lastRead?.valueOf(this, held) ?? valueIn(held));
+  #decode(): void {
+    if (this.#isDecoded) return;
+    const stored = this.#stored;
+    const value = stored && (this.operation.valueCache?.decode(this, stored) ?? valueIn(stored));
     this.#value = value;
-    this.#expiresAtMs = held?.expiresAtMs ?? 0;
+    this.#expiresAtMs = stored?.expiresAtMs ?? 0;
     if (value?.kind === 'hash') {
       this.#hideExpiredFields(value);
       if (value.size === 0) this.#value = undefined;
       this.#expiresAtMs = value.size === 0 ? 0 : value.keyExpiryMs(this.#expiresAtMs);
     }
-    this.#isRead = true;
+    this.#isDecoded = true;
   }
 
   /**
@@ -227,31 +227,31 @@ export class KeyCell {
 
   /** The id of the version that the operation read; undefined if the key was missing. */
   get dot(): Dot | undefined {
-    return this.#held?.dot;
+    return this.#stored?.dot;
   }
 
-  get isThere(): boolean {
-    return this.#isRead ? this.#value !== undefined : this.#held !== undefined;
+  get exists(): boolean {
+    return this.#isDecoded ? this.#value !== undefined : this.#stored !== undefined;
   }
 
   /** The current value; undefined if the key does not exist. */
   get value(): KeyValue | undefined {
-    this.#read();
+    this.#decode();
     return this.#value;
   }
 
   /** The expiry time in wall-clock milliseconds; 0 if the key does not expire. */
   get expiresAtMs(): number {
-    this.#read();
+    this.#decode();
     return this.#expiresAtMs;
   }
 
   /** The value, if the key exists. Throws `WRONGTYPE` if the value has another type. */
-  as<Kind extends ValueKind>(kind: Kind): ValueOf<Kind> | undefined {
+  as<Kind extends ValueKind>(kind: Kind): ValueOfKind<Kind> | undefined {
     const { value } = this;
     if (value === undefined) return undefined;
-    if (value.kind !== kind) throw wrongType();
-    return value as ValueOf<Kind>;
+    if (value.kind !== kind) throw wrongTypeError();
+    return value as ValueOfKind<Kind>;
   }
 
   /** Sets the value and keeps the expiry. Must also be called after a value is modified in place. An empty collection deletes the key. */
@@ -261,7 +261,7 @@ export class KeyCell {
       this.delete();
       return;
     }
-    this.#read();
+    this.#decode();
     this.#value = value !== this.#value && value.kind === 'hash' ? value.forCopying() : value;
     this.#changes++;
   }
@@ -270,7 +270,7 @@ export class KeyCell {
    * Like `put`, for a hash in which only the expiries of fields have changed. As with `expireAt`, such a change does not undo a delete that
    * is still a hint.
    */
-  putExpiries(hash: ValueOf<'hash'>): void {
+  putExpiries(hash: ValueOfKind<'hash'>): void {
     this.put(hash);
     if (this.#value !== undefined) this.#expiryChanges++;
   }
@@ -281,11 +281,11 @@ export class KeyCell {
   }
 
   /** Applies the buffered edits of a large collection now, so that they do not accumulate until the end of the operation. */
-  makeEdits(): void {
+  flushEdits(): void {
     if (this.#value?.kind === 'hash') this.#value.removeSomeExpired();
-    const stored = this.#value && storedOf(this.#value, this.treeThresholdBytes);
-    if (stored === undefined || !('trees' in stored)) return;
-    this.#value = longValueOf(stored);
+    const encoded = this.#value && storedOf(this.#value, this.treeThresholdBytes);
+    if (encoded === undefined || !('trees' in encoded)) return;
+    this.#value = longValueOf(encoded);
     this.#hideExpiredFields(this.#value);
   }
 
@@ -308,7 +308,7 @@ export class KeyCell {
    */
   delete(): void {
     this.#changes++;
-    this.#isRead = true;
+    this.#isDecoded = true;
     this.#value = undefined;
     this.#expiresAtMs = 0;
   }
@@ -317,23 +317,23 @@ export class KeyCell {
    * Runs one command on this cell. If the command changes the key but raises no keyspace event itself, this method raises `event`. Pass an
    * empty `event` to disable this.
    */
-  during<Result>(
+  withEvent<Result>(
     event: string,
     run: (cell: KeyCell, args: readonly Buffer[]) => Result,
     args: readonly Buffer[] = [],
   ): Result {
     if (event === '') return run(this, args);
-    const { isThere } = this;
+    const { exists } = this;
     const changes = this.#changes;
-    const named = this.events.length;
+    const eventCount = this.events.length;
     const expiresAtMs = event === 'set' ? this.expiresAtMs : 0;
     const result = run(this, args);
-    if (this.#changes === changes || this.events.length > named) return result;
+    if (this.#changes === changes || this.events.length > eventCount) return result;
     if (this.#value !== undefined) {
       this.events = append(this.events, event);
       if (event === 'set' && this.#expiresAtMs !== 0 && this.#expiresAtMs !== expiresAtMs)
         this.events.push('expire');
-    } else if (isThere) {
+    } else if (exists) {
       // A `…STORE` command with an empty result only deletes its destination, so it raises only `del`.
       if (!/^(?:del|expire|\w*store)$/.test(event)) this.events.push(event);
       this.events.push('del');
@@ -351,9 +351,9 @@ export class KeyCell {
     const isExpiryOnly = this.#changes === this.#expiryChanges;
     if (value.kind === 'string')
       return { kind: 'put', value: value.bytes, contentType: value.contentType, expiresAtMs, isExpiryOnly };
-    const stored = storedOf(value, this.treeThresholdBytes);
-    return 'value' in stored
-      ? { kind: 'put', value: stored.value, contentType: stored.contentType, expiresAtMs, isExpiryOnly }
-      : Object.assign(stored, { expiresAtMs, isExpiryOnly });
+    const encoded = storedOf(value, this.treeThresholdBytes);
+    return 'value' in encoded
+      ? { kind: 'put', value: encoded.value, contentType: encoded.contentType, expiresAtMs, isExpiryOnly }
+      : Object.assign(encoded, { expiresAtMs, isExpiryOnly });
   }
 }

@@ -13,21 +13,21 @@ import type { TimeBounds } from '../../../core/clock/time-bounds.ts';
 import type { KeyValues, KeyMutation } from '../../../replica/requests/api/update-request.ts';
 import type { User } from '../../access/users.ts';
 import type { AccessMode } from '../../operations/execute-operation.ts';
-import { quotedOf } from '../command/command-args.ts';
-import { storedKeyOf } from '../databases/database.ts';
+import { formatForError } from '../command/command-args.ts';
+import { toStoredKey } from '../databases/database.ts';
 import {
   KeyCell,
-  type GroupInOperation,
+  type OperationGroup,
   type KeyListing,
   type KeyQuery,
-  type OperationOfCells,
+  type CellContext,
 } from './key-cell.ts';
-import type { LastRead } from './decoded-value-cache.ts';
+import type { DecodedValueCache } from './decoded-value-cache.ts';
 import type { OperationMeter } from '../memory/operation-meter.ts';
 import { Outbox } from '../pubsub/outbox.ts';
-import { CommandError, crossSlot } from '../protocol/reply.ts';
-import { seededRandom } from './seeded-random.ts';
-import { areTogether, type ServerView, type Session } from '../session.ts';
+import { CommandError, crossSlotError } from '../protocol/reply.ts';
+import { createSeededRandom } from './seeded-random.ts';
+import { canUpdateAtomically, type DatabaseContext, type Session } from '../session.ts';
 
 /**
  * How the operation accesses the store (its access path). `look` is a dry run that uses a plain read: its changes are discarded, and all
@@ -68,7 +68,7 @@ export interface OperationState {
   /** The keys that the operation declared up front. */
   readonly declaredKeys: readonly Buffer[];
   /** The view of the operation's database. */
-  readonly server: ServerView;
+  readonly server: DatabaseContext;
   /** The first key. `name` is its name in the database, and `key` includes the database prefix. */
   readonly name: Buffer;
   readonly key: Uint8Array;
@@ -94,20 +94,20 @@ export const noChanges: readonly CellChange[] = [];
 
 const readingPaths: ReadonlySet<OperationMode> = new Set(['read', 'plain read', 'dry run', 'no key']);
 
-export class OperationCells implements OperationOfCells {
+export class OperationCells implements CellContext {
   readonly time: TimeBounds;
   readonly valueBytesMax: number;
   readonly treeThresholdBytes: number;
   readonly storesFieldExpiries: boolean;
-  readonly isWatched: boolean;
-  readonly isTrial: boolean;
-  readonly lastRead: LastRead | undefined;
+  readonly isMonitored: boolean;
+  readonly isDryRun: boolean;
+  readonly valueCache: DecodedValueCache | undefined;
   /** The cell of the first key. */
   readonly first: KeyCell;
   /** The pub/sub messages to send; undefined until a command first uses `outbox`. */
   messages: Outbox | undefined;
   meter: OperationMeter | undefined = undefined;
-  requireOrder: (() => void) | undefined = undefined;
+  ensureOrdered: (() => void) | undefined = undefined;
   readonly #operation: OperationState;
   /** Whether the access path can handle several keys atomically. */
   readonly #isAtomic: boolean;
@@ -128,15 +128,15 @@ export class OperationCells implements OperationOfCells {
     this.valueBytesMax = server.valueBytesMax;
     this.treeThresholdBytes = server.node.treeThresholdBytes;
     this.storesFieldExpiries = server.node.storesFieldExpiries;
-    this.isWatched = server.monitors.size > 0;
-    this.isTrial = path === 'dry run';
-    this.lastRead = operation.sharesValues ? server.lastRead : undefined;
+    this.isMonitored = server.monitors.size > 0;
+    this.isDryRun = path === 'dry run';
+    this.valueCache = operation.sharesValues ? server.valueCache : undefined;
     this.#first = this.#createCell(operation.key, operation.name, server.database.index);
     this.first = this.#first.cell;
   }
 
   get random(): () => number {
-    return (this.#random ??= seededRandom(this.#operation.seed));
+    return (this.#random ??= createSeededRandom(this.#operation.seed));
   }
 
   nextSeed(): number {
@@ -154,14 +154,14 @@ export class OperationCells implements OperationOfCells {
     }));
   }
 
-  get group(): GroupInOperation | undefined {
+  get group(): OperationGroup | undefined {
     const { server } = this.#operation;
     const name = this.#isAtomic ? server.node.groupOf(this.#first.storedKey) : undefined;
     return name && { server, name, keysAfter: (after, limit) => this.#keysAfter(after, limit) };
   }
 
   /** Returns the cell of the key `name` in `database`. Throws `CommandError` if the key can't be added to this operation. */
-  beside(name: Buffer, database: number, use?: 'once'): KeyCell {
+  forKey(name: Buffer, database: number, use?: 'once'): KeyCell {
     const { server, path, declaredKeys } = this.#operation;
     if (path === 'dry run') return new KeyCell(undefined, this, { name, database });
     // An operation that does not use Paxos can access only its declared keys. If it declared just one, `name` has not been read from the
@@ -169,14 +169,14 @@ export class OperationCells implements OperationOfCells {
     if (!this.#isAtomic && declaredKeys.length < 2) throw new UndeclaredKeyError(name);
     const context = database === server.database.index ? server : server.databases.at(database);
     if (context === undefined) throw new CommandError('ERR DB index is out of range');
-    const storedKey = storedKeyOf(context.database, name);
+    const storedKey = toStoredKey(context.database, name);
     // Read-only cells need not be cached.
     if (path === 'plain read') return this.#createCell(storedKey, name, database).cell;
     if (equalBytes(storedKey, this.#first.storedKey)) return this.first;
     const text = toMapKey(storedKey);
     const existing = this.#others?.get(text);
     if (existing !== undefined) return existing.cell;
-    if (this.#isAtomic && !areTogether(server.node, this.#first.storedKey, storedKey))
+    if (this.#isAtomic && !canUpdateAtomically(server.node, this.#first.storedKey, storedKey))
       throw crossGroupError([this.#first.storedKey, storedKey]);
     const added = this.#createCell(storedKey, name, database);
     if (use === undefined || path !== 'read') (this.#others ??= new Map()).set(text, added);
@@ -201,7 +201,7 @@ export class OperationCells implements OperationOfCells {
       [...listing.keys, ...createdCells.map(({ cell }) => cell.name)].map((key) => [toMapKey(key), key]),
     );
     const exists = (key: Uint8Array): boolean =>
-      this.#findCell(storedKeyOf(server.database, key))?.cell.isThere ?? true;
+      this.#findCell(toStoredKey(server.database, key))?.cell.exists ?? true;
     return { keys: [...byName.values()].filter(exists), cursor: listing.cursor };
   }
 
@@ -215,7 +215,7 @@ export class OperationCells implements OperationOfCells {
     const { server, path } = this.#operation;
     if (this.#isAtomic && server.node.siblings.keys.has(keyBytes(storedKey)))
       throw new CommandError(
-        `ERR "${quotedOf(Buffer.from(storedKey), 128)}" keeps siblings (concurrent versions), so it cannot be updated or read atomically`,
+        `ERR "${formatForError(Buffer.from(storedKey), 128)}" keeps siblings (concurrent versions), so it cannot be updated or read atomically`,
       );
     if (!server.access.isAuthDisabled && path !== 'no key') this.#checkUse(storedKey);
     return { storedKey, cell: new KeyCell(this.#getStored(storedKey), this, { name, database }) };
@@ -251,7 +251,7 @@ export class OperationCells implements OperationOfCells {
   }
 
   /** A page of the key group's keys, including the operation's changes so far. */
-  #keysAfter(after: Uint8Array | undefined, limit: number): ReturnType<GroupInOperation['keysAfter']> {
+  #keysAfter(after: Uint8Array | undefined, limit: number): ReturnType<OperationGroup['keysAfter']> {
     const getStored = this.#getStored;
     const listed = getStored.keysAfter?.(after, limit) ?? [];
     const last = listed.length < limit ? undefined : listed.at(-1);
@@ -262,7 +262,7 @@ export class OperationCells implements OperationOfCells {
       ({ storedKey }) => isInPage(storedKey) && getStored(storedKey) === undefined,
     );
     const exists = (key: Uint8Array): boolean =>
-      this.#findCell(key)?.cell.isThere ?? getStored(key) !== undefined;
+      this.#findCell(key)?.cell.exists ?? getStored(key) !== undefined;
     return {
       keys: [...listed, ...createdCells.map(({ storedKey }) => storedKey)]
         .filter((key) => this.#isVisibleToAll(key) && exists(key))
@@ -289,7 +289,7 @@ export class OperationCells implements OperationOfCells {
   #checkPermission(key: Uint8Array, isAllowed: (user: User) => boolean): void {
     const deniedSession = this.#operation.sessions.find((session) => !session.isPermitted(isAllowed));
     if (deniedSession === undefined) return;
-    const reason = `"${quotedOf(Buffer.from(key), 128)}" without permission`;
+    const reason = `"${formatForError(Buffer.from(key), 128)}" without permission`;
     this.#operation.server.access.recordRefusal({
       user: deniedSession.user?.name,
       address: deniedSession.host,
@@ -306,8 +306,8 @@ function toMapKey(key: Uint8Array): string {
 
 /** The error for keys that can't be updated atomically together. */
 export function crossGroupError(keys: readonly Uint8Array[]): CommandError {
-  const [first, second] = [keys[0], keys.at(-1)].map((key) => quotedOf(Buffer.from(key ?? []), 128));
-  return crossSlot(
+  const [first, second] = [keys[0], keys.at(-1)].map((key) => formatForError(Buffer.from(key ?? []), 128));
+  return crossSlotError(
     `"${first}" and "${second}" share no key group. Give them the same {tag}, and make sure that the "groups" ` +
       'setting includes "{}"',
   );

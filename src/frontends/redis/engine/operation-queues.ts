@@ -15,9 +15,9 @@ import { RenewedMap } from '../../../core/async/short-lived-map.ts';
 import type { Span } from '../../../ports/tracing.ts';
 import { currentSpan } from '../command/command-span.ts';
 import type { KeyCell } from './key-cell.ts';
-import { joinMsMax, batchCpuMsMax } from '../redis-limits.ts';
+import { batchOpenMsMax, batchCpuMsMax } from '../redis-limits.ts';
 import { errorReply, type ErrorReply, type Reply } from '../protocol/reply.ts';
-import type { ServerView, Session } from '../session.ts';
+import type { DatabaseContext, Session } from '../session.ts';
 import {
   RedisOperation,
   runInOrder,
@@ -25,7 +25,7 @@ import {
   type OperationListener,
   type OperationRequest,
 } from './operation.ts';
-import { replyOfThrown } from './store-replies.ts';
+import { errorToReply } from './store-replies.ts';
 
 /** One client's request in a batch. */
 interface QueuedRequest extends Pick<OperationRequest, 'keys' | 'work'> {
@@ -49,10 +49,10 @@ const queueTimeoutReply = errorReply(
 const tickMs = 1_000;
 
 /** For each database, its queues by name. */
-const queuesByDatabase = new WeakMap<ServerView, RenewedMap<string, UpdateQueue>>();
+const queuesByDatabase = new WeakMap<DatabaseContext, RenewedMap<string, UpdateQueue>>();
 
 /** Whether a queue has updates in flight. */
-export function isQueueBusy(server: ServerView, queue: string): boolean {
+export function isQueueBusy(server: DatabaseContext, queue: string): boolean {
   return queuesByDatabase.get(server)?.has(queue) === true;
 }
 
@@ -77,7 +77,7 @@ class UpdateQueue implements OperationRequest<readonly Reply[]>, OperationListen
   keys: readonly Buffer[] = noKeys;
   /** A coarse clock for queue timeouts. It starts when the first request has to wait, and advances by `tickMs`. */
   ageMs = 0;
-  readonly #server: ServerView;
+  readonly #server: DatabaseContext;
   readonly #queues: RenewedMap<string, UpdateQueue>;
   readonly #name: string;
   #waiting: QueuedRequest[] = [];
@@ -88,7 +88,7 @@ class UpdateQueue implements OperationRequest<readonly Reply[]>, OperationListen
   #batchOpenUntilMs = 0;
   #isUnavailable = false;
 
-  constructor(server: ServerView, queues: RenewedMap<string, UpdateQueue>, name: string) {
+  constructor(server: DatabaseContext, queues: RenewedMap<string, UpdateQueue>, name: string) {
     this.#server = server;
     this.#queues = queues;
     this.#name = name;
@@ -103,7 +103,7 @@ class UpdateQueue implements OperationRequest<readonly Reply[]>, OperationListen
   }
 
   #startBatch(): void {
-    this.#batchOpenUntilMs = this.#server.wallNow() + joinMsMax;
+    this.#batchOpenUntilMs = this.#server.wallNow() + batchOpenMsMax;
     this.#isUnavailable = false;
     const waiting = this.#waiting;
     const only = waiting.length === 1 ? waiting[0] : undefined;
@@ -141,7 +141,7 @@ class UpdateQueue implements OperationRequest<readonly Reply[]>, OperationListen
   }
 
   reject(error: unknown): void {
-    this.resolve(replyOfThrown(error));
+    this.resolve(errorToReply(error));
   }
 
   async #failBatch(result: ErrorReply): Promise<void> {
@@ -217,7 +217,7 @@ class UpdateQueue implements OperationRequest<readonly Reply[]>, OperationListen
   /** Runs a request from a failed batch on its own, since another request may have caused the failure. */
   #runAlone(update: QueuedRequest): Promise<Reply> {
     if (this.#isExpired(update)) return Promise.resolve(this.#timeOut());
-    return runOperation(this.#server, [update.session], { ...update, mode: 'update' }).catch(replyOfThrown);
+    return runOperation(this.#server, [update.session], { ...update, mode: 'update' }).catch(errorToReply);
   }
 }
 

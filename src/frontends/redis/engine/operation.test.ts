@@ -4,7 +4,7 @@ import { setImmediate as nextTurn } from 'node:timers/promises';
 import { accessWith, usersWith } from '../../../../test/support/access/known-users.ts';
 import { ask, multibulk, startRedisHarness } from '../../../../test/support/redis/test-harness.ts';
 import { createDeferred } from '../../../core/async/deferred.ts';
-import { joinMsMax, batchCpuMsMax } from '../redis-limits.ts';
+import { batchOpenMsMax, batchCpuMsMax } from '../redis-limits.ts';
 
 test('an atomic update uses consensus, and a plain write or a read does not', async (context) => {
   const harness = await startRedisHarness(context);
@@ -200,7 +200,7 @@ test('updates of one key by many clients share a batch until it is evaluated, an
   while (harness.frontend.stats.commandsProcessed < 10) await nextTurn();
   second?.close();
   // Clients that arrive later share the next batch, which has a later deadline.
-  node.wallMs += joinMsMax + 1;
+  node.wallMs += batchOpenMsMax + 1;
   for (const client of clients.slice(10)) client.send(multibulk('INCR', 'n'));
   while (harness.frontend.stats.commandsProcessed < clients.length) await nextTurn();
   end[0]?.resolve();

@@ -22,14 +22,14 @@ import type {
 import type { ReadOutcome, WriteOutcome } from '../../../replica/requests/api/request-outcomes.ts';
 import { executeOperation, type AccessMode, type Operation } from '../../operations/execute-operation.ts';
 import { currentSpan } from '../command/command-span.ts';
-import { storedKeyOf, type Database } from '../databases/database.ts';
-import type { KeyListing, Repeated } from './key-cell.ts';
+import { toStoredKey, type Database } from '../databases/database.ts';
+import type { KeyListing, OperationBody } from './key-cell.ts';
 import { listKeys } from '../keys/key-pages.ts';
-import { LongOperation } from './time-sliced-operation.ts';
+import { TimeSlicedOperation } from './time-sliced-operation.ts';
 import { listingsMax } from '../redis-limits.ts';
 import { CommandError, errorReply, nullReply, type ErrorReply, type Reply } from '../protocol/reply.ts';
 import { seedsMax } from './seeded-random.ts';
-import type { ServerView, Session } from '../session.ts';
+import type { DatabaseContext, Session } from '../session.ts';
 import {
   UndeclaredKeyError,
   MissingListingError,
@@ -41,11 +41,11 @@ import {
   type OperationMode,
 } from './operation-cells.ts';
 import {
-  errorTextOf,
-  isRefusalOfCommand,
-  replyOfFailure,
-  replyOfThrown,
-  replyOfThrownWrite,
+  formatStoreError,
+  isCommandRefusal,
+  failureToReply,
+  errorToReply,
+  writeErrorToReply,
 } from './store-replies.ts';
 
 /** The arguments of an `RedisOperation`. */
@@ -56,7 +56,7 @@ export interface OperationRequest<Result = Reply> extends Pick<
   readonly mode: OperationMode;
   /** The declared keys. `work` receives the cell of the first key. */
   readonly keys: readonly Buffer[];
-  readonly work: Repeated<Result>;
+  readonly work: OperationBody<Result>;
   /** Set for a dry run that modifies no value. A plain read never does. */
   readonly sharesValues?: boolean;
   /** Called before each run, so that a batch can add the requests that have arrived in the meantime. */
@@ -80,7 +80,7 @@ const noKey = Buffer.alloc(0);
 
 /** Runs an `RedisOperation`, for callers that want a promise. */
 export function runOperation<Result>(
-  server: ServerView,
+  server: DatabaseContext,
   sessions: readonly Session[],
   request: OperationRequest<Result>,
 ): Promise<Result | ErrorReply> {
@@ -105,7 +105,7 @@ type OperationDecision<Result> = MultiKeyDecision<RunResult<Result>>;
 
 /** The operation is itself the request that the store receives. If it has clients, it is skipped once all of them have disconnected. */
 export class RedisOperation<Result> implements Operation<RunResult<Result>>, OperationState, WaitingClient {
-  readonly server: ServerView;
+  readonly server: DatabaseContext;
   readonly sessions: readonly Session[];
   readonly path: OperationMode;
   readonly mode: AccessMode;
@@ -121,7 +121,7 @@ export class RedisOperation<Result> implements Operation<RunResult<Result>>, Ope
   readonly listings: Listings | undefined;
   readonly span: Span | undefined;
   readonly #request: OperationRequest<Result>;
-  readonly #slices = new LongOperation<OperationDecision<Result>>();
+  readonly #slices = new TimeSlicedOperation<OperationDecision<Result>>();
   /** Whether any run has produced changes. */
   #hasChanged = false;
   /** The cells and changes of the last run. */
@@ -130,7 +130,7 @@ export class RedisOperation<Result> implements Operation<RunResult<Result>>, Ope
 
   /** `listings` are the key listings (pages of `SCAN` results) that the work has requested so far. */
   constructor(
-    server: ServerView,
+    server: DatabaseContext,
     sessions: readonly Session[],
     request: OperationRequest<Result>,
     listings?: Listings,
@@ -144,7 +144,7 @@ export class RedisOperation<Result> implements Operation<RunResult<Result>>, Ope
     this.sharesValues = this.path === 'plain read' || request.sharesValues === true;
     this.declaredKeys = keys;
     this.name = keys[0] ?? noKey;
-    this.key = database.index === 0 ? this.name : storedKeyOf(database, this.name);
+    this.key = database.index === 0 ? this.name : toStoredKey(database, this.name);
     this.keys = keys.length > 1 ? storedKeysOf(database, keys.slice(1)) : undefined;
     this.client = (this.mode === 'update' ? undefined : sessions[0]) ?? this;
     this.graceMs = request.graceMs;
@@ -180,12 +180,12 @@ export class RedisOperation<Result> implements Operation<RunResult<Result>>, Ope
   #onFailed(outcome: Exclude<UpdateOutcome<unknown>, { readonly kind: 'done' }>): ErrorReply {
     const isUnavailable = 'code' in outcome && ['QUORUM_NOT_MET', 'OVERLOADED'].includes(outcome.code);
     if (isUnavailable && this.#usesOneRecord) this.#request.onUnavailable?.();
-    return replyOfFailure(outcome, this.mode);
+    return failureToReply(outcome, this.mode);
   }
 
   #onThrown(listener: OperationListener<Result>, error: unknown): void {
     // The store reports a refused update as an outcome. After an exception, the update may have been committed.
-    if (this.mode === 'update' && this.#hasChanged) listener.resolve(replyOfThrownWrite(error));
+    if (this.mode === 'update' && this.#hasChanged) listener.resolve(writeErrorToReply(error));
     else listener.reject(error);
   }
 
@@ -199,7 +199,7 @@ export class RedisOperation<Result> implements Operation<RunResult<Result>>, Ope
     // All clients of a batch have the same user, so the keys can be listed on behalf of any of them.
     const session = sessions.find(({ isDisconnected }) => !isDisconnected) ?? sessions[0];
     if (session === undefined || listings.size >= listingsMax) return listener.resolve(tooManyListingsReply);
-    const listing = await listKeys(session, query).catch(replyOfThrown);
+    const listing = await listKeys(session, query).catch(errorToReply);
     if ('kind' in listing) return listener.resolve(listing);
     new RedisOperation(server, sessions, this.#request, listings.set(toQueryKey(query), listing)).start(
       listener,
@@ -224,7 +224,7 @@ export class RedisOperation<Result> implements Operation<RunResult<Result>>, Ope
 
   readonly decide = (current: UpdateInput, time: TimeBounds): OperationDecision<Result> | 'unfinished' => {
     try {
-      return this.#slices.goOn(current.fingerprint, () => this.#run(current, time));
+      return this.#slices.runSlice(current.fingerprint, () => this.#run(current, time));
     } catch (error) {
       if (error instanceof MissingPagesError || error instanceof UndeclaredKeyError) throw error;
       const answer = error instanceof MissingListingError ? error : this.#toAbortReply(error);
@@ -247,8 +247,8 @@ export class RedisOperation<Result> implements Operation<RunResult<Result>>, Ope
   }
 
   #toAbortReply(error: unknown): ErrorReply {
-    if (error instanceof CommandError || this.mode !== 'update') return replyOfThrown(error);
-    return errorReply(errorTextOf(errorCodeOf(error), `${errorMessageOf(error)}; nothing was changed`));
+    if (error instanceof CommandError || this.mode !== 'update') return errorToReply(error);
+    return errorReply(formatStoreError(errorCodeOf(error), `${errorMessageOf(error)}; nothing was changed`));
   }
 
   onRead(read: ReadOutcome): ReadOutcome {
@@ -273,12 +273,12 @@ export class RedisOperation<Result> implements Operation<RunResult<Result>>, Ope
   #recordChanges(changes: readonly CellChange[], { acknowledged, dot = noDot }: WriteSummary): void {
     const { keyspaceEvents, node } = this.server;
     for (const session of this.sessions) {
-      session.countHolders(acknowledged);
-      if (session.changed === undefined) continue;
+      session.recordAckCount(acknowledged);
+      if (session.writtenVersions === undefined) continue;
       for (const { key, mutation } of changes) {
         // A key in a key group is stored inside the group's record. Deleting it leaves no tombstone, so there is no version to record.
         const leavesNoTombstone = mutation.kind === 'delete' && node.groupOf(key) !== undefined;
-        session.changed.set(keyText(keyBytes(key)), leavesNoTombstone ? noDot : dot);
+        session.writtenVersions.set(keyText(keyBytes(key)), leavesNoTombstone ? noDot : dot);
       }
     }
     if (keyspaceEvents.isEnabled)
@@ -287,7 +287,7 @@ export class RedisOperation<Result> implements Operation<RunResult<Result>>, Ope
 }
 
 function storedKeysOf(database: Database, keys: readonly Buffer[]): readonly Uint8Array[] {
-  return keys.map((key) => storedKeyOf(database, key));
+  return keys.map((key) => toStoredKey(database, key));
 }
 
 interface WriteSummary {
@@ -296,7 +296,7 @@ interface WriteSummary {
 }
 
 /**
- * Runs the parts of an operation, such as the commands of a transaction, in order. A refusal (`isRefusalOfCommand`) becomes the reply of
+ * Runs the parts of an operation, such as the commands of a transaction, in order. A refusal (`isCommandRefusal`) becomes the reply of
  * the part that threw it. Any other error aborts all parts. `afterEach` decides whether to continue, pause or stop.
  */
 export function* runInOrder<Item>(
@@ -314,7 +314,7 @@ export function* runInOrder<Item>(
         const work = run(item);
         reply = isInParts(work) ? yield* work : work;
       } catch (error) {
-        if (!isRefusalOfCommand(error)) throw error;
+        if (!isCommandRefusal(error)) throw error;
         reply = error.reply;
       }
       replies.push(reply);

@@ -8,7 +8,7 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
 import { test } from 'node:test';
 import { commands } from '../command/command-table.ts';
-import { permissionOf, type Call, type Command } from '../command/command.ts';
+import { getRequiredPermission, type Call, type Command } from '../command/command.ts';
 import { planCall, planTransaction } from './plan.ts';
 import type { Session } from '../session.ts';
 
@@ -30,10 +30,10 @@ function clientAt({ areGrouped = false, areTogether = true, isAway: isRemote = f
     node,
     server: { transactions: 'all' },
     toStoredKey: (key: Buffer) => key,
-    isFree: () => false,
+    isActiveActive: () => false,
     keepsSiblings: () => false,
-    areGrouped: () => areGrouped,
-    areTogether: () => areTogether,
+    isSingleGroup: () => areGrouped,
+    canRunAtomically: () => areTogether,
   } as unknown as Session;
 }
 
@@ -53,7 +53,7 @@ function withTwoKeys({ command, args }: Call): Call | undefined {
   return isOpen ? { command, args: [...args, ...args.slice(1)] } : undefined;
 }
 
-function planIn(place: Place, call: Call, when?: 'at once'): string {
+function planIn(place: Place, call: Call, when?: 'non-blocking'): string {
   const plan = planCall(clientAt(place), call, when);
   if (plan.kind === 'by key') return plan.mode ?? plan.kind;
   return 'queue' in plan && plan.queue !== undefined ? `${plan.kind} in line` : plan.kind;
@@ -69,29 +69,29 @@ function inTransaction(place: Place, call: Call): string {
   }
 }
 
-function inScript({ anywhere, inScripts, onKey }: Command): string {
-  if (anywhere !== undefined) return 'without key';
-  if (inScripts !== undefined) return 'on its group';
+function inScript({ keyless, scriptVariant, onKey }: Command): string {
+  if (keyless !== undefined) return 'without key';
+  if (scriptVariant !== undefined) return 'on its group';
   return onKey === undefined ? 'refused' : 'on keys';
 }
 
 function needsOf(command: Command): string {
   const own = [...command.permissions].filter(([name]) => name !== '');
-  return [permissionOf(command), ...own.map((row) => row.join(': '))].join(', ');
+  return [getRequiredPermission(command), ...own.map((row) => row.join(': '))].join(', ');
 }
 
 test('each command runs as the table of plans says', () => {
   const rows = commands.map((command) => {
     const call = shortestCall(command);
-    const isOfTransaction = command.runsInTransaction === true || command.isSubscribing === true;
+    const isOfTransaction = command.bypassesMulti === true || command.changesSubscriptions === true;
     return [
       command.name,
       planIn({}, call),
       planIn({}, withTwoKeys(call) ?? call),
       planIn({ areGrouped: true }, withTwoKeys(call) ?? call),
-      planIn({}, call, 'at once'),
+      planIn({}, call, 'non-blocking'),
       planIn({ isAway: true }, call),
-      planIn({ isAway: true }, call, 'at once'),
+      planIn({ isAway: true }, call, 'non-blocking'),
       isOfTransaction ? 'never' : inTransaction({}, call),
       isOfTransaction ? 'never' : inTransaction({ areTogether: false }, call),
       inScript(command),
@@ -103,7 +103,7 @@ test('each command runs as the table of plans says', () => {
     'alone',
     'several keys',
     'keys of a group',
-    'at once',
+    'non-blocking',
     'far away',
     'far, at once',
     'with GET',

@@ -9,8 +9,8 @@
 import type { AccessMode } from '../../operations/execute-operation.ts';
 import { findRemoteHome } from '../../forwarding/forwarded-message.ts';
 import { textOf } from '../../values/text-codec.ts';
-import { keysOf, type Bodies, type Call } from '../command/command.ts';
-import { CommandError, crossSlot } from '../protocol/reply.ts';
+import { extractKeys, type Handlers, type Call } from '../command/command.ts';
+import { CommandError, crossSlotError } from '../protocol/reply.ts';
 import type { Session, WatchedKey } from '../session.ts';
 import { crossGroupError } from './operation-cells.ts';
 
@@ -20,7 +20,11 @@ export type Plan =
   /** The command has no key: it acts on the connection, the node, or the whole keyspace. */
   | { readonly kind: 'run' }
   /** The keys are tried one by one. `wait` blocks until a key has data; `take` does not block. */
-  | { readonly kind: 'wait' | 'take'; readonly blocking: Bodies['wants']; readonly keys: readonly Buffer[] }
+  | {
+      readonly kind: 'wait' | 'take';
+      readonly blocking: Handlers['blocking'];
+      readonly keys: readonly Buffer[];
+    }
   /**
    * The call is split by key. If `mode` is set, it runs as batches of plain reads or writes. Otherwise each key becomes a separate call with
    * its own plan.
@@ -46,28 +50,28 @@ export interface OperationPlan {
 export function planCall(
   session: Session,
   call: Call,
-  blockingMode: 'at once' | 'blocking' = 'blocking',
+  blockingMode: 'non-blocking' | 'blocking' = 'blocking',
 ): Plan {
   const { command, args } = call;
-  const { keyAt, wants, byKey } = command;
+  const { keyIndex, blocking, mergeMode } = command;
   const mayBlock = blockingMode === 'blocking';
   const region = findForwardingRegion(session, [call]);
   if (region !== undefined) return { kind: 'forward', region, mayBlock };
   if ((command.onKey ?? command.script) === undefined) return { kind: 'run' };
-  const keys = keyAt === undefined ? keysOf(command, args) : args.slice(keyAt, keyAt + 1);
-  if (wants !== undefined && command.isBlocking && mayBlock) return { kind: 'wait', blocking: wants, keys };
-  if (wants !== undefined && !session.areGrouped(keys)) return { kind: 'take', blocking: wants, keys };
+  const keys = keyIndex === undefined ? extractKeys(command, args) : args.slice(keyIndex, keyIndex + 1);
+  if (blocking !== undefined && command.isBlocking && mayBlock) return { kind: 'wait', blocking, keys };
+  if (blocking !== undefined && !session.isSingleGroup(keys)) return { kind: 'take', blocking, keys };
   const [key] = keys;
-  const hasOneKey = byKey === undefined ? keys.length === 1 : args.length <= 1 + (command.keys?.step ?? 1);
-  if (!hasOneKey && byKey !== undefined && !session.areGrouped(keys))
+  const hasOneKey =
+    mergeMode === undefined ? keys.length === 1 : args.length <= 1 + (command.keys?.step ?? 1);
+  if (!hasOneKey && mergeMode !== undefined && !session.isSingleGroup(keys))
     return { kind: 'by key', mode: choosePlainMode(call) };
   const mode = key && hasOneKey ? chooseKeyMode(session, call, key) : undefined;
   if (mode !== undefined) return { kind: mode, keys };
-  if (command.followsTogether === true)
-    return { kind: 'update', keys, queue: `key ${key?.toString('latin1')}` };
-  const group = key && command.followsInGroup && session.node.groupOf(session.toStoredKey(key));
+  if (command.batchesByKey === true) return { kind: 'update', keys, queue: `key ${key?.toString('latin1')}` };
+  const group = key && command.batchesByGroup && session.node.groupOf(session.toStoredKey(key));
   const queue = group && groupQueueName(session, group);
-  const isReadOnly = command.flags.includes('readonly') || command.isReading?.(args) === true;
+  const isReadOnly = command.flags.includes('readonly') || command.isReadOnly?.(args) === true;
   return { ...planOperation(session, keys, isReadOnly ? 'read' : 'update'), queue };
 }
 
@@ -81,25 +85,26 @@ function groupQueueName({ user }: Session, group: Uint8Array): string {
 
 /** The access path of a call that needs no consensus on any key; undefined for all other calls. */
 function choosePlainMode({
-  command: { flags, keyAt, byKey, isBlind, deletes },
+  command: { flags, keyIndex, mergeMode, isBlind, deleteMode },
   args,
 }: Call): AccessMode | undefined {
-  // A read-only command with neither `keyAt` nor `byKey` may need to read several keys atomically.
-  if (flags.includes('readonly')) return (keyAt ?? byKey) === undefined ? undefined : 'plain read';
-  if (deletes === 'plainly') return 'plain delete';
+  // A read-only command with neither `keyIndex` nor `mergeMode` may need to read several keys atomically.
+  if (flags.includes('readonly')) return (keyIndex ?? mergeMode) === undefined ? undefined : 'plain read';
+  if (deleteMode === 'quorum') return 'plain delete';
   return isBlind?.(args) === true ? 'plain write' : undefined;
 }
 
 /** The access path of a call on this single key; undefined if the call needs consensus. */
 function chooseKeyMode(session: Session, call: Call, key: Buffer): AccessMode | undefined {
-  const { keepsValue, deletes } = call.command;
-  if (keepsValue === true) return session.isFree(key) ? 'touch' : undefined;
-  if (deletes !== undefined && session.areGrouped([key])) return undefined;
-  const bypassesConsensus = deletes !== undefined && (session.keepsSiblings(key) || session.isFree(key));
+  const { changesOnlyExpiry, deleteMode } = call.command;
+  if (changesOnlyExpiry === true) return session.isActiveActive(key) ? 'touch' : undefined;
+  if (deleteMode !== undefined && session.isSingleGroup([key])) return undefined;
+  const bypassesConsensus =
+    deleteMode !== undefined && (session.keepsSiblings(key) || session.isActiveActive(key));
   if (bypassesConsensus) return 'plain delete';
   // If the key is already managed by Paxos, deleting it takes a Paxos round anyway. A plain delete reads the key first, so it would only
   // add a round trip.
-  if (deletes === 'plainly' && session.node.isUnderConsensus(session.toStoredKey(key))) return undefined;
+  if (deleteMode === 'quorum' && session.node.isUnderConsensus(session.toStoredKey(key))) return undefined;
   return choosePlainMode(call);
 }
 
@@ -110,7 +115,7 @@ export function planOperation(
   mode: 'read' | 'update',
 ): OperationPlan {
   return {
-    kind: mode === 'read' && keys.length <= 1 && !session.areGrouped(keys) ? 'plain read' : mode,
+    kind: mode === 'read' && keys.length <= 1 && !session.isSingleGroup(keys) ? 'plain read' : mode,
     keys,
   };
 }
@@ -132,24 +137,24 @@ export function planTransaction(
   const keyedCalls = calls.filter(({ command }) => command.keys !== undefined);
   const { transactions } = session.server;
   // If the keys are not all in one key group, an atomic transaction is slower than running its commands separately.
-  const spansGroups = transactions !== 'all' && keys.length > 1 && !session.areGrouped(keys);
+  const spansGroups = transactions !== 'all' && keys.length > 1 && !session.isSingleGroup(keys);
   if (spansGroups && transactions === 'one-key' && (isWatching || keyedCalls.length > 1)) {
-    throw crossSlot('multi-key transactions are disabled by "redisTransactions" in nodes.json');
+    throw crossSlotError('multi-key transactions are disabled by "redisTransactions" in nodes.json');
   }
   const isPlain = !isWatching && keyedCalls.every(isIdempotent);
   // A pub/sub message must be sent only if the writes of its transaction take effect.
-  const publishes = calls.some(({ command }) => command.isSentAhead === true);
+  const publishes = calls.some(({ command }) => command.publishes === true);
   const needsAtomicity = isWatching || publishes || keyedCalls.length > 1 || keys.length > 1;
   // Even without declared keys, two scripts must run atomically, since they may access undeclared keys.
   const canRunAtomically =
     keys.length === 0
       ? keyedCalls.length > 1 && session.node.supportsTransactions
-      : session.areTogether(keys);
+      : session.canRunAtomically(keys);
   const isReadOnly = !isWatching && calls.every(({ command }) => command.flags.includes('readonly'));
   if (needsAtomicity && !(spansGroups && isPlain) && canRunAtomically) {
     // Do not batch a transaction that uses `WATCH`. The check of the watched keys sees their versions from before the batch, so it would
     // miss changes by other clients in the same batch.
-    const [key] = !isWatching && !isReadOnly && session.areGrouped(keys) ? keys : [];
+    const [key] = !isWatching && !isReadOnly && session.isSingleGroup(keys) ? keys : [];
     const group = key && session.node.groupOf(session.toStoredKey(key));
     return {
       ...planOperation(session, keys, isReadOnly ? 'read' : 'update'),
@@ -160,7 +165,7 @@ export function planTransaction(
   const nonIdempotentCall =
     keyedCalls.length > 1 && keys.length > 1 ? keyedCalls.find((call) => !isIdempotent(call)) : undefined;
   if (nonIdempotentCall === undefined) return { kind: 'by call' };
-  throw crossSlot(
+  throw crossSlotError(
     `${nonIdempotentCall.command.name.toUpperCase()} depends on the value of its key, so the transaction must be atomic, but its keys share no key group. ` +
       'Send the command outside MULTI, or give the keys the same {tag}',
   );
@@ -168,7 +173,7 @@ export function planTransaction(
 
 function isIdempotent({ command, args }: Call): boolean {
   try {
-    return command.flags.includes('readonly') || (command.isRepeatable ?? command.isBlind)?.(args) === true;
+    return command.flags.includes('readonly') || (command.isIdempotent ?? command.isBlind)?.(args) === true;
   } catch (error) {
     if (!(error instanceof CommandError)) throw error;
     // A call with a syntax error changes nothing, so it is safe to repeat. The error is reported when the call runs.
@@ -186,16 +191,16 @@ export function findForwardingRegion(
   watched: readonly WatchedKey[] = [],
 ): string | undefined {
   const { home } = session.node.members.regions;
-  if (!home.isRemote || session.isFarAway) return undefined;
+  if (!home.isRemote || session.isForwarded) return undefined;
   const keys = [
     ...watched.map(({ key }) => key),
-    ...calls.flatMap(({ command, args }) => keysOf(command, args)),
+    ...calls.flatMap(({ command, args }) => extractKeys(command, args)),
   ].map((key) => session.toStoredKey(key));
   const isWrite = watched.length > 0 || calls.some(isWriteCall);
-  if (!isWrite && !(session.readsHome && keys.length > 0)) return undefined;
+  if (!isWrite && !(session.readsFromHome && keys.length > 0)) return undefined;
   return keys.length === 0 ? home.defaultRemoteHome : findRemoteHome(session.node, keys);
 }
 
 function isWriteCall({ command, args }: Call): boolean {
-  return command.flags.includes('write') || command.changesShared?.(args) === true;
+  return command.flags.includes('write') || command.changesClusterState?.(args) === true;
 }

@@ -1,12 +1,12 @@
 /** Executes the plan (`plan.ts`) of a command call. The call runs locally or in another region, either as one operation or split by key. */
 
 import { afterParts, isInParts, type MaybeParts, type Parts } from '../../../core/async/time-slicing.ts';
-import { isTickLong } from '../../operations/time-slices.ts';
-import { runKeyByKey, runPlainly } from './split-by-key.ts';
-import { keysOf, type Call } from '../command/command.ts';
-import { inElementParts } from './element-chunks.ts';
-import { forwardCall, forwardWithoutBlocking } from '../home/sent-calls.ts';
-import type { KeyCell, OperationOfCells, Repeated } from './key-cell.ts';
+import { isTickOverBudget } from '../../operations/time-slices.ts';
+import { runKeyByKey, runByQuorum } from './split-by-key.ts';
+import { extractKeys, type Call } from '../command/command.ts';
+import { runInElementChunks } from './element-chunks.ts';
+import { forwardCall, forwardWithoutBlocking } from '../home/forward-calls.ts';
+import type { KeyCell, CellContext, OperationBody } from './key-cell.ts';
 import { OperationMeter } from '../memory/operation-meter.ts';
 import { chargeReply, meterReply } from '../memory/reply-builder.ts';
 import { Outbox } from '../pubsub/outbox.ts';
@@ -16,9 +16,9 @@ import type { Session } from '../session.ts';
 import { UndeclaredKeyError } from './operation-cells.ts';
 import { enqueueUpdate, isQueueBusy } from './operation-queues.ts';
 import { runOperation } from './operation.ts';
-import { runEarly, type EarlierWrites } from '../scripts/early-scripts.ts';
-import { replyOfThrown } from './store-replies.ts';
-import { takeAtOnce, takeOrWait } from '../blocking/take-by-key.ts';
+import { runSpeculatively, type EarlierWrites } from '../scripts/speculative-scripts.ts';
+import { errorToReply } from './store-replies.ts';
+import { takeWithoutBlocking, takeOrBlock } from '../blocking/take-by-key.ts';
 import { routeUpdate } from '../workers/update-router.ts';
 
 /** Plans and runs a call. If `blockingMode` is `at once`, a blocking command replies without blocking. Throws `CommandError` and `StoreError`. */
@@ -29,8 +29,8 @@ export function runCall(session: Session, call: Call, blockingMode?: 'non-blocki
     blockingMode,
   };
   // The compatibility level decides whether a command on several keys is atomic.
-  const { keys, keyAt } = call.command;
-  const confirmation = keys !== undefined && keyAt === undefined ? session.node.confirmLevel() : undefined;
+  const { keys, keyIndex } = call.command;
+  const confirmation = keys !== undefined && keyIndex === undefined ? session.node.confirmLevel() : undefined;
   return confirmation?.then(() => planAndRun(session, call, request)) ?? planAndRun(session, call, request);
 }
 
@@ -47,7 +47,7 @@ function planAndRun(session: Session, call: Call, request: CallRequest): Reply |
   if (workers === undefined || !isUpdate(session, call, plan))
     return prepareAndRun(session, call, plan, request);
   return routeUpdate(session, workers, {
-    keys: keysOf(call.command, call.args),
+    keys: extractKeys(call.command, call.args),
     calls: [call],
     earlier: request.earlierWrites,
     runHere: () => prepareAndRun(session, call, plan, request),
@@ -57,7 +57,7 @@ function planAndRun(session: Session, call: Call, request: CallRequest): Reply |
 /** Whether a call needs consensus, and never blocks. Every write to a key group needs consensus. */
 function isUpdate(session: Session, { command }: Call, plan: Plan): boolean {
   if (plan.kind === 'take') return !command.isBlocking && command.flags.includes('write');
-  if (plan.kind === 'plain write') return session.areGrouped(plan.keys);
+  if (plan.kind === 'plain write') return session.isSingleGroup(plan.keys);
   return plan.kind === 'update' && !command.isBlocking;
 }
 
@@ -83,7 +83,7 @@ export async function runNestedCall(session: Session, call: Call): Promise<Reply
   try {
     return await runCall(session, call, 'non-blocking');
   } catch (error) {
-    return replyOfThrown(error);
+    return errorToReply(error);
   }
 }
 
@@ -102,24 +102,24 @@ function executePlan(
         return runListing(session, call, meter);
       return command.run?.(session, args) ?? runKeyless(session, call);
     case 'wait':
-      return takeOrWait(session, plan.keys, plan.blocking(args, plan.keys), meter);
+      return takeOrBlock(session, plan.keys, plan.blocking(args, plan.keys), meter);
     case 'take':
-      return takeAtOnce(session, plan.blocking(args, plan.keys), meter);
+      return takeWithoutBlocking(session, plan.blocking(args, plan.keys), meter);
     case 'by key':
       return plan.mode
-        ? runPlainly(session, call, plan.mode, meter)
+        ? runByQuorum(session, call, plan.mode, meter)
         : runKeyByKey(call, (keyCall) => runNestedCall(session, keyCall));
     default: {
       const { keys } = plan;
       // The keys of `MGET` are read on demand, page by page.
-      const isLazy = command.byKey === 'list';
+      const isLazy = command.mergeMode === 'list';
       const declaredPlan = isLazy && keys.length > 1 ? { ...plan, keys: keys.slice(0, 1) } : plan;
-      const work: Repeated = (cell) =>
-        runOnCell(keys.length > 1 && !isLazy ? cell.firstOf(keys) : cell, call);
+      const work: OperationBody = (cell) =>
+        runOnCell(keys.length > 1 && !isLazy ? cell.forKeys(keys) : cell, call);
       const isFast = args.length <= fastArgsMax && command.flags.includes('fast');
       if (earlierWrites !== undefined)
-        return runEarly(earlierWrites, (ensureOrdered) =>
-          runPlanned(session, declaredPlan, work, { meter, requireOrder: ensureOrdered }),
+        return runSpeculatively(earlierWrites, (ensureOrdered) =>
+          runPlanned(session, declaredPlan, work, { meter, ensureOrdered }),
         );
       return runPlanned(session, declaredPlan, isFast ? work : withYield(work, meter), { meter });
     }
@@ -130,12 +130,12 @@ function executePlan(
 const fastArgsMax = 64;
 
 /** Makes a read wait for a time slice if the current tick is already long. Many clients may send slow reads at the same moment. */
-function withYield(work: Repeated, meter: OperationMeter): Repeated {
+function withYield(work: OperationBody, meter: OperationMeter): OperationBody {
   return (cell) =>
-    meter.isReadOnly && meter.hasRealClient && isTickLong() ? runAfterYield(work, cell) : work(cell);
+    meter.isReadOnly && meter.hasRealClient && isTickOverBudget() ? runAfterYield(work, cell) : work(cell);
 }
 
-function* runAfterYield(work: Repeated, cell: KeyCell): Parts<Reply> {
+function* runAfterYield(work: OperationBody, cell: KeyCell): Parts<Reply> {
   yield;
   const reply = work(cell);
   return isInParts(reply) ? yield* reply : reply;
@@ -151,14 +151,11 @@ function runListing(session: Session, { command, args }: Call, meter: OperationM
 export function runPlanned(
   session: Session,
   plan: OperationPlan,
-  work: Repeated,
-  {
-    meter = new OperationMeter(session),
-    requireOrder,
-  }: Pick<OperationOfCells, 'meter' | 'requireOrder'> = {},
+  work: OperationBody,
+  { meter = new OperationMeter(session), ensureOrdered }: Pick<CellContext, 'meter' | 'ensureOrdered'> = {},
 ): Promise<Reply> {
-  const metered: Repeated = (cell) => {
-    cell.operation.requireOrder = requireOrder;
+  const metered: OperationBody = (cell) => {
+    cell.operation.ensureOrdered = ensureOrdered;
     return meter.begin(cell, work);
   };
   return meter.run(() => runWithKeys(session, plan, metered, meter));
@@ -168,7 +165,7 @@ export function runPlanned(
 function runWithKeys(
   session: Session,
   plan: OperationPlan,
-  work: Repeated,
+  work: OperationBody,
   meter: OperationMeter,
 ): Promise<Reply> {
   const { kind: mode, keys, queue } = plan;
@@ -193,14 +190,14 @@ function runWithKeys(
 /** Runs a command, given the working copy (`KeyCell`) of its first key. */
 export function runOnCell(cell: KeyCell, call: Call): MaybeParts<Reply> {
   const { command, args } = call;
-  const { onKey, event, elements, script, anywhere, name } = command;
+  const { onKey, event, elements, script, keyless, name } = command;
   const { meter } = cell.operation;
   if (onKey !== undefined) {
-    if (elements !== undefined) return inElementParts(cell, call, onKey);
-    const reply = cell.during(event, onKey, args);
+    if (elements !== undefined) return runInElementChunks(cell, call, onKey);
+    const reply = cell.withEvent(event, onKey, args);
     return isTiny(reply) ? reply : meterReply(reply, meter);
   }
-  const work = script ?? anywhere;
+  const work = script ?? keyless;
   if (work === undefined) throw new CommandError(`ERR ${name} is not allowed in a transaction or script`);
   return afterParts(work(cell, args), (reply) =>
     meter === undefined || isTiny(reply) ? reply : chargeReply(reply, meter),
@@ -219,6 +216,6 @@ function isTiny(reply: Reply): boolean {
 function runKeyless(client: Session, { command, args }: Call): Reply | Promise<Reply> {
   const { wallNow, database } = client.server;
   const outbox = new Outbox(client);
-  const reply = command.anywhere?.({ nowMs: wallNow(), database: database.index, outbox, client }, args);
+  const reply = command.keyless?.({ nowMs: wallNow(), database: database.index, outbox, client }, args);
   return outbox.send()[0]?.then(integerReply) ?? reply ?? nullReply;
 }

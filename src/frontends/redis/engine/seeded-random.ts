@@ -2,7 +2,7 @@
 export const seedsMax = 2 ** 32;
 
 /** A deterministic generator of numbers in [0, 1): the 32-bit generator mulberry32. */
-export function seededRandom(seed: number): () => number {
+export function createSeededRandom(seed: number): () => number {
   let state = seed | 0;
   return () => {
     state = (state + 0x6d2b79f5) | 0;

@@ -21,7 +21,7 @@ import type {
 import { toRefusal } from '../../../replica/requests/api/write-validation.ts';
 import type { SiblingsApi } from '../../../replica/siblings/siblings-api.ts';
 
-export class SingleValues implements ClientRequests {
+export class SiblingResolver implements ClientRequests {
   readonly #node: NodeApi;
   readonly #siblings: SiblingsApi;
   /** The most recent write in flight for each key with the `newest` policy. */
@@ -33,20 +33,23 @@ export class SingleValues implements ClientRequests {
   }
 
   get(reads: readonly ReadRequest[]): void {
-    const plain = this.#plainOf(reads, (read, prefix) => {
-      const failed = (error: unknown): void =>
+    const plain = this.#filterPlain(reads, (read, prefix) => {
+      const onError = (error: unknown): void =>
         read.onOutcome({ kind: 'unavailable', ...toRefusal(error), answered: 0, required: 0 });
-      void this.#read({ ...requestOf(read), memory: read.memory }, prefix).then(
+      void this.#read({ ...toSiblingRequest(read), memory: read.memory }, prefix).then(
         (outcome) => read.onOutcome(outcome),
-        failed,
+        onError,
       );
     });
     if (plain.length > 0) this.#node.requests.get(plain);
   }
 
   put(writes: readonly WriteRequest[]): void {
-    const plain = this.#plainOf(writes, (write, prefix) => {
-      void this.#write(write, prefix).then((outcome) => write.onOutcome(outcome), failedWrite(write));
+    const plain = this.#filterPlain(writes, (write, prefix) => {
+      void this.#write(write, prefix).then(
+        (outcome) => write.onOutcome(outcome),
+        createWriteErrorHandler(write),
+      );
     });
     if (plain.length > 0) this.#node.requests.put(plain);
   }
@@ -55,21 +58,21 @@ export class SingleValues implements ClientRequests {
     this.#node.requests.flushAfter(work);
   }
 
-  /** Returns the requests for keys without siblings, and passes the remaining requests to `take`. */
-  #plainOf<Request extends KeyBytes>(
+  /** Returns the requests for keys without siblings, and passes the remaining requests to `handle`. */
+  #filterPlain<Request extends KeyBytes>(
     requests: readonly Request[],
-    take: (request: Request, prefix: SiblingPrefix) => void,
+    handle: (request: Request, prefix: SiblingPrefix) => void,
   ): readonly Request[] {
     const { keys } = this.#siblings;
     if (keys.prefixes.length === 0) return requests;
     return requests.filter((request) => {
       const prefix = keys.prefixOf(request);
-      if (prefix !== undefined) take(request, prefix);
+      if (prefix !== undefined) handle(request, prefix);
       return prefix === undefined;
     });
   }
 
-  async #read(request: WithoutDots, { redis }: SiblingPrefix): Promise<ReadOutcome> {
+  async #read(request: SiblingRequest, { redis }: SiblingPrefix): Promise<ReadOutcome> {
     const outcome = await this.#siblings.read(request);
     if (outcome.kind === 'missing') return { ...outcome, digest: undefined };
     if (outcome.kind === 'unavailable') return outcome;
@@ -88,9 +91,9 @@ export class SingleValues implements ClientRequests {
   }
 
   #write(write: WriteRequest, { redis }: SiblingPrefix): Promise<WriteOutcome> {
-    if (write.tombstone === true) return this.#siblings.delete(requestOf(write));
+    if (write.tombstone === true) return this.#siblings.delete(toSiblingRequest(write));
     const { value, contentType = '', expiresAtMs = 0 } = write;
-    const request = { ...requestOf(write), value, contentType, expiresAtMs };
+    const request = { ...toSiblingRequest(write), value, contentType, expiresAtMs };
     return redis === 'refuse' ? this.#siblings.write(request) : this.#replace(request);
   }
 
@@ -99,25 +102,27 @@ export class SingleValues implements ClientRequests {
     const name = keyText(keyBytes(write.key));
     const replace = async (): Promise<WriteOutcome> => {
       const { value: _, ...read } = write;
-      const held = await this.#siblings.read(read);
+      const current = await this.#siblings.read(read);
       // If the read finds no quorum, write without a causal context. Such a write adds a sibling instead of replacing the others. Reads
       // still return it, because it is the newest.
-      return await this.#siblings.write(held.kind === 'found' ? { ...write, context: held.context } : write);
+      return await this.#siblings.write(
+        current.kind === 'found' ? { ...write, context: current.context } : write,
+      );
     };
-    const written = (this.#queues.get(name) ?? Promise.resolve()).then(replace, replace);
-    this.#queues.set(name, written);
+    const result = (this.#queues.get(name) ?? Promise.resolve()).then(replace, replace);
+    this.#queues.set(name, result);
     try {
-      return await written;
+      return await result;
     } finally {
-      if (this.#queues.get(name) === written) this.#queues.delete(name);
+      if (this.#queues.get(name) === result) this.#queues.delete(name);
     }
   }
 }
 
 /** A request without the options that refer to a dot (version id). One dot is not enough to describe a key with several siblings. */
-type WithoutDots = Omit<KeyRequest, 'context' | 'writtenAs' | 'onDotAssigned'>;
+type SiblingRequest = Omit<KeyRequest, 'context' | 'writtenAs' | 'onDotAssigned'>;
 
-function requestOf(request: ReadRequest | WriteRequest): WithoutDots {
+function toSiblingRequest(request: ReadRequest | WriteRequest): SiblingRequest {
   const {
     context: _context,
     writtenAs: _writtenAs,
@@ -127,7 +132,7 @@ function requestOf(request: ReadRequest | WriteRequest): WithoutDots {
   return { ...options, key: keyOf(request), client: request.client };
 }
 
-function failedWrite(write: WriteRequest): (error: unknown) => void {
+function createWriteErrorHandler(write: WriteRequest): (error: unknown) => void {
   return (error) =>
     write.onOutcome({
       kind: 'unknown',

@@ -1,5 +1,5 @@
 /**
- * Splits a multi-key command into smaller commands and merges their replies (`Command.byKey`), stopping at the first failure. This is used
+ * Splits a multi-key command into smaller commands and merges their replies (`Command.mergeMode`), stopping at the first failure. This is used
  * when the keys are not all in one key group. A key group is a set of keys that are replicated and updated as one unit, such as keys with
  * the same {hash tag}.
  */
@@ -8,49 +8,55 @@ import { sizeText } from '../../../core/text/format-size.ts';
 import type { ReadOutcome } from '../../../replica/requests/api/request-outcomes.ts';
 import type { AccessMode } from '../../operations/execute-operation.ts';
 import { clientLimits } from '../../client-limits.ts';
-import { wrongArguments } from '../command/command-args.ts';
-import { keysOf, type Call } from '../command/command.ts';
+import { arityError } from '../command/command-args.ts';
+import { extractKeys, type Call } from '../command/command.ts';
 import {
   CommandError,
   integerReply,
   nullReply,
   okReply,
-  replyBytesOf,
-  wholeReplyOf,
+  measureReply,
+  materializeReply,
   type Reply,
 } from '../protocol/reply.ts';
 import type { OperationMeter } from '../memory/operation-meter.ts';
 import { ReplyBuilder } from '../memory/reply-builder.ts';
 import type { Session } from '../session.ts';
-import { distinct, forEachKey, keysAtOnce } from './key-batches.ts';
+import { distinct, mapInBatches, computeBatchSize } from './key-batches.ts';
 import { runOperation, type OperationRequest } from './operation.ts';
 
-const { clientOutputBytesMax, clientPipelineMax, redisKeysAtOnceMax } = clientLimits;
+const { clientOutputBytesMax, clientPipelineMax, redisKeyConcurrencyMax } = clientLimits;
 const message = `the values exceed ${sizeText(clientOutputBytesMax)} in total; request fewer keys at once`;
-const tooLong = { kind: 'unavailable', code: 'BAD_REQUEST', message, answered: 0, required: 0 } as const;
+const tooLargeOutcome = {
+  kind: 'unavailable',
+  code: 'BAD_REQUEST',
+  message,
+  answered: 0,
+  required: 0,
+} as const;
 
 /** Runs the command once for each key. Throws `CommandError`. */
 export async function runKeyByKey(
   { command, args }: Call,
   run: (call: Call) => Promise<Reply>,
 ): Promise<Reply> {
-  const replies = await forEachKey(distinct(args.slice(1)), async (key) => {
+  const replies = await mapInBatches(distinct(args.slice(1)), async (key) => {
     const reply = await run({ command, args: [...args.slice(0, 1), key] });
     if (reply.kind === 'error') throw new CommandError(reply.text);
     return reply;
   });
-  return sumOf(replies);
+  return sumReplies(replies);
 }
 
 /** Runs the command as quorum reads or writes without Paxos, in batches of limited size. Throws `CommandError`. */
-export function runPlainly(
+export function runByQuorum(
   session: Session,
   call: Call,
   mode: AccessMode,
   meter: OperationMeter,
 ): Promise<Reply> {
   const { name, keys: { step = 1 } = {} } = call.command;
-  if ((call.args.length - 1) % step !== 0) throw wrongArguments(name);
+  if ((call.args.length - 1) % step !== 0) throw arityError(name);
   if (mode !== 'plain read') return runBatches(session, call, mode);
   meter.isReadOnly = true;
   return meter.run(() => runBatches(session, call, mode, meter));
@@ -62,49 +68,55 @@ async function runBatches(
   mode: AccessMode,
   meter?: OperationMeter,
 ): Promise<Reply> {
-  const { byKey, onKey, keys: { step = 1 } = {} } = command;
+  const { mergeMode, onKey, keys: { step = 1 } = {} } = command;
   const count = (args.length - 1) / step;
-  let [bytes, stored, sum] = [0, 0, 0];
-  const counting: Pick<OperationRequest, 'onRead' | 'onWritten'> = {
+  let [bytes, storedCount, sum] = [0, 0, 0];
+  const callbacks: Pick<OperationRequest, 'onRead' | 'onWritten'> = {
     // Once the total size of the values exceeds the limit, replace each further value with an error. Otherwise the reads that are still in
     // flight could exhaust memory.
     onRead: (read): ReadOutcome => {
-      if (byKey === 'list' && read.kind === 'found') bytes += replyBytesOf(read);
-      return bytes > clientOutputBytesMax ? tooLong : read;
+      if (mergeMode === 'list' && read.kind === 'found') bytes += measureReply(read);
+      return bytes > clientOutputBytesMax ? tooLargeOutcome : read;
     },
-    onWritten: ({ kind }) => void (stored += Number(kind === 'stored')),
+    onWritten: ({ kind }) => void (storedCount += Number(kind === 'stored')),
   };
   const values = new ReplyBuilder('array', meter);
-  for (let done = 0; done < count;) {
+  for (let doneCount = 0; doneCount < count;) {
     // The batches of all long commands take turns, so that they do not add up in one tick.
-    if (done > 0 && count > 2 * clientPipelineMax) await session.server.nextSlice?.();
-    const atOnce =
-      byKey === 'list' ? keysAtOnce(done, bytes) : byKey === 'all' ? clientPipelineMax : redisKeysAtOnceMax;
-    const part = args.slice(0, 1).concat(args.slice(1 + done * step, 1 + (done += atOnce) * step));
+    if (doneCount > 0 && count > 2 * clientPipelineMax) await session.server.nextSlice?.();
+    const batchSize =
+      mergeMode === 'list'
+        ? computeBatchSize(doneCount, bytes)
+        : mergeMode === 'all'
+          ? clientPipelineMax
+          : redisKeyConcurrencyMax;
+    const batchArgs = args
+      .slice(0, 1)
+      .concat(args.slice(1 + doneCount * step, 1 + (doneCount += batchSize) * step));
     const work: OperationRequest['work'] = (cell) => {
-      const reply = onKey?.(cell, part) ?? nullReply;
-      return reply.kind === 'lazy' ? wholeReplyOf(reply) : reply;
+      const reply = onKey?.(cell, batchArgs) ?? nullReply;
+      return reply.kind === 'lazy' ? materializeReply(reply) : reply;
     };
     const reply = await runOperation(session.server, [session], {
-      ...counting,
+      ...callbacks,
       mode,
-      keys: keysOf(command, part),
+      keys: extractKeys(command, batchArgs),
       work,
       options: meter && { memory: meter },
     });
-    const known = byKey === 'all' ? ` (${stored} of ${count} keys are known to be set)` : '';
-    if (reply.kind === 'error') throw new CommandError(reply.text + known);
+    const progressNote = mergeMode === 'all' ? ` (${storedCount} of ${count} keys are known to be set)` : '';
+    if (reply.kind === 'error') throw new CommandError(reply.text + progressNote);
     meter?.releaseReads();
     if (reply.kind === 'integer') sum += Number(reply.value);
     if (reply.kind === 'array') for (const value of reply.items) values.add(value);
     // Reserve for the remaining keys early, so that little is read in vain if the command has to wait.
-    if (byKey === 'list' && done < count)
-      meter?.expectReply(Math.min((bytes / done) * count, clientOutputBytesMax) - values.encodedBytes);
+    if (mergeMode === 'list' && doneCount < count)
+      meter?.expectReply(Math.min((bytes / doneCount) * count, clientOutputBytesMax) - values.encodedBytes);
   }
-  return byKey === 'list' ? values.finish() : byKey === 'all' ? okReply : integerReply(sum);
+  return mergeMode === 'list' ? values.finish() : mergeMode === 'all' ? okReply : integerReply(sum);
 }
 
-function sumOf(replies: readonly Reply[]): Reply {
+function sumReplies(replies: readonly Reply[]): Reply {
   return integerReply(
     replies.reduce((sum, reply) => sum + (reply.kind === 'integer' ? Number(reply.value) : 0), 0),
   );

@@ -14,20 +14,20 @@ import { errorCodeOf, errorMessageOf, isErrorCode, type ErrorCode } from '../../
 import { hasContentType } from '../../../core/record/record-value.ts';
 import type { ReadOutcome, WriteOutcome } from '../../../replica/requests/api/request-outcomes.ts';
 import type { AccessMode } from '../../operations/execute-operation.ts';
-import { kindOf } from '../../values/key-value.ts';
+import { kindOf } from '../../values/redis-value.ts';
 import {
   CommandError,
   errorReply,
   nullReply,
   okReply,
-  StoppedOperation,
-  wrongType,
+  OperationAbortedError,
+  wrongTypeError,
   type ErrorReply,
   type Reply,
 } from '../protocol/reply.ts';
 
 /** Maps error codes of the store to the codes that Redis clients see. */
-const words: Partial<Readonly<Record<ErrorCode, string>>> = {
+const redisErrorCodes: Partial<Readonly<Record<ErrorCode, string>>> = {
   OVERLOADED: 'BUSY',
   QUORUM_NOT_MET: 'NOQUORUM',
   BAD_REQUEST: 'ERR',
@@ -47,19 +47,19 @@ type Failure =
     };
 
 /** The Redis error text for an error code and message of the store. */
-export function errorTextOf(code: ErrorCode, message: string): string {
-  return `${words[code] ?? code} ${message}`;
+export function formatStoreError(code: ErrorCode, message: string): string {
+  return `${redisErrorCodes[code] ?? code} ${message}`;
 }
 
 /** Converts a read outcome to the value, null, or an error. A value that is not a string causes `WRONGTYPE`. */
-export function replyOfRead(outcome: ReadOutcome): Reply {
+export function readToReply(outcome: ReadOutcome): Reply {
   switch (outcome.kind) {
     case 'found':
-      return isString(outcome) ? outcome : wrongType().reply;
+      return isString(outcome) ? outcome : wrongTypeError().reply;
     case 'missing':
       return nullReply;
     case 'unavailable':
-      return replyOfFailure(outcome, 'plain read');
+      return failureToReply(outcome, 'plain read');
   }
 }
 
@@ -69,21 +69,21 @@ function isString(found: Extract<ReadOutcome, { readonly kind: 'found' }>): bool
   return kindOf(found.version) === 'string';
 }
 
-export function replyOfWrite(outcome: WriteOutcome): Reply {
-  return outcome.kind === 'stored' ? okReply : replyOfFailure(outcome, 'plain write');
+export function writeToReply(outcome: WriteOutcome): Reply {
+  return outcome.kind === 'stored' ? okReply : failureToReply(outcome, 'plain write');
 }
 
 /** Error codes that become `TRYAGAIN` for an atomic update. Some cluster-mode clients retry automatically after `TRYAGAIN`. */
-const mendedByRetry: ReadonlySet<ErrorCode> = new Set(['QUORUM_NOT_MET', 'NOT_READY']);
+const retryableCodes: ReadonlySet<ErrorCode> = new Set(['QUORUM_NOT_MET', 'NOT_READY']);
 
 /** The error reply for a request that was rejected, or whose outcome is unknown. */
-export function replyOfFailure(outcome: Failure, mode: AccessMode): ErrorReply {
+export function failureToReply(outcome: Failure, mode: AccessMode): ErrorReply {
   if (outcome.kind === 'repeated')
     throw new Error('unexpected outcome "repeated": Redis requests carry no retry ids');
   const { kind, code, message } = outcome;
   if (kind === 'unknown') return errorReply(`UNKNOWN outcome unknown: ${message}`);
   return errorReply(
-    mode === 'update' && mendedByRetry.has(code) ? `TRYAGAIN ${message}` : errorTextOf(code, message),
+    mode === 'update' && retryableCodes.has(code) ? `TRYAGAIN ${message}` : formatStoreError(code, message),
   );
 }
 
@@ -102,17 +102,17 @@ export function isStoreFailure(reply: ErrorReply): boolean {
  * Whether an error refuses one command because of its arguments, the types of its keys, or permissions. Only such an error may stay with
  * its command while the rest of a transaction, script or batch commits. Every other error aborts the operation.
  */
-export function isRefusalOfCommand(error: unknown): error is CommandError {
-  return error instanceof CommandError && !(error instanceof StoppedOperation);
+export function isCommandRefusal(error: unknown): error is CommandError {
+  return error instanceof CommandError && !(error instanceof OperationAbortedError);
 }
 
 /** The reply for any error that a handler threw. */
-export function replyOfThrown(error: unknown): ErrorReply {
+export function errorToReply(error: unknown): ErrorReply {
   if (error instanceof CommandError) return error.reply;
-  return errorReply(errorTextOf(errorCodeOf(error), errorMessageOf(error)));
+  return errorReply(formatStoreError(errorCodeOf(error), errorMessageOf(error)));
 }
 
 /** The reply for an exception during a write. The write had already been submitted to the store, so its outcome is unknown. */
-export function replyOfThrownWrite(error: unknown): ErrorReply {
+export function writeErrorToReply(error: unknown): ErrorReply {
   return errorReply(`UNKNOWN outcome unknown: ${errorMessageOf(error)}`);
 }

@@ -3,7 +3,7 @@ import { test } from 'node:test';
 
 import { hurryProcessorTime } from '../../../../test/support/redis/cpu-time.ts';
 import type { Parts } from '../../../core/async/time-slicing.ts';
-import { LongOperation } from './time-sliced-operation.ts';
+import { TimeSlicedOperation } from './time-sliced-operation.ts';
 
 const at = (counter: number) => (): string => `version ${counter}`;
 
@@ -14,35 +14,35 @@ function* inParts(name: string, count = 3): Parts<string> {
 }
 
 test('an operation resumes while its keys have the same version, and keeps its result', () => {
-  const operation = new LongOperation<string>();
+  const operation = new TimeSlicedOperation<string>();
   assert.equal(
-    operation.goOn(at(1), () => inParts('first')),
+    operation.runSlice(at(1), () => inParts('first')),
     'unfinished',
   );
   assert.equal(
-    operation.goOn(at(1), () => inParts('again')),
+    operation.runSlice(at(1), () => inParts('again')),
     'unfinished',
   );
   assert.equal(
-    operation.goOn(at(1), () => inParts('again')),
+    operation.runSlice(at(1), () => inParts('again')),
     'first',
   );
   assert.equal(
-    operation.goOn(at(1), () => 'again'),
+    operation.runSlice(at(1), () => 'again'),
     'first',
   );
   assert.equal(
-    operation.goOn(at(2), () => 'other'),
+    operation.runSlice(at(2), () => 'other'),
     'other',
     'a result tells of one version only',
   );
 });
 
 test('an operation on keys without a common version runs without pausing, from the start each time', () => {
-  const operation = new LongOperation<string>();
+  const operation = new TimeSlicedOperation<string>();
   for (const name of ['first', 'second']) {
     assert.equal(
-      operation.goOn(undefined, () => inParts(name)),
+      operation.runSlice(undefined, () => inParts(name)),
       name,
     );
   }
@@ -59,9 +59,9 @@ test('an operation that takes too long is stopped, and releases its resources', 
         isOver = true;
       }
     };
-    const operation = new LongOperation<string>();
+    const operation = new TimeSlicedOperation<string>();
     assert.throws(() => {
-      while (operation.goOn(versionOf, endless) === 'unfinished') continue;
+      while (operation.runSlice(versionOf, endless) === 'unfinished') continue;
     }, /has changed nothing/);
     assert.equal(isOver, true);
   }

@@ -5,7 +5,7 @@
 
 import { splitInlineArguments } from '../protocol/inline-arguments.ts';
 import type { Script } from '../scripts/script-cache.ts';
-import { refusal } from '../scripts/script-header.ts';
+import { scriptError } from '../scripts/script-header.ts';
 
 export interface LibraryFunction {
   readonly name: string;
@@ -26,56 +26,59 @@ export interface Library {
 export type Libraries = ReadonlyMap<string, Library>;
 
 /** Parses the library name from the first line of the code, such as `#!lua name=limits`. Throws `CommandError` if that line is invalid. */
-export function libraryNameOf(code: Buffer): string {
-  if (code.toString('latin1', 0, 2) !== '#!') throw refusal('Missing library metadata');
+export function parseLibraryName(code: Buffer): string {
+  if (code.toString('latin1', 0, 2) !== '#!') throw scriptError('Missing library metadata');
   const args = splitInlineArguments(code.subarray(0, Math.max(code.indexOf('\n'), 0)));
   const [engine, ...options] = args?.map((arg) => arg.toString('latin1')) ?? [];
-  if (engine === undefined) throw refusal('Invalid library metadata');
+  if (engine === undefined) throw scriptError('Invalid library metadata');
   let name: string | undefined;
   for (const option of options) {
-    if (!/^name=/i.test(option)) throw refusal(`Invalid metadata value given: ${option}`);
+    if (!/^name=/i.test(option)) throw scriptError(`Invalid metadata value given: ${option}`);
     if (name !== undefined) {
-      throw refusal('Invalid metadata value, name argument was given multiple times');
+      throw scriptError('Invalid metadata value, name argument was given multiple times');
     }
     name = option.slice('name='.length);
   }
-  if (name === undefined) throw refusal('Library name was not given');
+  if (name === undefined) throw scriptError('Library name was not given');
   if (!/^\w+$/.test(name)) {
-    throw refusal(
+    throw scriptError(
       'Library names can only contain letters, numbers, or underscores(_) and must be at least one character long',
     );
   }
-  if (!/^#!lua$/i.test(engine)) throw refusal(`Engine '${engine.slice(2)}' not found`);
+  if (!/^#!lua$/i.test(engine)) throw scriptError(`Engine '${engine.slice(2)}' not found`);
   return name;
 }
 
 /** Finds a function by name, ignoring case. `name` must be in lower case. */
-export function functionIn(libraries: Libraries, name: string): LibraryFunction | undefined {
+export function findFunction(libraries: Libraries, name: string): LibraryFunction | undefined {
   const functions = [...libraries.values()].flatMap((library) => library.functions);
-  return functions.find((each) => each.name.toLowerCase() === name);
+  return functions.find((candidate) => candidate.name.toLowerCase() === name);
 }
 
 /**
- * Merges the `added` libraries into a copy of `held`. An added library replaces a library of the same name only if `replaces` is set.
+ * Merges the `added` libraries into a copy of `current`. An added library replaces a library of the same name only if `replaces` is set.
  * Throws `CommandError` for a name conflict.
  */
-export function withLibraries(
-  held: Libraries,
+export function mergeLibraries(
+  current: Libraries,
   added: readonly Library[],
-  { replaces, taken }: { readonly replaces: boolean; readonly taken: (name: string) => string },
+  {
+    replaces,
+    conflictMessage,
+  }: { readonly replaces: boolean; readonly conflictMessage: (name: string) => string },
 ): Libraries {
-  const all = new Map(held);
+  const merged = new Map(current);
   for (const { name } of added) {
-    if (all.delete(name) && !replaces) throw refusal(taken(name));
+    if (merged.delete(name) && !replaces) throw scriptError(conflictMessage(name));
   }
-  const known = new Set([...all.values()].flatMap(namesIn));
+  const existingNames = new Set([...merged.values()].flatMap(listFunctionNames));
   const functions = added.flatMap((library) => library.functions);
-  const twice = functions.find(({ name }) => known.has(name.toLowerCase()));
-  if (twice !== undefined) throw refusal(`Function ${twice.name} already exists`);
-  for (const library of added) all.set(library.name, library);
-  return all;
+  const duplicate = functions.find(({ name }) => existingNames.has(name.toLowerCase()));
+  if (duplicate !== undefined) throw scriptError(`Function ${duplicate.name} already exists`);
+  for (const library of added) merged.set(library.name, library);
+  return merged;
 }
 
-function namesIn({ functions }: Library): readonly string[] {
+function listFunctionNames({ functions }: Library): readonly string[] {
   return functions.map(({ name }) => name.toLowerCase());
 }

@@ -2,17 +2,17 @@
 
 import type { Parts } from '../../../core/async/time-slicing.ts';
 import { exactTime } from '../../../core/clock/time-bounds.ts';
-import { KeyCell, type OperationOfCells } from '../engine/key-cell.ts';
+import { KeyCell, type CellContext } from '../engine/key-cell.ts';
 import { Outbox } from '../pubsub/outbox.ts';
-import { StoppedOperation, type Reply } from '../protocol/reply.ts';
+import { OperationAbortedError, type Reply } from '../protocol/reply.ts';
 import type { Script } from '../scripts/script-cache.ts';
 import type { ScriptRunner } from '../scripts/script-runner.ts';
-import { libraryNameOf, type Library, type LibraryFunction } from './library.ts';
-import { refusal } from '../scripts/script-header.ts';
+import { parseLibraryName, type Library, type LibraryFunction } from './library.ts';
+import { scriptError } from '../scripts/script-header.ts';
 
-const beginning = Buffer.from('return _LIBRARY(function(...)');
+const wrapperPrefix = Buffer.from('return _LIBRARY(function(...)');
 /** A stub execution context for loading a library. A library cannot access keys or publish messages while it loads. */
-const nowhere: OperationOfCells = {
+const stubContext: CellContext = {
   time: exactTime(0),
   valueBytesMax: 0,
   random: () => 0,
@@ -24,56 +24,59 @@ const nowhere: OperationOfCells = {
 
 /** Loads a library. Throws `CommandError` for an invalid library. */
 export function loadLibrary(code: Buffer, runner: ScriptRunner): Library {
-  const name = libraryNameOf(code);
+  const name = parseLibraryName(code);
   runner.check({ source: code, kind: 'function' });
-  const script = scriptOf(code, { sha: name, isReadOnly: true }, ')');
-  const listed = resultOf(
-    runner.run({ script, keys: [], args: [], isReadOnly: true }, new KeyCell(undefined, nowhere)),
+  const script = wrapLibrary(code, { sha: name, isReadOnly: true }, ')');
+  const registered = runToCompletion(
+    runner.run({ script, keys: [], args: [], isReadOnly: true }, new KeyCell(undefined, stubContext)),
   );
-  if (listed.kind === 'error') throw refusal(listed.text.replace(/^ERR /, ''));
-  const functions = itemsOf(listed).map((each) => functionOf(code, itemsOf(each)));
-  if (functions.length === 0) throw refusal('No functions registered');
+  if (registered.kind === 'error') throw scriptError(registered.text.replace(/^ERR /, ''));
+  const functions = getItems(registered).map((item) => parseFunction(code, getItems(item)));
+  if (functions.length === 0) throw scriptError('No functions registered');
   return { name, code, functions };
 }
 
 /** Runs the script to completion without yielding. This is fast, since a library only has to register its functions. */
-function resultOf(work: Parts<Reply>): Reply {
+function runToCompletion(work: Parts<Reply>): Reply {
   try {
-    let part = work.next();
-    while (part.done !== true) part = work.next();
-    return part.value;
+    let step = work.next();
+    while (step.done !== true) step = work.next();
+    return step.value;
   } catch (error) {
-    if (error instanceof StoppedOperation && error.message.includes('stopped after')) {
-      throw refusal('Error registering functions: ERR FUNCTION LOAD timeout');
+    if (error instanceof OperationAbortedError && error.message.includes('stopped after')) {
+      throw scriptError('Error registering functions: ERR FUNCTION LOAD timeout');
     }
     throw error;
   }
 }
 
-function functionOf(code: Buffer, [name, description, flags]: readonly Reply[]): LibraryFunction {
-  const about = {
-    name: textIn(name) ?? '',
-    description: textIn(description),
-    flags: itemsOf(flags).map((flag) => textIn(flag) ?? ''),
+function parseFunction(code: Buffer, [name, description, flags]: readonly Reply[]): LibraryFunction {
+  const metadata = {
+    name: getText(name) ?? '',
+    description: getText(description),
+    flags: getItems(flags).map((flag) => getText(flag) ?? ''),
   };
-  const isReadOnly = about.flags.includes('no-writes');
-  return { ...about, script: scriptOf(code, { sha: about.name, isReadOnly }, `, '${about.name}')`) };
+  const isReadOnly = metadata.flags.includes('no-writes');
+  return {
+    ...metadata,
+    script: wrapLibrary(code, { sha: metadata.name, isReadOnly }, `, '${metadata.name}')`),
+  };
 }
 
-function itemsOf(reply: Reply | undefined): readonly Reply[] {
+function getItems(reply: Reply | undefined): readonly Reply[] {
   return reply?.kind === 'array' ? reply.items : [];
 }
 
-function textIn(reply: Reply | undefined): string | undefined {
+function getText(reply: Reply | undefined): string | undefined {
   return reply?.kind === 'bulk' ? Buffer.from(reply.value).toString('latin1') : undefined;
 }
 
 /** Wraps a library's code in a script. The wrapper replaces the library's first line, so that line numbers in errors stay correct. */
-function scriptOf(code: Buffer, about: Pick<Script, 'sha' | 'isReadOnly'>, end: string): Script {
+function wrapLibrary(code: Buffer, metadata: Pick<Script, 'sha' | 'isReadOnly'>, suffix: string): Script {
   const lines = code.subarray(code.indexOf('\n'));
   return {
-    ...about,
+    ...metadata,
     kind: 'function',
-    source: Buffer.concat([beginning, lines, Buffer.from(`\nend${end}`)]),
+    source: Buffer.concat([wrapperPrefix, lines, Buffer.from(`\nend${suffix}`)]),
   };
 }

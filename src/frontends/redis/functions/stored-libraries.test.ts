@@ -4,7 +4,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { SimulatedRedis } from '../../../../test/support/redis/simulated-redis.ts';
 import { playOnStage, second, type Stage } from '../../../../test/support/replica/stage-harness-contract.ts';
-import type { ServerView } from '../session.ts';
+import type { DatabaseContext } from '../session.ts';
 import { StoredLibraries } from './stored-libraries.ts';
 
 const nodes = [1, 2, 3] as const;
@@ -13,7 +13,7 @@ const nodes = [1, 2, 3] as const;
 class LibrariesOfNodes {
   readonly #redis: SimulatedRedis;
   readonly #stage: Stage;
-  readonly #byServer = new WeakMap<ServerView, StoredLibraries>();
+  readonly #byServer = new WeakMap<DatabaseContext, StoredLibraries>();
 
   constructor(stage: Stage) {
     this.#stage = stage;
@@ -23,7 +23,7 @@ class LibrariesOfNodes {
   async load(node: number, text: string): Promise<void> {
     const [server, stored] = this.#of(node);
     const [name = '', code] = [text.split(' ')[0], Buffer.from(text)];
-    const reply = await stored.change(
+    const reply = await stored.update(
       server,
       (held) => new Map([...held, [name, { name, code, functions: [] }]]),
     );
@@ -32,11 +32,11 @@ class LibrariesOfNodes {
 
   async codes(node: number): Promise<readonly string[]> {
     const [server, stored] = this.#of(node);
-    return [...(await stored.current(server)).values()].map(({ code }) => String(code)).toSorted();
+    return [...(await stored.getCurrent(server)).values()].map(({ code }) => String(code)).toSorted();
   }
 
   /** The server view and the libraries of the node's current incarnation. */
-  #of(node: number): readonly [ServerView, StoredLibraries] {
+  #of(node: number): readonly [DatabaseContext, StoredLibraries] {
     const server = this.#redis.connect(this.#stage.machine(node))?.session.server;
     assert.ok(server !== undefined);
     const stored =

@@ -6,22 +6,22 @@
  * one read.
  */
 
-import { textOf } from '../collections/elements.ts';
-import { keptPrefix } from '../databases/database.ts';
+import { argToText } from '../collections/elements.ts';
+import { internalPrefix } from '../databases/database.ts';
 import type { Collection } from '../../values/collection-codec.ts';
 import { Hash } from '../../values/collections/hash.ts';
 import type { KeyCell } from '../engine/key-cell.ts';
 import { CommandError, nullReply, okReply, type Reply } from '../protocol/reply.ts';
-import type { ServerView } from '../session.ts';
+import type { DatabaseContext } from '../session.ts';
 import { runOperation } from '../engine/operation.ts';
 import type { Libraries, Library } from './library.ts';
-import { inFirstDatabase } from '../databases/database-contexts.ts';
+import { getDefaultContext } from '../databases/database-contexts.ts';
 
 /**
  * The key of the hash that maps each library's name to its code. The field with the empty name holds a version stamp, which changes with
  * every update.
  */
-export const storedLibrariesKey = Buffer.concat([keptPrefix, Buffer.from('functions')]);
+export const storedLibrariesKey = Buffer.concat([internalPrefix, Buffer.from('functions')]);
 
 /**
  * Limits on the number and total size of libraries, since every node holds them all in memory. A typical application has a few libraries of
@@ -29,54 +29,54 @@ export const storedLibrariesKey = Buffer.concat([keptPrefix, Buffer.from('functi
  */
 const librariesMax = 1_000;
 const codeBytesMax = 8 << 20;
-const stampName = '';
+const versionField = '';
 
 /** Builds a library from its code. Throws `CommandError` for invalid code. */
-export type ReadLibrary = (code: Buffer) => Library;
+export type LibraryLoader = (code: Buffer) => Library;
 
-interface Shelf {
+interface LibrarySnapshot {
   /** The version stamp of the stored hash; undefined if no library is stored. */
-  readonly stamp: string | undefined;
+  readonly version: string | undefined;
   readonly libraries: Libraries;
 }
 
-const emptyShelf: Shelf = { stamp: undefined, libraries: new Map() };
+const emptySnapshot: LibrarySnapshot = { version: undefined, libraries: new Map() };
 
 export class StoredLibraries {
-  readonly #read: ReadLibrary;
-  #known: Shelf = emptyShelf;
+  readonly #load: LibraryLoader;
+  #cached: LibrarySnapshot = emptySnapshot;
   /**
    * The read in flight, and the next read. Callers that arrive during a read share the next one, since the current read may miss a recent
    * change.
    */
-  #look: Promise<Shelf> = Promise.resolve(emptyShelf);
-  #nextLook: Promise<Shelf> | undefined;
+  #currentFetch: Promise<LibrarySnapshot> = Promise.resolve(emptySnapshot);
+  #nextFetch: Promise<LibrarySnapshot> | undefined;
 
-  constructor(read: ReadLibrary) {
-    this.#read = read;
+  constructor(load: LibraryLoader) {
+    this.#load = load;
   }
 
   /**
    * Returns the current libraries. If no read quorum is available, returns the cached libraries instead, or throws `CommandError` if
    * nothing is cached.
    */
-  async current(server: ServerView): Promise<Libraries> {
+  async getCurrent(server: DatabaseContext): Promise<Libraries> {
     try {
-      return (await this.#lookAgain(server)).libraries;
+      return (await this.#refresh(server)).libraries;
     } catch (error) {
-      if (this.#known === emptyShelf) throw error;
-      return this.#known.libraries;
+      if (this.#cached === emptySnapshot) throw error;
+      return this.#cached.libraries;
     }
   }
 
   /** Updates the libraries by compare-and-set. `edit` may run several times, and may throw `CommandError` to abort the update. */
-  async change(server: ServerView, edit: (held: Libraries) => Libraries): Promise<Reply> {
+  async update(server: DatabaseContext, edit: (existing: Libraries) => Libraries): Promise<Reply> {
     for (;;) {
-      const { stamp, libraries } = await this.#lookAgain(server);
-      const wanted = edit(libraries);
-      checkSize(wanted);
-      const work = (cell: KeyCell): Reply => (stampIn(cell) === stamp ? put(cell, wanted) : nullReply);
-      const reply = await runOperation(inFirstDatabase(server), [], {
+      const { version, libraries } = await this.#refresh(server);
+      const updated = edit(libraries);
+      checkSize(updated);
+      const work = (cell: KeyCell): Reply => (readVersion(cell) === version ? put(cell, updated) : nullReply);
+      const reply = await runOperation(getDefaultContext(server), [], {
         mode: 'update',
         keys: [storedLibrariesKey],
         work,
@@ -86,48 +86,48 @@ export class StoredLibraries {
     }
   }
 
-  #lookAgain(server: ServerView): Promise<Shelf> {
-    this.#nextLook ??= this.#look
-      .catch(() => emptyShelf)
+  #refresh(server: DatabaseContext): Promise<LibrarySnapshot> {
+    this.#nextFetch ??= this.#currentFetch
+      .catch(() => emptySnapshot)
       .then(() => {
-        this.#nextLook = undefined;
-        this.#look = this.#lookAt(server);
-        return this.#look;
+        this.#nextFetch = undefined;
+        this.#currentFetch = this.#fetch(server);
+        return this.#currentFetch;
       });
-    return this.#nextLook;
+    return this.#nextFetch;
   }
 
-  async #lookAt(server: ServerView): Promise<Shelf> {
-    const known = this.#known;
+  async #fetch(server: DatabaseContext): Promise<LibrarySnapshot> {
+    const cached = this.#cached;
     const work = (cell: KeyCell) => {
-      const stamp = stampIn(cell);
-      return { stamp, fields: stamp === known.stamp ? undefined : new Map(cell.as('hash')) };
+      const version = readVersion(cell);
+      return { version, fields: version === cached.version ? undefined : new Map(cell.as('hash')) };
     };
-    const found = await runOperation(inFirstDatabase(server), [], {
+    const found = await runOperation(getDefaultContext(server), [], {
       mode: 'dry run',
       keys: [storedLibrariesKey],
       work,
     });
     if ('kind' in found) throw new CommandError(found.text);
-    const { stamp, fields } = found;
-    if (fields === undefined) return known;
+    const { version, fields } = found;
+    if (fields === undefined) return cached;
     const libraries = new Map<string, Library>();
     for (const [name, text] of fields) {
-      if (name === stampName) continue;
+      if (name === versionField) continue;
       const code = Buffer.from(text, 'latin1');
-      const held = known.libraries.get(name);
-      libraries.set(name, held?.code.equals(code) === true ? held : this.#readStored(name, code));
+      const existing = cached.libraries.get(name);
+      libraries.set(name, existing?.code.equals(code) === true ? existing : this.#loadStored(name, code));
     }
-    this.#known = { stamp, libraries };
-    return this.#known;
+    this.#cached = { version, libraries };
+    return this.#cached;
   }
 
   /**
    * Loads a stored library. A library that this node cannot load is treated as having no functions, so that the other libraries still work.
    */
-  #readStored(name: string, code: Buffer): Library {
+  #loadStored(name: string, code: Buffer): Library {
     try {
-      return this.#read(code);
+      return this.#load(code);
     } catch (error) {
       if (error instanceof CommandError) return { name, code, functions: [] };
       throw error;
@@ -136,20 +136,22 @@ export class StoredLibraries {
 }
 
 /** Extracts the source code of each library from the libraries hash, or from a subset of its fields. */
-export function codesOfLibraries(held: Collection | undefined): readonly Buffer[] {
-  if (held?.kind !== 'hash') return [];
-  return Array.from(held, ([name, code]) => (name === stampName ? [] : [Buffer.from(code, 'latin1')])).flat();
+export function extractLibrarySources(existing: Collection | undefined): readonly Buffer[] {
+  if (existing?.kind !== 'hash') return [];
+  return Array.from(existing, ([name, code]) =>
+    name === versionField ? [] : [Buffer.from(code, 'latin1')],
+  ).flat();
 }
 
-function stampIn(cell: KeyCell): string | undefined {
-  return cell.as('hash')?.get(stampName);
+function readVersion(cell: KeyCell): string | undefined {
+  return cell.as('hash')?.get(versionField);
 }
 
 function put(cell: KeyCell, libraries: Libraries): Reply {
-  const fields = new Hash().set(stampName, `${cell.nowMs} ${cell.random()}`);
-  for (const { name, code } of libraries.values()) fields.set(name, textOf(code));
+  const fields = new Hash().set(versionField, `${cell.nowMs} ${cell.random()}`);
+  for (const { name, code } of libraries.values()) fields.set(name, argToText(code));
   if (libraries.size > 0) cell.put(fields);
-  else if (cell.isThere) cell.delete();
+  else if (cell.exists) cell.delete();
   return okReply;
 }
 

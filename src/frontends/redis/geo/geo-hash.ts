@@ -3,7 +3,7 @@
  * Nearby points mostly have nearby scores.
  */
 
-export interface Place {
+export interface GeoPoint {
   readonly longitude: number;
   readonly latitude: number;
 }
@@ -12,36 +12,36 @@ export interface Place {
 export const latitudeMax = 85.05112878;
 export const longitudeMax = 180;
 const earthRadiusMetres = 6_372_797.560856;
-const steps = 2 ** 26;
+const gridSize = 2 ** 26;
 const alphabet = '0123456789bcdefghjkmnpqrstuvwxyz';
 
-export function scoreOf({ longitude, latitude }: Place, latitudeRange = latitudeMax): number {
+export function encodeScore({ longitude, latitude }: GeoPoint, latitudeRange = latitudeMax): number {
   const [x, y] = [
-    Math.floor(((longitude + longitudeMax) / (2 * longitudeMax)) * steps),
-    Math.floor(((latitude + latitudeRange) / (2 * latitudeRange)) * steps),
+    Math.floor(((longitude + longitudeMax) / (2 * longitudeMax)) * gridSize),
+    Math.floor(((latitude + latitudeRange) / (2 * latitudeRange)) * gridSize),
   ];
   let score = 0;
-  for (let bit = steps / 2; bit >= 1; bit /= 2) score = 4 * score + 2 * ((x / bit) & 1) + ((y / bit) & 1);
+  for (let bit = gridSize / 2; bit >= 1; bit /= 2) score = 4 * score + 2 * ((x / bit) & 1) + ((y / bit) & 1);
   return score;
 }
 
 /** The centre of the grid cell that a score encodes. */
-export function placeOf(score: number): Place {
+export function decodeScore(score: number): GeoPoint {
   let [x, y] = [0, 0];
   for (let index = 0, unit = 1, rest = score; index < 26; index++, unit *= 2, rest = Math.floor(rest / 4)) {
     x += unit * (Math.floor(rest / 2) % 2);
     y += unit * (rest % 2);
   }
-  const middle = (cell: number, max: number): number => {
-    const [from, to] = [cell, cell + 1].map((edge) => -max + (edge / steps) * (2 * max));
+  const cellCenter = (cell: number, max: number): number => {
+    const [from, to] = [cell, cell + 1].map((edge) => -max + (edge / gridSize) * (2 * max));
     return ((from ?? 0) + (to ?? 0)) / 2;
   };
-  return { longitude: middle(x, longitudeMax), latitude: middle(y, latitudeMax) };
+  return { longitude: cellCenter(x, longitudeMax), latitude: cellCenter(y, latitudeMax) };
 }
 
 /** Converts a score to a standard geohash (https://geohash.org). Unlike scores, standard geohashes cover latitudes up to ±90 degrees. */
-export function geohashOf(score: number): string {
-  let rest = Math.floor(scoreOf(placeOf(score), 90) / 4);
+export function toGeohash(score: number): string {
+  let rest = Math.floor(encodeScore(decodeScore(score), 90) / 4);
   let text = '0';
   for (let index = 0; index < 10; index++, rest = Math.floor(rest / 32))
     text = `${alphabet[rest % 32]}${text}`;
@@ -49,10 +49,10 @@ export function geohashOf(score: number): string {
 }
 
 /** The great-circle distance in metres (haversine formula). */
-export function distanceBetween(one: Place, other: Place): number {
+export function distanceBetween(start: GeoPoint, end: GeoPoint): number {
   const radians = (degrees: number): number => degrees * (Math.PI / 180);
-  const [from, to] = [radians(one.latitude), radians(other.latitude)];
+  const [from, to] = [radians(start.latitude), radians(end.latitude)];
   const u = Math.sin((to - from) / 2);
-  const v = Math.sin((radians(other.longitude) - radians(one.longitude)) / 2);
+  const v = Math.sin((radians(end.longitude) - radians(start.longitude)) / 2);
   return 2 * earthRadiusMetres * Math.asin(Math.sqrt(u * u + Math.cos(from) * Math.cos(to) * v * v));
 }

@@ -1,14 +1,14 @@
 /** `DUMP` and `RESTORE`, which serialise and deserialise values in a format that is compatible with Redis. */
 
-import { storedBytesOf } from '../../values/key-value.ts';
+import { storedBytesOf } from '../../values/redis-value.ts';
 import type { Command } from '../command/command.ts';
-import { instantOf, optionOf, quotedOf, syntaxError, type Args } from '../command/command-args.ts';
+import { parseExpiryMs, toKeyword, formatForError, syntaxError, type Args } from '../command/command-args.ts';
 import { defineCommand } from '../command/define-command.ts';
 import type { KeyCell } from '../engine/key-cell.ts';
-import { integerOf } from '../command/numbers.ts';
+import { parseInteger } from '../command/numbers.ts';
 import { CommandError, nullReply, okReply, type Reply } from '../protocol/reply.ts';
-import { dumpOf, isAwaitedType, valueOfDump } from './dumped-value.ts';
-import { tooLong } from './dumped-words.ts';
+import { dumpOf, isAwaitedType, valueOfDump } from './dump-codec.ts';
+import { tooLong } from './dump-primitives.ts';
 
 export const dumpCommands: readonly Command[] = [
   defineCommand(
@@ -38,29 +38,29 @@ function restore(cell: KeyCell, args: Args): Reply {
     return restoreValue(cell, args);
   } catch (error) {
     if (!(error instanceof CommandError)) throw error;
-    throw new CommandError(`${error.message} (in RESTORE ${quotedOf(args[1], 128)})`, 'latin1');
+    throw new CommandError(`${error.message} (in RESTORE ${formatForError(args[1], 128)})`, 'latin1');
   }
 }
 
 function restoreValue(cell: KeyCell, args: Args): Reply {
   let [replaces, isInstant] = [false, false];
   for (let index = 4; index < args.length; index++) {
-    const option = optionOf(args[index]);
+    const option = toKeyword(args[index]);
     if (option === 'replace') replaces = true;
     else if (option === 'absttl') isInstant = true;
     else if ((option === 'idletime' || option === 'freq') && index + 1 < args.length) {
-      checkUsage(option, integerOf(args[++index]));
+      checkUsage(option, parseInteger(args[++index]));
     } else throw syntaxError();
   }
-  const ttl = integerOf(args[2]);
+  const ttl = parseInteger(args[2]);
   if (ttl < 0) throw new CommandError('ERR Invalid TTL value, must be >= 0');
-  if (!replaces && cell.isThere) throw new CommandError('BUSYKEY Target key name already exists.');
+  if (!replaces && cell.exists) throw new CommandError('BUSYKEY Target key name already exists.');
   const value = valueOfDump(args[3] ?? Buffer.alloc(0), cell.valueBytesMax);
   if (value.kind === 'string' && value.bytes.length > cell.valueBytesMax)
     throw tooLong(value.bytes.length, cell.valueBytesMax);
   if (value.kind === 'hash' && value.hasExpiries) cell.checkFieldExpiry();
   const about = { time: cell.time, command: 'restore' };
-  const expiresAtMs = ttl === 0 ? 0 : instantOf(isInstant ? 'pxat' : 'px', args[2], about);
+  const expiresAtMs = ttl === 0 ? 0 : parseExpiryMs(isInstant ? 'pxat' : 'px', args[2], about);
   cell.put(value);
   cell.expireAt(expiresAtMs);
   return okReply;

@@ -2,26 +2,32 @@
 
 import { remainingTtlMs, type TimeBounds } from '../../../core/clock/time-bounds.ts';
 import type { Command } from '../command/command.ts';
-import { instantOf, optionOf, quotedOf, type ExpiryOption, type Args } from '../command/command-args.ts';
+import {
+  parseExpiryMs,
+  toKeyword,
+  formatForError,
+  type ExpiryOption,
+  type Args,
+} from '../command/command-args.ts';
 import { defineCommand, type Traits, type Version } from '../command/define-command.ts';
 import type { KeyCell } from '../engine/key-cell.ts';
 import { CommandError, integerReply, type Reply } from '../protocol/reply.ts';
 
 /** The replies of Redis for a missing key, and for a key without an expiry. */
-const noKey = integerReply(-2);
-const noExpiry = integerReply(-1);
+const missingKeyReply = integerReply(-2);
+const noExpiryReply = integerReply(-1);
 
 export const expiryCommands: readonly Command[] = [
-  expireCommand('expire', 'ex', 'Sets the TTL of a key in seconds.', 'seconds', '1.0.0'),
-  expireCommand('pexpire', 'px', 'Sets the TTL of a key in milliseconds.', 'milliseconds', '2.6.0'),
-  expireCommand(
+  defineExpire('expire', 'ex', 'Sets the TTL of a key in seconds.', 'seconds', '1.0.0'),
+  defineExpire('pexpire', 'px', 'Sets the TTL of a key in milliseconds.', 'milliseconds', '2.6.0'),
+  defineExpire(
     'expireat',
     'exat',
     'Sets the expiry of a key as a Unix time in seconds.',
     'unix-seconds',
     '1.2.0',
   ),
-  expireCommand(
+  defineExpire(
     'pexpireat',
     'pxat',
     'Sets the expiry of a key as a Unix time in milliseconds.',
@@ -29,41 +35,41 @@ export const expiryCommands: readonly Command[] = [
     '2.6.0',
   ),
   defineCommand('persist key', 'generic write fast 2.2.0', 'Removes the expiry of a key.', {
-    isRepeatable: () => true,
-    keepsValue: true,
+    isIdempotent: () => true,
+    changesOnlyExpiry: true,
     onKey: (cell) => {
       if (cell.expiresAtMs === 0) return integerReply(0);
       cell.expireAt(0);
       return integerReply(1);
     },
   }),
-  expiryQuery(
+  defineExpiryQuery(
     'ttl key',
     'generic readonly fast 1.0.0 nondeterministic_output',
     'Returns the TTL in seconds; -1 if the key has no expiry, -2 if it is missing.',
-    (at, time) => Math.floor((remainingTtlMs(at, time) + 500) / 1_000),
+    (atMs, time) => Math.floor((remainingTtlMs(atMs, time) + 500) / 1_000),
   ),
-  expiryQuery(
+  defineExpiryQuery(
     'pttl key',
     'generic readonly fast 2.6.0 nondeterministic_output',
     'Returns the TTL in milliseconds; -1 if the key has no expiry, -2 if it is missing.',
     remainingTtlMs,
   ),
-  expiryQuery(
+  defineExpiryQuery(
     'expiretime key',
     'generic readonly fast 7.0.0',
     'Returns the expiry of a key as a Unix time in seconds.',
-    (at) => Math.floor((at + 500) / 1_000),
+    (atMs) => Math.floor((atMs + 500) / 1_000),
   ),
-  expiryQuery(
+  defineExpiryQuery(
     'pexpiretime key',
     'generic readonly fast 7.0.0',
     'Returns the expiry of a key as a Unix time in milliseconds.',
-    (at) => at,
+    (atMs) => atMs,
   ),
 ];
 
-function expireCommand(
+function defineExpire(
   name: string,
   option: ExpiryOption,
   summary: string,
@@ -76,22 +82,22 @@ function expireCommand(
     summary,
     {
       event: 'expire',
-      isRepeatable: (args) => args.length === 3,
-      keepsValue: true,
+      isIdempotent: (args) => args.length === 3,
+      changesOnlyExpiry: true,
       onKey: (cell, args) => setExpiry(cell, args, { name, option }),
     },
   );
 }
 
-function expiryQuery(
-  call: string,
+function defineExpiryQuery(
+  syntax: string,
   traits: Traits,
   summary: string,
-  answer: (expiresAtMs: number, time: TimeBounds) => number,
+  toResult: (expiresAtMs: number, time: TimeBounds) => number,
 ): Command {
-  return defineCommand(call, traits, summary, ({ value, expiresAtMs, time }) => {
-    if (value === undefined) return noKey;
-    return expiresAtMs === 0 ? noExpiry : integerReply(answer(expiresAtMs, time));
+  return defineCommand(syntax, traits, summary, ({ value, expiresAtMs, time }) => {
+    if (value === undefined) return missingKeyReply;
+    return expiresAtMs === 0 ? noExpiryReply : integerReply(toResult(expiresAtMs, time));
   });
 }
 
@@ -100,8 +106,8 @@ function setExpiry(
   args: Args,
   command: { readonly name: string; readonly option: ExpiryOption },
 ): Reply {
-  const conditions = conditionsOf(args);
-  const expiresAtMs = instantOf(command.option, args[2], { time: cell.time, command: command.name });
+  const conditions = parseConditions(args);
+  const expiresAtMs = parseExpiryMs(command.option, args[2], { time: cell.time, command: command.name });
   // A key without an expiry is treated as having an infinite TTL.
   const current = cell.expiresAtMs === 0 ? Infinity : cell.expiresAtMs;
   const isMet =
@@ -115,11 +121,11 @@ function setExpiry(
   return integerReply(1);
 }
 
-function conditionsOf(args: Args): ReadonlySet<string> {
-  const conditions = new Set(args.slice(3).map(optionOf));
-  const unknown = args.slice(3).find((arg) => !/^(?:nx|xx|gt|lt)$/.test(optionOf(arg)));
+function parseConditions(args: Args): ReadonlySet<string> {
+  const conditions = new Set(args.slice(3).map(toKeyword));
+  const unknown = args.slice(3).find((arg) => !/^(?:nx|xx|gt|lt)$/.test(toKeyword(arg)));
   if (unknown !== undefined) {
-    throw new CommandError(`ERR Unsupported option ${quotedOf(unknown, 128)}`, 'latin1');
+    throw new CommandError(`ERR Unsupported option ${formatForError(unknown, 128)}`, 'latin1');
   }
   if (conditions.has('nx') && conditions.size > 1) {
     throw new CommandError('ERR NX and XX, GT or LT options at the same time are not compatible');

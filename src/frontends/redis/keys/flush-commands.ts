@@ -10,27 +10,27 @@ import { clientLimits } from '../../client-limits.ts';
 import { readsAsDeleted } from '../../../core/record/record.ts';
 import type { KeyEntry } from '../../../replica/requests/api/request-outcomes.ts';
 import type { Command } from '../command/command.ts';
-import { optionOf, syntaxError } from '../command/command-args.ts';
+import { toKeyword, syntaxError } from '../command/command-args.ts';
 import { defineCommand } from '../command/define-command.ts';
 import { CommandError, okReply, type Reply } from '../protocol/reply.ts';
-import { keptPrefix } from '../databases/database.ts';
-import { inFirstDatabase } from '../databases/database-contexts.ts';
+import { internalPrefix } from '../databases/database.ts';
+import { getDefaultContext } from '../databases/database-contexts.ts';
 import type { KeyCell } from '../engine/key-cell.ts';
-import { pagesOf } from './key-pages.ts';
+import { scanKeyPages } from './key-pages.ts';
 import type { Session } from '../session.ts';
-import { forEachKey } from '../engine/key-batches.ts';
+import { mapInBatches } from '../engine/key-batches.ts';
 import { runOperation } from '../engine/operation.ts';
-import { replyOfThrown } from '../engine/store-replies.ts';
+import { errorToReply } from '../engine/store-replies.ts';
 
 export const flushCommands: readonly Command[] = [
-  flushCommand('flushall', 'Deletes the keys of all databases. Requires `"redisFlush": true` in nodes.json.'),
-  flushCommand(
+  defineFlush('flushall', 'Deletes the keys of all databases. Requires `"redisFlush": true` in nodes.json.'),
+  defineFlush(
     'flushdb',
     'Deletes the keys of the selected database. Requires `"redisFlush": true` in nodes.json.',
   ),
 ];
 
-function flushCommand(name: string, summary: string): Command {
+function defineFlush(name: string, summary: string): Command {
   return defineCommand(
     `${name} [ASYNC | SYNC]`,
     'server write 1.0.0 @dangerous @keyspace request_policy:all_shards response_policy:all_succeeded needs:admin',
@@ -42,7 +42,7 @@ function flushCommand(name: string, summary: string): Command {
 }
 
 async function flush(session: Session, args: readonly Buffer[], name: string): Promise<Reply> {
-  if (args.length > 2 || !/^(?:|a?sync)$/.test(optionOf(args[1]))) throw syntaxError();
+  if (args.length > 2 || !/^(?:|a?sync)$/.test(toKeyword(args[1]))) throw syntaxError();
   if (!session.server.mayFlush) {
     throw new CommandError(
       `ERR ${name} is disabled because it deletes all keys in the cluster. To enable it, set "redisFlush": true in ` +
@@ -51,39 +51,39 @@ async function flush(session: Session, args: readonly Buffer[], name: string): P
   }
   const { access, database } = session.server;
   const isAll = name === 'FLUSHALL';
-  const user = access.users && session.userOf(access.users)?.name;
+  const user = access.users && session.resolveUser(access.users)?.name;
   access.audit({
     user,
     address: session.host,
     action: `${name}, which deletes all keys${isAll ? '' : ` of database ${database.index}`}`,
   });
   let deleted = 0;
-  const server = isAll ? inFirstDatabase(session.server) : session.server;
+  const server = isAll ? getDefaultContext(session.server) : session.server;
   const deleteKey = async ({ key, digest }: KeyEntry): Promise<void> => {
-    const wanted = { keys: [Buffer.from(key)], options: { context: digest.dot }, work: deleteOn };
-    const reply = await runOperation(server, [session], { mode: 'plain write', ...wanted });
+    const request = { keys: [Buffer.from(key)], options: { context: digest.dot }, work: deleteCell };
+    const reply = await runOperation(server, [session], { mode: 'plain write', ...request });
     if (reply.kind === 'error') throw new CommandError(reply.text);
     deleted++;
   };
   try {
-    for await (const entries of pagesOf(session, { of: isAll ? 'all' : 'database' })) {
+    for await (const entries of scanKeyPages(session, { scope: isAll ? 'all' : 'database' })) {
       const nowMs = session.server.wallNow();
-      const living = entries.filter(
+      const liveEntries = entries.filter(
         ({ key, digest }) =>
           !readsAsDeleted(digest, nowMs) &&
-          !(isAll && Buffer.from(key.subarray(0, keptPrefix.length)).equals(keptPrefix)),
+          !(isAll && Buffer.from(key.subarray(0, internalPrefix.length)).equals(internalPrefix)),
       );
       // Limit the concurrent deletes to the maximum depth of a client pipeline, so that other clients are still served.
-      await forEachKey(living, deleteKey, () => clientLimits.clientPipelineMax);
+      await mapInBatches(liveEntries, deleteKey, () => clientLimits.clientPipelineMax);
     }
   } catch (error) {
-    const { text } = replyOfThrown(error);
+    const { text } = errorToReply(error);
     throw new CommandError(`${text} (${deleted} keys were deleted; send ${name} again to continue)`);
   }
   return okReply;
 }
 
-function deleteOn(cell: KeyCell): Reply {
+function deleteCell(cell: KeyCell): Reply {
   cell.delete();
   return okReply;
 }

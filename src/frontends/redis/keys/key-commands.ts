@@ -7,11 +7,11 @@
  */
 
 import type { Command, KeyHandler } from '../command/command.ts';
-import { optionOf, syntaxError, type Args } from '../command/command-args.ts';
+import { toKeyword, syntaxError, type Args } from '../command/command-args.ts';
 import { defineCommand, type Version } from '../command/define-command.ts';
 import type { KeyCell } from '../engine/key-cell.ts';
-import { storedBytesOf, type KeyValue } from '../../values/key-value.ts';
-import { integerOf } from '../command/numbers.ts';
+import { storedBytesOf, type KeyValue } from '../../values/redis-value.ts';
+import { parseInteger } from '../command/numbers.ts';
 import {
   errorReply,
   integerReply,
@@ -20,24 +20,28 @@ import {
   textReply,
   type Reply,
 } from '../protocol/reply.ts';
-import { encodingOf } from './value-encoding.ts';
+import { chooseEncoding } from './value-encoding.ts';
 import { defineSubcommandsOnKey } from '../command/subcommands.ts';
 
 /** The estimated overhead per key, excluding its name and value. It covers the record's metadata and the index entry. */
 const overheadBytes = 100;
 /** Command tips that tell cluster-mode clients to split the keys by node and add up the replies. */
-const summed = 'request_policy:multi_shard response_policy:agg_sum';
+const sumTips = 'request_policy:multi_shard response_policy:agg_sum';
 
 export const keyCommands: readonly Command[] = [
-  deleting('del', 'Deletes keys. Returns the number of keys that existed.', '1.0.0', 'exactly'),
-  deleting(
+  defineDelete('del', 'Deletes keys. Returns the number of keys that existed.', '1.0.0', 'atomic'),
+  defineDelete(
     'unlink',
     'Deletes keys with quorum writes. The returned count may be wrong under concurrent writes.',
     '4.0.0',
-    'plainly',
+    'quorum',
   ),
-  counting('exists', 'Returns how many of the keys exist. A key that is given twice counts twice.', '1.0.0'),
-  counting('touch', 'Like EXISTS. It does not update any access time.', '3.2.1'),
+  defineExists(
+    'exists',
+    'Returns how many of the keys exist. A key that is given twice counts twice.',
+    '1.0.0',
+  ),
+  defineExists('touch', 'Like EXISTS. It does not update any access time.', '3.2.1'),
   defineCommand(
     'type key',
     'generic readonly fast 1.0.0',
@@ -49,12 +53,12 @@ export const keyCommands: readonly Command[] = [
     'generic readonly 2.2.3',
     'Returns the encoding that Redis would use for a value, or the seconds since the value was written.',
     {
-      encoding: aboutValue((value) => textReply(encodingOf(value))),
-      idletime: aboutValue((_, { nowMs, dot }) =>
+      encoding: ifExists((value) => textReply(chooseEncoding(value))),
+      idletime: ifExists((_, { nowMs, dot }) =>
         integerReply(Math.max(0, Math.floor((nowMs - (dot?.wallMs ?? 0)) / 1_000))),
       ),
-      refcount: aboutValue(() => integerReply(1)),
-      freq: aboutValue(() =>
+      refcount: ifExists(() => integerReply(1)),
+      freq: ifExists(() =>
         errorReply('ERR An LFU maxmemory policy is not selected, access frequency not tracked.'),
       ),
     },
@@ -67,37 +71,42 @@ export const keyCommands: readonly Command[] = [
   ),
 ];
 
-function deleting(name: string, summary: string, since: Version, deletes: 'exactly' | 'plainly'): Command {
-  return defineCommand(`${name} key [key ...]`, `generic write ${since} ${summed}`, summary, {
+function defineDelete(
+  name: string,
+  summary: string,
+  since: Version,
+  deleteMode: 'atomic' | 'quorum',
+): Command {
+  return defineCommand(`${name} key [key ...]`, `generic write ${since} ${sumTips}`, summary, {
     event: 'del',
-    isRepeatable: () => true,
-    deletes,
-    byKey: 'sum',
-    onKey: (cell, args) => integerReply(args.slice(1).filter((key) => deleteKey(cell.beside(key))).length),
+    isIdempotent: () => true,
+    deleteMode,
+    mergeMode: 'sum',
+    onKey: (cell, args) => integerReply(args.slice(1).filter((key) => deleteKey(cell.forKey(key))).length),
   });
 }
 
 /** Deletes a key, and returns whether it existed. */
 function deleteKey(cell: KeyCell): boolean {
-  const { isThere } = cell;
-  cell.during('del', () => cell.delete());
-  return isThere;
+  const { exists } = cell;
+  cell.withEvent('del', () => cell.delete());
+  return exists;
 }
 
-function counting(name: string, summary: string, since: Version): Command {
-  return defineCommand(`${name} key [key ...]`, `generic readonly fast ${since} ${summed}`, summary, {
-    byKey: 'sum',
-    onKey: (cell, args) => integerReply(args.slice(1).filter((key) => cell.beside(key).isThere).length),
+function defineExists(name: string, summary: string, since: Version): Command {
+  return defineCommand(`${name} key [key ...]`, `generic readonly fast ${since} ${sumTips}`, summary, {
+    mergeMode: 'sum',
+    onKey: (cell, args) => integerReply(args.slice(1).filter((key) => cell.forKey(key).exists).length),
   });
 }
 
 /** Wraps a handler so that it replies null for a missing key. */
-function aboutValue(replyOf: (value: KeyValue, cell: KeyCell) => Reply): KeyHandler {
-  return (cell) => (cell.value === undefined ? nullReply : replyOf(cell.value, cell));
+function ifExists(toReply: (value: KeyValue, cell: KeyCell) => Reply): KeyHandler {
+  return (cell) => (cell.value === undefined ? nullReply : toReply(cell.value, cell));
 }
 
 function memoryUsage(cell: KeyCell, args: Args): Reply {
-  const isSampled = args.length === 5 && optionOf(args[3]) === 'samples' && integerOf(args[4]) >= 0;
+  const isSampled = args.length === 5 && toKeyword(args[3]) === 'samples' && parseInteger(args[4]) >= 0;
   if (args.length !== 3 && !isSampled) throw syntaxError();
   if (cell.value === undefined) return nullReply;
   return integerReply((args[2]?.length ?? 0) + storedBytesOf(cell.value) + overheadBytes);

@@ -6,7 +6,7 @@ import { test } from 'node:test';
 import fc from 'fast-check';
 import { compareTokens, murmurHash, type Token } from '../../../core/ring/token.ts';
 import { startRedisHarness, type RedisHarness } from '../../../../test/support/redis/test-harness.ts';
-import { cursorOf, isAfter, tokenOfCursor } from './scan-cursor.ts';
+import { encodeCursor, isAfter, decodeCursor } from './scan-cursor.ts';
 
 const arg = fc.integer({ min: 0, max: 0xffff_ffff });
 const token: fc.Arbitrary<Token> = fc.record({ high: arg, low: arg });
@@ -21,18 +21,18 @@ async function scan(harness: RedisHarness, ...args: readonly string[]): Promise<
 test('a cursor is below 2^53, resumes at or before its token, and preserves the order of tokens', () => {
   fc.assert(
     fc.property(token, token, (one, other) => {
-      const cursor = cursorOf(one);
+      const cursor = encodeCursor(one);
       assert.ok(Number(cursor) > 0 && Number.isSafeInteger(Number(cursor)), cursor);
-      assert.ok(compareTokens(tokenOfCursor(cursor), one) <= 0);
-      assert.equal(cursorOf(tokenOfCursor(cursor)), cursor);
-      assert.equal(isAfter(one, other), Number(cursor) > Number(cursorOf(other)));
+      assert.ok(compareTokens(decodeCursor(cursor), one) <= 0);
+      assert.equal(encodeCursor(decodeCursor(cursor)), cursor);
+      assert.equal(isAfter(one, other), Number(cursor) > Number(encodeCursor(other)));
     }),
   );
 });
 
 test('a cursor of the first release, which is a full token, resumes at that token', () => {
   for (const cursor of [0n, 1n, 12_345_678_901n, 2n ** 53n, 11_858_690_481_981_000_289n, 2n ** 64n - 1n]) {
-    const { high, low } = tokenOfCursor(String(cursor));
+    const { high, low } = decodeCursor(String(cursor));
     assert.equal((BigInt(high) << 32n) | BigInt(low), cursor);
   }
 });
@@ -66,7 +66,7 @@ test('keys at the same cursor position come in one page, and the scan continues 
     compareTokens(murmurHash(Buffer.from(left)), murmurHash(Buffer.from(right))),
   );
   // All pages of the node but the last end at a token with the same cursor position as the requested one.
-  const from = tokenOfCursor(cursorOf(murmurHash(Buffer.from(placed[1] ?? ''))));
+  const from = decodeCursor(encodeCursor(murmurHash(Buffer.from(placed[1] ?? ''))));
   const pages = [placed.slice(1, 2), placed.slice(2, 3), placed.slice(3)];
   harness.node.scanning = () => {
     const entries = (pages.shift() ?? []).flatMap((name) => {
@@ -76,7 +76,7 @@ test('keys at the same cursor position come in one page, and the scan continues 
     const next = pages.length > 0 ? { high: from.high, low: from.low + 1 } : undefined;
     return Promise.resolve({ kind: 'page', entries, next });
   };
-  const [next, page] = await scan(harness, cursorOf(from), 'COUNT', '1');
+  const [next, page] = await scan(harness, encodeCursor(from), 'COUNT', '1');
   assert.deepEqual([next, page], ['0', placed.slice(1)]);
 });
 

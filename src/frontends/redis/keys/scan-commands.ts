@@ -19,11 +19,11 @@ import { compareTokens } from '../../../core/ring/token.ts';
 import { scanPositionOf } from '../../../replica/groups/group-scan.ts';
 import type { KeyEntry, ScanPosition, ScanRequest } from '../../../replica/requests/api/request-outcomes.ts';
 import type { Command } from '../command/command.ts';
-import { optionOf, syntaxError, type Args } from '../command/command-args.ts';
-import { nameIn } from '../databases/database.ts';
+import { toKeyword, syntaxError, type Args } from '../command/command-args.ts';
+import { toKeyName } from '../databases/database.ts';
 import { defineCommand } from '../command/define-command.ts';
-import type { GroupInOperation, KeyCell, KeyListing, KeyQuery } from '../engine/key-cell.ts';
-import { integerOf } from '../command/numbers.ts';
+import type { OperationGroup, KeyCell, KeyListing, KeyQuery } from '../engine/key-cell.ts';
+import { parseInteger } from '../command/numbers.ts';
 import { matchesGlob } from '../../../core/keys/glob.ts';
 import {
   arrayReply,
@@ -33,11 +33,18 @@ import {
   textReply,
   type Reply,
 } from '../protocol/reply.ts';
-import { liveKeys, pageOf, pagesOf, prefixOf, shownOf, type KeyPage } from './key-pages.ts';
-import { livingIn, LivingKeys } from './living-keys.ts';
-import { cursorOf, isAfter, tokenOfCursor } from './scan-cursor.ts';
+import {
+  filterLiveKeys,
+  unwrapPage,
+  scanKeyPages,
+  getPatternPrefix,
+  filterVisible,
+  type KeyPage,
+} from './key-pages.ts';
+import { getDatabaseCounts, KeyCounts } from './key-counts.ts';
+import { encodeCursor, isAfter, decodeCursor } from './scan-cursor.ts';
 import type { Session } from '../session.ts';
-import { forEachKey } from '../engine/key-batches.ts';
+import { mapInBatches } from '../engine/key-batches.ts';
 import { runOperation } from '../engine/operation.ts';
 
 const defaultCount = 10;
@@ -45,41 +52,46 @@ const defaultCount = 10;
 const scriptCountMin = 100;
 
 const scanSyntax = 'scan cursor [MATCH pattern] [COUNT count] [TYPE type]';
-const noKeys = { first: 0, last: 0, step: 0, among: () => [] };
-const scanInScripts = defineCommand(
+const noKeys = { first: 0, last: 0, step: 0, extract: () => [] };
+const scriptScanCommand = defineCommand(
   scanSyntax,
   'generic readonly 2.8.0',
   'Returns one page of keys from the key group that the script runs on, or from all keys if there is no such group.',
   { keys: noKeys, onKey: scanInScript },
 );
-const keysInScripts = defineCommand('keys pattern', 'generic readonly 1.0.0', 'Returns all matching keys.', {
-  keys: noKeys,
-  onKey: (cell, [, pattern]) => {
-    const { keys: found } = listed(cell, {
-      cursor: '0',
-      pattern,
-      count: clientLimits.redisKeysListedMax + 1,
-    });
-    if (found.length > clientLimits.redisKeysListedMax) throw tooManyKeys();
-    return keysReply(found);
+const scriptKeysCommand = defineCommand(
+  'keys pattern',
+  'generic readonly 1.0.0',
+  'Returns all matching keys.',
+  {
+    keys: noKeys,
+    onKey: (cell, [, pattern]) => {
+      const { keys: found } = listOperationKeys(cell, {
+        cursor: '0',
+        pattern,
+        count: clientLimits.redisKeysListedMax + 1,
+      });
+      if (found.length > clientLimits.redisKeysListedMax) throw tooManyKeysError();
+      return keysReply(found);
+    },
   },
-});
+);
 
 export const scanCommands: readonly Command[] = [
   defineCommand(
     scanSyntax,
     'generic readonly 2.8.0 request_policy:special response_policy:special nondeterministic_output needs:user',
     'Examines about COUNT keys, at most 1,000. Returns the next cursor and the matching keys.',
-    { run: scan, inScripts: scanInScripts },
+    { run: scan, scriptVariant: scriptScanCommand },
   ),
   defineCommand(
     'keys pattern',
     'generic readonly 1.0.0 @dangerous request_policy:all_shards nondeterministic_output_order needs:user',
     'Returns all matching keys. Fails if too many keys match.',
     {
-      effort: 'The command reads all keys. Use SCAN to list them incrementally',
+      slowHint: 'The command reads all keys. Use SCAN to list them incrementally',
       run: keys,
-      inScripts: keysInScripts,
+      scriptVariant: scriptKeysCommand,
     },
   ),
   defineCommand(
@@ -94,7 +106,7 @@ export const scanCommands: readonly Command[] = [
     'dbsize',
     'server readonly fast 1.0.0 @keyspace request_policy:all_shards response_policy:agg_sum needs:user',
     'Returns the number of keys. In a large store, returns the number that this node holds, including tombstones.',
-    { run: async (session) => integerReply((await countLiving(session)).keys) },
+    { run: async (session) => integerReply((await countLiveKeys(session)).keys) },
   ),
 ];
 
@@ -106,55 +118,57 @@ interface ScanOptions {
 }
 
 async function scan(session: Session, args: Args): Promise<Reply> {
-  const { scanPlaces } = session.server;
-  const { from, splitsGroups } = scanPlaces.placeOf(args[1]?.toString('latin1') ?? '');
-  const { pattern, count, type } = scanOptionsOf(args);
-  const prefix = prefixOf(session, pattern);
+  const { scanCursors } = session.server;
+  const { from, splitsGroups } = scanCursors.decode(args[1]?.toString('latin1') ?? '');
+  const { pattern, count, type } = parseScanOptions(args);
+  const prefix = getPatternPrefix(session, pattern);
   const { entries, next } = session.mayReadAll
-    ? await pageOfLiving(session, { from, count, prefix, splitsGroups })
-    : pageOf(await scanReadable(session.node, readableFrom(session, { from, limit: count, prefix })));
-  const found = liveKeys(session, shownOf(session, entries), pattern);
-  const ofType = type === undefined ? found : await keysOfType(session, found, type);
-  return arrayReply([textReply(scanPlaces.cursorOf(next)), keysReply(ofType)]);
+    ? await scanLivePage(session, { from, count, prefix, splitsGroups })
+    : unwrapPage(
+        await scanReadable(session.node, createReadableScan(session, { from, limit: count, prefix })),
+      );
+  const found = filterLiveKeys(session, filterVisible(session, entries), pattern);
+  const filtered = type === undefined ? found : await filterByType(session, found, type);
+  return arrayReply([textReply(scanCursors.encode(next)), keysReply(filtered)]);
 }
 
 function scanInScript(cell: KeyCell, args: Args): Reply {
   const { group } = cell.operation;
   const cursor = args[1]?.toString('latin1') ?? '';
   // Validate the cursor now, so that the script can catch the error.
-  tokenOfCursor(cursor);
-  const { pattern, count, type } = scanOptionsOf(args);
+  decodeCursor(cursor);
+  const { pattern, count, type } = parseScanOptions(args);
   const page =
     group === undefined
-      ? listed(cell, { cursor, pattern, count: Math.max(count, scriptCountMin) })
-      : listedInGroup(group, { cursor, pattern, count });
-  const isOfType = (key: Uint8Array): boolean => cell.beside(Buffer.from(key)).value?.kind === type;
+      ? listOperationKeys(cell, { cursor, pattern, count: Math.max(count, scriptCountMin) })
+      : listGroupKeys(group, { cursor, pattern, count });
+  const isOfType = (key: Uint8Array): boolean => cell.forKey(Buffer.from(key)).value?.kind === type;
   return arrayReply([
     textReply(page.cursor),
     keysReply(type === undefined ? page.keys : page.keys.filter(isOfType)),
   ]);
 }
 
-function listed({ operation }: KeyCell, query: KeyQuery): KeyListing {
+function listOperationKeys({ operation }: KeyCell, query: KeyQuery): KeyListing {
   if (operation.listKeys === undefined) throw new CommandError('ERR keys cannot be listed in this context');
   return operation.listKeys(query);
 }
 
-function listedInGroup(
-  { server, name, keysAfter }: GroupInOperation,
+function listGroupKeys(
+  { server, name, keysAfter }: OperationGroup,
   { cursor, pattern, count }: KeyQuery,
 ): KeyListing {
-  const { from, splitsGroups } = server.scanPlaces.placeOf(cursor);
+  const { from, splitsGroups } = server.scanCursors.decode(cursor);
   const { keys, last } = keysAfter(from.afterKey, splitsGroups ? count : Infinity);
   const found = keys.flatMap((stored) => {
-    const key = nameIn(server.database, stored);
+    const key = toKeyName(server.database, stored);
     return key === undefined || (pattern !== undefined && !matchesGlob(pattern, key)) ? [] : [key];
   });
   const next = last && { ...server.node.partitioner.tokenOf(name), afterKey: last };
-  return { keys: found, cursor: server.scanPlaces.cursorOf(next) };
+  return { keys: found, cursor: server.scanCursors.encode(next) };
 }
 
-function readableFrom(
+function createReadableScan(
   session: Session,
   page: Pick<ScanRequest, 'from' | 'limit' | 'prefix'>,
 ): Parameters<typeof scanReadable>[1] {
@@ -162,9 +176,9 @@ function readableFrom(
   return {
     ...page,
     client: session,
-    isShown: (entry) => {
-      const [own] = readsAsDeleted(entry.digest, nowMs) ? [] : shownOf(session, [entry]);
-      return own !== undefined && session.mayRead(own.key);
+    isVisible: (entry) => {
+      const [visible] = readsAsDeleted(entry.digest, nowMs) ? [] : filterVisible(session, [entry]);
+      return visible !== undefined && session.mayRead(visible.key);
     },
   };
 }
@@ -173,7 +187,7 @@ function readableFrom(
  * Scans until about `count` live keys are found or a work limit is reached. The next cursor is always beyond the current one, so that the
  * scan makes progress.
  */
-async function pageOfLiving(
+async function scanLivePage(
   session: Session,
   options: Pick<ScanRequest, 'from' | 'prefix'> & { readonly count: number; readonly splitsGroups: boolean },
 ): Promise<KeyPage> {
@@ -181,32 +195,32 @@ async function pageOfLiving(
   let { splitsGroups } = options;
   const entries: KeyEntry[] = [];
   let next: ScanPosition | undefined = from;
-  let living = 0;
+  let liveCount = 0;
   for (
     let pages = 1, limit = count;
     next !== undefined;
     pages++, limit = Math.min(2 * limit, clientLimits.keysPageMax)
   ) {
     if (pages > 1) await nextTurn();
-    const page = pageOf(
+    const page = unwrapPage(
       await session.node.scan({ from: next, limit, prefix, client: session, splitsGroups }),
     );
     splitsGroups = true;
     entries.push(...page.entries);
     next = page.next;
-    living += liveKeys(session, shownOf(session, page.entries), undefined).length;
-    const isLongEnough =
-      living >= count ||
+    liveCount += filterLiveKeys(session, filterVisible(session, page.entries), undefined).length;
+    const isPageFull =
+      liveCount >= count ||
       // With a prefix, key groups that do not match are still read, but yield no entries. So stop once the page size has grown to its
       // maximum.
       (prefix !== undefined && limit >= clientLimits.keysPageMax) ||
       entries.length >= clientLimits.keysPageMax ||
       pages >= clientLimits.redisScanPagesMax;
-    if (isLongEnough && next !== undefined && (next.afterKey !== undefined || isAfter(next, from))) break;
+    if (isPageFull && next !== undefined && (next.afterKey !== undefined || isAfter(next, from))) break;
   }
   if (next?.afterKey !== undefined || next === undefined) return { entries, next };
   // Keys at the same position as the next cursor belong to the next page.
-  const end = tokenOfCursor(cursorOf(next));
+  const end = decodeCursor(encodeCursor(next));
   return {
     entries: entries.filter(
       (entry) => compareTokens(scanPositionOf(entry, session.node.partitioner), end) < 0,
@@ -215,21 +229,21 @@ async function pageOfLiving(
   };
 }
 
-function scanOptionsOf(args: Args): ScanOptions {
+function parseScanOptions(args: Args): ScanOptions {
   let pattern: Buffer | undefined;
   let count = defaultCount;
   let type: string | undefined;
   for (let index = 2; index < args.length; index += 2) {
     const value = args[index + 1];
-    const option = optionOf(args[index]);
+    const option = toKeyword(args[index]);
     if (value === undefined) throw syntaxError();
     if (option === 'match') {
       pattern = value;
     } else if (option === 'count') {
-      count = integerOf(value);
+      count = parseInteger(value);
       if (count < 1) throw syntaxError();
     } else if (option === 'type') {
-      type = optionOf(value);
+      type = toKeyword(value);
     } else {
       throw syntaxError();
     }
@@ -240,14 +254,14 @@ function scanOptionsOf(args: Args): ScanOptions {
 async function keys(session: Session, args: Args): Promise<Reply> {
   const found: Uint8Array[] = [];
   await session.server.nextSlice?.();
-  for await (const entries of pagesOf(session, { prefix: prefixOf(session, args[1]) })) {
-    found.push(...liveKeys(session, entries, args[1]));
-    if (found.length > clientLimits.redisKeysListedMax) throw tooManyKeys();
+  for await (const entries of scanKeyPages(session, { prefix: getPatternPrefix(session, args[1]) })) {
+    found.push(...filterLiveKeys(session, entries, args[1]));
+    if (found.length > clientLimits.redisKeysListedMax) throw tooManyKeysError();
   }
   return keysReply(found);
 }
 
-function tooManyKeys(): CommandError {
+function tooManyKeysError(): CommandError {
   return new CommandError(
     `ERR KEYS found more than ${clientLimits.redisKeysListedMax} keys; ` +
       'page through them with SCAN 0 MATCH pattern COUNT 1000',
@@ -261,10 +275,10 @@ function tooManyKeys(): CommandError {
 async function randomKey(session: Session): Promise<Reply> {
   const { random } = session.server;
   const startInGroup = (keys: number): number => random.below(keys);
-  const anywhere = { from: { high: random.below(2 ** 32), low: 0 }, startInGroup };
-  for (const start of [anywhere, { startInGroup }, {}]) {
-    for await (const entries of pagesOf(session, start)) {
-      const [key] = liveKeys(session, entries, undefined);
+  const randomStart = { from: { high: random.below(2 ** 32), low: 0 }, startInGroup };
+  for (const start of [randomStart, { startInGroup }, {}]) {
+    for await (const entries of scanKeyPages(session, start)) {
+      const [key] = filterLiveKeys(session, entries, undefined);
       if (key !== undefined) return { kind: 'bulk', value: key };
     }
   }
@@ -275,54 +289,54 @@ async function randomKey(session: Session): Promise<Reply> {
  * Counts the keys of the cluster that the client may read. If there are too many to count, falls back to this node's own key count, without
  * expiry statistics. That fallback needs a client that is in database 0 and may read all keys; any other client gets a `CommandError`.
  */
-async function countLiving(session: Session): Promise<LivingKeys> {
-  const held = session.node.storage().keys;
-  if (held > clientLimits.redisKeysCountedMax) {
+async function countLiveKeys(session: Session): Promise<KeyCounts> {
+  const localCount = session.node.storage().keys;
+  if (localCount > clientLimits.redisKeysCountedMax) {
     if (session.mayReadAll && session.server.database.index === 0) {
-      const isShared = session.server.clusterClients.shareOf(session) !== undefined;
+      const isClusterMode = session.server.clusterClients.getSlotFilter(session) !== undefined;
       // A cluster-mode client adds up the counts of all nodes, and each key is stored on N nodes, so divide by N.
-      const copies = isShared ? session.node.ring().quorum.n : 1;
-      return new LivingKeys(Math.round(held / copies));
+      const copies = isClusterMode ? session.node.ring().quorum.n : 1;
+      return new KeyCounts(Math.round(localCount / copies));
     }
     throw new CommandError(
       'ERR there are too many keys to count them per user or per database; page through them with SCAN',
     );
   }
-  const living = new LivingKeys();
+  const counts = new KeyCounts();
   // Listing a large key group takes seconds, and clients often request the key count as they connect. So use the group's stored key count
   // where possible.
-  const seesWholeGroups = session.mayReadAll && session.server.database.index === 0;
-  const summarizesGroupsAbove = seesWholeGroups ? clientLimits.keysPageMax : Infinity;
-  for await (const entries of pagesOf(session, { summarizesGroupsAbove })) {
+  const canReadWholeGroups = session.mayReadAll && session.server.database.index === 0;
+  const summarizesGroupsAbove = canReadWholeGroups ? clientLimits.keysPageMax : Infinity;
+  for await (const entries of scanKeyPages(session, { summarizesGroupsAbove })) {
     const nowMs = session.server.wallNow();
-    for (const entry of entries) living.add(entry, nowMs);
+    for (const entry of entries) counts.add(entry, nowMs);
   }
-  return living;
+  return counts;
 }
 
 /** Counts the live keys of each non-empty database, keyed by database index. Returns undefined if there are too many keys to count. */
-export async function countDatabases(session: Session): Promise<ReadonlyMap<number, LivingKeys> | undefined> {
+export async function countDatabases(session: Session): Promise<ReadonlyMap<number, KeyCounts> | undefined> {
   const { node, server, mayReadAll } = session;
   if (node.storage().keys > clientLimits.redisKeysCountedMax) return undefined;
   // A cluster-mode client can use only database 0.
-  const isShared = server.clusterClients.shareOf(session) !== undefined;
-  if (isShared) return new Map([[0, await countLiving(session)]]);
-  const counts = new Map<number, LivingKeys>();
+  const isClusterMode = server.clusterClients.getSlotFilter(session) !== undefined;
+  if (isClusterMode) return new Map([[0, await countLiveKeys(session)]]);
+  const counts = new Map<number, KeyCounts>();
   const summarizesGroupsAbove = mayReadAll ? clientLimits.keysPageMax : Infinity;
-  for await (const entries of pagesOf(session, { of: 'all', summarizesGroupsAbove })) {
+  for await (const entries of scanKeyPages(session, { scope: 'all', summarizesGroupsAbove })) {
     const nowMs = server.wallNow();
-    for (const entry of entries) livingIn(counts, entry.key)?.add(entry, nowMs);
+    for (const entry of entries) getDatabaseCounts(counts, entry.key)?.add(entry, nowMs);
   }
   return counts;
 }
 
 /** Filters keys by type. A key listing does not include types, so each value must be read. */
-async function keysOfType(
+async function filterByType(
   session: Session,
   keys: readonly Uint8Array[],
   type: string,
 ): Promise<readonly Uint8Array[]> {
-  const types = await forEachKey(keys, async (key) => {
+  const types = await mapInBatches(keys, async (key) => {
     const work = (cell: KeyCell) => ({ type: cell.value?.kind });
     const found = await runOperation(session.server, [session], {
       mode: 'dry run',

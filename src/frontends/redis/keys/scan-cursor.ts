@@ -17,63 +17,63 @@ import type { Token } from '../../../core/ring/token.ts';
 import type { ScanPosition } from '../../../replica/requests/api/request-outcomes.ts';
 import { CommandError } from '../protocol/reply.ts';
 
-const places = 2 ** 40;
-const firstPlace = 2 ** 53 - places;
+const positionCount = 2 ** 40;
+const cursorBase = 2 ** 53 - positionCount;
 /** The number of scan positions inside key groups that a node remembers. */
-const remembered = 255;
-const cursorEnd = 1n << 64n;
+const savedPositionsMax = 255;
+const cursorLimit = 1n << 64n;
 
 /**
  * Returns the cursor that resumes a scan at a token. At the end of a scan the cursor is `0`, which is also the cursor that starts a scan.
  */
-export function cursorOf(next: Token | undefined): string {
-  return next === undefined ? '0' : String(firstPlace + placeOf(next));
+export function encodeCursor(next: Token | undefined): string {
+  return next === undefined ? '0' : String(cursorBase + toPosition(next));
 }
 
 /** Returns the token at which a cursor resumes the scan. Throws `CommandError` for an invalid cursor. */
-export function tokenOfCursor(text: string): Token {
-  const cursor = /^\+?\d{1,20}$/.test(text) ? BigInt(text) : cursorEnd;
-  if (cursor >= cursorEnd) throw new CommandError('ERR invalid cursor');
-  const place = Number(cursor) - firstPlace;
-  if (place >= 0 && place < places) return tokenAt(place);
+export function decodeCursor(text: string): Token {
+  const cursor = /^\+?\d{1,20}$/.test(text) ? BigInt(text) : cursorLimit;
+  if (cursor >= cursorLimit) throw new CommandError('ERR invalid cursor');
+  const position = Number(cursor) - cursorBase;
+  if (position >= 0 && position < positionCount) return toToken(position);
   return { high: Number(cursor >> 32n), low: Number(cursor & 0xffff_ffffn) };
 }
 
 /** Converts between cursors and scan positions, including positions within key groups. */
-export class ScanPlaces {
-  readonly #places = new Map<number, ScanPosition>();
-  #last = 0;
+export class ScanCursors {
+  readonly #positions = new Map<number, ScanPosition>();
+  #lastSlot = 0;
 
-  cursorOf(next: ScanPosition | undefined): string {
-    if (next?.afterKey === undefined) return cursorOf(next);
-    this.#last = (this.#last % remembered) + 1;
+  encode(next: ScanPosition | undefined): string {
+    if (next?.afterKey === undefined) return encodeCursor(next);
+    this.#lastSlot = (this.#lastSlot % savedPositionsMax) + 1;
     // Copy the key: it may be a view into a larger request or page.
-    this.#places.set(this.#last, { ...next, afterKey: next.afterKey.slice() });
-    return String(firstPlace - this.#last * places + placeOf(next));
+    this.#positions.set(this.#lastSlot, { ...next, afterKey: next.afterKey.slice() });
+    return String(cursorBase - this.#lastSlot * positionCount + toPosition(next));
   }
 
   /** Decodes a cursor into a scan position. Throws `CommandError` for an invalid cursor. */
-  placeOf(text: string): { readonly from: ScanPosition; readonly splitsGroups: boolean } {
-    const distance = Number(text) - firstPlace;
-    const number = Math.ceil(-distance / places);
-    const isWithin = /^\d{1,16}$/.test(text) && number >= 1 && number <= remembered;
-    if (!isWithin) return { from: tokenOfCursor(text), splitsGroups: true };
-    const place = distance + number * places;
-    const known = this.#places.get(number);
-    if (known !== undefined && placeOf(known) === place) return { from: known, splitsGroups: true };
-    return { from: tokenAt(place), splitsGroups: false };
+  decode(text: string): { readonly from: ScanPosition; readonly splitsGroups: boolean } {
+    const offset = Number(text) - cursorBase;
+    const slot = Math.ceil(-offset / positionCount);
+    const isInGroup = /^\d{1,16}$/.test(text) && slot >= 1 && slot <= savedPositionsMax;
+    if (!isInGroup) return { from: decodeCursor(text), splitsGroups: true };
+    const position = offset + slot * positionCount;
+    const saved = this.#positions.get(slot);
+    if (saved !== undefined && toPosition(saved) === position) return { from: saved, splitsGroups: true };
+    return { from: toToken(position), splitsGroups: false };
   }
 }
 
 /** Whether the cursor of `token` comes after the cursor of `other`. */
 export function isAfter(token: Token, other: Token): boolean {
-  return placeOf(token) > placeOf(other);
+  return toPosition(token) > toPosition(other);
 }
 
-function tokenAt(place: number): Token {
-  return { high: Math.floor(place / 256), low: (place % 256) * 2 ** 24 };
+function toToken(position: number): Token {
+  return { high: Math.floor(position / 256), low: (position % 256) * 2 ** 24 };
 }
 
-function placeOf({ high, low }: Token): number {
+function toPosition({ high, low }: Token): number {
   return high * 256 + (low >>> 24);
 }

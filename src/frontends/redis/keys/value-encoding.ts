@@ -3,8 +3,8 @@
  * actually use the encodings.
  */
 
-import type { KeyValue } from '../../values/key-value.ts';
-import { integerIn } from '../../values/whole-number.ts';
+import type { KeyValue } from '../../values/redis-value.ts';
+import { integerIn } from '../../values/int64.ts';
 
 /** The maximum length of an `embstr` string. Longer strings are `raw`. */
 const embeddedBytesMax = 44;
@@ -19,7 +19,7 @@ export const encodingSettings = {
 } as const;
 
 /** The encoding that Redis would give to a new value with this content. */
-export function encodingOf(value: KeyValue): string {
+export function chooseEncoding(value: KeyValue): string {
   switch (value.kind) {
     case 'string':
       if (integerIn(value.bytes) !== undefined) return 'int';
@@ -28,19 +28,19 @@ export function encodingOf(value: KeyValue): string {
       return 'quicklist';
     case 'set': {
       const isIntset = value.size <= encodingSettings['set-max-intset-entries'];
-      const isWhole = (member: string): boolean => integerIn(Buffer.from(member, 'latin1')) !== undefined;
-      return isIntset && [...value.keys()].every(isWhole) ? 'intset' : 'hashtable';
+      const isInteger = (member: string): boolean => integerIn(Buffer.from(member, 'latin1')) !== undefined;
+      return isIntset && [...value.keys()].every(isInteger) ? 'intset' : 'hashtable';
     }
     case 'hash':
-      return isShort(value, 'hash') ? 'listpack' : 'hashtable';
+      return fitsListpack(value, 'hash') ? 'listpack' : 'hashtable';
     case 'zset':
-      return isShort(value, 'zset') ? 'listpack' : 'skiplist';
+      return fitsListpack(value, 'zset') ? 'listpack' : 'skiplist';
     case 'stream':
       return 'stream';
   }
 }
 
-function isShort(
+function fitsListpack(
   entries: Iterable<readonly [string, string | number]> & { readonly size: number },
   kind: 'hash' | 'zset',
 ): boolean {

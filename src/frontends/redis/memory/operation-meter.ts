@@ -15,7 +15,7 @@ import type { Reservation } from '../../memory/reservation.ts';
 import {
   CommandError,
   errorReply,
-  StoppedOperation,
+  OperationAbortedError,
   type ProtocolVersion,
   type Reply,
 } from '../protocol/reply.ts';
@@ -235,9 +235,9 @@ export class OperationMeter implements ReadMemoryBudget {
     try {
       if (this.#reserveOrDefer(expectedBytes, growth)) return;
     } catch (error) {
-      throw new StoppedOperation(new CommandError(`ERR ${errorMessageOf(error)}`));
+      throw new OperationAbortedError(new CommandError(`ERR ${errorMessageOf(error)}`));
     }
-    throw new StoppedOperation(new CommandError(deferredReply.text));
+    throw new OperationAbortedError(new CommandError(deferredReply.text));
   }
 
   /** Grows the reservation, or defers the operation until `growth` times its current need is free. */

@@ -7,9 +7,9 @@ import type { MaybeParts, Parts } from '../../../core/async/time-slicing.ts';
 import { clientLimits } from '../../client-limits.ts';
 import { ReplyEncoder } from '../protocol/reply-encoder.ts';
 import {
-  aggregateOf,
-  replyBytesOf,
-  replyTooLarge,
+  aggregateReply,
+  measureReply,
+  replyTooLargeError,
   type LazyReply,
   type ProtocolVersion,
   type Reply,
@@ -18,7 +18,7 @@ import {
 import type { OperationMeter } from './operation-meter.ts';
 
 const { replyUncountedBytesMax, redisOutputSlabBytes, clientOutputBytesMax } = clientLimits;
-/** The size of the items that are encoded together, by `replyBytesOf`. Producing and encoding them takes a few milliseconds at most. */
+/** The size of the items that are encoded together, by `measureReply`. Producing and encoding them takes a few milliseconds at most. */
 const pageBytes = 64 * 1024;
 /** A reply that is expected to be larger than this waits for a time slice before its first page, since many may start in one tick. */
 const immediateBytesMax = 8 * 1024;
@@ -40,7 +40,7 @@ export function meterReply(reply: Reply, meter: OperationMeter | undefined): May
 export function chargeReply(reply: Reply, meter: OperationMeter): Reply {
   // An encoded reply was charged by its builder.
   if (reply.kind === 'chunks') return reply;
-  const bytes = replyBytesOf(reply);
+  const bytes = measureReply(reply);
   const staysOnHeap = bytes <= objectBytes || meter.replyBytes + bytes <= replyUncountedBytesMax;
   meter.chargeReply(Math.max(bytes, objectBytes), meter.replyBytes === 0 ? 'last' : undefined);
   return staysOnHeap ? reply : moveOffHeap(reply, meter.protocol);
@@ -77,7 +77,7 @@ export class ReplyBuilder {
   /** Adds an item. Returns true if that completed a page. May abort the operation. */
   add(item: Reply): boolean {
     this.#items.push(item);
-    this.#itemBytes += replyBytesOf(item) + 16;
+    this.#itemBytes += measureReply(item) + 16;
     if (item.kind === 'chunks') this.#chargedBytes += item.bytes;
     if (this.#itemBytes < pageBytes || this.#meter === undefined) return false;
     this.#encodePage(this.#meter);
@@ -88,9 +88,9 @@ export class ReplyBuilder {
   finish(): Reply {
     const meter = this.#meter;
     if (meter === undefined || (this.#encodedItems === 0 && this.#itemBytes <= replyUncountedBytesMax))
-      return aggregateOf(this.#shape, this.#items);
+      return aggregateReply(this.#shape, this.#items);
     this.#encodePage(meter, 'last');
-    encoder.encodeHead(this.#shape, this.#encodedItems, meter.protocol);
+    encoder.encodeHeader(this.#shape, this.#encodedItems, meter.protocol);
     return toChunkedReply([...takeChunks(), ...this.#chunks]);
   }
 
@@ -109,20 +109,20 @@ export class ReplyBuilder {
 
 /** Produces the items of a lazy reply, pausing after each page. Throws `CommandError` if several elements exceed the size limit. */
 function buildLazy(reply: LazyReply, meter: OperationMeter | undefined): MaybeParts<Reply> {
-  const { shape, elements, itemsOf, expectedBytes } = reply;
+  const { shape, elements, toItems, expectedBytes } = reply;
   const builder = new ReplyBuilder(shape, meter);
   const iterator = elements[Symbol.iterator]();
   let count = 0;
   /** Builds one page. Returns the reply once it is complete. */
   const nextPage = (): Reply | undefined => {
     for (let next = iterator.next(); next.done !== true; next = iterator.next()) {
-      const items = itemsOf(next.value);
+      const items = toItems(next.value);
       const isFull = 'kind' in items ? builder.add(items) : addPair(builder, items);
-      if (count++ > 0 && builder.encodedBytes > clientOutputBytesMax) throw replyTooLarge();
+      if (count++ > 0 && builder.encodedBytes > clientOutputBytesMax) throw replyTooLargeError();
       if (isFull) return undefined;
     }
     const built = builder.finish();
-    if (count > 1 && builder.encodedBytes > clientOutputBytesMax) throw replyTooLarge();
+    if (count > 1 && builder.encodedBytes > clientOutputBytesMax) throw replyTooLargeError();
     return meter === undefined ? built : chargeReply(built, meter);
   };
   if (expectedBytes > replyUncountedBytesMax) meter?.expectReply(expectedBytes);

@@ -3,37 +3,40 @@
 import type { BinaryText } from '../../values/text-codec.ts';
 import { MemberSet } from '../../values/collections/member-set.ts';
 import { elementReply, lazyReply, reserveElements } from '../collections/elements.ts';
-import { countOf } from '../collections/positions.ts';
+import { parseCount } from '../collections/positions.ts';
 import type { Command } from '../command/command.ts';
-import { optionOf, syntaxError, type Args } from '../command/command-args.ts';
+import { toKeyword, syntaxError, type Args } from '../command/command-args.ts';
 import { defineCommand } from '../command/define-command.ts';
 import type { KeyCell } from '../engine/key-cell.ts';
 import { CommandError, integerReply } from '../protocol/reply.ts';
-import { replaceValue } from './moving-commands.ts';
-import { membersOf } from '../collections/set-commands.ts';
+import { replaceValue } from './move-commands.ts';
+import { getSet } from '../collections/set-commands.ts';
 
 /** Computes a union, intersection or difference. It first passes the sets whose members it will hold in memory to `reserve`. */
-type Combine = (sets: readonly MemberSet[], reserve: (held: readonly MemberSet[]) => void) => Set<BinaryText>;
+type SetOperation = (
+  sets: readonly MemberSet[],
+  reserve: (retained: readonly MemberSet[]) => void,
+) => Set<BinaryText>;
 
 /** The batch size for member lookups in a large set. The B+tree pages that a batch needs are fetched together. */
-const lookedForAtOnce = 1_024;
+const lookupBatchSize = 1_024;
 
 export const setAlgebraCommands: readonly Command[] = [
-  ...combining('sinter', 'Returns the intersection of sets.', common),
-  ...combining('sunion', 'Returns the union of sets.', (sets, reserve) => {
+  ...defineSetOperation('sinter', 'Returns the intersection of sets.', intersect),
+  ...defineSetOperation('sunion', 'Returns the union of sets.', (sets, reserve) => {
     reserve(sets);
-    const all = new Set<BinaryText>();
-    for (const members of sets) for (const member of members.keys()) all.add(member);
-    return all;
+    const union = new Set<BinaryText>();
+    for (const members of sets) for (const member of members.keys()) union.add(member);
+    return union;
   }),
-  ...combining(
+  ...defineSetOperation(
     'sdiff',
     'Returns the members of the first set that are in none of the other sets.',
     ([first, ...others], reserve) => {
       reserve(first === undefined ? [] : [first]);
-      let left = new Set(first?.keys());
-      for (const members of others) left = new Set(without([...left], members));
-      return left;
+      let difference = new Set(first?.keys());
+      for (const members of others) difference = new Set(filterNonMembers([...difference], members));
+      return difference;
     },
   ),
   defineCommand(
@@ -41,86 +44,89 @@ export const setAlgebraCommands: readonly Command[] = [
     'set readonly 7.0.0',
     'Returns the size of the intersection of sets, up to a limit.',
     (cell, args) => {
-      const { keys, limit } = withLimit(countedKeysOf(args, 1));
-      return integerReply(Math.min(combined(cell, keys, common).size, limit));
+      const { keys, limit } = parseLimit(parseNumKeys(args, 1));
+      return integerReply(Math.min(combineSets(cell, keys, intersect).size, limit));
     },
   ),
 ];
 
-function combined(cell: KeyCell, keys: Args, combine: Combine): Set<BinaryText> {
-  const sets = keys.map((key) => membersOf(cell.beside(key)));
-  return combine(sets, (held) => reserveElements(cell, held));
+function combineSets(cell: KeyCell, keys: Args, combine: SetOperation): Set<BinaryText> {
+  const sets = keys.map((key) => getSet(cell.forKey(key)));
+  return combine(sets, (retained) => reserveElements(cell, retained));
 }
 
-function combining(name: string, summary: string, combine: Combine): readonly Command[] {
+function defineSetOperation(name: string, summary: string, combine: SetOperation): readonly Command[] {
   return [
     defineCommand(
       `${name} key [key ...]`,
       'set readonly 1.0.0 nondeterministic_output_order',
       summary,
-      (cell, args) => lazyReply('set', combined(cell, args.slice(1), combine), elementReply),
+      (cell, args) => lazyReply('set', combineSets(cell, args.slice(1), combine), elementReply),
     ),
     defineCommand(
       `${name}store destination key [key ...]`,
       'set write 1.0.0 denyoom',
       `Like ${name.toUpperCase()}, but stores the result in a key. Returns the number of members.`,
       (cell, args) => {
-        const members = combined(cell, args.slice(2), combine);
-        cell.during(`${name}store`, () => replaceValue(cell, MemberSet.of(members)));
+        const members = combineSets(cell, args.slice(2), combine);
+        cell.withEvent(`${name}store`, () => replaceValue(cell, MemberSet.of(members)));
         return integerReply(members.size);
       },
     ),
   ];
 }
 
-function common(...[sets, reserve]: Parameters<Combine>): Set<BinaryText> {
-  const [smallest = new MemberSet(), ...others] = sets.toSorted((left, right) => left.size - right.size);
+function intersect(...[sets, reserve]: Parameters<SetOperation>): Set<BinaryText> {
+  const [smallest = new MemberSet(), ...others] = sets.toSorted((first, second) => first.size - second.size);
   reserve([smallest]);
   let found = [...smallest.keys()];
-  for (const members of others) found = within(found, members);
+  for (const members of others) found = filterMembers(found, members);
   return new Set(found);
 }
 
-function within(names: readonly BinaryText[], members: MemberSet): BinaryText[] {
-  return parted(names).flatMap((some) => {
-    members.prepare(some);
-    return some.filter((name) => members.has(name));
+function filterMembers(names: readonly BinaryText[], members: MemberSet): BinaryText[] {
+  return splitIntoBatches(names).flatMap((batch) => {
+    members.prepare(batch);
+    return batch.filter((name) => members.has(name));
   });
 }
 
-function without(names: readonly BinaryText[], members: MemberSet): BinaryText[] {
-  const found = new Set(within(names, members));
+function filterNonMembers(names: readonly BinaryText[], members: MemberSet): BinaryText[] {
+  const found = new Set(filterMembers(names, members));
   return names.filter((name) => !found.has(name));
 }
 
-function parted(names: readonly BinaryText[]): (readonly BinaryText[])[] {
-  const count = Math.ceil(names.length / lookedForAtOnce);
-  return Array.from({ length: count }, (_, part) =>
-    names.slice(part * lookedForAtOnce, (part + 1) * lookedForAtOnce),
+function splitIntoBatches(names: readonly BinaryText[]): (readonly BinaryText[])[] {
+  const count = Math.ceil(names.length / lookupBatchSize);
+  return Array.from({ length: count }, (_, index) =>
+    names.slice(index * lookupBatchSize, (index + 1) * lookupBatchSize),
   );
 }
 
 /** Parses the `LIMIT` option that follows the keys. The limit is Infinity if the option is 0 or absent. Throws `CommandError`. */
-export function withLimit({ keys, rest }: CountedKeys): { readonly keys: Args; readonly limit: number } {
+export function parseLimit({ keys, rest }: NumKeysArgs): { readonly keys: Args; readonly limit: number } {
   let limit = 0;
   for (let index = 0; index < rest.length; index += 2) {
-    if (optionOf(rest[index]) !== 'limit' || index + 1 === rest.length) throw syntaxError();
-    limit = countOf(rest[index + 1], "LIMIT can't be negative");
+    if (toKeyword(rest[index]) !== 'limit' || index + 1 === rest.length) throw syntaxError();
+    limit = parseCount(rest[index + 1], "LIMIT can't be negative");
   }
   return { keys, limit: limit || Infinity };
 }
 
 /** The keys of a command that takes `numkeys`, and the arguments that follow the keys. */
-export interface CountedKeys {
+export interface NumKeysArgs {
   readonly keys: Args;
   readonly rest: Args;
 }
 
-function countedKeysOf(args: Args, at: number): CountedKeys {
+function parseNumKeys(args: Args, numKeysIndex: number): NumKeysArgs {
   const message = 'numkeys should be greater than 0';
-  const count = countOf(args[at], message);
+  const count = parseCount(args[numKeysIndex], message);
   if (count === 0) throw new CommandError(`ERR ${message}`);
-  if (count > args.length - at - 1)
+  if (count > args.length - numKeysIndex - 1)
     throw new CommandError("ERR Number of keys can't be greater than number of args");
-  return { keys: args.slice(at + 1, at + 1 + count), rest: args.slice(at + 1 + count) };
+  return {
+    keys: args.slice(numKeysIndex + 1, numKeysIndex + 1 + count),
+    rest: args.slice(numKeysIndex + 1 + count),
+  };
 }

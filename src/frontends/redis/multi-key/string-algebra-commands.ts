@@ -1,19 +1,19 @@
 /** Commands that compare or combine the strings of several keys: `BITOP` and `LCS`. */
 
 import type { Command } from '../command/command.ts';
-import { optionOf, syntaxError, type Args } from '../command/command-args.ts';
+import { toKeyword, syntaxError, type Args } from '../command/command-args.ts';
 import { defineCommand } from '../command/define-command.ts';
 import type { KeyCell } from '../engine/key-cell.ts';
-import { integerOf } from '../command/numbers.ts';
+import { parseInteger } from '../command/numbers.ts';
 import { arrayReply, CommandError, integerReply, mapReply, type Reply } from '../protocol/reply.ts';
-import { bytesIn, setString } from '../strings/string-cell.ts';
+import { getStringBytes, setString } from '../strings/string-cell.ts';
 
-const none = Buffer.alloc(0);
+const emptyBuffer = Buffer.alloc(0);
 /**
  * The maximum product of the two string lengths in `LCS`. At this limit, the dynamic programming table uses 64 MiB and takes about 100 ms
  * to fill.
  */
-const comparedMax = 2 ** 24;
+const lcsCellsMax = 2 ** 24;
 
 export const stringAlgebraCommands: readonly Command[] = [
   defineCommand(
@@ -26,32 +26,32 @@ export const stringAlgebraCommands: readonly Command[] = [
     'lcs key1 key2 [LEN] [IDX] [MINMATCHLEN min-match-len] [WITHMATCHLEN]',
     'string readonly 7.0.0',
     'Returns the longest common subsequence of two strings.',
-    compare,
+    lcsReply,
   ),
 ];
 
 function combineBits(cell: KeyCell, args: Args): Reply {
-  const operation = optionOf(args[1]);
-  const sources = args.slice(3).map((key) => bytesIn(cell.beside(key)));
+  const operation = toKeyword(args[1]);
+  const sources = args.slice(3).map((key) => getStringBytes(cell.forKey(key)));
   if (!/^(?:and|or|xor|not)$/.test(operation)) throw syntaxError();
   if (operation === 'not' && sources.length !== 1) {
     throw new CommandError('ERR BITOP NOT must be called with a single source key.');
   }
   const length = Math.max(...sources.map((source) => source.length));
-  const [first = none, ...others] = sources;
+  const [first = emptyBuffer, ...others] = sources;
   const result = new Uint8Array(length);
   result.set(first);
-  for (let at = 0; at < length; at++) {
-    let byte = result[at] ?? 0;
+  for (let offset = 0; offset < length; offset++) {
+    let byte = result[offset] ?? 0;
     if (operation === 'not') byte = ~byte;
     for (const other of others) {
-      const right = other[at] ?? 0;
+      const right = other[offset] ?? 0;
       byte = operation === 'and' ? byte & right : operation === 'or' ? byte | right : byte ^ right;
     }
-    result[at] = byte;
+    result[offset] = byte;
   }
-  if (length === 0) cell.during('del', () => cell.delete());
-  else cell.during('set', () => setString(cell, result));
+  if (length === 0) cell.withEvent('del', () => cell.delete());
+  else cell.withEvent('set', () => setString(cell, result));
   return integerReply(length);
 }
 
@@ -62,48 +62,48 @@ interface Match {
   readonly length: number;
 }
 
-function compare(cell: KeyCell, args: Args): Reply {
-  let [isLength, isIndexed, withLengths, lengthMin] = [false, false, false, 0];
+function lcsReply(cell: KeyCell, args: Args): Reply {
+  let [returnsLength, returnsIndexes, withLengths, lengthMin] = [false, false, false, 0];
   for (let index = 3; index < args.length; index++) {
-    const option = optionOf(args[index]);
-    if (option === 'len') isLength = true;
-    else if (option === 'idx') isIndexed = true;
+    const option = toKeyword(args[index]);
+    if (option === 'len') returnsLength = true;
+    else if (option === 'idx') returnsIndexes = true;
     else if (option === 'withmatchlen') withLengths = true;
-    else if (option === 'minmatchlen' && index + 1 < args.length) lengthMin = integerOf(args[++index]);
+    else if (option === 'minmatchlen' && index + 1 < args.length) lengthMin = parseInteger(args[++index]);
     else throw syntaxError();
   }
-  if (isLength && isIndexed) {
+  if (returnsLength && returnsIndexes) {
     throw new CommandError('ERR If you want both the length and indexes, please just use IDX.');
   }
-  const cells = [args[1], args[2]].map((key) => cell.beside(key ?? none));
+  const cells = [args[1], args[2]].map((key) => cell.forKey(key ?? emptyBuffer));
   if (cells.some(({ value }) => value !== undefined && value.kind !== 'string')) {
     throw new CommandError('ERR The specified keys must contain string values');
   }
-  const [left, right] = cells.map(bytesIn);
-  const { bytes, matches } = commonIn(left ?? none, right ?? none);
-  if (isLength) return integerReply(bytes.length);
-  if (!isIndexed) return { kind: 'bulk', value: bytes };
-  const rangeOf = (start: number, length: number): Reply =>
+  const [left, right] = cells.map(getStringBytes);
+  const { bytes, matches } = computeLcs(left ?? emptyBuffer, right ?? emptyBuffer);
+  if (returnsLength) return integerReply(bytes.length);
+  if (!returnsIndexes) return { kind: 'bulk', value: bytes };
+  const rangeReply = (start: number, length: number): Reply =>
     arrayReply([integerReply(start), integerReply(start + length - 1)]);
-  const shown = matches
+  const matchReplies = matches
     .filter(({ length }) => length >= lengthMin)
     .map((match) =>
       arrayReply([
-        rangeOf(match.left, match.length),
-        rangeOf(match.right, match.length),
+        rangeReply(match.left, match.length),
+        rangeReply(match.right, match.length),
         ...(withLengths ? [integerReply(match.length)] : []),
       ]),
     );
-  return mapReply({ matches: arrayReply(shown), len: integerReply(bytes.length) });
+  return mapReply({ matches: arrayReply(matchReplies), len: integerReply(bytes.length) });
 }
 
 /** The longest common subsequence. As in Redis, the matches are listed from the end of the strings to their start. */
-function commonIn(
+function computeLcs(
   left: Uint8Array,
   right: Uint8Array,
 ): { readonly bytes: Uint8Array; readonly matches: readonly Match[] } {
   const width = right.length + 1;
-  if ((left.length + 1) * width > comparedMax) {
+  if ((left.length + 1) * width > lcsCellsMax) {
     throw new CommandError('ERR these strings are too long to compare; compare them in the client');
   }
   const lengths = new Uint32Array((left.length + 1) * width);
@@ -118,10 +118,10 @@ function commonIn(
   }
   const bytes = new Uint8Array(lengthAt(left.length, right.length));
   const matches: Match[] = [];
-  let [row, column, at] = [left.length, right.length, bytes.length];
+  let [row, column, offset] = [left.length, right.length, bytes.length];
   while (row > 0 && column > 0) {
     if (left[row - 1] === right[column - 1]) {
-      bytes[--at] = left[--row] ?? 0;
+      bytes[--offset] = left[--row] ?? 0;
       column--;
       const last = matches.at(-1);
       if (last?.left === row + 1 && last.right === column + 1) {

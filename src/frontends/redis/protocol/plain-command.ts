@@ -17,16 +17,16 @@ const carriageReturn = 0x0d;
 const lineFeed = 0x0a;
 const zero = 0x30;
 /** ORing this bit into a byte converts an upper-case ASCII letter to lower case. It never turns a non-letter into a letter. */
-const smallBit = 0x20;
+const lowerCaseBit = 0x20;
 const letters = { g: 0x67, s: 0x73, e: 0x65, t: 0x74 } as const;
 const names = {
   small: { read: [Buffer.from('get')], write: [Buffer.from('set')] },
   capital: { read: [Buffer.from('GET')], write: [Buffer.from('SET')] },
 } as const;
-const nothing: Buffer = Buffer.alloc(0);
+const emptyBuffer: Buffer = Buffer.alloc(0);
 /** The length of the fixed prefix: the array header and the command name. */
-const headBytes = '*2\r\n$3\r\nGET\r\n'.length;
-const bytesMin = headBytes + '$0\r\n\r\n'.length;
+const headerBytes = '*2\r\n$3\r\nGET\r\n'.length;
+const bytesMin = headerBytes + '$0\r\n\r\n'.length;
 /** The maximum digits in an argument length. Longer numbers are left to the general parser, which rejects them. */
 const digitsMax = 9;
 
@@ -40,7 +40,7 @@ export class PlainCommandReader {
   /** The command's name, in upper or lower case as it was sent. */
   name: readonly Buffer[] = names.small.read;
   /** The received chunk, and the position of the key in it. */
-  source = nothing;
+  source = emptyBuffer;
   keyStart = 0;
   keyLength = 0;
   /** The position of the value in the chunk, for `SET`. */
@@ -59,17 +59,17 @@ export class PlainCommandReader {
   read(chunk: Buffer, start: number): boolean {
     if (chunk.length - start < bytesMin) return false;
     const isWrite = chunk[start + 1] === zero + 3;
-    if (!isHead(chunk, start, isWrite)) return false;
-    this.end = start + headBytes;
+    if (!matchesHeader(chunk, start, isWrite)) return false;
+    this.end = start + headerBytes;
     this.requestBytes = 'GET'.length + argumentOverheadBytes;
-    this.keyLength = this.#argument(chunk);
+    this.keyLength = this.#readArgument(chunk);
     if (this.keyLength < 0) return false;
     this.keyStart = this.end - 2 - this.keyLength;
     this.access = isWrite ? 'write' : 'read';
-    this.name = names[((chunk[start + 8] ?? 0) & smallBit) === 0 ? 'capital' : 'small'][this.access];
+    this.name = names[((chunk[start + 8] ?? 0) & lowerCaseBit) === 0 ? 'capital' : 'small'][this.access];
     this.source = chunk;
     if (!isWrite) return true;
-    this.valueLength = this.#argument(chunk);
+    this.valueLength = this.#readArgument(chunk);
     this.valueStart = this.end - 2 - this.valueLength;
     return this.valueLength >= 0;
   }
@@ -77,7 +77,7 @@ export class PlainCommandReader {
   /**
    * Reads the argument at `end`, advances `end` past it, and returns its length. Returns -1 if the general parser must handle the request.
    */
-  #argument(chunk: Buffer): number {
+  #readArgument(chunk: Buffer): number {
     const { argumentBytesMax, requestBytesMax } = this.#limits;
     const available = chunk.length;
     let index = this.end;
@@ -101,11 +101,11 @@ export class PlainCommandReader {
 }
 
 /** Whether the bytes at `start` begin a two-element `GET` or a three-element `SET` request. The name is case-insensitive. */
-function isHead(chunk: Buffer, start: number, isWrite: boolean): boolean {
+function matchesHeader(chunk: Buffer, start: number, isWrite: boolean): boolean {
   return (
-    ((chunk[start + 8] ?? 0) | smallBit) === (isWrite ? letters.s : letters.g) &&
-    ((chunk[start + 9] ?? 0) | smallBit) === letters.e &&
-    ((chunk[start + 10] ?? 0) | smallBit) === letters.t &&
+    ((chunk[start + 8] ?? 0) | lowerCaseBit) === (isWrite ? letters.s : letters.g) &&
+    ((chunk[start + 9] ?? 0) | lowerCaseBit) === letters.e &&
+    ((chunk[start + 10] ?? 0) | lowerCaseBit) === letters.t &&
     chunk[start] === asterisk &&
     (isWrite || chunk[start + 1] === zero + 2) &&
     isLineEnd(chunk, start + 2) &&

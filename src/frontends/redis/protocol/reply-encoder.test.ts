@@ -13,7 +13,7 @@ import {
   mapReply,
   nullReply,
   okReply,
-  replyBytesOf,
+  measureReply,
   textReply,
   type Reply,
 } from './reply.ts';
@@ -62,7 +62,7 @@ test('the value of a record is encoded straight from its buffer, at any size', (
     const record = encodeRecord({ key: Buffer.from('key'), value, dot }, crc32, murmur3);
     const found = { kind: 'found', version: record.version, answered: 2, required: 2 } as const;
     for (const reply of [found, { ...found, record }]) {
-      assert.equal(replyBytesOf(reply), length);
+      assert.equal(measureReply(reply), length);
       encoder.encode(reply, 2);
       expected += `$${length}\r\n${Buffer.from(value).toString('latin1')}\r\n`;
     }

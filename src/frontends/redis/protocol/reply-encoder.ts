@@ -11,8 +11,8 @@
 import { clientLimits } from '../../client-limits.ts';
 import { valueBytesOf } from '../../../core/record/record-value.ts';
 import type { StoredRecord } from '../../../core/record/record.ts';
-import { doubleText } from '../command/numbers.ts';
-import { wholeReplyOf, type ProtocolVersion, type Reply, type ReplyShape } from './reply.ts';
+import { formatDouble } from '../command/numbers.ts';
+import { materializeReply, type ProtocolVersion, type Reply, type ReplyShape } from './reply.ts';
 
 /** These limits are copied into constants, because a lookup in the large `clientLimits` object takes longer than writing a short reply. */
 const { redisCopiedReplyBytesMax: copiedBytesMax, redisOutputSlabBytes: slabBytes } = clientLimits;
@@ -21,14 +21,14 @@ const lineFeed = 0x0a;
 const lineEnd = Buffer.from('\r\n', 'latin1');
 /** `+OK` is the most frequent reply, so it is encoded in advance. */
 const ok = Buffer.from('+OK\r\n', 'latin1');
-const oneOk: readonly Buffer[] = [ok];
-const nullOfVersion2 = Buffer.from('$-1\r\n', 'latin1');
-const nullArrayOfVersion2 = Buffer.from('*-1\r\n', 'latin1');
-const nullOfVersion3 = Buffer.from('_\r\n', 'latin1');
+const okChunks: readonly Buffer[] = [ok];
+const resp2Null = Buffer.from('$-1\r\n', 'latin1');
+const resp2NullArray = Buffer.from('*-1\r\n', 'latin1');
+const resp3Null = Buffer.from('_\r\n', 'latin1');
 /** Up to this length, copying a value 32 bits at a time is cheaper than creating a `subarray` view of it. */
-const viewlessBytesMax = 256;
+const directCopyBytesMax = 256;
 /** The maximum size of a reply's header: its type, a sign, fifteen digits and the line ending. */
-const headBytesMax = 24;
+const headerBytesMax = 24;
 
 export class ReplyEncoder {
   #slab: Buffer = Buffer.allocUnsafeSlow(slabBytes);
@@ -38,8 +38,8 @@ export class ReplyEncoder {
   /** The slab offset of the first byte that the next `take` will return. */
   #takeStart = 0;
   /** The slab offset of the first byte that the last `take` returned. Earlier bytes may still be in use. */
-  #takenFrom = 0;
-  readonly #copier = new ShortCopier();
+  #lastTakeStart = 0;
+  readonly #copier = new SmallCopier();
   #chunks: Buffer[] = [];
   #chunkBytes = 0;
 
@@ -59,29 +59,29 @@ export class ReplyEncoder {
         for (const chunk of reply.chunks) this.#bytes(chunk);
         return;
       case 'lazy':
-        return this.encode(wholeReplyOf(reply), protocol);
+        return this.encode(materializeReply(reply), protocol);
       case 'found':
-        return reply.record === undefined ? this.#bulk(reply.version.value) : this.#valueOf(reply.record);
+        return reply.record === undefined ? this.#bulk(reply.version.value) : this.#recordValue(reply.record);
       case 'simple':
-        return reply.text === 'OK' ? this.#fixed(ok) : this.#line('+', reply.text);
+        return reply.text === 'OK' ? this.#constant(ok) : this.#line('+', reply.text);
       case 'error':
         return this.#line('-', reply.text, reply.encoding);
       case 'integer':
         if (typeof reply.value === 'bigint') return this.#line(':', String(reply.value));
-        return this.#head(0x3a, reply.value);
+        return this.#header(0x3a, reply.value);
       case 'double':
-        if (protocol === 3) return this.#line(',', reply.text ?? doubleText(reply.value));
-        return this.#bulk(Buffer.from(reply.text ?? doubleText(reply.value), 'latin1'));
+        if (protocol === 3) return this.#line(',', reply.text ?? formatDouble(reply.value));
+        return this.#bulk(Buffer.from(reply.text ?? formatDouble(reply.value), 'latin1'));
       case 'boolean':
         return protocol === 3
           ? this.#line('#', reply.value ? 't' : 'f')
-          : this.#head(0x3a, Number(reply.value));
+          : this.#header(0x3a, Number(reply.value));
       case 'big-number':
         return protocol === 3 ? this.#line('(', reply.text) : this.#bulk(Buffer.from(reply.text, 'latin1'));
       case 'null':
-        return this.#fixed(protocol === 3 ? nullOfVersion3 : nullOfVersion2);
+        return this.#constant(protocol === 3 ? resp3Null : resp2Null);
       case 'null-array':
-        return this.#fixed(protocol === 3 ? nullOfVersion3 : nullArrayOfVersion2);
+        return this.#constant(protocol === 3 ? resp3Null : resp2NullArray);
       case 'text':
         if (reply.encoding === 'latin1') return this.#latin1(reply.text);
         return this.#bulk(Buffer.from(reply.text, 'utf8'));
@@ -89,27 +89,27 @@ export class ReplyEncoder {
         return this.#verbatim(Buffer.from(reply.text, 'utf8'), protocol);
       case 'array':
       case 'set':
-        this.encodeHead(reply.kind, reply.items.length, protocol);
+        this.encodeHeader(reply.kind, reply.items.length, protocol);
         for (const item of reply.items) this.encode(item, protocol);
         return;
       case 'push':
-        this.#head(protocol === 3 ? 0x3e : 0x2a, reply.items.length);
+        this.#header(protocol === 3 ? 0x3e : 0x2a, reply.items.length);
         for (const item of reply.items) this.encode(item, protocol);
         return;
-      case 'several':
-        for (const one of reply.replies) this.encode(one, protocol);
+      case 'sequence':
+        for (const item of reply.replies) this.encode(item, protocol);
         return;
       case 'nested-map':
-        this.#head(protocol === 3 ? 0x25 : 0x2a, reply.entries.length);
+        this.#header(protocol === 3 ? 0x25 : 0x2a, reply.entries.length);
         for (const [name, value] of reply.entries) {
-          if (protocol === 2) this.#head(0x2a, 2);
+          if (protocol === 2) this.#header(0x2a, 2);
           this.encode(name, protocol);
           this.encode(value, protocol);
         }
         return;
       case 'map':
       case 'pairs':
-        this.encodeHead(reply.kind, 2 * reply.entries.length, protocol);
+        this.encodeHeader(reply.kind, 2 * reply.entries.length, protocol);
         for (const [name, value] of reply.entries) {
           this.encodeItem(reply.kind, 0, name, protocol);
           this.encode(value, protocol);
@@ -118,43 +118,43 @@ export class ReplyEncoder {
   }
 
   /** Appends the header of an aggregate. Each name and each value of a map or of pairs counts as one item. */
-  encodeHead(shape: ReplyShape, items: number, protocol: ProtocolVersion): void {
-    if (protocol === 2 || shape === 'array') this.#head(0x2a, items);
-    else if (shape === 'set') this.#head(0x7e, items);
-    else this.#head(shape === 'map' ? 0x25 : 0x2a, items / 2);
+  encodeHeader(shape: ReplyShape, items: number, protocol: ProtocolVersion): void {
+    if (protocol === 2 || shape === 'array') this.#header(0x2a, items);
+    else if (shape === 'set') this.#header(0x7e, items);
+    else this.#header(shape === 'map' ? 0x25 : 0x2a, items / 2);
   }
 
   /** Appends the item at position `index` of an aggregate. */
   encodeItem(shape: ReplyShape, index: number, item: Reply, protocol: ProtocolVersion): void {
-    if (shape === 'pairs' && protocol === 3 && index % 2 === 0) this.#head(0x2a, 2);
+    if (shape === 'pairs' && protocol === 3 && index % 2 === 0) this.#header(0x2a, 2);
     this.encode(item, protocol);
   }
 
   /** Returns the bytes encoded since the last call, in order. The chunks remain valid until `rewind` is called. */
   take(): readonly Buffer[] {
-    this.#takenFrom = this.#takeStart;
-    if (this.#isOneOk()) {
+    this.#lastTakeStart = this.#takeStart;
+    if (this.#isOnlyOk()) {
       this.#end = this.#start;
-      return oneOk;
+      return okChunks;
     }
-    this.#close();
+    this.#finishChunk();
     this.#takeStart = this.#end;
-    const taken = this.#chunks;
+    const chunks = this.#chunks;
     this.#chunks = [];
     this.#chunkBytes = 0;
-    return taken;
+    return chunks;
   }
 
   /** Releases the chunks that the last `take` returned, so that their memory can be reused. */
   rewind(): void {
     if (this.#start !== this.#end || this.#chunks.length > 0) return;
-    this.#start = this.#takenFrom;
-    this.#end = this.#takenFrom;
-    this.#takeStart = this.#takenFrom;
+    this.#start = this.#lastTakeStart;
+    this.#end = this.#lastTakeStart;
+    this.#takeStart = this.#lastTakeStart;
   }
 
   /** Whether the only pending reply is `+OK`. In that case `take` returns a constant buffer. */
-  #isOneOk(): boolean {
+  #isOnlyOk(): boolean {
     if (this.#chunks.length > 0 || this.#end - this.#start !== ok.length) return false;
     for (let index = 0; index < ok.length; index++) {
       if (this.#slab[this.#start + index] !== ok[index]) return false;
@@ -162,12 +162,12 @@ export class ReplyEncoder {
     return true;
   }
 
-  #valueOf(record: StoredRecord): void {
+  #recordValue(record: StoredRecord): void {
     const length = valueBytesOf(record);
     const { source, end: to } = record;
-    if (length > viewlessBytesMax) return this.#bulk(source.subarray(to - length, to));
-    this.#reserve(headBytesMax + length + 2);
-    const start = writeHead(this.#slab, this.#end, 0x24, length);
+    if (length > directCopyBytesMax) return this.#bulk(source.subarray(to - length, to));
+    this.#reserve(headerBytesMax + length + 2);
+    const start = writeHeader(this.#slab, this.#end, 0x24, length);
     this.#copier.copy(source, to - length, this.#slab, start, length);
     this.#endLine(start + length);
   }
@@ -175,12 +175,12 @@ export class ReplyEncoder {
   #bulk(value: Uint8Array): void {
     if (value.length <= copiedBytesMax) {
       // Reserve space for the header, value and CRLF together, to avoid three separate bounds checks.
-      this.#reserve(headBytesMax + value.length + 2);
-      const start = writeHead(this.#slab, this.#end, 0x24, value.length);
+      this.#reserve(headerBytesMax + value.length + 2);
+      const start = writeHeader(this.#slab, this.#end, 0x24, value.length);
       this.#slab.set(value, start);
       return this.#endLine(start + value.length);
     }
-    this.#head(0x24, value.length);
+    this.#header(0x24, value.length);
     this.#bytes(value);
     this.#bytes(lineEnd);
   }
@@ -188,8 +188,8 @@ export class ReplyEncoder {
   /** Writes a latin1 string as a bulk string. A short string needs no intermediate buffer. */
   #latin1(text: string): void {
     if (text.length > copiedBytesMax) return this.#bulk(Buffer.from(text, 'latin1'));
-    this.#reserve(headBytesMax + text.length + 2);
-    const start = writeHead(this.#slab, this.#end, 0x24, text.length);
+    this.#reserve(headerBytesMax + text.length + 2);
+    const start = writeHeader(this.#slab, this.#end, 0x24, text.length);
     this.#endLine(start + this.#slab.write(text, start, 'latin1'));
   }
 
@@ -201,7 +201,7 @@ export class ReplyEncoder {
 
   #verbatim(text: Buffer, protocol: ProtocolVersion): void {
     if (protocol === 2) return this.#bulk(text);
-    this.#head(0x3d, text.length + 4);
+    this.#header(0x3d, text.length + 4);
     this.#bytes(Buffer.from('txt:', 'latin1'));
     this.#bytes(text);
     this.#bytes(lineEnd);
@@ -209,7 +209,7 @@ export class ReplyEncoder {
 
   #bytes(value: Uint8Array): void {
     if (value.length > copiedBytesMax) {
-      this.#close();
+      this.#finishChunk();
       this.#chunks.push(Buffer.from(value.buffer, value.byteOffset, value.length));
       this.#chunkBytes += value.length;
       return;
@@ -220,7 +220,7 @@ export class ReplyEncoder {
   }
 
   /** Like `#bytes`, but for very short constants, where a loop is faster than calling `set`. */
-  #fixed(text: Uint8Array): void {
+  #constant(text: Uint8Array): void {
     this.#reserve(text.length);
     for (const byte of text) this.#slab[this.#end++] = byte;
   }
@@ -231,15 +231,15 @@ export class ReplyEncoder {
     this.#bytes(line);
   }
 
-  #head(type: number, value: number): void {
-    this.#reserve(headBytesMax);
-    this.#end = writeHead(this.#slab, this.#end, type, value);
+  #header(type: number, value: number): void {
+    this.#reserve(headerBytesMax);
+    this.#end = writeHeader(this.#slab, this.#end, type, value);
   }
 
   /** Ensures that the slab has `bytes` of free space, allocating a new slab if needed. */
   #reserve(bytes: number): void {
     if (this.#end + bytes <= this.#slab.length) return;
-    this.#close();
+    this.#finishChunk();
     this.#slab = Buffer.allocUnsafeSlow(slabBytes);
     this.#start = 0;
     this.#end = 0;
@@ -247,7 +247,7 @@ export class ReplyEncoder {
   }
 
   /** Turns the pending bytes of the slab into a chunk. */
-  #close(): void {
+  #finishChunk(): void {
     if (this.#start === this.#end) return;
     this.#chunks.push(this.#slab.subarray(this.#start, this.#end));
     this.#chunkBytes += this.#end - this.#start;
@@ -256,7 +256,7 @@ export class ReplyEncoder {
 }
 
 /** Writes a type byte, an integer and CRLF, usually without creating a string. Returns the offset after the CRLF. */
-function writeHead(slab: Buffer, start: number, type: number, value: number): number {
+function writeHeader(slab: Buffer, start: number, type: number, value: number): number {
   let end = start;
   slab[end++] = type;
   if (value >= 0 && value < 10) {
@@ -286,31 +286,31 @@ function writeHead(slab: Buffer, start: number, type: number, value: number): nu
  * words through `DataView`s instead. Consecutive values usually come from the same buffer, so the `DataView`s of the last source and target
  * are cached.
  */
-class ShortCopier {
+class SmallCopier {
   #source: Uint8Array = new Uint8Array(0);
-  #sourceWords = wordsOf(this.#source);
+  #sourceView = toDataView(this.#source);
   #target = this.#source;
-  #targetWords = this.#sourceWords;
+  #targetView = this.#sourceView;
 
   /** Copies `length` bytes; both ranges must lie within their arrays. */
   copy(source: Uint8Array, from: number, target: Uint8Array, to: number, length: number): void {
     if (source !== this.#source) {
       this.#source = source;
-      this.#sourceWords = wordsOf(source);
+      this.#sourceView = toDataView(source);
     }
     if (target !== this.#target) {
       this.#target = target;
-      this.#targetWords = wordsOf(target);
+      this.#targetView = toDataView(target);
     }
-    const [words, targetWords] = [this.#sourceWords, this.#targetWords];
+    const [sourceView, targetView] = [this.#sourceView, this.#targetView];
     let index = 0;
     for (; index + 4 <= length; index += 4) {
-      targetWords.setInt32(to + index, words.getInt32(from + index, true), true);
+      targetView.setInt32(to + index, sourceView.getInt32(from + index, true), true);
     }
     for (; index < length; index++) target[to + index] = source[from + index] ?? 0;
   }
 }
 
-function wordsOf({ buffer, byteOffset, length }: Uint8Array): DataView {
+function toDataView({ buffer, byteOffset, length }: Uint8Array): DataView {
   return new DataView(buffer, byteOffset, length);
 }

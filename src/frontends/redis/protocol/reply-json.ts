@@ -13,7 +13,7 @@ const lineFeed = 0x0a;
  * Converts a reply by encoding it as RESP2 and parsing the result. This also handles replies from another region, which arrive already
  * encoded.
  */
-export function jsonOfReply(reply: Reply): unknown {
+export function replyToJson(reply: Reply): unknown {
   const encoder = new ReplyEncoder();
   encoder.encode(reply, 2);
   return new ReplyReader(Buffer.concat(encoder.take())).next();
@@ -21,26 +21,26 @@ export function jsonOfReply(reply: Reply): unknown {
 
 class ReplyReader {
   readonly #bytes: Buffer;
-  #at = 0;
+  #offset = 0;
 
   constructor(bytes: Buffer) {
     this.#bytes = bytes;
   }
 
   next(): unknown {
-    if (this.#at >= this.#bytes.length) return null;
-    const type = String.fromCharCode(this.#bytes[this.#at] ?? 0);
-    const end = this.#bytes.indexOf(lineFeed, this.#at) - 1;
-    const line = this.#bytes.toString('utf8', this.#at + 1, end);
-    this.#at = end + 2;
+    if (this.#offset >= this.#bytes.length) return null;
+    const type = String.fromCharCode(this.#bytes[this.#offset] ?? 0);
+    const end = this.#bytes.indexOf(lineFeed, this.#offset) - 1;
+    const line = this.#bytes.toString('utf8', this.#offset + 1, end);
+    this.#offset = end + 2;
     const number = Number(line);
     if (type === '-') return { error: line };
     if (type === ':') return Number.isSafeInteger(number) ? number : line;
     if (type === '+') return line;
     if (number < 0) return null;
     if (type === '*') return Array.from({ length: number }, () => this.next());
-    const value = this.#bytes.subarray(this.#at, this.#at + number);
-    this.#at += number + 2;
+    const value = this.#bytes.subarray(this.#offset, this.#offset + number);
+    this.#offset += number + 2;
     return utf8TextOf(value) ?? { base64: encodeBase64(value) };
   }
 }

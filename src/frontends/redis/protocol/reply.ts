@@ -51,7 +51,7 @@ export type Reply =
   /** An out-of-band push, such as a pub/sub message; an array in RESP2. */
   | { readonly kind: 'push'; readonly items: readonly Reply[] }
   /** Several consecutive replies. */
-  | { readonly kind: 'several'; readonly replies: readonly Reply[] }
+  | { readonly kind: 'sequence'; readonly replies: readonly Reply[] }
   /** A reply that was already encoded by the region to which the request was forwarded. */
   | { readonly kind: 'encoded'; readonly value: Uint8Array }
   /** A large reply that was encoded for its client while it was built (memory/reply-builder.ts). `bytes` is the length of all chunks. */
@@ -72,7 +72,7 @@ export interface LazyReply {
   readonly shape: ReplyShape;
   readonly elements: Iterable<unknown>;
   /** Converts an element to one item, or to a pair for the shapes `map` and `pairs`. */
-  readonly itemsOf: (element: unknown) => Reply | readonly [Reply, Reply];
+  readonly toItems: (element: unknown) => Reply | readonly [Reply, Reply];
   /** An estimate of the encoded size; 0 if it is small or unknown. */
   readonly expectedBytes: number;
 }
@@ -101,24 +101,24 @@ export class CommandError extends Error {
 }
 
 /** Aborts a running operation, such as a script that takes too long. All changes of the operation are discarded. */
-export class StoppedOperation extends CommandError {
+export class OperationAbortedError extends CommandError {
   constructor({ message, reply }: CommandError) {
     super(message, reply.encoding);
   }
 }
 
 /** The error for a command that is applied to a value of the wrong type. */
-export function wrongType(): CommandError {
+export function wrongTypeError(): CommandError {
   return new CommandError('WRONGTYPE Operation against a key holding the wrong kind of value');
 }
 
 /** The error for keys that cannot be updated in one atomic operation. The message starts with Redis Cluster's `CROSSSLOT` text. */
-export function crossSlot(reason: string): CommandError {
+export function crossSlotError(reason: string): CommandError {
   return new CommandError(`CROSSSLOT Keys in request don't hash to the same slot: ${reason}`);
 }
 
 /** The error for a reply of several elements that exceeds the size limit. */
-export function replyTooLarge(): CommandError {
+export function replyTooLargeError(): CommandError {
   const limit = sizeText(clientLimits.clientOutputBytesMax);
   return new CommandError(`ERR the reply exceeds ${limit}; request fewer elements at once`);
 }
@@ -149,31 +149,31 @@ export function mapReply(fields: Readonly<Record<string, Reply>>): Reply {
 }
 
 /** An aggregate reply. For the shapes `map` and `pairs`, the items alternate between names and values. */
-export function aggregateOf(shape: ReplyShape, items: readonly Reply[]): Reply {
+export function aggregateReply(shape: ReplyShape, items: readonly Reply[]): Reply {
   if (shape === 'array' || shape === 'set') return { kind: shape, items };
   const entries: (readonly [Reply, Reply])[] = [];
-  for (let at = 0; at < items.length; at += 2)
-    entries.push([items[at] ?? nullReply, items[at + 1] ?? nullReply]);
+  for (let index = 0; index < items.length; index += 2)
+    entries.push([items[index] ?? nullReply, items[index + 1] ?? nullReply]);
   return { kind: shape, entries };
 }
 
 /** Produces all items of a lazy reply at once. Throws `CommandError` if several elements exceed the size limit. */
-export function wholeReplyOf({ shape, elements, itemsOf }: LazyReply): Reply {
+export function materializeReply({ shape, elements, toItems }: LazyReply): Reply {
   const items: Reply[] = [];
   let bytes = 0;
   for (const element of elements) {
-    const [isFirst, made] = [items.length === 0, itemsOf(element)];
-    for (const item of 'kind' in made ? [made] : made) {
+    const [isFirst, produced] = [items.length === 0, toItems(element)];
+    for (const item of 'kind' in produced ? [produced] : produced) {
       items.push(item);
-      bytes += replyBytesOf(item) + itemBytesMin;
+      bytes += measureReply(item) + itemBytesMin;
     }
-    if (!isFirst && bytes > clientLimits.clientOutputBytesMax) throw replyTooLarge();
+    if (!isFirst && bytes > clientLimits.clientOutputBytesMax) throw replyTooLargeError();
   }
-  return aggregateOf(shape, items);
+  return aggregateReply(shape, items);
 }
 
 /** The approximate memory that a reply uses until it is sent. */
-export function replyBytesOf(reply: Reply): number {
+export function measureReply(reply: Reply): number {
   switch (reply.kind) {
     case 'bulk':
     case 'encoded':
@@ -184,17 +184,17 @@ export function replyBytesOf(reply: Reply): number {
       return reply.expectedBytes;
     case 'found':
       return reply.record === undefined ? reply.version.value.length : valueBytesOf(reply.record);
-    case 'several':
-      return replyBytesOf(arrayReply(reply.replies));
+    case 'sequence':
+      return measureReply(arrayReply(reply.replies));
     case 'array':
     case 'set':
     case 'push':
-      return reply.items.reduce((sum, item) => sum + replyBytesOf(item) + 16, 16);
+      return reply.items.reduce((sum, item) => sum + measureReply(item) + 16, 16);
     case 'map':
     case 'nested-map':
     case 'pairs':
       return reply.entries.reduce(
-        (sum, [name, value]) => sum + replyBytesOf(name) + replyBytesOf(value) + 16,
+        (sum, [name, value]) => sum + measureReply(name) + measureReply(value) + 16,
         16,
       );
     case 'integer':

@@ -22,26 +22,26 @@ const asterisk = 0x2a;
 const dollar = 0x24;
 const carriageReturn = 0x0d;
 const lineFeed = 0x0a;
-const nothing: Buffer = Buffer.alloc(0);
+const emptyBuffer: Buffer = Buffer.alloc(0);
 
 /** A request with at most this many arguments is parsed without asking `admits`. */
-const freeArgumentsMax = 64;
+const unmeteredArgumentsMax = 64;
 
 export class RequestParser {
   readonly #limits: RequestLimits;
   readonly #plain: PlainCommandReader;
-  #chunk = nothing;
+  #chunk = emptyBuffer;
   #offset = 0;
   /** The position at which the search for a line ending resumes. It prevents rescanning a line that arrives in many chunks. */
   #searchFrom = 0;
   #arguments: Buffer[] = [];
   /** The number of arguments of the current request that are still to be read; 0 between requests. */
-  #missing = 0;
+  #remainingArguments = 0;
   /** Length of the current argument; -1 while it is unknown. */
   #length = -1;
   /** The pieces of the current argument that have arrived so far. */
-  #pieces: Buffer[] = [];
-  #piecesBytes = 0;
+  #fragments: Buffer[] = [];
+  #fragmentBytes = 0;
   /** Size of the current request so far: its complete arguments, and the overhead of each. */
   #requestBytes = 0;
   /** The error for the current request, if it exceeds a size limit. The rest of the request is then skipped. */
@@ -55,27 +55,27 @@ export class RequestParser {
 
   /** Whether the current request has many arguments, and has not been admitted yet. */
   isAwaitingAdmission = false;
-  readonly #admits: (count: number) => boolean;
+  readonly #tryAdmit: (count: number) => boolean;
 
   /**
-   * Each parsed argument takes heap. So before the arguments of a long request are parsed, `admits` is called with their number. If it
+   * Each parsed argument takes heap. So before the arguments of a long request are parsed, `tryAdmit` is called with their number. If it
    * returns false, `next` returns undefined, and asks again at its next call.
    */
-  constructor(limits: RequestLimits, admits: (count: number) => boolean = () => true) {
-    this.#admits = admits;
+  constructor(limits: RequestLimits, tryAdmit: (count: number) => boolean = () => true) {
+    this.#tryAdmit = tryAdmit;
     this.#limits = limits;
     this.#plain = new PlainCommandReader(limits);
   }
 
   /** The number of bytes buffered for requests that have not been returned yet. */
   get bufferedBytes(): number {
-    const piecesBytes = this.#refusal === undefined ? this.#piecesBytes : 0;
-    return this.#chunk.length - this.#offset + this.#requestBytes + piecesBytes;
+    const fragmentBytes = this.#refusal === undefined ? this.#fragmentBytes : 0;
+    return this.#chunk.length - this.#offset + this.#requestBytes + fragmentBytes;
   }
 
   /** Whether a request has begun but is incomplete. */
   get isPartial(): boolean {
-    return this.#missing > 0 || this.#offset < this.#chunk.length;
+    return this.#remainingArguments > 0 || this.#offset < this.#chunk.length;
   }
 
   /** Adds received bytes. The parser takes ownership of the chunk, so the caller must not modify it. */
@@ -94,7 +94,7 @@ export class RequestParser {
    * request it returns undefined, and the caller must use `next`.
    */
   nextPlain(): PlainCommandReader | undefined {
-    if (this.#missing > 0 || this.#offset >= this.#chunk.length) return undefined;
+    if (this.#remainingArguments > 0 || this.#offset >= this.#chunk.length) return undefined;
     if (!this.#plain.read(this.#chunk, this.#offset)) return undefined;
     this.#offset = this.#plain.end;
     this.#searchFrom = this.#offset;
@@ -110,34 +110,34 @@ export class RequestParser {
   next(): Buffer[] | undefined {
     this.lastRefusal = undefined;
     for (;;) {
-      if (this.#missing === 0) {
+      if (this.#remainingArguments === 0) {
         if (this.#offset >= this.#chunk.length) return this.#waitForMore();
         if (this.#chunk[this.#offset] !== asterisk) {
-          const line = this.#line('too big inline request');
+          const line = this.#readLine('too big inline request');
           if (line === undefined) return undefined;
-          const args = this.#wordsOf(line);
+          const args = this.#parseInline(line);
           if (args.length > 0) return args;
           continue;
         }
-        const count = this.#number('multibulk', 'too big mbulk count string');
+        const count = this.#readNumber('multibulk', 'too big mbulk count string');
         if (count === undefined) return undefined;
         if (count > this.#limits.argumentsMax) throw new ProtocolError('invalid multibulk length');
         if (count <= 0) continue;
-        this.#missing = count;
-        this.isAwaitingAdmission = count > freeArgumentsMax;
+        this.#remainingArguments = count;
+        this.isAwaitingAdmission = count > unmeteredArgumentsMax;
       }
       if (this.isAwaitingAdmission) {
-        if (!this.#admits(this.#missing)) return undefined;
+        if (!this.#tryAdmit(this.#remainingArguments)) return undefined;
         this.isAwaitingAdmission = false;
       }
       if (!this.#readArguments()) return undefined;
-      const taken = this.#arguments;
+      const request = this.#arguments;
       this.#arguments = [];
       this.lastRequestBytes = this.#requestBytes;
       this.lastRefusal = this.#refusal;
       this.#requestBytes = 0;
       this.#refusal = undefined;
-      return taken;
+      return request;
     }
   }
 
@@ -149,17 +149,17 @@ export class RequestParser {
 
   /** Reads arguments until the request is complete. Returns false if more bytes are needed. */
   #readArguments(): boolean {
-    while (this.#missing > 0) {
+    while (this.#remainingArguments > 0) {
       if (this.#length < 0 && !this.#readLength()) return false;
       if (this.#refusal !== undefined) {
-        if (!this.#passOver()) return false;
+        if (!this.#skipArgument()) return false;
         continue;
       }
       const argument = this.#readArgument();
       if (argument === undefined) return false;
       this.#arguments.push(argument);
       this.#length = -1;
-      this.#missing--;
+      this.#remainingArguments--;
     }
     return true;
   }
@@ -171,11 +171,11 @@ export class RequestParser {
       return false;
     }
     if (first !== dollar) {
-      throw new ProtocolError(`expected '$', got '${printable(first)}'`);
+      throw new ProtocolError(`expected '$', got '${toPrintable(first)}'`);
     }
-    const length = this.#number('bulk', 'too big bulk count string');
+    const length = this.#readNumber('bulk', 'too big bulk count string');
     if (length === undefined) return false;
-    if (length < 0 || length > clientLimits.redisPassedOverBytesMax)
+    if (length < 0 || length > clientLimits.redisSkippedBytesMax)
       throw new ProtocolError('invalid bulk length');
     this.#length = length;
     if (this.#refusal !== undefined) return true;
@@ -196,35 +196,35 @@ export class RequestParser {
    * Skips the available bytes of the current argument, because the request was rejected. Returns true once the whole argument and its CRLF
    * have been skipped.
    */
-  #passOver(): boolean {
-    const missing = this.#length + 2 - this.#piecesBytes;
-    const passed = Math.min(missing, this.#chunk.length - this.#offset);
-    this.#offset += passed;
+  #skipArgument(): boolean {
+    const missing = this.#length + 2 - this.#fragmentBytes;
+    const skipped = Math.min(missing, this.#chunk.length - this.#offset);
+    this.#offset += skipped;
     this.#searchFrom = this.#offset;
-    this.#piecesBytes += passed;
-    if (passed < missing) return false;
-    this.#piecesBytes = 0;
+    this.#fragmentBytes += skipped;
+    if (skipped < missing) return false;
+    this.#fragmentBytes = 0;
     this.#length = -1;
-    this.#missing--;
+    this.#remainingArguments--;
     return true;
   }
 
   /** Returns the current argument, or undefined until both the argument and its CRLF have arrived. */
   #readArgument(): Buffer | undefined {
-    const wanted = this.#length - this.#piecesBytes;
+    const neededBytes = this.#length - this.#fragmentBytes;
     const available = this.#chunk.length - this.#offset;
-    if (available < wanted + 2) {
+    if (available < neededBytes + 2) {
       // A small partial argument is left in place, and `push` joins it to the next chunk. A large argument is collected in pieces instead,
       // so that no byte is copied twice.
       if (this.#length > this.#limits.lineBytesMax && available > 0) {
-        const piece = this.#chunk.subarray(this.#offset, this.#offset + Math.min(available, wanted));
-        this.#pieces.push(piece);
-        this.#piecesBytes += piece.length;
-        this.#offset += piece.length;
+        const fragment = this.#chunk.subarray(this.#offset, this.#offset + Math.min(available, neededBytes));
+        this.#fragments.push(fragment);
+        this.#fragmentBytes += fragment.length;
+        this.#offset += fragment.length;
       }
       return undefined;
     }
-    const end = this.#offset + wanted;
+    const end = this.#offset + neededBytes;
     if (this.#chunk[end] !== carriageReturn || this.#chunk[end + 1] !== lineFeed) {
       throw new ProtocolError('expected CRLF after an argument');
     }
@@ -232,15 +232,15 @@ export class RequestParser {
     this.#offset = end + 2;
     this.#searchFrom = this.#offset;
     this.#requestBytes += this.#length;
-    if (this.#pieces.length === 0) return last;
-    const whole = Buffer.concat([...this.#pieces, last]);
-    this.#pieces = [];
-    this.#piecesBytes = 0;
-    return whole;
+    if (this.#fragments.length === 0) return last;
+    const argument = Buffer.concat([...this.#fragments, last]);
+    this.#fragments = [];
+    this.#fragmentBytes = 0;
+    return argument;
   }
 
   /** Reads the number in a `*` or `$` header line. Returns undefined while the line is incomplete. */
-  #number(what: 'multibulk' | 'bulk', tooLong: string): number | undefined {
+  #readNumber(kind: 'multibulk' | 'bulk', overflowMessage: string): number | undefined {
     const start = this.#offset + 1;
     // Fast path: the number is short and its line is usually complete, so parse the digits without first searching for the line ending.
     let value = 0;
@@ -260,19 +260,20 @@ export class RequestParser {
       this.#searchFrom = this.#offset;
       return value;
     }
-    const line = this.#line(tooLong)?.toString('latin1', 1);
+    const line = this.#readLine(overflowMessage)?.toString('latin1', 1);
     if (line === undefined) return undefined;
     // Only a missing, negative, zero-padded or overlong number reaches this point.
     if (/^-[1-9]\d{0,9}$/.test(line)) return Number(line);
-    throw new ProtocolError(`invalid ${what} length`);
+    throw new ProtocolError(`invalid ${kind} length`);
   }
 
   /** Reads the next line, without its LF or CRLF ending. Returns undefined while the line is incomplete. */
-  #line(tooLong: string): Buffer | undefined {
+  #readLine(overflowMessage: string): Buffer | undefined {
     const { lineBytesMax } = this.#limits;
     const end = this.#chunk.indexOf(lineFeed, this.#searchFrom);
     if (end < 0 || end - this.#offset > lineBytesMax) {
-      if (end >= 0 || this.#chunk.length - this.#offset > lineBytesMax) throw new ProtocolError(tooLong);
+      if (end >= 0 || this.#chunk.length - this.#offset > lineBytesMax)
+        throw new ProtocolError(overflowMessage);
       this.#searchFrom = this.#chunk.length;
       return undefined;
     }
@@ -285,7 +286,7 @@ export class RequestParser {
     return line;
   }
 
-  #wordsOf(line: Buffer): Buffer[] {
+  #parseInline(line: Buffer): Buffer[] {
     const args = splitInlineArguments(line);
     if (args === undefined) throw new ProtocolError('unbalanced quotes in request');
     this.lastRequestBytes = line.length + args.length * argumentOverheadBytes;
@@ -294,13 +295,13 @@ export class RequestParser {
 
   /** Releases the fully consumed chunk. */
   #waitForMore(): undefined {
-    this.#chunk = nothing;
+    this.#chunk = emptyBuffer;
     this.#offset = 0;
     this.#searchFrom = 0;
     return undefined;
   }
 }
 
-function printable(byte: number): string {
+function toPrintable(byte: number): string {
   return byte >= 0x20 && byte <= 0x7e ? String.fromCharCode(byte) : '?';
 }

@@ -6,15 +6,15 @@
 import type { ChannelMessage } from '../../../protocol/pubsub-messages.ts';
 import type { MessagesApi } from '../../../replica/pubsub/message-exchange.ts';
 import { CommandError } from '../protocol/reply.ts';
-import { callText, type Monitors, type WatchedServer } from '../admin/monitors.ts';
-import type { ShownCall } from '../admin/shown-words.ts';
+import { formatCall, type Monitors, type MonitoredServer } from '../admin/monitors.ts';
+import type { DisplayedCall } from '../admin/redact-args.ts';
 
 /** The client that runs the transaction or script. */
 interface Publisher {
   mayUseChannel(channel: Uint8Array): boolean;
   readonly node: { readonly messages: Pick<MessagesApi, 'publish' | 'countLocalReceivers'> };
   /** The server, for reporting to `MONITOR` clients. Absent in contexts that cannot run commands, such as loading a function library. */
-  readonly server?: WatchedServer & { readonly monitors: Monitors };
+  readonly server?: MonitoredServer & { readonly monitors: Monitors };
 }
 
 /** The maximum number of commands buffered for `MONITOR`, since a script may run any number of commands. */
@@ -42,14 +42,14 @@ export class Outbox {
   }
 
   /** Buffers a command that a script has run, for `MONITOR`. */
-  recordCall(call: ShownCall): void {
-    if (this.#calls.length < callsMax) this.#calls.push(callText(call));
+  recordCall(call: DisplayedCall): void {
+    if (this.#calls.length < callsMax) this.#calls.push(formatCall(call));
   }
 
   /** Sends the buffered output. Returns the number of receivers of each pub/sub message. */
   send(): readonly Promise<number>[] {
     const { server } = this.#session;
-    for (const call of this.#calls) server?.monitors.tell({ server, address: 'lua' }, call);
+    for (const call of this.#calls) server?.monitors.broadcast({ server, address: 'lua' }, call);
     return this.#messages.map((message) => this.#session.node.messages.publish(message));
   }
 }

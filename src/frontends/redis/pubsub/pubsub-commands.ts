@@ -18,7 +18,7 @@ import {
   type Reply,
 } from '../protocol/reply.ts';
 import type { Session } from '../session.ts';
-import { replyOfThrown } from '../engine/store-replies.ts';
+import { errorToReply } from '../engine/store-replies.ts';
 import { defineSubcommands } from '../command/subcommands.ts';
 
 const emptyBuffer = Buffer.alloc(0);
@@ -76,13 +76,13 @@ function definePublish(
     `pubsub fast loading stale ${since} needs:user`,
     summary,
     {
-      isSentAhead: true,
-      anywhere: ({ client, outbox }, [, channel = emptyBuffer, content = emptyBuffer]) => {
+      publishes: true,
+      keyless: ({ client, outbox }, [, channel = emptyBuffer, content = emptyBuffer]) => {
         if (client?.mayUseChannel(channel) === false) throw noPermissionError(client, name);
         try {
           return integerReply(outbox.add({ channel, content, isSharded }));
         } catch (error) {
-          return replyOfThrown(error);
+          return errorToReply(error);
         }
       },
     },
@@ -95,7 +95,7 @@ function defineSubscribe(name: string, kind: SubscriptionKind, summary: string, 
     `pubsub loading stale ${since} noscript needs:user`,
     summary,
     {
-      isSubscribing: true,
+      changesSubscriptions: true,
       run: (session, args) => {
         const { subscriptions } = session;
         if (!args.slice(1).every((channel) => subscriptions.isAllowed(kind, channel))) {
@@ -111,11 +111,11 @@ function defineSubscribe(name: string, kind: SubscriptionKind, summary: string, 
           try {
             subscriptions.add(kind, channel);
           } catch (error) {
-            return replyOfThrown(error);
+            return errorToReply(error);
           }
           return confirmationReply(name, channel, countSubscriptions(subscriptions, kind));
         });
-        const reply = { kind: 'several', replies } as const;
+        const reply = { kind: 'sequence', replies } as const;
         return session.node.messages.whenSubscribed()?.then(() => reply) ?? reply;
       },
     },
@@ -128,7 +128,7 @@ function defineUnsubscribe(name: string, kind: SubscriptionKind, summary: string
     `pubsub loading stale ${since} noscript needs:user`,
     summary,
     {
-      isSubscribing: true,
+      changesSubscriptions: true,
       run: ({ subscriptions }, args) => {
         const channels = args.length > 1 ? args.slice(1) : subscriptions.listNames(kind);
         const replies = channels.map((channel) => {
@@ -136,7 +136,7 @@ function defineUnsubscribe(name: string, kind: SubscriptionKind, summary: string
           return confirmationReply(name, channel, countSubscriptions(subscriptions, kind));
         });
         const emptyConfirmation = confirmationReply(name, undefined, countSubscriptions(subscriptions, kind));
-        return { kind: 'several', replies: replies.length === 0 ? [emptyConfirmation] : replies };
+        return { kind: 'sequence', replies: replies.length === 0 ? [emptyConfirmation] : replies };
       },
     },
   );
@@ -181,7 +181,10 @@ function createCountHandler(kind: 'channels' | 'shards'): CommandHandler {
     if (!channels.every((channel) => session.mayUseChannel(channel)))
       throw noPermissionError(session, 'pubsub');
     const names = channels.map((name) => name.toString('latin1'));
-    const isPerNode = await session.server.clusterClients.isAskingAll(session, JSON.stringify([kind, names]));
+    const isPerNode = await session.server.clusterClients.isQueryingAllNodes(
+      session,
+      JSON.stringify([kind, names]),
+    );
     const nodeIds = isPerNode ? getLocalWorkerIds(session) : undefined;
     const counts =
       names.length === 0

@@ -7,7 +7,7 @@ import type { Subscriber } from '../../../replica/pubsub/subscriptions.ts';
 import { textReply, type Reply } from '../protocol/reply.ts';
 import type { Connection } from '../cluster/cluster-clients.ts';
 import { isSentinelChannel } from '../sentinel/sentinel-channels.ts';
-import type { EventPartitioner } from './event-shares.ts';
+import type { EventPartitioner } from './event-partitioner.ts';
 import type { User } from '../../access/users.ts';
 
 /** The connection that owns the subscriptions. */

@@ -7,24 +7,26 @@ import type { LuaStack } from './lua-stack.ts';
 /**
  * Adding this constant to a double rounds it to an integer. The low 32 bits of the sum's encoding are then the low 32 bits of that integer.
  */
-const rounding = 2 ** 52 + 2 ** 51;
-const double = new DataView(new ArrayBuffer(8));
+const roundingConstant = 2 ** 52 + 2 ** 51;
+const doubleView = new DataView(new ArrayBuffer(8));
 
 export const bitOperations: Readonly<Record<string, HostFunction>> = {
-  'bit.tobit': onBits('tobit', 1, (value) => value),
-  'bit.bnot': onBits('bnot', 1, (value) => ~value),
-  'bit.bswap': onBits('bswap', 1, (value) => Buffer.from(Int32Array.of(value).buffer).swap32().readInt32LE()),
-  'bit.band': onBits('band', Infinity, (left, right) => left & right),
-  'bit.bor': onBits('bor', Infinity, (left, right) => left | right),
-  'bit.bxor': onBits('bxor', Infinity, (left, right) => left ^ right),
-  'bit.lshift': onBits('lshift', 2, (value, count) => value << count),
-  'bit.rshift': onBits('rshift', 2, (value, count) => value >>> count),
-  'bit.arshift': onBits('arshift', 2, (value, count) => value >> count),
-  'bit.rol': onBits('rol', 2, (value, count) => (value << count) | (value >>> -count)),
-  'bit.ror': onBits('ror', 2, (value, count) => (value >>> count) | (value << -count)),
+  'bit.tobit': defineBitOperation('tobit', 1, (value) => value),
+  'bit.bnot': defineBitOperation('bnot', 1, (value) => ~value),
+  'bit.bswap': defineBitOperation('bswap', 1, (value) =>
+    Buffer.from(Int32Array.of(value).buffer).swap32().readInt32LE(),
+  ),
+  'bit.band': defineBitOperation('band', Infinity, (left, right) => left & right),
+  'bit.bor': defineBitOperation('bor', Infinity, (left, right) => left | right),
+  'bit.bxor': defineBitOperation('bxor', Infinity, (left, right) => left ^ right),
+  'bit.lshift': defineBitOperation('lshift', 2, (value, count) => value << count),
+  'bit.rshift': defineBitOperation('rshift', 2, (value, count) => value >>> count),
+  'bit.arshift': defineBitOperation('arshift', 2, (value, count) => value >> count),
+  'bit.rol': defineBitOperation('rol', 2, (value, count) => (value << count) | (value >>> -count)),
+  'bit.ror': defineBitOperation('ror', 2, (value, count) => (value >>> count) | (value << -count)),
   'bit.tohex': (stack) => {
-    const value = bitsAt(stack, 1, 'tohex') >>> 0;
-    const digits = stack.top < 2 ? 8 : bitsAt(stack, 2, 'tohex');
+    const value = readBits(stack, 1, 'tohex') >>> 0;
+    const digits = stack.top < 2 ? 8 : readBits(stack, 2, 'tohex');
     const text = value.toString(16).padStart(8, '0');
     const last = text.slice(8 - Math.min(Math.abs(digits), 8));
     stack.push(digits < 0 ? last.toUpperCase() : last);
@@ -33,18 +35,22 @@ export const bitOperations: Readonly<Record<string, HostFunction>> = {
 };
 
 /** Builds a host function from a bit operation. `count` is its number of arguments: 1, 2, or Infinity to fold over all arguments. */
-function onBits(name: string, count: number, operate: (left: number, right: number) => number): HostFunction {
+function defineBitOperation(
+  name: string,
+  count: number,
+  operate: (left: number, right: number) => number,
+): HostFunction {
   return (stack) => {
     const last = count === 2 ? 2 : Math.min(count, stack.top);
-    let result = bitsAt(stack, 1, name);
+    let result = readBits(stack, 1, name);
     if (count === 1) result = operate(result, 0);
-    for (let index = 2; index <= last; index++) result = operate(result, bitsAt(stack, index, name));
+    for (let index = 2; index <= last; index++) result = operate(result, readBits(stack, index, name));
     stack.push(result | 0);
     return 1;
   };
 }
 
-function bitsAt(stack: LuaStack, index: number, name: string): number {
-  double.setFloat64(0, numberArgument(stack, index, name) + rounding);
-  return double.getInt32(4);
+function readBits(stack: LuaStack, index: number, name: string): number {
+  doubleView.setFloat64(0, numberArgument(stack, index, name) + roundingConstant);
+  return doubleView.getInt32(4);
 }

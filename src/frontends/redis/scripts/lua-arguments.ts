@@ -8,12 +8,12 @@ import { LuaError, type LuaStack } from './lua-stack.ts';
 /** Reads a number argument. Throws `LuaError` unless it is a number or a numeric string. */
 export function numberArgument(stack: LuaStack, index: number, name: string): number {
   if (stack.isNumberAt(index)) return stack.numberAt(index);
-  throw badArgument(index, name, `number expected, got ${typeAt(stack, index)}`);
+  throw badArgumentError(index, name, `number expected, got ${typeAt(stack, index)}`);
 }
 
-/** Reads a number argument and truncates it to an integer. `absent` is an optional default for a missing or nil argument. */
-export function integerArgument(stack: LuaStack, index: number, name: string, absent?: number): number {
-  if (absent !== undefined && (index > stack.top || stack.typeAt(index) === 'nil')) return absent;
+/** Reads a number argument and truncates it to an integer. `defaultValue` is an optional default for a missing or nil argument. */
+export function integerArgument(stack: LuaStack, index: number, name: string, defaultValue?: number): number {
+  if (defaultValue !== undefined && (index > stack.top || stack.typeAt(index) === 'nil')) return defaultValue;
   return Math.trunc(numberArgument(stack, index, name));
 }
 
@@ -28,14 +28,14 @@ export function textArgument(stack: LuaStack, index: number, name: string): stri
   return stack.textAt(index);
 }
 
-export function badArgument(index: number, name: string, reason: string): LuaError {
+export function badArgumentError(index: number, name: string, reason: string): LuaError {
   return new LuaError(`bad argument #${index} to '${name}' (${reason})`);
 }
 
 function checkText(stack: LuaStack, index: number, name: string): void {
   const type = typeAt(stack, index);
   if (type !== 'string' && type !== 'number') {
-    throw badArgument(index, name, `string expected, got ${type}`);
+    throw badArgumentError(index, name, `string expected, got ${type}`);
   }
 }
 

@@ -6,18 +6,18 @@
  */
 
 import { isError } from '../../../core/errors.ts';
-import { doubleIn } from '../command/numbers.ts';
+import { tryParseDouble } from '../command/numbers.ts';
 import type { HostFunction } from './lua-machine.ts';
 import { textArgument } from './lua-arguments.ts';
 import { LuaError, type LuaStack } from './lua-stack.ts';
 
 /** The metatable field that marks a table as a JSON array. */
-const arrayMark = '__is_json_array';
+const arrayMarker = '__is_json_array';
 /**
  * The prefix of the placeholder string that stands for a non-JSON number, such as `nan`, during decoding. The prefix cannot occur in real
  * data, because Lua strings contain only characters up to U+00FF.
  */
-const numberMark = '\u2007';
+const numberMarker = '\u2007';
 const int32Max = 2 ** 31 - 1;
 
 const escapes: Readonly<Record<string, string>> = {
@@ -71,65 +71,75 @@ export class JsonLibrary {
     'cjson.encode_sparse_array': (stack) => {
       const settings = this.settings;
       const name = 'encode_sparse_array';
-      settings.convertsSparse = switchAt(stack, name, settings.convertsSparse) === true;
-      settings.sparseRatio = integerAt(stack, name, settings.sparseRatio, { index: 2, least: 0 });
-      settings.sparseLength = integerAt(stack, name, settings.sparseLength, { index: 3, least: 0 });
+      settings.convertsSparse = readBooleanSetting(stack, name, settings.convertsSparse) === true;
+      settings.sparseRatio = readIntegerSetting(stack, name, settings.sparseRatio, { index: 2, min: 0 });
+      settings.sparseLength = readIntegerSetting(stack, name, settings.sparseLength, { index: 3, min: 0 });
       stack.top = 0;
       for (const value of [settings.convertsSparse, settings.sparseRatio, settings.sparseLength])
         stack.push(value);
       return 3;
     },
-    'cjson.encode_max_depth': this.#integer('encode_max_depth', 'encodeDepth', int32Max),
-    'cjson.decode_max_depth': this.#integer('decode_max_depth', 'decodeDepth', int32Max),
-    'cjson.encode_number_precision': this.#integer('encode_number_precision', 'digits', 14),
+    'cjson.encode_max_depth': this.#integerSetting('encode_max_depth', 'encodeDepth', int32Max),
+    'cjson.decode_max_depth': this.#integerSetting('decode_max_depth', 'decodeDepth', int32Max),
+    'cjson.encode_number_precision': this.#integerSetting('encode_number_precision', 'digits', 14),
     'cjson.encode_invalid_numbers': (stack) => {
       const { encodesInvalid } = this.settings;
       stack.push(
-        (this.settings.encodesInvalid = switchAt(stack, 'encode_invalid_numbers', encodesInvalid, 'null')),
+        (this.settings.encodesInvalid = readBooleanSetting(
+          stack,
+          'encode_invalid_numbers',
+          encodesInvalid,
+          'null',
+        )),
       );
       return 1;
     },
     'cjson.decode_invalid_numbers': (stack) => {
       const { decodesInvalid } = this.settings;
-      this.settings.decodesInvalid = switchAt(stack, 'decode_invalid_numbers', decodesInvalid) === true;
+      this.settings.decodesInvalid =
+        readBooleanSetting(stack, 'decode_invalid_numbers', decodesInvalid) === true;
       stack.push(this.settings.decodesInvalid);
       return 1;
     },
   };
 
-  #integer(name: string, setting: 'encodeDepth' | 'decodeDepth' | 'digits', most: number): HostFunction {
+  #integerSetting(
+    name: string,
+    setting: 'encodeDepth' | 'decodeDepth' | 'digits',
+    max: number,
+  ): HostFunction {
     return (stack) => {
-      this.settings[setting] = integerAt(stack, name, this.settings[setting], { index: 1, least: 1, most });
+      this.settings[setting] = readIntegerSetting(stack, name, this.settings[setting], {
+        index: 1,
+        min: 1,
+        max,
+      });
       stack.push(this.settings[setting]);
       return 1;
     };
   }
 }
 
-/** Reads an optional integer argument. If the argument is omitted, returns the setting's current value (`present`). */
-function integerAt(
+/** Reads an optional integer argument. If the argument is omitted, returns the setting's current value (`current`). */
+function readIntegerSetting(
   stack: LuaStack,
   name: string,
-  present: number,
-  {
-    index,
-    least,
-    most = int32Max,
-  }: { readonly index: number; readonly least: number; readonly most?: number },
+  current: number,
+  { index, min, max = int32Max }: { readonly index: number; readonly min: number; readonly max?: number },
 ): number {
-  if (stack.top < index || stack.typeAt(index) === 'nil') return present;
+  if (stack.top < index || stack.typeAt(index) === 'nil') return current;
   const value = Math.trunc(stack.numberAt(index));
-  if (value >= least && value <= most) return value;
-  throw new LuaError(`bad argument #${index} to '${name}' (expected integer between ${least} and ${most})`);
+  if (value >= min && value <= max) return value;
+  throw new LuaError(`bad argument #${index} to '${name}' (expected integer between ${min} and ${max})`);
 }
 
-function switchAt<Other extends string>(
+function readBooleanSetting<Other extends string>(
   stack: LuaStack,
   name: string,
-  present: boolean | Other,
+  current: boolean | Other,
   other?: Other,
 ): boolean | Other {
-  if (stack.top === 0 || stack.typeAt(1) === 'nil') return present;
+  if (stack.top === 0 || stack.typeAt(1) === 'nil') return current;
   if (stack.typeAt(1) === 'boolean') return stack.booleanAt(1);
   const text = stack.textAt(1);
   if (text === 'on' || text === 'off') return text === 'on';
@@ -153,9 +163,9 @@ function encodeTop(stack: LuaStack, settings: Settings, depth: number): string {
     case 'boolean':
       return String(stack.booleanAt(-1));
     case 'string':
-      return quoted(stack.textAt(-1));
+      return quote(stack.textAt(-1));
     case 'number':
-      return numberText(stack, settings);
+      return encodeNumber(stack, settings);
     case 'table':
       if (depth >= settings.encodeDepth)
         throw new LuaError(`Cannot serialise, excessive nesting (${depth + 1})`);
@@ -165,27 +175,27 @@ function encodeTop(stack: LuaStack, settings: Settings, depth: number): string {
   }
 }
 
-function numberText(stack: LuaStack, { digits, encodesInvalid }: Settings): string {
+function encodeNumber(stack: LuaStack, { digits, encodesInvalid }: Settings): string {
   const value = stack.numberAt(-1);
   if (!Number.isFinite(value)) {
     if (encodesInvalid === false) throw new LuaError('Cannot serialise number: must not be NaN or Inf');
     return encodesInvalid === 'null' ? 'null' : Number.isNaN(value) ? 'nan' : value > 0 ? 'inf' : '-inf';
   }
-  return digits === jsonDefaults.digits ? stack.textAt(-1) : shortText(value, digits);
+  return digits === jsonDefaults.digits ? stack.textAt(-1) : formatWithPrecision(value, digits);
 }
 
 /** Formats a number as C's `%g` does with a precision of `digits`. */
-function shortText(value: number, digits: number): string {
+function formatWithPrecision(value: number, digits: number): string {
   const [mantissa = '', power = ''] = value.toExponential(digits - 1).split('e');
   const exponent = Number(power);
-  const trimmed = (text: string): string => (text.includes('.') ? text.replace(/\.?0+$/, '') : text);
-  if (exponent >= -4 && exponent < digits) return trimmed(value.toFixed(digits - 1 - exponent));
-  return `${trimmed(mantissa)}e${exponent < 0 ? '-' : '+'}${String(Math.abs(exponent)).padStart(2, '0')}`;
+  const trimZeros = (text: string): string => (text.includes('.') ? text.replace(/\.?0+$/, '') : text);
+  if (exponent >= -4 && exponent < digits) return trimZeros(value.toFixed(digits - 1 - exponent));
+  return `${trimZeros(mantissa)}e${exponent < 0 ? '-' : '+'}${String(Math.abs(exponent)).padStart(2, '0')}`;
 }
 
 function encodeTable(stack: LuaStack, settings: Settings, depth: number): string {
   stack.reserve();
-  const length = lengthOfArray(stack, settings);
+  const length = getArrayLength(stack, settings);
   const parts: string[] = [];
   if (length !== undefined) {
     for (let position = 1; position <= length; position++) {
@@ -201,13 +211,13 @@ function encodeTable(stack: LuaStack, settings: Settings, depth: number): string
     if (type !== 'string' && type !== 'number') {
       throw new LuaError(`Cannot serialise ${type}: table key must be a number or string`);
     }
-    parts.push(`${quoted(stack.textAt(-1))}:${value}`);
+    parts.push(`${quote(stack.textAt(-1))}:${value}`);
   }
   return `{${parts.join(',')}}`;
 }
 
 /** Returns the length of the table on top of the stack if it should be encoded as a JSON array, or undefined for a JSON object. */
-function lengthOfArray(stack: LuaStack, settings: Settings): number | undefined {
+function getArrayLength(stack: LuaStack, settings: Settings): number | undefined {
   const { convertsSparse, sparseRatio, sparseLength } = settings;
   const { count, last } = stack.countFields();
   if (last === Infinity) return undefined;
@@ -220,7 +230,7 @@ function lengthOfArray(stack: LuaStack, settings: Settings): number | undefined 
 
 function isMarkedAsArray(stack: LuaStack): boolean {
   if (!stack.getMetatable(-1)) return false;
-  stack.push(arrayMark);
+  stack.push(arrayMarker);
   stack.get(-2);
   const isArray = stack.booleanAt(-1);
   stack.pop(2);
@@ -235,14 +245,14 @@ function pushJson(
   { decodeDepth, decodesInvalid }: Settings,
 ): void {
   // Each character of a Lua string is one byte, so convert Unicode escapes to UTF-8 bytes first.
-  const bytes = text.replaceAll(/(?:\\u[\dA-Fa-f]{4})+|\\./g, bytesOfEscape);
+  const bytes = text.replaceAll(/(?:\\u[\dA-Fa-f]{4})+|\\./g, decodeUnicodeEscape);
   let value: unknown;
   try {
     value = JSON.parse(bytes);
   } catch (error) {
     try {
       if (!decodesInvalid) throw error;
-      value = JSON.parse(bytes.replaceAll(foreignNumber, markedNumber));
+      value = JSON.parse(bytes.replaceAll(nonJsonNumberPattern, markNumber));
     } catch {
       throw new LuaError(`Expected valid JSON: ${isError(error) ? error.message : 'too deep'}`);
     }
@@ -253,36 +263,40 @@ function pushJson(
 /**
  * Matches a number that C accepts but JSON does not. Also matches whole JSON strings, so that numbers inside strings are left unchanged.
  */
-const foreignNumber = /"(?:[^"\\]|\\.)*"|-?(?:0x[\da-f]+|nan|inf(?:inity)?|0\d[\d.e+-]*)(?![\w.])/gi;
+const nonJsonNumberPattern = /"(?:[^"\\]|\\.)*"|-?(?:0x[\da-f]+|nan|inf(?:inity)?|0\d[\d.e+-]*)(?![\w.])/gi;
 
-function markedNumber(text: string): string {
-  return text.startsWith('"') ? text : `"${numberMark}${text}"`;
+function markNumber(text: string): string {
+  return text.startsWith('"') ? text : `"${numberMarker}${text}"`;
 }
 
 function pushValue(
   stack: LuaStack,
   value: unknown,
-  at: { readonly arrayMetatable: number | undefined; readonly depthLeft: number; readonly depthMax: number },
+  context: {
+    readonly arrayMetatable: number | undefined;
+    readonly depthLeft: number;
+    readonly depthMax: number;
+  },
 ): void {
   if (value === null) return stack.pushNull();
-  if (typeof value === 'string' && value.startsWith(numberMark))
-    return stack.push(doubleIn(value.slice(1)) ?? NaN);
+  if (typeof value === 'string' && value.startsWith(numberMarker))
+    return stack.push(tryParseDouble(value.slice(1)) ?? NaN);
   if (typeof value !== 'object') return stack.push(value as string | number | boolean);
-  const { arrayMetatable, depthLeft, depthMax } = at;
+  const { arrayMetatable, depthLeft, depthMax } = context;
   if (depthLeft === 0) throw new LuaError(`Found too many nested data structures (${depthMax + 1})`);
-  const inside = { arrayMetatable, depthLeft: depthLeft - 1, depthMax };
+  const childContext = { arrayMetatable, depthLeft: depthLeft - 1, depthMax };
   if (!Array.isArray(value)) {
     stack.pushTable();
     for (const [name, field] of Object.entries(value)) {
       stack.push(name);
-      pushValue(stack, field, inside);
+      pushValue(stack, field, childContext);
       stack.set(-3);
     }
     return;
   }
   stack.pushTable(value.length);
   for (const [index, item] of value.entries()) {
-    pushValue(stack, item, inside);
+    pushValue(stack, item, childContext);
     stack.setItem(-2, index + 1);
   }
   if (arrayMetatable === undefined) return;
@@ -290,17 +304,17 @@ function pushValue(
   stack.setMetatable(-2);
 }
 
-function quoted(text: string): string {
+function quote(text: string): string {
   // eslint-disable-next-line no-control-regex
-  return `"${text.replaceAll(/["\\/\u0000-\u001f\u007f]/g, escapeOf)}"`;
+  return `"${text.replaceAll(/["\\/\u0000-\u001f\u007f]/g, escapeCharacter)}"`;
 }
 
-function escapeOf(character: string): string {
+function escapeCharacter(character: string): string {
   return escapes[character] ?? `\\u${character.charCodeAt(0).toString(16).padStart(4, '0')}`;
 }
 
 /** Replaces the escapes of non-ASCII characters by their UTF-8 bytes. */
-function bytesOfEscape(escape: string): string {
+function decodeUnicodeEscape(escape: string): string {
   if (!escape.startsWith('\\u')) return escape;
   const character = JSON.parse(`"${escape}"`) as string;
   if (!character.isWellFormed()) throw new LuaError('Expected value but found invalid unicode escape code');

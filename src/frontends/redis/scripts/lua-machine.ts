@@ -14,8 +14,8 @@ import { fileURLToPath } from 'node:url';
 import { clientLimits } from '../../client-limits.ts';
 import { CommandError } from '../protocol/reply.ts';
 import { operationClock } from '../engine/time-sliced-operation.ts';
-import { LuaError, LuaMemory, LuaStack, outOfMemory, type LuaApi } from './lua-stack.ts';
-import { meteredModule } from './metered-module.ts';
+import { LuaError, LuaMemory, LuaStack, outOfMemoryError, type LuaApi } from './lua-stack.ts';
+import { instrumentModule } from './metered-module.ts';
 
 /** The subset of the WebAssembly API that this file uses. Node's type definitions do not include it. */
 declare const WebAssembly: {
@@ -59,7 +59,7 @@ interface LuaExports extends LuaApi {
 }
 
 /** A snapshot of a VM's memory. It can be restored into any VM, since all VMs are initialised identically. */
-export type KeptMemory = readonly { readonly start: number; readonly bytes: Uint8Array }[];
+export type MemorySnapshot = readonly { readonly start: number; readonly bytes: Uint8Array }[];
 
 /** A host function that scripts can call. It reads its arguments from the stack, pushes its results, and returns the number of results. */
 export type HostFunction = (stack: LuaStack) => number;
@@ -68,20 +68,20 @@ export type HostFunction = (stack: LuaStack) => number;
  * The name of the WebAssembly import that Lua's instrumented loops call periodically to check the time limit. The import originally serves
  * only Lua's clock, which scripts cannot access, so it is safe to repurpose.
  */
-const asks = '_emscripten_get_now_is_monotonic';
+const meterImportName = '_emscripten_get_now_is_monotonic';
 const pageBytes = 64 * 1024;
 const emptyPage = Buffer.alloc(pageBytes);
 /** A memory copy of at least this size is as slow as many loop iterations, so it triggers a check of the time limit. */
-const longCopyBytes = pageBytes;
+const largeCopyBytes = pageBytes;
 /** `LUA_MASKCOUNT`: Lua calls the hook after a given number of instructions. */
 const countMask = 8;
 /** `LUA_GCCOUNT`: makes `lua_gc` return the size of Lua's heap. */
-const countKibibytes = 3;
+const gcCountOption = 3;
 /**
  * The byte offset of `nCcalls` in a `lua_State` (lstate.h of Lua 5.1). That field counts the nested C calls. The next field, `baseCcalls`,
  * holds the value that `nCcalls` had when the thread was resumed. The thread can yield only if `nCcalls` does not exceed `baseCcalls`.
  */
-const waitingCallsAt = 52;
+const nestedCallsOffset = 52;
 /** If a thread can't pause now, the hook tries again after this many instructions. */
 const instructionsUntilNextTry = 1_000;
 /** Emulates C's `longjmp`: it is thrown to unwind to the innermost protected call in Lua. */
@@ -105,14 +105,14 @@ export class LuaMachine {
   readonly #memory: LuaMemory;
   readonly #initialBytes: number;
   /** The initial memory snapshot, from which runs start by default. */
-  readonly #snapshot: KeptMemory;
+  readonly #snapshot: MemorySnapshot;
   readonly #stackStart: number;
   /** The process's CPU time at the start of the current time slice. */
-  #beganMs = 0;
+  #sliceStartCpuMs = 0;
   /** Whether the run is still in its first time slice. */
-  #isNew = false;
+  #isFirstSlice = false;
   /** The monotonic time at which the next time check is due. */
-  #checkMs = Infinity;
+  #nextCheckMs = Infinity;
   #mayPause = false;
   #hasPaused = false;
 
@@ -140,12 +140,12 @@ export class LuaMachine {
     const slot = table.grow(2);
     table.set(
       slot,
-      moduleFunction((caller) => this.#callHost(caller), oneToOne),
+      toWasmFunction((caller) => this.#callHost(caller), hostCallSignature),
     );
     this.#pauseHook = slot + 1;
     table.set(
       this.#pauseHook,
-      moduleFunction((caller) => this.#tryToPause(caller), twoToNone),
+      toWasmFunction((caller) => this.#tryToPause(caller), hookSignature),
     );
     if (this.main.load(prelude, '=prelude') !== 0) throw new Error(this.main.textAt(-1));
     this.main.pushTable();
@@ -157,11 +157,11 @@ export class LuaMachine {
     if (this.main.call({ arguments: 1, results: -1 }) !== 0) throw new Error(this.main.textAt(-1));
     this.#threadState = this.#lua.lua_newthread(state);
     this.thread = new LuaStack(this.#memory, this.#threadState);
-    this.#snapshot = this.#copy();
+    this.#snapshot = this.#takeSnapshot();
   }
 
   /** Takes a snapshot of the static data and the heap. The C stack, which lies between them in memory, is skipped. */
-  #copy(): KeptMemory {
+  #takeSnapshot(): MemorySnapshot {
     // Find the last non-zero word of the heap. Most of the heap is unused, so whole pages are compared first.
     let heapEnd = this.#memory.bytes.length;
     while (emptyPage.equals(this.#memory.bytes.subarray(heapEnd - pageBytes, heapEnd))) heapEnd -= pageBytes;
@@ -173,39 +173,39 @@ export class LuaMachine {
   }
 
   /** Runs `prepare`, then returns a snapshot from which later runs can start. Returns undefined if the VM's memory has grown. */
-  keep(prepare: () => void): KeptMemory | undefined {
+  snapshotAfter(prepare: () => void): MemorySnapshot | undefined {
     // Zero the heap first, so that data left by earlier runs is not copied into the snapshot.
     this.#memory.bytes.fill(0, this.#stackStart);
     this.start();
     prepare();
-    return this.hasGrown ? undefined : this.#copy();
+    return this.hasGrown ? undefined : this.#takeSnapshot();
   }
 
   /** Starts a run from the initial snapshot, or from a snapshot that `keep` returned. Returns the main Lua stack. */
-  start(memory: KeptMemory = this.#snapshot): LuaStack {
+  start(memory: MemorySnapshot = this.#snapshot): LuaStack {
     for (const { start, bytes } of memory) this.#memory.bytes.set(bytes, start);
     this.#lua.stackRestore(this.#stackStart);
-    this.#beginPart();
-    this.#isNew = true;
+    this.#beginSlice();
+    this.#isFirstSlice = true;
     return this.main;
   }
 
   /** Starts or resumes the function on the stack of `thread`. Returns `paused` if it yielded, 0 on success, or a Lua error code. */
   resume(): 'paused' | number {
     // `start` has already read the CPU time for the first time slice. Do not repeat that system call.
-    if (!this.#isNew) this.#beginPart();
-    this.#isNew = false;
+    if (!this.#isFirstSlice) this.#beginSlice();
+    this.#isFirstSlice = false;
     this.#mayPause = true;
     const code = this.#lua.lua_resume(this.#threadState, 0);
     return this.#hasPaused ? 'paused' : code;
   }
 
-  #beginPart(): void {
+  #beginSlice(): void {
     this.#mayPause = false;
     this.#hasPaused = false;
     this.#memory.copiedBytes = 0;
-    this.#beganMs = operationClock.processorMs();
-    this.#checkMs = operationClock.monotonicMs() + clientLimits.partMsMax;
+    this.#sliceStartCpuMs = operationClock.cpuMs();
+    this.#nextCheckMs = operationClock.monotonicMs() + clientLimits.timeSliceMsMax;
   }
 
   /** Whether a run has grown the memory. WebAssembly memory cannot shrink, so it is freed only when the VM is discarded. */
@@ -217,7 +217,7 @@ export class LuaMachine {
   get usedBytes(): number {
     return this.hasGrown
       ? this.#memory.bytes.length
-      : 1024 * this.#lua.lua_gc(this.#threadState, countKibibytes, 0);
+      : 1024 * this.#lua.lua_gc(this.#threadState, gcCountOption, 0);
   }
 
   #callHost(state: number): number {
@@ -234,12 +234,12 @@ export class LuaMachine {
 
   #checkTime(): void {
     const nowMs = operationClock.monotonicMs();
-    if (nowMs <= this.#checkMs) return;
-    this.#checkMs = nowMs + clientLimits.partMsMax;
-    if (operationClock.processorMs() - this.#beganMs > clientLimits.unpausedMsMax) {
+    if (nowMs <= this.#nextCheckMs) return;
+    this.#nextCheckMs = nowMs + clientLimits.timeSliceMsMax;
+    if (operationClock.cpuMs() - this.#sliceStartCpuMs > clientLimits.uninterruptedMsMax) {
       // Keep `stopped after` in this message: `load-library.ts` matches it.
       throw new CommandError(
-        `ERR the script was stopped after ${clientLimits.unpausedMsMax} ms of blocking its node, and ` +
+        `ERR the script was stopped after ${clientLimits.uninterruptedMsMax} ms of blocking its node, and ` +
           'has changed nothing. Scripts pause automatically, except inside pcall, table.sort, string.gsub or a coroutine',
       );
     }
@@ -252,8 +252,8 @@ export class LuaMachine {
 
   #tryToPause(state: number): void {
     if (
-      this.#memory.bytes.readUInt16LE(state + waitingCallsAt) >
-      this.#memory.bytes.readUInt16LE(state + waitingCallsAt + 2)
+      this.#memory.bytes.readUInt16LE(state + nestedCallsOffset) >
+      this.#memory.bytes.readUInt16LE(state + nestedCallsOffset + 2)
     ) {
       this.#pauseAfter(instructionsUntilNextTry);
       return;
@@ -271,14 +271,14 @@ export class LuaMachine {
       (imports[from] ??= {})[name] = () => -1;
     }
     Object.assign(imports['env'] ?? {}, {
-      [asks]: () => {
-        this.#lua.iterationsLeft.value = clientLimits.scriptIterationsUnwatched;
+      [meterImportName]: () => {
+        this.#lua.iterationsLeft.value = clientLimits.scriptIterationsPerCheck;
         this.#checkTime();
         return 0;
       },
       // Lua calls `exit` if memory runs out outside any protected call.
       exit: () => {
-        throw outOfMemory();
+        throw outOfMemoryError();
       },
       invoke_vii: (slot: number, first: number, second: number) => {
         const stack = this.#lua.stackSave();
@@ -294,7 +294,7 @@ export class LuaMachine {
         throw longJump;
       },
       emscripten_memcpy_js: (to: number, from: number, length: number) => {
-        if (length >= longCopyBytes) this.#checkTime();
+        if (length >= largeCopyBytes) this.#checkTime();
         this.#memory.bytes.copyWithin(to, from, from + length);
       },
       emscripten_resize_heap: (bytes: number) => {
@@ -311,16 +311,16 @@ export class LuaMachine {
 export function compileLua(): LuaModule {
   if (compiled !== undefined) return compiled;
   const file = fileURLToPath(import.meta.resolve('wasmoon-lua5.1/dist/liblua5.1.wasm'));
-  compiled = new WebAssembly.Module(meteredModule(readFileSync(file), asks));
+  compiled = new WebAssembly.Module(instrumentModule(readFileSync(file), meterImportName));
   return compiled;
 }
 
 /** WebAssembly function signatures in binary format: (i32) → i32, and (i32, i32) → no result. */
-const oneToOne = [0x01, 0x7f, 0x01, 0x7f];
-const twoToNone = [0x02, 0x7f, 0x7f, 0x00];
+const hostCallSignature = [0x01, 0x7f, 0x01, 0x7f];
+const hookSignature = [0x02, 0x7f, 0x7f, 0x00];
 
 /** Wraps a function so that a WebAssembly table accepts it: a tiny module imports and re-exports the function. */
-function moduleFunction(run: (value: number) => number | void, type: readonly number[]): unknown {
+function toWasmFunction(run: (value: number) => number | void, type: readonly number[]): unknown {
   const bytes = [
     ...[0x00, 0x61, 0x73, 0x6d, 0x01, 0x00, 0x00, 0x00], // magic, version
     ...[0x01, type.length + 2, 0x01, 0x60, ...type], // type 0

@@ -1,7 +1,7 @@
 /** `cmsgpack`, the MessagePack library that Redis provides to Lua scripts: https://github.com/msgpack/msgpack/blob/master/spec.md */
 
 import type { HostFunction } from './lua-machine.ts';
-import { badArgument, bytesArgument, integerArgument } from './lua-arguments.ts';
+import { badArgumentError, bytesArgument, integerArgument } from './lua-arguments.ts';
 import { LuaError, type LuaStack } from './lua-stack.ts';
 
 /** The maximum nesting of tables. Deeper tables are packed as nil, as in Redis. */
@@ -10,7 +10,7 @@ const depthMax = 16;
 export const msgpackFunctions: Readonly<Record<string, HostFunction>> = {
   'cmsgpack.pack': (stack) => {
     const count = stack.top;
-    if (count === 0) throw badArgument(0, 'pack', 'MessagePack pack needs input.');
+    if (count === 0) throw badArgumentError(0, 'pack', 'MessagePack pack needs input.');
     const parts: Uint8Array[] = [];
     for (let index = 1; index <= count; index++) {
       stack.pushCopy(index);
@@ -21,9 +21,9 @@ export const msgpackFunctions: Readonly<Record<string, HostFunction>> = {
   },
   'cmsgpack.unpack': (stack) => {
     const bytes = bytesArgument(stack, 1, 'unpack');
-    const reader = { bytes, at: 0 };
+    const reader = { bytes, offset: 0 };
     stack.top = 0;
-    while (reader.at < bytes.length) {
+    while (reader.offset < bytes.length) {
       stack.reserve();
       unpack(stack, reader);
     }
@@ -53,17 +53,17 @@ function unpackFrom(
   if (offset > bytes.length) {
     throw new LuaError(`Start offset ${offset} greater than input length ${bytes.length}.`);
   }
-  const reader = { bytes, at: offset };
-  const isWhole = limit === 0 && offset === 0;
+  const reader = { bytes, offset };
+  const unpacksAll = limit === 0 && offset === 0;
   stack.top = 0;
   // A placeholder for the next offset.
-  if (!isWhole) stack.push(0);
-  for (let count = 0; reader.at < bytes.length && (isWhole || count < limit); count++) {
+  if (!unpacksAll) stack.push(0);
+  for (let count = 0; reader.offset < bytes.length && (unpacksAll || count < limit); count++) {
     stack.reserve();
     unpack(stack, reader);
   }
-  if (isWhole) return stack.top;
-  stack.push(reader.at === bytes.length ? -1 : reader.at);
+  if (unpacksAll) return stack.top;
+  stack.push(reader.offset === bytes.length ? -1 : reader.offset);
   stack.replace(1);
   return stack.top;
 }
@@ -74,10 +74,13 @@ function packTop(stack: LuaStack, parts: Uint8Array[], depth: number): void {
   if (type === 'boolean') {
     parts.push(Uint8Array.of(stack.booleanAt(-1) ? 0xc3 : 0xc2));
   } else if (type === 'number') {
-    parts.push(packedNumber(stack.numberAt(-1)));
+    parts.push(packNumber(stack.numberAt(-1)));
   } else if (type === 'string') {
     const bytes = stack.bytesAt(-1);
-    parts.push(packedLength(bytes.length, { short: 0xa0, shortMax: 31, codes: [0xd9, 0xda, 0xdb] }), bytes);
+    parts.push(
+      packLength(bytes.length, { fixCode: 0xa0, fixLengthMax: 31, codes: [0xd9, 0xda, 0xdb] }),
+      bytes,
+    );
   } else if (type === 'table' && depth < depthMax) {
     packTable(stack, parts, depth + 1);
   } else {
@@ -90,14 +93,14 @@ function packTable(stack: LuaStack, parts: Uint8Array[], depth: number): void {
   stack.reserve();
   const { count, last } = stack.countFields();
   if (last === count) {
-    parts.push(packedLength(count, { short: 0x90, shortMax: 15, codes: [undefined, 0xdc, 0xdd] }));
+    parts.push(packLength(count, { fixCode: 0x90, fixLengthMax: 15, codes: [undefined, 0xdc, 0xdd] }));
     for (let position = 1; position <= count; position++) {
       stack.getItem(-1, position);
       packTop(stack, parts, depth);
     }
     return;
   }
-  parts.push(packedLength(count, { short: 0x80, shortMax: 15, codes: [undefined, 0xde, 0xdf] }));
+  parts.push(packLength(count, { fixCode: 0x80, fixLengthMax: 15, codes: [undefined, 0xde, 0xdf] }));
   stack.push(undefined);
   while (stack.next(-2)) {
     stack.pushCopy(-2);
@@ -107,64 +110,64 @@ function packTable(stack: LuaStack, parts: Uint8Array[], depth: number): void {
 }
 
 /** Encodes a type and a length. `codes` are the type bytes for length fields of one, two and four bytes. */
-function packedLength(
+function packLength(
   length: number,
   kind: {
-    readonly short: number;
-    readonly shortMax: number;
+    readonly fixCode: number;
+    readonly fixLengthMax: number;
     readonly codes: readonly (number | undefined)[];
   },
 ): Uint8Array {
-  if (length <= kind.shortMax) return Uint8Array.of(kind.short | length);
+  if (length <= kind.fixLengthMax) return Uint8Array.of(kind.fixCode | length);
   const [code1, code2 = 0, code4 = 0] = kind.codes;
   if (length < 2 ** 8 && code1 !== undefined) return Uint8Array.of(code1, length);
   return length < 2 ** 16
-    ? packed(code2, 2, (view) => view.setUint16(1, length))
-    : packed(code4, 4, (view) => view.setUint32(1, length));
+    ? packWithCode(code2, 2, (view) => view.setUint16(1, length))
+    : packWithCode(code4, 4, (view) => view.setUint32(1, length));
 }
 
-function packedNumber(value: number): Uint8Array {
+function packNumber(value: number): Uint8Array {
   if (!Number.isInteger(value) || Math.abs(value) >= 2 ** 63) {
     return Math.fround(value) === value
-      ? packed(0xca, 4, (view) => view.setFloat32(1, value))
-      : packed(0xcb, 8, (view) => view.setFloat64(1, value));
+      ? packWithCode(0xca, 4, (view) => view.setFloat32(1, value))
+      : packWithCode(0xcb, 8, (view) => view.setFloat64(1, value));
   }
   if (value >= 0) {
     if (value < 2 ** 7) return Uint8Array.of(value);
     if (value < 2 ** 8) return Uint8Array.of(0xcc, value);
-    if (value < 2 ** 16) return packed(0xcd, 2, (view) => view.setUint16(1, value));
-    if (value < 2 ** 32) return packed(0xce, 4, (view) => view.setUint32(1, value));
-    return packed(0xcf, 8, (view) => view.setBigUint64(1, BigInt(value)));
+    if (value < 2 ** 16) return packWithCode(0xcd, 2, (view) => view.setUint16(1, value));
+    if (value < 2 ** 32) return packWithCode(0xce, 4, (view) => view.setUint32(1, value));
+    return packWithCode(0xcf, 8, (view) => view.setBigUint64(1, BigInt(value)));
   }
   if (value >= -(2 ** 5)) return Uint8Array.of(value & 0xff);
   if (value >= -(2 ** 7)) return Uint8Array.of(0xd0, value & 0xff);
-  if (value >= -(2 ** 15)) return packed(0xd1, 2, (view) => view.setInt16(1, value));
-  if (value >= -(2 ** 31)) return packed(0xd2, 4, (view) => view.setInt32(1, value));
-  return packed(0xd3, 8, (view) => view.setBigInt64(1, BigInt(value)));
+  if (value >= -(2 ** 15)) return packWithCode(0xd1, 2, (view) => view.setInt16(1, value));
+  if (value >= -(2 ** 31)) return packWithCode(0xd2, 4, (view) => view.setInt32(1, value));
+  return packWithCode(0xd3, 8, (view) => view.setBigInt64(1, BigInt(value)));
 }
 
-function packed(code: number, bytes: number, write: (view: DataView) => void): Uint8Array {
-  const all = new Uint8Array(1 + bytes);
-  all[0] = code;
-  write(new DataView(all.buffer));
-  return all;
+function packWithCode(code: number, bytes: number, write: (view: DataView) => void): Uint8Array {
+  const result = new Uint8Array(1 + bytes);
+  result[0] = code;
+  write(new DataView(result.buffer));
+  return result;
 }
 
 interface Reader {
   readonly bytes: Buffer;
-  at: number;
+  offset: number;
 }
 
 function take(reader: Reader, length: number): Buffer {
-  reader.at += length;
-  if (reader.at > reader.bytes.length) throw new LuaError('Missing bytes in input.');
-  return reader.bytes.subarray(reader.at - length, reader.at);
+  reader.offset += length;
+  if (reader.offset > reader.bytes.length) throw new LuaError('Missing bytes in input.');
+  return reader.bytes.subarray(reader.offset - length, reader.offset);
 }
 
 /** Decodes the next value and pushes it onto the Lua stack. */
 function unpack(stack: LuaStack, reader: Reader): void {
   const code = take(reader, 1).readUInt8();
-  const length = (bytes: number): number => take(reader, bytes).readUIntBE(0, bytes);
+  const readLength = (bytes: number): number => take(reader, bytes).readUIntBE(0, bytes);
   if (code < 0x80) return stack.push(code);
   if (code < 0x90) return unpackMap(stack, reader, code & 0x0f);
   if (code < 0xa0) return unpackList(stack, reader, code & 0x0f);
@@ -183,7 +186,7 @@ function unpack(stack: LuaStack, reader: Reader): void {
     case 0xcc:
     case 0xcd:
     case 0xce:
-      return stack.push(length(2 ** (code - 0xcc)));
+      return stack.push(readLength(2 ** (code - 0xcc)));
     case 0xcf:
       return stack.push(Number(take(reader, 8).readBigUInt64BE()));
     case 0xd0:
@@ -196,17 +199,17 @@ function unpack(stack: LuaStack, reader: Reader): void {
     case 0xc4:
     case 0xc5:
     case 0xc6:
-      return stack.push(take(reader, length(2 ** (code - 0xc4))));
+      return stack.push(take(reader, readLength(2 ** (code - 0xc4))));
     case 0xd9:
     case 0xda:
     case 0xdb:
-      return stack.push(take(reader, length(2 ** (code - 0xd9))));
+      return stack.push(take(reader, readLength(2 ** (code - 0xd9))));
     case 0xdc:
     case 0xdd:
-      return unpackList(stack, reader, length(2 ** (code - 0xdb)));
+      return unpackList(stack, reader, readLength(2 ** (code - 0xdb)));
     case 0xde:
     case 0xdf:
-      return unpackMap(stack, reader, length(2 ** (code - 0xdd)));
+      return unpackMap(stack, reader, readLength(2 ** (code - 0xdd)));
     default:
       throw new LuaError('Bad data format in input.');
   }
@@ -222,7 +225,7 @@ function unpackList(stack: LuaStack, reader: Reader, length: number): void {
 
 function unpackMap(stack: LuaStack, reader: Reader, length: number): void {
   stack.pushTable();
-  for (let left = length; left > 0; left--) {
+  for (let remaining = length; remaining > 0; remaining--) {
     unpack(stack, reader);
     if (stack.typeAt(-1) === 'nil') throw new LuaError('Bad data format in input.');
     unpack(stack, reader);

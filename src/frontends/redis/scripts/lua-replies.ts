@@ -5,25 +5,25 @@
 
 import type { OperationMeter } from '../memory/operation-meter.ts';
 import { ReplyBuilder } from '../memory/reply-builder.ts';
-import { doubleText } from '../command/numbers.ts';
+import { formatDouble } from '../command/numbers.ts';
 import {
   arrayReply,
-  wholeReplyOf,
+  materializeReply,
   type LazyReply,
   type ProtocolVersion,
   type Reply,
 } from '../protocol/reply.ts';
 import type { LuaStack } from './lua-stack.ts';
-import type { WholeNumber } from '../../values/whole-number.ts';
+import type { WholeNumber } from '../../values/int64.ts';
 
 /** Pushes a reply as a Lua value. `protocol` is 3 if the script has selected RESP3 with `redis.setresp`. */
 export function pushReply(stack: LuaStack, reply: Reply, protocol: ProtocolVersion): void {
-  const isNew = protocol === 3;
+  const isResp3 = protocol === 3;
   switch (reply.kind) {
     case 'integer':
       return stack.push(Number(reply.value));
     case 'double':
-      if (!isNew) return stack.push(reply.text ?? doubleText(reply.value));
+      if (!isResp3) return stack.push(reply.text ?? formatDouble(reply.value));
       return pushField(stack, 'double', () => stack.push(reply.value));
     case 'bulk':
     case 'encoded':
@@ -37,19 +37,19 @@ export function pushReply(stack: LuaStack, reply: Reply, protocol: ProtocolVersi
     case 'text':
       return stack.push(reply.encoding === 'latin1' ? reply.text : Buffer.from(reply.text));
     case 'boolean':
-      return stack.push(isNew ? reply.value : Number(reply.value));
+      return stack.push(isResp3 ? reply.value : Number(reply.value));
     case 'big-number':
-      if (!isNew) return stack.push(reply.text);
+      if (!isResp3) return stack.push(reply.text);
       return pushField(stack, 'big_number', () => stack.push(reply.text));
     case 'null':
     case 'null-array':
-      return stack.push(isNew ? undefined : false);
+      return stack.push(isResp3 ? undefined : false);
     case 'simple':
       return pushField(stack, 'ok', () => stack.push(Buffer.from(reply.text)));
     case 'error':
       return pushField(stack, 'err', () => stack.push(Buffer.from(reply.text, reply.encoding)));
     case 'verbatim':
-      if (!isNew) return stack.push(Buffer.from(reply.text));
+      if (!isResp3) return stack.push(Buffer.from(reply.text));
       return pushField(stack, 'verbatim_string', () => {
         pushField(stack, 'string', () => stack.push(Buffer.from(reply.text)));
         stack.push('format');
@@ -59,10 +59,10 @@ export function pushReply(stack: LuaStack, reply: Reply, protocol: ProtocolVersi
     case 'array':
     case 'push':
       return pushList(stack, reply.items, protocol);
-    case 'several':
+    case 'sequence':
       return pushList(stack, reply.replies, protocol);
     case 'set':
-      if (!isNew) return pushList(stack, reply.items, protocol);
+      if (!isResp3) return pushList(stack, reply.items, protocol);
       return pushField(stack, 'set', () => {
         stack.pushTable();
         for (const item of reply.items) {
@@ -72,10 +72,10 @@ export function pushReply(stack: LuaStack, reply: Reply, protocol: ProtocolVersi
         }
       });
     case 'pairs':
-      return pushList(stack, isNew ? reply.entries.map(arrayReply) : reply.entries.flat(), protocol);
+      return pushList(stack, isResp3 ? reply.entries.map(arrayReply) : reply.entries.flat(), protocol);
     case 'nested-map':
     case 'map':
-      if (!isNew) {
+      if (!isResp3) {
         const items = reply.kind === 'map' ? reply.entries.flat() : reply.entries.map(arrayReply);
         return pushList(stack, items, protocol);
       }
@@ -95,7 +95,7 @@ export function pushReply(stack: LuaStack, reply: Reply, protocol: ProtocolVersi
  * reply only if the script has selected RESP3. Large arrays are encoded as they are converted, and charged to `meter`.
  */
 export function popReply(stack: LuaStack, protocol: ProtocolVersion, meter?: OperationMeter): Reply {
-  const reply = replyOnTop(stack, protocol, meter);
+  const reply = toReply(stack, protocol, meter);
   stack.pop();
   return reply;
 }
@@ -118,8 +118,8 @@ function pushList(stack: LuaStack, items: readonly Reply[], protocol: ProtocolVe
 
 /** Pushes the items of a lazy reply as they are produced, so that only Lua's memory holds them all. */
 function pushLazy(stack: LuaStack, reply: LazyReply, protocol: ProtocolVersion): void {
-  const { shape, elements, itemsOf } = reply;
-  if (protocol === 3 && shape !== 'array') return pushReply(stack, wholeReplyOf(reply), protocol);
+  const { shape, elements, toItems } = reply;
+  if (protocol === 3 && shape !== 'array') return pushReply(stack, materializeReply(reply), protocol);
   stack.pushTable();
   let count = 0;
   const append = (item: Reply): void => {
@@ -127,53 +127,53 @@ function pushLazy(stack: LuaStack, reply: LazyReply, protocol: ProtocolVersion):
     stack.setItem(-2, ++count);
   };
   for (const element of elements) {
-    const items = itemsOf(element);
+    const items = toItems(element);
     if ('kind' in items) append(items);
     else for (const item of items) append(item);
   }
 }
 
-function replyOnTop(stack: LuaStack, protocol: ProtocolVersion, meter?: OperationMeter): Reply {
+function toReply(stack: LuaStack, protocol: ProtocolVersion, meter?: OperationMeter): Reply {
   switch (stack.typeAt(-1)) {
     case 'string':
       return { kind: 'bulk', value: stack.bytesAt(-1) };
     case 'number': {
       const value = stack.numberAt(-1);
-      return { kind: 'integer', value: Number.isSafeInteger(value) ? value + 0 : wholeOf(value) };
+      return { kind: 'integer', value: Number.isSafeInteger(value) ? value + 0 : truncateToInt64(value) };
     }
     case 'boolean':
       if (protocol === 3) return { kind: 'boolean', value: stack.booleanAt(-1) };
       return stack.booleanAt(-1) ? { kind: 'integer', value: 1 } : { kind: 'null' };
     case 'table':
-      return replyOfTable(stack, protocol, meter);
+      return tableToReply(stack, protocol, meter);
     default:
       return { kind: 'null' };
   }
 }
 
 /** Truncates a number to an integer. A number outside the signed 64-bit range becomes -2^63, as in C. */
-function wholeOf(value: number): WholeNumber {
+function truncateToInt64(value: number): WholeNumber {
   if (Number.isSafeInteger(Math.trunc(value))) return Math.trunc(value) + 0;
   return Math.abs(value) < 2 ** 63 ? BigInt(value) : -(2n ** 63n);
 }
 
-function replyOfTable(stack: LuaStack, protocol: ProtocolVersion, meter: OperationMeter | undefined): Reply {
+function tableToReply(stack: LuaStack, protocol: ProtocolVersion, meter: OperationMeter | undefined): Reply {
   stack.reserve();
-  const error = fieldOf(stack, 'err', 'string', () => stack.textAt(-1));
+  const error = readField(stack, 'err', 'string', () => stack.textAt(-1));
   if (error !== undefined) return { kind: 'error', text: error, encoding: 'latin1' };
-  const status = fieldOf(stack, 'ok', 'string', () => stack.bytesAt(-1).toString());
+  const status = readField(stack, 'ok', 'string', () => stack.bytesAt(-1).toString());
   if (status !== undefined) return { kind: 'simple', text: status };
-  const double = fieldOf(stack, 'double', 'number', () => stack.numberAt(-1));
+  const double = readField(stack, 'double', 'number', () => stack.numberAt(-1));
   if (double !== undefined) return { kind: 'double', value: double };
-  const bigNumber = fieldOf(stack, 'big_number', 'string', () => stack.textAt(-1));
+  const bigNumber = readField(stack, 'big_number', 'string', () => stack.textAt(-1));
   if (bigNumber !== undefined) return { kind: 'big-number', text: bigNumber };
-  const verbatim = fieldOf(stack, 'verbatim_string', 'table', () =>
-    fieldOf(stack, 'string', 'string', () => stack.bytesAt(-1).toString()),
+  const verbatim = readField(stack, 'verbatim_string', 'table', () =>
+    readField(stack, 'string', 'string', () => stack.bytesAt(-1).toString()),
   );
   if (verbatim !== undefined) return { kind: 'verbatim', text: verbatim };
   const aggregate =
-    fieldOf(stack, 'map', 'table', () => aggregateOnTop(stack, 'map', protocol, meter)) ??
-    fieldOf(stack, 'set', 'table', () => aggregateOnTop(stack, 'set', protocol, meter));
+    readField(stack, 'map', 'table', () => tableToAggregate(stack, 'map', protocol, meter)) ??
+    readField(stack, 'set', 'table', () => tableToAggregate(stack, 'set', protocol, meter));
   if (aggregate !== undefined) return aggregate;
 
   // The first nil ends an array.
@@ -188,7 +188,7 @@ function replyOfTable(stack: LuaStack, protocol: ProtocolVersion, meter: Operati
 }
 
 /** Reads a field of the table on top of the stack. Returns undefined unless the field has the given type. */
-function fieldOf<Value>(
+function readField<Value>(
   stack: LuaStack,
   name: string,
   type: 'string' | 'number' | 'table',
@@ -202,7 +202,7 @@ function fieldOf<Value>(
 }
 
 /** Converts the table on top of the stack to a map of its keys and values, or to the set of its keys. */
-function aggregateOnTop(
+function tableToAggregate(
   stack: LuaStack,
   shape: 'map' | 'set',
   protocol: ProtocolVersion,
@@ -212,9 +212,9 @@ function aggregateOnTop(
   const items = new ReplyBuilder(shape, meter);
   stack.push(undefined);
   while (stack.next(-2)) {
-    const value = shape === 'map' ? replyOnTop(stack, protocol, meter) : undefined;
+    const value = shape === 'map' ? toReply(stack, protocol, meter) : undefined;
     stack.pop();
-    items.add(replyOnTop(stack, protocol, meter));
+    items.add(toReply(stack, protocol, meter));
     if (value !== undefined) items.add(value);
   }
   return items.finish();

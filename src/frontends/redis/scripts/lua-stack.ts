@@ -60,34 +60,34 @@ export class LuaMemory {
   /** A view of all of the module's memory. It is replaced when the memory grows. */
   bytes: Buffer;
   /** The address to which `lua_tolstring` writes the length of a string. */
-  readonly #lengthAt: number;
+  readonly #lengthAddress: number;
   /** The address of a scratch buffer, for strings that Lua copies immediately. */
-  readonly #scratchAt: number;
+  readonly #scratchAddress: number;
   /** Bytes copied out of Lua since the last host call began. */
   copiedBytes = 0;
 
   constructor(api: LuaModuleWithMemory) {
     this.api = api;
     this.bytes = Buffer.from(api.memory.buffer);
-    this.#lengthAt = api.malloc(4);
-    this.#scratchAt = api.malloc(scratchBytes);
+    this.#lengthAddress = api.malloc(4);
+    this.#scratchAddress = api.malloc(scratchBytes);
   }
 
   /** Copies bytes into the module, and calls `use` with their address. The memory is freed when `use` returns. */
   withBytes<Result>(bytes: Uint8Array | string, use: (start: number, length: number) => Result): Result {
-    const isShort = bytes.length <= scratchBytes;
-    const start = isShort ? this.#scratchAt : this.api.malloc(bytes.length);
-    if (start === 0) throw outOfMemory();
+    const fitsScratch = bytes.length <= scratchBytes;
+    const start = fitsScratch ? this.#scratchAddress : this.api.malloc(bytes.length);
+    if (start === 0) throw outOfMemoryError();
     if (typeof bytes === 'string') this.bytes.write(bytes, start, 'latin1');
     else this.bytes.set(bytes, start);
     const result = use(start, bytes.length);
-    if (!isShort) this.api.free(start);
+    if (!fitsScratch) this.api.free(start);
     return result;
   }
 
   /** Copies the string at a stack index. Returns undefined if the value is neither a string nor a number. */
-  stringOf(state: number, index: number): Buffer | undefined {
-    const start = this.api.lua_tolstring(state, index, this.#lengthAt);
+  copyString(state: number, index: number): Buffer | undefined {
+    const start = this.api.lua_tolstring(state, index, this.#lengthAddress);
     if (start === 0) return undefined;
     const length = this.#countCopy();
     const copy = Buffer.allocUnsafe(length);
@@ -96,8 +96,8 @@ export class LuaMemory {
   }
 
   /** Decodes the string at a stack index as `latin1`. Returns '' if the value is neither a string nor a number. */
-  textOf(state: number, index: number): string {
-    const start = this.api.lua_tolstring(state, index, this.#lengthAt);
+  readText(state: number, index: number): string {
+    const start = this.api.lua_tolstring(state, index, this.#lengthAddress);
     return start === 0 ? '' : this.bytes.toString('latin1', start, start + this.#countCopy());
   }
 
@@ -106,14 +106,14 @@ export class LuaMemory {
    * by passing the same large string many times.
    */
   #countCopy(): number {
-    const length = this.bytes.readUInt32LE(this.#lengthAt);
+    const length = this.bytes.readUInt32LE(this.#lengthAddress);
     this.copiedBytes += length;
-    if (this.copiedBytes > clientLimits.scriptMemoryBytesMax) throw outOfMemory();
+    if (this.copiedBytes > clientLimits.scriptMemoryBytesMax) throw outOfMemoryError();
     return length;
   }
 }
 
-export function outOfMemory(): CommandError {
+export function outOfMemoryError(): CommandError {
   const mebibytes = clientLimits.scriptMemoryBytesMax / 1024 ** 2;
   return new CommandError(
     `ERR the script needs more than ${mebibytes} MiB of memory, and has changed nothing`,
@@ -122,7 +122,7 @@ export function outOfMemory(): CommandError {
 
 export type LuaType = 'nil' | 'boolean' | 'null' | 'number' | 'string' | 'table' | 'other';
 
-const none = Buffer.alloc(0);
+const emptyBuffer = Buffer.alloc(0);
 const types: readonly LuaType[] = ['nil', 'boolean', 'null', 'number', 'string', 'table'];
 /** Lua's pseudo-indexes, which address the globals table and upvalues instead of stack slots. */
 const globalsIndex = -10_002;
@@ -180,7 +180,7 @@ export class LuaStack {
 
   /** The bytes of a value that is known to be a string; faster than `bytesAt`. */
   stringAt(index: number): Buffer {
-    return this.#memory.stringOf(this.#state, index) ?? none;
+    return this.#memory.copyString(this.#state, index) ?? emptyBuffer;
   }
 
   /** The bytes of a string, or of a number in Lua's text format. Empty for any other type. */
@@ -189,7 +189,7 @@ export class LuaStack {
   }
 
   textAt(index: number): string {
-    return this.#read(index, () => this.#memory.textOf(this.#state, -1));
+    return this.#read(index, () => this.#memory.readText(this.#state, -1));
   }
 
   #read<Result>(index: number, copy: () => Result): Result {
@@ -215,10 +215,10 @@ export class LuaStack {
     }
   }
 
-  pushList(words: readonly Uint8Array[]): void {
-    this.pushTable(words.length);
-    for (const [index, word] of words.entries()) {
-      this.push(word);
+  pushList(items: readonly Uint8Array[]): void {
+    this.pushTable(items.length);
+    for (const [index, item] of items.entries()) {
+      this.push(item);
       this.setItem(-2, index + 1);
     }
   }
@@ -313,10 +313,13 @@ export class LuaStack {
 
   /** Compiles source code, and pushes the function or an error message. Returns 0 or a Lua error code. */
   load(source: Uint8Array | string, name: string): number {
-    const named = Buffer.from(`${name}\0`, 'latin1');
-    const bytes = Buffer.concat([named, typeof source === 'string' ? Buffer.from(source, 'latin1') : source]);
+    const chunkName = Buffer.from(`${name}\0`, 'latin1');
+    const bytes = Buffer.concat([
+      chunkName,
+      typeof source === 'string' ? Buffer.from(source, 'latin1') : source,
+    ]);
     return this.#memory.withBytes(bytes, (start, length) =>
-      this.#api.luaL_loadbuffer(this.#state, start + named.length, length - named.length, start),
+      this.#api.luaL_loadbuffer(this.#state, start + chunkName.length, length - chunkName.length, start),
     );
   }
 

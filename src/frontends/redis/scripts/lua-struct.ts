@@ -13,7 +13,7 @@
 
 import type { HostFunction } from './lua-machine.ts';
 import {
-  badArgument,
+  badArgumentError,
   bytesArgument,
   integerArgument,
   numberArgument,
@@ -40,7 +40,7 @@ interface Field {
   readonly option: string;
   /** The size in bytes; 0 for the variable-length formats `s` and `c0`. */
   readonly size: number;
-  readonly isLittle: boolean;
+  readonly isLittleEndian: boolean;
   /** Returns the number of padding bytes before this field, given the offset at which the previous field ends. */
   readonly paddingAt: (position: number) => number;
 }
@@ -57,39 +57,40 @@ export const structFunctions: Readonly<Record<string, HostFunction>> = {
     const format = textArgument(stack, 1, 'pack');
     // Push a nil after the arguments, so that a missing argument is reported as nil.
     stack.push(undefined);
-    for (const field of fieldsIn(format, 'pack')) {
+    for (const field of parseFormat(format, 'pack')) {
       const { option, size } = field;
       add(Buffer.alloc(field.paddingAt(length)));
       if (option === 'x') add(Buffer.alloc(1));
       else if (option === 'c' || option === 's') {
         const text = bytesArgument(stack, argument++, 'pack');
-        if (text.length < size) throw badArgument(argument, 'pack', 'string too short');
+        if (text.length < size) throw badArgumentError(argument, 'pack', 'string too short');
         add(size === 0 ? text : text.subarray(0, size));
         if (option === 's') add(Buffer.alloc(1));
-      } else add(packed(numberArgument(stack, argument++, 'pack'), field));
+      } else add(packNumber(numberArgument(stack, argument++, 'pack'), field));
     }
     stack.push(Buffer.concat(parts));
     return 1;
   },
   'struct.unpack': (stack) => {
     const [format, data] = [textArgument(stack, 1, 'unpack'), bytesArgument(stack, 2, 'unpack')];
-    let at = integerArgument(stack, 3, 'unpack', 1) - 1;
-    if (at < 0) throw badArgument(3, 'unpack', 'offset must be 1 or greater');
+    let offset = integerArgument(stack, 3, 'unpack', 1) - 1;
+    if (offset < 0) throw badArgumentError(3, 'unpack', 'offset must be 1 or greater');
     stack.top = 0;
     const take = (size: number): Buffer => {
-      if (!(size >= 0 && at + size <= data.length)) throw badArgument(2, 'unpack', 'data string too short');
-      return data.subarray(at, (at += size));
+      if (!(size >= 0 && offset + size <= data.length))
+        throw badArgumentError(2, 'unpack', 'data string too short');
+      return data.subarray(offset, (offset += size));
     };
-    for (const field of fieldsIn(format, 'unpack')) {
+    for (const field of parseFormat(format, 'unpack')) {
       const { option, size } = field;
       stack.reserve();
-      at += field.paddingAt(at);
+      offset += field.paddingAt(offset);
       if (option === 's') {
         take(0);
-        const end = data.indexOf(0, at);
+        const end = data.indexOf(0, offset);
         if (end < 0) throw new LuaError('unfinished string in data');
-        stack.push(take(end - at));
-        at++;
+        stack.push(take(end - offset));
+        offset++;
       } else if (option === 'c' && size === 0) {
         if (stack.top === 0 || !stack.isNumberAt(-1)) {
           throw new LuaError("format 'c0' needs a previous size");
@@ -99,17 +100,17 @@ export const structFunctions: Readonly<Record<string, HostFunction>> = {
         stack.push(take(length));
       } else if (option === 'c') stack.push(take(size));
       else if (option === 'x') take(1);
-      else stack.push(unpacked(take(size), field));
+      else stack.push(unpackNumber(take(size), field));
     }
-    stack.push(at + 1);
+    stack.push(offset + 1);
     return stack.top;
   },
   'struct.size': (stack) => {
     let size = 0;
-    for (const field of fieldsIn(textArgument(stack, 1, 'size'), 'size')) {
+    for (const field of parseFormat(textArgument(stack, 1, 'size'), 'size')) {
       if (field.option === 's' || (field.option === 'c' && field.size === 0)) {
         const name = field.option === 's' ? 's' : 'c0';
-        throw badArgument(1, 'size', `option '${name}' has no fixed size`);
+        throw badArgumentError(1, 'size', `option '${name}' has no fixed size`);
       }
       size += field.paddingAt(size) + field.size;
     }
@@ -118,29 +119,29 @@ export const structFunctions: Readonly<Record<string, HostFunction>> = {
   },
 };
 
-function* fieldsIn(format: string, name: string): Generator<Field> {
-  let isLittle = true;
+function* parseFormat(format: string, name: string): Generator<Field> {
+  let isLittleEndian = true;
   let alignment = 1;
   for (const [, option = '', digits = ''] of format.matchAll(/([^])(?:(?<=[!ciI])(\d+))?/g)) {
     const number = digits === '' ? undefined : Number(digits);
     if (option === ' ') continue;
-    if (option === '<' || option === '>') isLittle = option === '<';
+    if (option === '<' || option === '>') isLittleEndian = option === '<';
     else if (option === '!') {
       alignment = number ?? alignmentMax;
       if (alignment < 1 || Math.log2(alignment) % 1 !== 0) {
         throw new LuaError(`alignment ${alignment} is not a power of 2`);
       }
     } else {
-      const size = sizeOf(option, number);
-      if (size === undefined) throw badArgument(1, name, `invalid format option '${option}'`);
+      const size = getFieldSize(option, number);
+      if (size === undefined) throw badArgumentError(1, name, `invalid format option '${option}'`);
       const unit = /[cs]/.test(option) || size === 0 ? 1 : Math.min(size, alignment);
       const paddingAt = (position: number): number => (unit - (position & (unit - 1))) & (unit - 1);
-      yield { option, size, isLittle, paddingAt };
+      yield { option, size, isLittleEndian, paddingAt };
     }
   }
 }
 
-function sizeOf(option: string, number: number | undefined): number | undefined {
+function getFieldSize(option: string, number: number | undefined): number | undefined {
   if (option === 'c') return number ?? 1;
   if (option === 's') return 0;
   if (option !== 'i' && option !== 'I') return fixedSizes[option];
@@ -150,7 +151,7 @@ function sizeOf(option: string, number: number | undefined): number | undefined 
 }
 
 /** Encodes a number. Integers have 64 bits; wider fields are padded with zeros. */
-function packed(value: number, { option, size, isLittle }: Field): Buffer {
+function packNumber(value: number, { option, size, isLittleEndian }: Field): Buffer {
   const bytes = Buffer.alloc(size);
   if (option === 'f') bytes.writeFloatLE(value);
   else if (option === 'd') bytes.writeDoubleLE(value);
@@ -158,11 +159,11 @@ function packed(value: number, { option, size, isLittle }: Field): Buffer {
     let rest = Number.isFinite(value) ? BigInt.asUintN(64, BigInt(Math.trunc(value))) : 0n;
     for (let index = 0; index < size; index++, rest >>= 8n) bytes[index] = Number(rest & 0xffn);
   }
-  return isLittle ? bytes : bytes.reverse();
+  return isLittleEndian ? bytes : bytes.reverse();
 }
 
-function unpacked(bytes: Buffer, { option, size, isLittle }: Field): number {
-  const ordered = isLittle ? bytes : Buffer.from(bytes).reverse();
+function unpackNumber(bytes: Buffer, { option, size, isLittleEndian }: Field): number {
+  const ordered = isLittleEndian ? bytes : Buffer.from(bytes).reverse();
   if (option === 'f') return ordered.readFloatLE();
   if (option === 'd') return ordered.readDoubleLE();
   let value = 0n;

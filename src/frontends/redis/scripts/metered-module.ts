@@ -17,31 +17,31 @@ const i32 = 0x7f;
 const iterationsLeftExport = 'iterationsLeft';
 
 /**
- * Returns the module with its loops instrumented. `asks` names the import to call when the counter reaches zero. That function must take no
+ * Returns the module with its loops instrumented. `importName` names the import to call when the counter reaches zero. That function must take no
  * parameters and return one number, which is ignored.
  */
-export function meteredModule(module: Uint8Array, asks: string): Uint8Array<ArrayBuffer> {
+export function instrumentModule(module: Uint8Array, importName: string): Uint8Array<ArrayBuffer> {
   const reader = new Reader(module, 8);
   const sections: { readonly id: number; readonly start: number; readonly end: number }[] = [];
-  while (reader.at < module.length) {
+  while (reader.offset < module.length) {
     const id = reader.byte();
-    const bytes = reader.unsigned();
-    sections.push({ id, start: reader.at, end: reader.at + bytes });
-    reader.at += bytes;
+    const bytes = reader.readUnsigned();
+    sections.push({ id, start: reader.offset, end: reader.offset + bytes });
+    reader.offset += bytes;
   }
-  const sectionOf = (id: number): Reader => {
+  const openSection = (id: number): Reader => {
     const section = sections.find((candidate) => candidate.id === id);
     if (section === undefined) throw new Error(`the WebAssembly module has no section with id ${id}`);
     return new Reader(module, section.start);
   };
-  const imports = importsOf(sectionOf(sectionIds.import));
-  const ask = imports.functions.indexOf(asks);
-  if (ask < 0) throw new Error(`the WebAssembly module does not import ${asks}`);
-  const counter = imports.globals + sectionOf(sectionIds.global).unsigned();
+  const imports = readImports(openSection(sectionIds.import));
+  const importIndex = imports.functions.indexOf(importName);
+  if (importIndex < 0) throw new Error(`the WebAssembly module does not import ${importName}`);
+  const counter = imports.globals + openSection(sectionIds.global).readUnsigned();
   const check = [
-    ...[0x23, ...unsigned(counter), 0x41, 1, 0x6b, 0x24, ...unsigned(counter)], // counter -= 1
-    ...[0x23, ...unsigned(counter), 0x45, 0x04, 0x40], // if (counter == 0)
-    ...[0x10, ...unsigned(ask), 0x1a, 0x0b], // ask()
+    ...[0x23, ...encodeLeb128(counter), 0x41, 1, 0x6b, 0x24, ...encodeLeb128(counter)], // counter -= 1
+    ...[0x23, ...encodeLeb128(counter), 0x45, 0x04, 0x40], // if (counter == 0)
+    ...[0x10, ...encodeLeb128(importIndex), 0x1a, 0x0b], // ask()
   ];
 
   const parts: Uint8Array[] = [module.subarray(0, 8)];
@@ -49,91 +49,96 @@ export function meteredModule(module: Uint8Array, asks: string): Uint8Array<Arra
     const section = new Reader(module, start);
     let content: Uint8Array = module.subarray(start, end);
     if (id === sectionIds.global) {
-      content = withEntry(section, end, [i32, 1, 0x41, 1, 0x0b]);
+      content = appendEntry(section, end, [i32, 1, 0x41, 1, 0x0b]);
     } else if (id === sectionIds.export) {
       const name = Buffer.from(iterationsLeftExport);
-      content = withEntry(section, end, [name.length, ...name, externalKinds.global, ...unsigned(counter)]);
+      content = appendEntry(section, end, [
+        name.length,
+        ...name,
+        externalKinds.global,
+        ...encodeLeb128(counter),
+      ]);
     } else if (id === sectionIds.code) {
-      content = meteredCode(section, Uint8Array.from(check));
+      content = instrumentCode(section, Uint8Array.from(check));
     }
-    parts.push(Uint8Array.from([id, ...unsigned(content.length)]), content);
+    parts.push(Uint8Array.from([id, ...encodeLeb128(content.length)]), content);
   }
   return new Uint8Array(Buffer.concat(parts));
 }
 
-function importsOf(reader: Reader): { readonly functions: readonly string[]; readonly globals: number } {
+function readImports(reader: Reader): { readonly functions: readonly string[]; readonly globals: number } {
   const functions: string[] = [];
   let globals = 0;
-  for (let left = reader.unsigned(); left > 0; left--) {
+  for (let remaining = reader.readUnsigned(); remaining > 0; remaining--) {
     reader.text();
     const name = reader.text();
     const kind = reader.byte();
     if (kind === externalKinds.function) {
       functions.push(name);
-      reader.unsigned();
+      reader.readUnsigned();
     } else if (kind === externalKinds.global) {
       globals++;
-      reader.at += 2;
+      reader.offset += 2;
     } else {
-      if (kind === externalKinds.table) reader.at++;
+      if (kind === externalKinds.table) reader.offset++;
       const hasMax = (reader.byte() & 1) === 1;
-      reader.unsigned();
-      if (hasMax) reader.unsigned();
+      reader.readUnsigned();
+      if (hasMax) reader.readUnsigned();
     }
   }
   return { functions, globals };
 }
 
 /** Returns the content of a section with `entry` appended to its list of entries. */
-function withEntry(section: Reader, end: number, entry: readonly number[]): Uint8Array {
-  const count = section.unsigned();
+function appendEntry(section: Reader, end: number, entry: readonly number[]): Uint8Array {
+  const count = section.readUnsigned();
   return Buffer.concat([
-    Uint8Array.from(unsigned(count + 1)),
-    section.bytes.subarray(section.at, end),
+    Uint8Array.from(encodeLeb128(count + 1)),
+    section.bytes.subarray(section.offset, end),
     Uint8Array.from(entry),
   ]);
 }
 
-function meteredCode(reader: Reader, check: Uint8Array): Uint8Array {
-  const count = reader.unsigned();
-  const parts: Uint8Array[] = [Uint8Array.from(unsigned(count))];
-  for (let left = count; left > 0; left--) {
-    const bytes = reader.unsigned();
-    const end = reader.at + bytes;
+function instrumentCode(reader: Reader, check: Uint8Array): Uint8Array {
+  const count = reader.readUnsigned();
+  const parts: Uint8Array[] = [Uint8Array.from(encodeLeb128(count))];
+  for (let remaining = count; remaining > 0; remaining--) {
+    const bytes = reader.readUnsigned();
+    const end = reader.offset + bytes;
     const body: Uint8Array[] = [];
-    let copied = reader.at;
-    for (let groups = reader.unsigned(); groups > 0; groups--) {
-      reader.unsigned();
+    let copiedEnd = reader.offset;
+    for (let groups = reader.readUnsigned(); groups > 0; groups--) {
+      reader.readUnsigned();
       reader.byte();
     }
-    const start = reader.at;
-    for (const place of loopsIn(reader.bytes.subarray(start, end))) {
-      body.push(reader.bytes.subarray(copied, start + place), check);
-      copied = start + place;
+    const start = reader.offset;
+    for (const loopOffset of findLoops(reader.bytes.subarray(start, end))) {
+      body.push(reader.bytes.subarray(copiedEnd, start + loopOffset), check);
+      copiedEnd = start + loopOffset;
     }
-    body.push(reader.bytes.subarray(copied, end));
-    parts.push(Uint8Array.from(unsigned(body.reduce((sum, part) => sum + part.length, 0))), ...body);
-    reader.at = end;
+    body.push(reader.bytes.subarray(copiedEnd, end));
+    parts.push(Uint8Array.from(encodeLeb128(body.reduce((sum, part) => sum + part.length, 0))), ...body);
+    reader.offset = end;
   }
   return Buffer.concat(parts);
 }
 
 /** The offsets just after each `loop` instruction. Supports the instructions that C compilers emit without SIMD. */
-function loopsIn(code: Uint8Array): readonly number[] {
+function findLoops(code: Uint8Array): readonly number[] {
   const text = Buffer.from(code).toString('latin1');
   const reader = new Reader(code, 0);
-  const places: number[] = [];
+  const offsets: number[] = [];
   for (;;) {
-    plainInstructions.lastIndex = reader.at;
+    plainInstructions.lastIndex = reader.offset;
     plainInstructions.test(text);
-    reader.at = plainInstructions.lastIndex;
-    if (reader.at === code.length) return places;
+    reader.offset = plainInstructions.lastIndex;
+    if (reader.offset === code.length) return offsets;
     const instruction = reader.byte();
     if (instruction === 0x03) {
-      reader.unsigned();
-      places.push(reader.at);
+      reader.readUnsigned();
+      offsets.push(reader.offset);
     } else if (instruction === 0x0e) {
-      for (let labels = reader.unsigned() + 1; labels > 0; labels--) reader.unsigned();
+      for (let labels = reader.readUnsigned() + 1; labels > 0; labels--) reader.readUnsigned();
     } else {
       throw new Error(`unsupported WebAssembly instruction 0x${instruction.toString(16)}`);
     }
@@ -160,21 +165,21 @@ const plainInstructions = ((): RegExp => {
 
 class Reader {
   readonly bytes: Uint8Array;
-  at: number;
+  offset: number;
 
-  constructor(bytes: Uint8Array, at: number) {
+  constructor(bytes: Uint8Array, offset: number) {
     this.bytes = bytes;
-    this.at = at;
+    this.offset = offset;
   }
 
   byte(): number {
-    const byte = this.bytes[this.at++];
+    const byte = this.bytes[this.offset++];
     if (byte === undefined) throw new Error('the WebAssembly module is truncated');
     return byte;
   }
 
   /** Reads an unsigned LEB128 number. It can also be used to skip a signed number. */
-  unsigned(): number {
+  readUnsigned(): number {
     let value = 0;
     for (let scale = 1; ; scale *= 128) {
       const byte = this.byte();
@@ -184,12 +189,12 @@ class Reader {
   }
 
   text(): string {
-    const bytes = this.unsigned();
-    this.at += bytes;
-    return Buffer.from(this.bytes.subarray(this.at - bytes, this.at)).toString();
+    const bytes = this.readUnsigned();
+    this.offset += bytes;
+    return Buffer.from(this.bytes.subarray(this.offset - bytes, this.offset)).toString();
   }
 }
 
-function unsigned(value: number): number[] {
-  return value < 128 ? [value] : [(value & 0x7f) | 0x80, ...unsigned(Math.floor(value / 128))];
+function encodeLeb128(value: number): number[] {
+  return value < 128 ? [value] : [(value & 0x7f) | 0x80, ...encodeLeb128(Math.floor(value / 128))];
 }

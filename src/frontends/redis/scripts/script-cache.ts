@@ -7,7 +7,7 @@
 
 import { createHash } from 'node:crypto';
 import { clientLimits } from '../../client-limits.ts';
-import { headerOf, type ScriptHeader } from './script-header.ts';
+import { parseScriptHeader, type ScriptHeader } from './script-header.ts';
 
 export interface Script extends ScriptHeader {
   /** The SHA-1 of the source, in lower-case hexadecimal. */
@@ -28,9 +28,9 @@ export class ScriptCache {
    */
   add(source: Buffer): Script {
     const sha = createHash('sha1').update(source).digest('hex');
-    const known = this.find(sha);
-    if (known !== undefined) return known;
-    const script = { sha, source: Buffer.from(source), ...headerOf(source) };
+    const cached = this.find(sha);
+    if (cached !== undefined) return cached;
+    const script = { sha, source: Buffer.from(source), ...parseScriptHeader(source) };
     if (source.length > clientLimits.scriptCacheBytesMax) return script;
     this.#scripts.set(sha, script);
     this.#bytes += source.length;

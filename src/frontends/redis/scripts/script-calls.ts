@@ -1,23 +1,23 @@
 /** Parses and runs client calls of Lua scripts (`EVAL`) and functions (`FCALL`). */
 
 import type { Args } from '../command/command-args.ts';
-import type { Bodies } from '../command/command.ts';
+import type { Handlers } from '../command/command.ts';
 import { CommandError } from '../protocol/reply.ts';
 import type { Script } from './script-cache.ts';
 import type { ScriptCall } from './script-machine.ts';
 import type { ScriptRunner } from './script-runner.ts';
 
 /** Splits the arguments after `numkeys` into the script's `KEYS` and `ARGV`. */
-export function countedWords(words: Args, count: number): { readonly keys: Args; readonly args: Args } {
-  if (count > words.length - 3) {
+export function splitKeysAndArgs(argv: Args, count: number): { readonly keys: Args; readonly args: Args } {
+  if (count > argv.length - 3) {
     throw new CommandError("ERR Number of keys can't be greater than number of args");
   }
   if (count < 0) throw new CommandError("ERR Number of keys can't be negative");
-  return { keys: words.slice(3, 3 + count), args: words.slice(3 + count) };
+  return { keys: argv.slice(3, 3 + count), args: argv.slice(3 + count) };
 }
 
 /** Builds a `ScriptCall`. With `isReadOnly`, rejects a script that has a shebang line without the `no-writes` flag. */
-export function callOfScript(
+export function createScriptCall(
   script: Script,
   { keys, args, isReadOnly }: { readonly keys: Args; readonly args: Args; readonly isReadOnly: boolean },
 ): ScriptCall {
@@ -28,14 +28,17 @@ export function callOfScript(
 }
 
 /**
- * Creates the handler of a command that runs scripts. `read` parses the command's arguments, and throws `CommandError` if they are invalid.
+ * Creates the handler of a command that runs scripts. `parse` parses the command's arguments, and throws `CommandError` if they are invalid.
  */
-export function runningScripts(runner: ScriptRunner, read: (words: Args) => ScriptCall): Bodies['script'] {
+export function createScriptHandler(
+  runner: ScriptRunner,
+  parse: (argv: Args) => ScriptCall,
+): Handlers['script'] {
   /** The parsed call of each request. A consensus retry reuses the same `ScriptCall`, so that a killed script stays killed. */
-  const begun = new WeakMap<Args, ScriptCall>();
-  return (cell, words) => {
-    const call = begun.get(words) ?? read(words);
-    begun.set(words, call);
+  const parsedCalls = new WeakMap<Args, ScriptCall>();
+  return (cell, argv) => {
+    const call = parsedCalls.get(argv) ?? parse(argv);
+    parsedCalls.set(argv, call);
     return runner.run(call, cell);
   };
 }

@@ -4,74 +4,74 @@
  */
 
 import type { Command } from '../command/command.ts';
-import { optionOf, syntaxError, type Args } from '../command/command-args.ts';
+import { toKeyword, syntaxError, type Args } from '../command/command-args.ts';
 import { defineCommand, type Version } from '../command/define-command.ts';
-import { integerOf } from '../command/numbers.ts';
+import { parseInteger } from '../command/numbers.ts';
 import {
   arrayReply,
   CommandError,
   integerReply,
   okReply,
-  StoppedOperation,
+  OperationAbortedError,
   textReply,
   type Reply,
 } from '../protocol/reply.ts';
 import type { Session } from '../session.ts';
-import { headerOf } from './script-header.ts';
+import { parseScriptHeader } from './script-header.ts';
 import { ScriptCache } from './script-cache.ts';
-import { findScripts, forgetScripts, storeScript } from './stored-scripts.ts';
-import { callOfScript, countedWords, runningScripts } from './script-calls.ts';
+import { findScripts, deleteScripts, storeScript } from './stored-scripts.ts';
+import { createScriptCall, splitKeysAndArgs, createScriptHandler } from './script-calls.ts';
 import type { ScriptCall } from './script-machine.ts';
 import type { ScriptRunner } from './script-runner.ts';
-import { bySubcommand, type SubcommandsBody } from '../command/subcommands.ts';
+import { createDispatcher, type SubcommandDispatcher } from '../command/subcommands.ts';
 
-const none = Buffer.alloc(0);
+const emptyBuffer = Buffer.alloc(0);
 /** The byte `#`, which starts a shebang line. Few scripts have such a line, so this byte is checked before any parsing. */
-const headerMark = 0x23;
+const shebangByte = 0x23;
 
-const byHash =
+const evalShaSummary =
   'Runs a script by its SHA-1. The script must be cached on this node, or stored by SCRIPT LOAD.';
 const scriptSyntax = 'LOAD script | EXISTS sha1 [sha1 ...] | FLUSH [ASYNC | SYNC] | KILL';
 
 export function scriptCommands(runner: ScriptRunner): readonly Command[] {
   const cache = new ScriptCache();
-  const manage = managing(cache, runner);
+  const subcommands = createScriptSubcommands(cache, runner);
   /** The calls for which the stored scripts could not be read. They get `NOSCRIPT`, so that the client resends the script. */
-  const unfetched = new WeakSet<Args>();
+  const failedFetches = new WeakSet<Args>();
 
-  function evaluating(name: string, since: Version, summary: string): Command {
+  function defineEval(name: string, since: Version, summary: string): Command {
     const isReadOnly = name.endsWith('_ro');
-    const isUnknown = (words: Args): boolean => name.startsWith('evalsha') && !cache.has(optionOf(words[1]));
-    const isReading = (words: Args): boolean => {
+    const isUncached = (argv: Args): boolean => name.startsWith('evalsha') && !cache.has(toKeyword(argv[1]));
+    const isReadOnlyCall = (argv: Args): boolean => {
       if (isReadOnly) return true;
-      if (name !== 'eval') return cache.find(optionOf(words[1]))?.isReadOnly === true;
-      const [, source = none] = words;
-      return source[0] === headerMark && headerOf(source).isReadOnly === true;
+      if (name !== 'eval') return cache.find(toKeyword(argv[1]))?.isReadOnly === true;
+      const [, source = emptyBuffer] = argv;
+      return source[0] === shebangByte && parseScriptHeader(source).isReadOnly === true;
     };
-    const callOf = (words: Args): ScriptCall => {
-      const { keys, args } = countedWords(words, integerOf(words[2]));
-      const text = words[1] ?? none;
-      const script = name.startsWith('evalsha') ? cache.find(optionOf(text)) : cache.add(text);
+    const parseCall = (argv: Args): ScriptCall => {
+      const { keys, args } = splitKeysAndArgs(argv, parseInteger(argv[2]));
+      const text = argv[1] ?? emptyBuffer;
+      const script = name.startsWith('evalsha') ? cache.find(toKeyword(text)) : cache.add(text);
       if (script === undefined) {
         const error = new CommandError('NOSCRIPT No matching script. Please use EVAL.');
         // The script may exist, so the rest of a transaction must not commit without it.
-        throw unfetched.has(words) ? new StoppedOperation(error) : error;
+        throw failedFetches.has(argv) ? new OperationAbortedError(error) : error;
       }
-      return callOfScript(script, { keys, args, isReadOnly });
+      return createScriptCall(script, { keys, args, isReadOnly });
     };
-    const prepare = (session: Session, words: Args): Promise<void> | undefined => {
-      const fetching = isUnknown(words) ? fetchScripts(session, cache, [optionOf(words[1])]) : undefined;
+    const prepare = (session: Session, argv: Args): Promise<void> | undefined => {
+      const fetch = isUncached(argv) ? fetchScripts(session, cache, [toKeyword(argv[1])]) : undefined;
       // Create the first Lua VM now, so that it does not delay a Paxos round.
-      if (runner.idle.length === 0) runner.prepare();
-      return fetching?.then((isRead) => void (isRead || unfetched.add(words)));
+      if (runner.idleMachines.length === 0) runner.prepare();
+      return fetch?.then((wasFetched) => void (wasFetched || failedFetches.add(argv)));
     };
     const bySource = Buffer.from(name.replace('sha', ''));
-    const withSource = (words: Args): Args | undefined => {
-      const text = words[1] ?? none;
+    const withSource = (argv: Args): Args | undefined => {
+      const text = argv[1] ?? emptyBuffer;
       try {
         // Cache the script of an `EVAL` here too, since the client will send `EVALSHA` next.
-        const script = name.startsWith('evalsha') ? cache.find(optionOf(text)) : cache.add(text);
-        return script && [bySource, script.source, ...words.slice(2)];
+        const script = name.startsWith('evalsha') ? cache.find(toKeyword(text)) : cache.add(text);
+        return script && [bySource, script.source, ...argv.slice(2)];
       } catch (error) {
         if (error instanceof CommandError) return undefined;
         throw error;
@@ -82,65 +82,66 @@ export function scriptCommands(runner: ScriptRunner): readonly Command[] {
       `scripting ${isReadOnly ? (`readonly ${since} needs:script` as const) : (`write ${since}` as const)} noscript skip_monitor no_mandatory_keys stale` as const;
     return defineCommand(syntax, traits, summary, {
       // A read-only script is not batched with scripts that write.
-      followsInGroup: (words) => !isUnknown(words) && !isReading(words),
-      isReading,
+      batchesByGroup: (argv) => !isUncached(argv) && !isReadOnlyCall(argv),
+      isReadOnly: isReadOnlyCall,
       // If the script is not cached, run the call alone: otherwise the next pipelined request would overtake it while the script is
       // fetched.
-      isAlone: isUnknown,
+      isPipelineBarrier: isUncached,
       prepare,
       withSource,
-      script: runningScripts(runner, callOf),
+      script: createScriptHandler(runner, parseCall),
     });
   }
 
   return [
-    evaluating('eval', '2.6.0', 'Runs a Lua script atomically.'),
-    evaluating('evalsha', '2.6.0', byHash),
-    evaluating('eval_ro', '7.0.0', 'Runs a read-only Lua script.'),
-    evaluating('evalsha_ro', '7.0.0', byHash),
+    defineEval('eval', '2.6.0', 'Runs a Lua script atomically.'),
+    defineEval('evalsha', '2.6.0', evalShaSummary),
+    defineEval('eval_ro', '7.0.0', 'Runs a read-only Lua script.'),
+    defineEval('evalsha_ro', '7.0.0', evalShaSummary),
     defineCommand(
       `script ${scriptSyntax}`,
       'scripting stale 2.6.0 needs:script needs:admin=flush,kill',
       'Manages the scripts for EVALSHA. LOAD stores a script for all nodes, and KILL stops the scripts running on this node.',
       {
-        changesShared: (words) => /^(?:load|flush)$/.test(optionOf(words[1])),
-        checkSubcommand: manage.check,
-        run: manage,
+        changesClusterState: (argv) => /^(?:load|flush)$/.test(toKeyword(argv[1])),
+        checkSubcommand: subcommands.check,
+        run: subcommands,
       },
     ),
   ];
 }
 
-function managing(
+function createScriptSubcommands(
   cache: ScriptCache,
   runner: ScriptRunner,
-): SubcommandsBody<Session, Reply | Promise<Reply>> {
-  return bySubcommand<Session, Reply | Promise<Reply>>(`script ${scriptSyntax}`, {
-    load: async (session, [, , source = none]) => {
-      headerOf(source);
+): SubcommandDispatcher<Session, Reply | Promise<Reply>> {
+  return createDispatcher<Session, Reply | Promise<Reply>>(`script ${scriptSyntax}`, {
+    load: async (session, [, , source = emptyBuffer]) => {
+      parseScriptHeader(source);
       runner.check({ source });
       const script = cache.add(source);
       // Storage for scripts is limited, so store the script only if the user has write access.
-      if (session.may('write')) await storeScript(session.server, script, () => cache.has(script.sha));
+      if (session.hasPermission('write'))
+        await storeScript(session.server, script, () => cache.has(script.sha));
       return textReply(script.sha);
     },
-    exists: async (session, words) => {
-      const shas = words.slice(2).map(optionOf);
+    exists: async (session, argv) => {
+      const shas = argv.slice(2).map(toKeyword);
       const unknown = shas.filter((sha) => !cache.has(sha));
       if (unknown.length > 0) await fetchScripts(session, cache, unknown);
       return arrayReply(shas.map((sha) => integerReply(cache.has(sha) ? 1 : 0)));
     },
-    flush: ({ server }, words) => {
-      if (!/^(?:sync|async|)$/.test(optionOf(words[2]))) throw syntaxError();
+    flush: ({ server }, argv) => {
+      if (!/^(?:sync|async|)$/.test(toKeyword(argv[2]))) throw syntaxError();
       cache.clear();
-      return forgetScripts(server);
+      return deleteScripts(server);
     },
     kill: () => {
       runner.kill(undefined);
       return okReply;
     },
-    debug: (_session, words) => {
-      if (optionOf(words[2]) === 'no') return okReply;
+    debug: (_session, argv) => {
+      if (toKeyword(argv[2]) === 'no') return okReply;
       throw new CommandError('ERR SCRIPT DEBUG is not supported: scripts cannot be run step by step');
     },
   });

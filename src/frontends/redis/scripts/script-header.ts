@@ -20,23 +20,23 @@ const flags: ReadonlySet<string> = new Set([
 ]);
 
 /** Parses a script's shebang line. Throws `CommandError` for an unknown engine, option or flag. */
-export function headerOf(source: Buffer): ScriptHeader {
+export function parseScriptHeader(source: Buffer): ScriptHeader {
   if (source.toString('latin1', 0, 2) !== '#!') return { isReadOnly: undefined };
   const lineEnd = source.indexOf('\n');
   const args = splitInlineArguments(source.subarray(0, Math.max(lineEnd, 0)));
   const [engine, ...options] = args?.map((arg) => arg.toString('latin1')) ?? [];
-  if (engine === undefined) throw refusal('Invalid script shebang');
-  if (engine !== '#!lua') throw refusal(`Unexpected engine in script shebang: ${engine}`);
-  const given = options.flatMap((option) => {
-    if (!option.startsWith('flags=')) throw refusal(`Unknown lua shebang option: ${option}`);
+  if (engine === undefined) throw scriptError('Invalid script shebang');
+  if (engine !== '#!lua') throw scriptError(`Unexpected engine in script shebang: ${engine}`);
+  const declaredFlags = options.flatMap((option) => {
+    if (!option.startsWith('flags=')) throw scriptError(`Unknown lua shebang option: ${option}`);
     return option === 'flags=' ? [] : option.slice('flags='.length).split(',');
   });
-  const unknown = given.find((flag) => !flags.has(flag));
-  if (unknown !== undefined) throw refusal(`Unexpected flag in script shebang: ${unknown}`);
-  return { isReadOnly: given.includes('no-writes') };
+  const unknown = declaredFlags.find((flag) => !flags.has(flag));
+  if (unknown !== undefined) throw scriptError(`Unexpected flag in script shebang: ${unknown}`);
+  return { isReadOnly: declaredFlags.includes('no-writes') };
 }
 
 /** Creates an error about a script or library. The message is encoded as `latin1`, since it may quote arbitrary bytes of the source. */
-export function refusal(text: string): CommandError {
+export function scriptError(text: string): CommandError {
   return new CommandError(`ERR ${text}`, 'latin1');
 }

@@ -5,19 +5,19 @@
 
 import { createHash } from 'node:crypto';
 import type { Parts } from '../../../core/async/time-slicing.ts';
-import { keysOf, type Command } from '../command/command.ts';
+import { extractKeys, type Command } from '../command/command.ts';
 import type { KeyCell } from '../engine/key-cell.ts';
 import type { OperationMeter } from '../memory/operation-meter.ts';
-import { doubleText } from '../command/numbers.ts';
+import { formatDouble } from '../command/numbers.ts';
 import { CommandError, errorReply, type ProtocolVersion, type Reply } from '../protocol/reply.ts';
-import { isRefusalOfCommand } from '../engine/store-replies.ts';
+import { isCommandRefusal } from '../engine/store-replies.ts';
 import { bitOperations } from './bit-operations.ts';
 import { jsonDefaults, JsonLibrary } from './lua-json.ts';
-import { LuaMachine, type HostFunction, type KeptMemory } from './lua-machine.ts';
+import { LuaMachine, type HostFunction, type MemorySnapshot } from './lua-machine.ts';
 import { msgpackFunctions } from './lua-msgpack.ts';
 import { prelude } from './lua-prelude.ts';
 import { popReply, pushReply } from './lua-replies.ts';
-import { LuaError, outOfMemory, type LuaStack } from './lua-stack.ts';
+import { LuaError, outOfMemoryError, type LuaStack } from './lua-stack.ts';
 import { structFunctions } from './lua-struct.ts';
 import type { Script } from './script-cache.ts';
 
@@ -36,66 +36,66 @@ export interface LoadableScript {
   /** The script as bytecode. */
   readonly compiled: Buffer;
   /** A memory snapshot with the script loaded but not started. */
-  readonly memory?: KeptMemory | undefined;
+  readonly memory?: MemorySnapshot | undefined;
 }
 
 /** The fields of a script that the compiler needs. */
-export type ScriptText = Pick<Script, 'source' | 'kind'>;
+export type ScriptSource = Pick<Script, 'source' | 'kind'>;
 
 /** Looks up the command for a list of arguments. Throws `CommandError` if the command is unknown. */
-export type FindCommand = (args: readonly Buffer[]) => Command;
+export type CommandLookup = (args: readonly Buffer[]) => Command;
 
 /** Lua's status codes `LUA_YIELD` and `LUA_ERRMEM`. */
-const yields = 1;
+const yieldCode = 1;
 const outOfMemoryCode = 4;
 /** Indexes on the main stack: the four values returned by the Lua setup code (`prelude`), then the thread that runs scripts. */
-const complete = 1;
-const randomSeed = 2;
-const globals = 3;
-const dump = 4;
-const thread = 5;
+const errorHandlerIndex = 1;
+const randomSeedIndex = 2;
+const globalsIndex = 3;
+const dumpIndex = 4;
+const threadIndex = 5;
 /** The first byte of Lua bytecode. No source text starts with it. */
-const bytecodeMark = 0x1b;
+const bytecodeSignature = 0x1b;
 /** A paused script reserves memory for its VM only if it uses more than this. */
 const unreservedBytesMax = 1024 * 1024;
 
 export class ScriptMachine {
-  readonly #commandOf: FindCommand;
+  readonly #lookupCommand: CommandLookup;
   readonly lua: LuaMachine;
   #running: { readonly call: ScriptCall; readonly cell: KeyCell } | undefined;
   #protocol: ProtocolVersion = 2;
   readonly #json = new JsonLibrary();
 
-  constructor(commandOf: FindCommand) {
-    this.#commandOf = commandOf;
+  constructor(lookupCommand: CommandLookup) {
+    this.#lookupCommand = lookupCommand;
     this.lua = new LuaMachine(this.#functions(), prelude);
   }
 
   /** Throws `CommandError` if the text is not valid Lua. */
-  check(script: ScriptText): void {
-    ending(() => loadScript(this.lua.start(), script));
+  check(script: ScriptSource): void {
+    translateErrors(() => loadScript(this.lua.start(), script));
   }
 
   /**
    * Compiles a script to bytecode, which loads several times faster than source text. Throws `CommandError` if the text is not valid Lua.
    */
-  compile(script: ScriptText): Buffer {
-    return ending(() => {
+  compile(script: ScriptSource): Buffer {
+    return translateErrors(() => {
       const stack = this.lua.start();
-      stack.pushCopy(dump);
+      stack.pushCopy(dumpIndex);
       loadScript(stack, script);
-      if (stack.call({ arguments: 1, results: 1 }) !== 0) throw outOfMemory();
+      if (stack.call({ arguments: 1, results: 1 }) !== 0) throw outOfMemoryError();
       return stack.bytesAt(-1);
     });
   }
 
   /** Takes a memory snapshot with the script loaded but not started. Returns undefined if the snapshot would be too large. */
-  keep(compiled: Buffer): KeptMemory | undefined {
-    return ending(() => this.lua.keep(() => this.#load(compiled)));
+  snapshot(compiled: Buffer): MemorySnapshot | undefined {
+    return translateErrors(() => this.lua.snapshotAfter(() => this.#load(compiled)));
   }
 
   #load(compiled: Buffer): void {
-    if (this.lua.thread.load(compiled, '') !== 0) throw outOfMemory();
+    if (this.lua.thread.load(compiled, '') !== 0) throw outOfMemoryError();
   }
 
   /** Runs a script. Throws `CommandError` if the script was aborted. */
@@ -104,10 +104,10 @@ export class ScriptMachine {
     this.#running = { call, cell };
     this.#protocol = 2;
     this.#json.settings = { ...jsonDefaults };
-    ending(() => this.#begin(call, cell, script));
+    translateErrors(() => this.#begin(call, cell, script));
     for (;;) {
-      const code = ending(() => this.lua.resume());
-      if (code !== 'paused') return ending(() => this.#replyAfter(code, call.script, meter));
+      const code = translateErrors(() => this.lua.resume());
+      if (code !== 'paused') return translateErrors(() => this.#toResultReply(code, call.script, meter));
       // Other scripts run during the pause, each in a VM of its own.
       if (this.lua.usedBytes > unreservedBytesMax) meter?.reserveScratch(this.lua.usedBytes);
       yield;
@@ -117,33 +117,33 @@ export class ScriptMachine {
   #begin({ keys, args }: ScriptCall, { operation }: KeyCell, { compiled, memory }: LoadableScript): void {
     const stack = this.lua.start(memory);
     if (memory === undefined) this.#load(compiled);
-    stack.pushCopy(randomSeed);
+    stack.pushCopy(randomSeedIndex);
     stack.push(operation.nextSeed?.() ?? 0);
     stack.call({ arguments: 1, results: 0 });
-    for (const [name, words] of [
+    for (const [name, values] of [
       ['KEYS', keys],
       ['ARGV', args],
     ] as const) {
       stack.push(name);
-      stack.pushList(words);
-      stack.set(globals);
+      stack.pushList(values);
+      stack.set(globalsIndex);
     }
   }
 
-  #replyAfter(code: number, { sha }: Script, meter: OperationMeter | undefined): Reply {
-    const { thread: own } = this.lua;
-    if (code === outOfMemoryCode) throw outOfMemory();
+  #toResultReply(code: number, { sha }: Script, meter: OperationMeter | undefined): Reply {
+    const { thread: scriptThread } = this.lua;
+    if (code === outOfMemoryCode) throw outOfMemoryError();
     if (code === 0) {
-      own.top = 1;
-      return popReply(own, this.#protocol, meter);
+      scriptThread.top = 1;
+      return popReply(scriptThread, this.#protocol, meter);
     }
-    if (code === yields) own.push('attempt to yield outside a coroutine');
+    if (code === yieldCode) scriptThread.push('attempt to yield outside a coroutine');
     const stack = this.lua.main;
-    stack.pushCopy(complete);
-    stack.pushCopy(thread);
-    own.moveTo(stack);
+    stack.pushCopy(errorHandlerIndex);
+    stack.pushCopy(threadIndex);
+    scriptThread.moveTo(stack);
     stack.call({ arguments: 2, results: 1 });
-    return failureOn(stack, sha);
+    return toErrorReply(stack, sha);
   }
 
   #functions(): Readonly<Record<string, HostFunction>> {
@@ -171,9 +171,9 @@ export class ScriptMachine {
   #call(stack: LuaStack, raises: boolean): number {
     let reply: Reply;
     try {
-      reply = this.#replyTo(wordsOn(stack));
+      reply = this.#runCommand(popArgs(stack));
     } catch (error) {
-      if (!isRefusalOfCommand(error)) throw error;
+      if (!isCommandRefusal(error)) throw error;
       reply = error.reply;
     }
     pushReply(stack, reply, this.#protocol);
@@ -181,10 +181,10 @@ export class ScriptMachine {
   }
 
   /** Looks up a command. Lookup errors are reworded to match Redis' errors for scripts. */
-  #commandIn(args: readonly Buffer[]): Command {
+  #resolveCommand(args: readonly Buffer[]): Command {
     try {
-      const command = this.#commandOf(args);
-      return command.inScripts ?? command;
+      const command = this.#lookupCommand(args);
+      return command.scriptVariant ?? command;
     } catch (error) {
       const { message } = error as Error;
       if (/^ERR unknown (?:sub)?command/.test(message)) {
@@ -198,40 +198,40 @@ export class ScriptMachine {
   }
 
   /** Runs a command for the current script. Throws `CommandError` if the command is rejected. */
-  #replyTo(args: readonly Buffer[]): Reply {
+  #runCommand(args: readonly Buffer[]): Reply {
     if (this.#running === undefined)
       throw new Error('expected a running script when Lua calls a Redis command');
     const { call, cell } = this.#running;
-    const command = this.#commandIn(args);
+    const command = this.#resolveCommand(args);
     // Publishing counts as a write.
-    const isChange = command.flags.includes('write') || command.isSentAhead === true;
-    if (call.isReadOnly && isChange) {
+    const isWrite = command.flags.includes('write') || command.publishes === true;
+    if (call.isReadOnly && isWrite) {
       throw new CommandError('ERR Write commands are not allowed from read-only scripts.');
     }
-    if (cell.operation.isWatched === true) cell.outbox.recordCall({ command, args });
-    const { anywhere, onKey, event, keyAt } = command;
-    if (cell.operation.requireOrder !== undefined && !isIndependent(cell, command, args))
-      cell.operation.requireOrder();
-    if (anywhere !== undefined) return anywhere(cell, args);
+    if (cell.operation.isMonitored === true) cell.outbox.recordCall({ command, args });
+    const { keyless, onKey, event, keyIndex } = command;
+    if (cell.operation.ensureOrdered !== undefined && !isIndependent(cell, command, args))
+      cell.operation.ensureOrdered();
+    if (keyless !== undefined) return keyless(cell, args);
     if (onKey === undefined) throw new CommandError('ERR This Redis command is not allowed from script');
     // Fast path for single-key commands, since a script may run dozens of them.
-    const onlyKey = keyAt === undefined ? undefined : args[keyAt];
-    const first = onlyKey === undefined ? cell.firstOf(keysOf(command, args)) : cell.beside(onlyKey);
-    return first.during(event, onKey, args);
+    const onlyKey = keyIndex === undefined ? undefined : args[keyIndex];
+    const first = onlyKey === undefined ? cell.forKeys(extractKeys(command, args)) : cell.forKey(onlyKey);
+    return first.withEvent(event, onKey, args);
   }
 }
 
 /** Whether a command depends on nothing but the script's declared key, and can neither wake nor notify another client. */
 function isIndependent({ name }: KeyCell, command: Command, args: readonly Buffer[]): boolean {
-  const { keyAt, mayWake = false } = command;
+  const { keyIndex, mayWake = false } = command;
   if (command.name === 'time') return true;
-  const keys = keyAt === undefined ? keysOf(command, args) : [args[keyAt]];
-  const isOwnKey = keys.length === 1 && keys[0]?.equals(name) === true;
-  return isOwnKey && !(typeof mayWake === 'function' ? mayWake(args) : mayWake);
+  const keys = keyIndex === undefined ? extractKeys(command, args) : [args[keyIndex]];
+  const isDeclaredKey = keys.length === 1 && keys[0]?.equals(name) === true;
+  return isDeclaredKey && !(typeof mayWake === 'function' ? mayWake(args) : mayWake);
 }
 
 /** Runs `use`, and converts Lua errors and stack overflows to a `CommandError` for the client. */
-function ending<Result>(use: () => Result): Result {
+function translateErrors<Result>(use: () => Result): Result {
   try {
     return use();
   } catch (error) {
@@ -245,26 +245,26 @@ function ending<Result>(use: () => Result): Result {
 }
 
 /** Compiles a script, and pushes it as a function. */
-function loadScript(stack: LuaStack, { source, kind }: ScriptText): void {
-  const what = kind === undefined ? 'script (new function)' : kind;
-  if (source[0] === bytecodeMark)
-    throw new CommandError(`ERR Error compiling ${what}: bytecode is not allowed`);
+function loadScript(stack: LuaStack, { source, kind }: ScriptSource): void {
+  const label = kind === undefined ? 'script (new function)' : kind;
+  if (source[0] === bytecodeSignature)
+    throw new CommandError(`ERR Error compiling ${label}: bytecode is not allowed`);
   const hasHeader = source.toString('latin1', 0, 2) === '#!';
   // Turn the shebang line into a comment, to preserve line numbers.
   const text = hasHeader ? Buffer.concat([Buffer.from('--'), source.subarray(2)]) : source;
   if (stack.load(text, kind === undefined ? '@user_script' : '@user_function') === 0) return;
-  throw new CommandError(`ERR Error compiling ${what}: ${stack.textAt(-1)}`, 'latin1');
+  throw new CommandError(`ERR Error compiling ${label}: ${stack.textAt(-1)}`, 'latin1');
 }
 
 /** Pops the arguments of `redis.call`: the command's name and its arguments. */
-function wordsOn(stack: LuaStack): Buffer[] {
+function popArgs(stack: LuaStack): Buffer[] {
   const { top } = stack;
   if (top === 0) throw new CommandError('ERR Please specify at least one argument for this redis lib call');
   const args: Buffer[] = [];
   for (let index = 1; index <= top; index++) {
     const type = stack.typeAt(index);
     if (type === 'string') args.push(stack.stringAt(index));
-    else if (type === 'number') args.push(Buffer.from(doubleText(stack.numberAt(index))));
+    else if (type === 'number') args.push(Buffer.from(formatDouble(stack.numberAt(index))));
     else throw new CommandError('ERR Lua redis lib command arguments must be strings or integers');
   }
   stack.top = 0;
@@ -272,7 +272,7 @@ function wordsOn(stack: LuaStack): Buffer[] {
 }
 
 /** Converts the error on top of the stack to a reply, including the source position that the Lua error handler added. */
-function failureOn(stack: LuaStack, sha: string): Reply {
+function toErrorReply(stack: LuaStack, sha: string): Reply {
   if (stack.typeAt(-1) !== 'table') return errorReply(`ERR Error running script ${sha}, ${stack.textAt(-1)}`);
   const [text, source, line] = ['err', 'source', 'line'].map((name) => {
     stack.push(name);
@@ -281,6 +281,10 @@ function failureOn(stack: LuaStack, sha: string): Reply {
     stack.pop();
     return field;
   });
-  const place = line === '' ? '' : ` script: ${sha}, on ${source}:${line}.`;
-  return { kind: 'error', text: `${text === '' ? 'ERR unknown error' : text}${place}`, encoding: 'latin1' };
+  const location = line === '' ? '' : ` script: ${sha}, on ${source}:${line}.`;
+  return {
+    kind: 'error',
+    text: `${text === '' ? 'ERR unknown error' : text}${location}`,
+    encoding: 'latin1',
+  };
 }

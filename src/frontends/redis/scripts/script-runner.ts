@@ -8,16 +8,16 @@
 import type { Parts } from '../../../core/async/time-slicing.ts';
 import { clientLimits } from '../../client-limits.ts';
 import type { KeyCell } from '../engine/key-cell.ts';
-import { CommandError, StoppedOperation, type Reply } from '../protocol/reply.ts';
+import { CommandError, OperationAbortedError, type Reply } from '../protocol/reply.ts';
 import { operationClock } from '../engine/time-sliced-operation.ts';
-import type { KeptMemory } from './lua-machine.ts';
+import type { MemorySnapshot } from './lua-machine.ts';
 import type { Script } from './script-cache.ts';
 import {
   ScriptMachine,
-  type FindCommand,
+  type CommandLookup,
   type LoadableScript,
   type ScriptCall,
-  type ScriptText,
+  type ScriptSource,
 } from './script-machine.ts';
 
 /** The maximum number of idle VMs in the pool. Each uses about 16 MiB. */
@@ -27,61 +27,61 @@ const idleMax = 2;
 export interface RunningScript {
   readonly call: ScriptCall;
   /** The start time, on the monotonic clock. */
-  readonly beganMs: number;
+  readonly startedAtMs: number;
 }
 
 export class ScriptRunner {
-  readonly #commandOf: FindCommand;
+  readonly #lookupCommand: CommandLookup;
   /** VMs that are not in use. */
-  readonly idle: ScriptMachine[] = [];
+  readonly idleMachines: ScriptMachine[] = [];
   /** The bytecode of each script that has run. */
   readonly #compiled = new WeakMap<Script, Buffer>();
   /** The memory snapshots of scripts, least recently run first. `run` is the sequence number of the script's last run. */
-  readonly #loaded = new Map<Script, { readonly memory: KeptMemory; readonly run: number }>();
+  readonly #snapshots = new Map<Script, { readonly memory: MemorySnapshot; readonly run: number }>();
   #runs = 0;
   readonly #running = new Set<RunningScript>();
   /** The calls that have been killed. If a consensus retry runs such a call again, the call fails again. */
   readonly #killed = new WeakSet<ScriptCall>();
 
-  constructor(commandOf: FindCommand) {
-    this.#commandOf = commandOf;
+  constructor(lookupCommand: CommandLookup) {
+    this.#lookupCommand = lookupCommand;
   }
 
   /** Creates a VM if none is idle. Creating the first VM takes a few hundred milliseconds, so call this before a Paxos round starts. */
   prepare(): void {
-    if (this.idle.length === 0) this.idle.push(new ScriptMachine(this.#commandOf));
+    if (this.idleMachines.length === 0) this.idleMachines.push(new ScriptMachine(this.#lookupCommand));
   }
 
   /** Throws `CommandError` if the text is not valid Lua. */
-  check(script: ScriptText): void {
+  check(script: ScriptSource): void {
     this.#withMachine((machine) => machine.check(script));
   }
 
   /**
-   * Runs a script. The result is deterministic, given the same key contents and random numbers. Throws `StoppedOperation` if the script was
+   * Runs a script. The result is deterministic, given the same key contents and random numbers. Throws `OperationAbortedError` if the script was
    * aborted.
    */
   *run(call: ScriptCall, cell: KeyCell): Parts<Reply> {
-    const machine = this.#take();
-    const running = { call, beganMs: operationClock.monotonicMs() };
+    const machine = this.#acquire();
+    const running = { call, startedAtMs: operationClock.monotonicMs() };
     this.#running.add(running);
     let script: LoadableScript | undefined;
     try {
-      script = this.#contentOf(call.script, machine);
-      if (this.#killed.has(call)) throw killed();
+      script = this.#getLoadable(call.script, machine);
+      if (this.#killed.has(call)) throw killedError();
       const work = machine.run(call, cell, script);
       for (;;) {
-        const part = work.next();
-        if (part.done === true) return part.value;
-        if (this.#killed.has(call)) throw killed();
+        const step = work.next();
+        if (step.done === true) return step.value;
+        if (this.#killed.has(call)) throw killedError();
         yield;
       }
     } catch (error) {
       // A compile error does not abort the enclosing transaction, since the script has not changed anything.
-      throw error instanceof CommandError && script !== undefined ? new StoppedOperation(error) : error;
+      throw error instanceof CommandError && script !== undefined ? new OperationAbortedError(error) : error;
     } finally {
       this.#running.delete(running);
-      this.#giveBack(machine);
+      this.#release(machine);
     }
   }
 
@@ -101,48 +101,48 @@ export class ScriptRunner {
    * Returns the script in loadable form. A script that runs repeatedly gets a memory snapshot, because loading its bytecode takes several
    * times as long as running a short script.
    */
-  #contentOf(script: Script, machine: ScriptMachine): LoadableScript {
+  #getLoadable(script: Script, machine: ScriptMachine): LoadableScript {
     const run = this.#runs++;
     const compiled = this.#compiled.get(script);
     if (compiled === undefined) {
-      const made = machine.compile(script);
-      this.#compiled.set(script, made);
-      return { compiled: made };
+      const bytecode = machine.compile(script);
+      this.#compiled.set(script, bytecode);
+      return { compiled: bytecode };
     }
-    const known = this.#loaded.get(script);
-    if (known === undefined && !this.#makeRoom(run)) return { compiled };
-    const memory = known?.memory ?? machine.keep(compiled);
+    const cached = this.#snapshots.get(script);
+    if (cached === undefined && !this.#tryEvict(run)) return { compiled };
+    const memory = cached?.memory ?? machine.snapshot(compiled);
     if (memory === undefined) return { compiled };
-    this.#loaded.delete(script);
-    this.#loaded.set(script, { memory, run });
+    this.#snapshots.delete(script);
+    this.#snapshots.set(script, { memory, run });
     return { compiled, memory };
   }
 
-  #makeRoom(run: number): boolean {
-    const [oldest] = this.#loaded.size < clientLimits.scriptsLoadedMax ? [] : this.#loaded;
+  #tryEvict(run: number): boolean {
+    const [oldest] = this.#snapshots.size < clientLimits.scriptsLoadedMax ? [] : this.#snapshots;
     if (oldest === undefined) return true;
-    if (run - oldest[1].run < clientLimits.scriptRunsForgotten) return false;
-    return this.#loaded.delete(oldest[0]);
+    if (run - oldest[1].run < clientLimits.scriptEvictionAgeRuns) return false;
+    return this.#snapshots.delete(oldest[0]);
   }
 
   #withMachine<Result>(use: (machine: ScriptMachine) => Result): Result {
-    const machine = this.#take();
+    const machine = this.#acquire();
     try {
       return use(machine);
     } finally {
-      this.#giveBack(machine);
+      this.#release(machine);
     }
   }
 
-  #take(): ScriptMachine {
-    return this.idle.pop() ?? new ScriptMachine(this.#commandOf);
+  #acquire(): ScriptMachine {
+    return this.idleMachines.pop() ?? new ScriptMachine(this.#lookupCommand);
   }
 
-  #giveBack(machine: ScriptMachine): void {
-    if (!machine.lua.hasGrown && this.idle.length < idleMax) this.idle.push(machine);
+  #release(machine: ScriptMachine): void {
+    if (!machine.lua.hasGrown && this.idleMachines.length < idleMax) this.idleMachines.push(machine);
   }
 }
 
-function killed(): CommandError {
+function killedError(): CommandError {
   return new CommandError('ERR the script was killed, and has changed nothing');
 }

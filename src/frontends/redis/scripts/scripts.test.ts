@@ -10,12 +10,12 @@ import { hurryProcessorTime } from '../../../../test/support/redis/cpu-time.ts';
 import { multibulk, startRedisHarness } from '../../../../test/support/redis/test-harness.ts';
 import { clientLimits } from '../../client-limits.ts';
 import { KeyCell } from '../engine/key-cell.ts';
-import { commandOf } from '../command/command-table.ts';
+import { lookupCommand } from '../command/command-table.ts';
 import type { Parts } from '../../../core/async/time-slicing.ts';
 import { exactTime } from '../../../core/clock/time-bounds.ts';
 import type { Reply } from '../protocol/reply.ts';
 import type { Mutation } from '../../../replica/requests/api/update-request.ts';
-import { seededRandom } from '../engine/seeded-random.ts';
+import { createSeededRandom } from '../engine/seeded-random.ts';
 import { ScriptCache } from './script-cache.ts';
 import { ScriptMachine } from './script-machine.ts';
 import { ScriptRunner } from './script-runner.ts';
@@ -68,7 +68,7 @@ function scriptsOn(
 ): (source: string) => { readonly reply: Reply; readonly change: Mutation } {
   const cache = new ScriptCache();
   return (source) => {
-    const random = seededRandom(1);
+    const random = createSeededRandom(1);
     const cell = new KeyCell(undefined, {
       time: exactTime(1_700_000_000_000),
       valueBytesMax: Infinity,
@@ -85,7 +85,7 @@ function scriptsOn(
 }
 
 test('a script does the same when it runs again, whatever ran before', () => {
-  const run = scriptsOn(new ScriptRunner(commandOf));
+  const run = scriptsOn(new ScriptRunner(lookupCommand));
   const source = `
     local t = {}
     for _, name in ipairs({'a', 'b', 'c', {}, {}}) do t[name] = math.random() end
@@ -99,8 +99,8 @@ test('a script does the same when it runs again, whatever ran before', () => {
 });
 
 test('scripts stay loaded, and a rarely run script does not displace them', (context) => {
-  const run = scriptsOn(new ScriptRunner(commandOf));
-  const keep = context.mock.method(ScriptMachine.prototype, 'keep');
+  const run = scriptsOn(new ScriptRunner(lookupCommand));
+  const keep = context.mock.method(ScriptMachine.prototype, 'snapshot');
   const sources = Array.from({ length: clientLimits.scriptsLoadedMax + 1 }, (_, index) => `return ${index}`);
   for (let round = 0; round < 4; round++) {
     for (const [index, source] of sources.entries()) {
@@ -109,7 +109,7 @@ test('scripts stay loaded, and a rarely run script does not displace them', (con
   }
   assert.equal(keep.mock.callCount(), clientLimits.scriptsLoadedMax);
   const [first = '', ...others] = sources;
-  for (let count = 0; count < clientLimits.scriptRunsForgotten; count++) run(first);
+  for (let count = 0; count < clientLimits.scriptEvictionAgeRuns; count++) run(first);
   assert.deepEqual(run(others.at(-1) ?? '').reply, { kind: 'integer', value: others.length });
   assert.equal(keep.mock.callCount(), clientLimits.scriptsLoadedMax + 1);
 });

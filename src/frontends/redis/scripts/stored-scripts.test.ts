@@ -4,14 +4,14 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { SimulatedRedis } from '../../../../test/support/redis/simulated-redis.ts';
 import { playOnStage, second, type Stage } from '../../../../test/support/replica/stage-harness-contract.ts';
-import type { ServerView } from '../session.ts';
+import type { DatabaseContext } from '../session.ts';
 import { ScriptCache } from './script-cache.ts';
-import { findScripts, forgetScripts, storeScript } from './stored-scripts.ts';
+import { findScripts, deleteScripts, storeScript } from './stored-scripts.ts';
 
 const script = new ScriptCache().add(Buffer.from('return ARGV[1]'));
 const always = (): boolean => true;
 
-function serversOf(stage: Stage): (node: number) => ServerView {
+function serversOf(stage: Stage): (node: number) => DatabaseContext {
   const redis = new SimulatedRedis(stage.world);
   return (node) => {
     const client = redis.connect(stage.machine(node));
@@ -37,7 +37,7 @@ test('a script that was loaded at one node is found at every node, also after a 
     crash(stage, [1, 2, 3]);
     await start(stage, [1, 2, 3]);
     assert.deepEqual(await findScripts(server(3), [script.sha]), [script.source]);
-    assert.deepEqual(await forgetScripts(server(1)), { kind: 'simple', text: 'OK' });
+    assert.deepEqual(await deleteScripts(server(1)), { kind: 'simple', text: 'OK' });
     assert.deepEqual(await findScripts(server(2), [script.sha]), []);
   }));
 

@@ -9,50 +9,50 @@
 
 import { clientLimits } from '../../client-limits.ts';
 import { Hash } from '../../values/collections/hash.ts';
-import type { Repeated } from '../engine/key-cell.ts';
-import { elementReply, textOf } from '../collections/elements.ts';
-import { chooseOne } from '../collections/random-elements.ts';
-import { keptPrefix } from '../databases/database.ts';
+import type { OperationBody } from '../engine/key-cell.ts';
+import { elementReply, argToText } from '../collections/elements.ts';
+import { pickRandom } from '../collections/random-elements.ts';
+import { internalPrefix } from '../databases/database.ts';
 import { arrayReply, okReply, type Reply } from '../protocol/reply.ts';
-import type { ServerView } from '../session.ts';
+import type { DatabaseContext } from '../session.ts';
 import { runOperation } from '../engine/operation.ts';
-import { replyOfThrown } from '../engine/store-replies.ts';
+import { errorToReply } from '../engine/store-replies.ts';
 import type { Script } from './script-cache.ts';
-import { inFirstDatabase } from '../databases/database-contexts.ts';
+import { getDefaultContext } from '../databases/database-contexts.ts';
 
 /** The key of the hash that maps each script's SHA-1 to its source. */
-const storedScriptsKey = Buffer.concat([keptPrefix, Buffer.from('scripts')]);
+const storedScriptsKey = Buffer.concat([internalPrefix, Buffer.from('scripts')]);
 
 /**
- * Stores a script for all nodes. Resolves after the first attempt. If no quorum is available, retries in the background while `isWanted`
+ * Stores a script for all nodes. Resolves after the first attempt. If no quorum is available, retries in the background while `shouldRetry`
  * returns true.
  */
 export async function storeScript(
-  server: ServerView,
+  server: DatabaseContext,
   { sha, source }: Pick<Script, 'sha' | 'source'>,
-  isWanted: () => boolean,
+  shouldRetry: () => boolean,
 ): Promise<void> {
   if (source.length > clientLimits.storedScriptBytesMax) return;
   if ((await findScripts(server, [sha]))?.length === 1) return;
-  const reply = await onScripts(server, 'change', (cell) => {
+  const reply = await runOnScriptsKey(server, 'update', (cell) => {
     const fields = cell.as('hash') ?? new Hash();
     if (fields.has(sha)) return okReply;
-    if (fields.size >= clientLimits.scriptsCachedMax) fields.delete(chooseOne(cell, fields.elements)[0]);
-    cell.put(fields.set(sha, textOf(source)));
+    if (fields.size >= clientLimits.scriptsCachedMax) fields.delete(pickRandom(cell, fields.elements)[0]);
+    cell.put(fields.set(sha, argToText(source)));
     return okReply;
   });
   if (reply.kind !== 'error' || !/^(?:TRYAGAIN|BUSY|UNKNOWN) /.test(reply.text)) return;
   server.after(clientLimits.redisWaitRetryMs, () => {
-    if (isWanted()) void storeScript(server, { sha, source }, isWanted);
+    if (shouldRetry()) void storeScript(server, { sha, source }, shouldRetry);
   });
 }
 
 /** Reads the source of each stored script in `shas`. Resolves to undefined if the read fails. */
 export async function findScripts(
-  server: ServerView,
+  server: DatabaseContext,
   shas: readonly string[],
 ): Promise<readonly Buffer[] | undefined> {
-  const found = await onScripts(server, 'look', (cell) => {
+  const found = await runOnScriptsKey(server, 'dry run', (cell) => {
     const fields = cell.as('hash');
     return arrayReply(shas.map((sha) => elementReply(fields?.get(sha))));
   });
@@ -61,15 +61,19 @@ export async function findScripts(
 }
 
 /** Deletes all stored scripts; resolves to `OK` or an error. */
-export function forgetScripts(server: ServerView): Promise<Reply> {
-  return onScripts(server, 'change', (cell) => {
-    if (cell.isThere) cell.delete();
+export function deleteScripts(server: DatabaseContext): Promise<Reply> {
+  return runOnScriptsKey(server, 'update', (cell) => {
+    if (cell.exists) cell.delete();
     return okReply;
   });
 }
 
-function onScripts(server: ServerView, mode: 'look' | 'change', work: Repeated): Promise<Reply> {
-  return runOperation(inFirstDatabase(server), [], { mode, keys: [storedScriptsKey], work }).catch(
-    replyOfThrown,
+function runOnScriptsKey(
+  server: DatabaseContext,
+  mode: 'dry run' | 'update',
+  work: OperationBody,
+): Promise<Reply> {
+  return runOperation(getDefaultContext(server), [], { mode, keys: [storedScriptsKey], work }).catch(
+    errorToReply,
   );
 }

@@ -6,53 +6,57 @@
 import { isNodeId } from '../../../core/config.ts';
 import { redisVersion } from '../admin/info.ts';
 import type { ClusterMember } from '../cluster/cluster-slots.ts';
-import { clusterIdOf, idOf, reachable } from '../cluster/member-address.ts';
-import { optionOf, type Args } from '../command/command-args.ts';
+import { toClusterId, memberClusterId, withReachableHost } from '../cluster/member-address.ts';
+import { toKeyword, type Args } from '../command/command-args.ts';
 import { arrayReply, CommandError, okReply, simpleReply, textReply, type Reply } from '../protocol/reply.ts';
-import { bySubcommand } from '../command/subcommands.ts';
+import { createDispatcher } from '../command/subcommands.ts';
 import {
   addressFields,
   addressReply,
-  entry,
+  instanceReply,
   isUp,
-  masterDown,
+  masterDownError,
   sentinelFlags,
-  type Fields,
+  type InstanceFields,
 } from './sentinel-entries.ts';
 import type { SentinelServer, SentinelSession } from './sentinel-session.ts';
 
-export const sentinelCommand = bySubcommand<SentinelSession, Reply>(
+export const sentinelCommand = createDispatcher<SentinelSession, Reply>(
   'sentinel MASTERS | MASTER name | GET-MASTER-ADDR-BY-NAME name | SENTINELS name | REPLICAS name | SLAVES name | ' +
     'CKQUORUM name | FAILOVER name | MYID',
   {
     masters,
     master,
-    'get-master-addr-by-name': (session, args) => addressReply(ask(session, args), session),
+    'get-master-addr-by-name': (session, args) => addressReply(resolveMaster(session, args), session),
     sentinels,
     replicas,
     slaves: replicas,
     ckquorum: checkQuorum,
     failover: failOver,
-    myid: ({ server }) => textReply(ownId(server)),
+    myid: ({ server }) => textReply(getLocalId(server)),
     ...Object.fromEntries(
-      ['monitor', 'remove', 'reset', 'set', 'config', 'flushconfig'].map((name) => [name, refuseSetting]),
+      ['monitor', 'remove', 'reset', 'set', 'config', 'flushconfig'].map((name) => [
+        name,
+        refuseConfiguration,
+      ]),
     ),
   },
 );
 
 export function role({ server }: SentinelSession): Reply {
-  return arrayReply([textReply('sentinel'), arrayReply(server.sentinel.listedNames.map(textReply))]);
+  return arrayReply([textReply('sentinel'), arrayReply(server.sentinel.masterNames.map(textReply))]);
 }
 
 export function info(session: SentinelSession, args: Args): Reply {
   const { server } = session;
-  const asked = args.slice(1).map(optionOf);
-  const isAll = asked.length === 0 || asked.some((name) => ['all', 'default', 'everything'].includes(name));
-  const sections: Readonly<Record<string, () => Fields>> = {
+  const requested = args.slice(1).map(toKeyword);
+  const isAll =
+    requested.length === 0 || requested.some((name) => ['all', 'default', 'everything'].includes(name));
+  const sections: Readonly<Record<string, () => InstanceFields>> = {
     Server: () => ({
       redis_version: redisVersion,
       redis_mode: 'sentinel',
-      run_id: ownId(server),
+      run_id: getLocalId(server),
       tcp_port: session.localAddress.replace(/.*:/, ''),
       uptime_in_seconds: Math.max(0, Math.floor((server.node.wallNow() - server.startedAtMs) / 1_000)),
     }),
@@ -60,19 +64,20 @@ export function info(session: SentinelSession, args: Args): Reply {
     Sentinel: () => sentinelSection(session),
   };
   const texts = Object.entries(sections)
-    .filter(([title]) => isAll || asked.includes(title.toLowerCase()))
+    .filter(([title]) => isAll || requested.includes(title.toLowerCase()))
     .map(([title, fields]) =>
       [`# ${title}`, ...Object.entries(fields()).map((pair) => pair.join(':')), ''].join('\r\n'),
     );
   return { kind: 'verbatim', text: texts.join('\r\n') };
 }
 
-function sentinelSection(session: SentinelSession): Fields {
+function sentinelSection(session: SentinelSession): InstanceFields {
   const { server } = session;
-  const named = server.sentinel.ask(session);
-  const names = named === undefined ? [] : server.sentinel.listedNames;
-  const { host, port } = named === undefined ? { host: '', port: 0 } : reachable(named, session);
-  const counts = `slaves=${named && server.sentinel.replicasOf(named).length},sentinels=${otherSentinels(server).length + 1}`;
+  const masterNode = server.sentinel.resolveMaster(session);
+  const names = masterNode === undefined ? [] : server.sentinel.masterNames;
+  const { host, port } =
+    masterNode === undefined ? { host: '', port: 0 } : withReachableHost(masterNode, session);
+  const counts = `slaves=${masterNode && server.sentinel.listReplicas(masterNode).length},sentinels=${listOtherSentinels(server).length + 1}`;
   return {
     sentinel_masters: names.length,
     sentinel_tilt: 0,
@@ -91,27 +96,27 @@ function sentinelSection(session: SentinelSession): Fields {
 
 function masters(session: SentinelSession): Reply {
   const { sentinel } = session.server;
-  const named = sentinel.ask(session);
-  if (named === undefined) return arrayReply([]);
-  return arrayReply(sentinel.listedNames.map((name) => masterEntry(session, named, textReply(name))));
+  const masterNode = sentinel.resolveMaster(session);
+  if (masterNode === undefined) return arrayReply([]);
+  return arrayReply(sentinel.masterNames.map((name) => masterEntry(session, masterNode, textReply(name))));
 }
 
 function master(session: SentinelSession, args: Args): Reply {
-  const named = ask(session, args);
-  if (named === undefined) throw masterDown();
-  return masterEntry(session, named, textReply(args[2]?.toString() ?? ''));
+  const masterNode = resolveMaster(session, args);
+  if (masterNode === undefined) throw masterDownError();
+  return masterEntry(session, masterNode, textReply(args[2]?.toString() ?? ''));
 }
 
-function masterEntry(session: SentinelSession, named: ClusterMember, name: Reply): Reply {
+function masterEntry(session: SentinelSession, masterNode: ClusterMember, name: Reply): Reply {
   const { server } = session;
-  return entry(name, {
-    ...addressFields(session, named),
+  return instanceReply(name, {
+    ...addressFields(session, masterNode),
     flags: 'master',
     'down-after-milliseconds': server.downAfterMs,
     'role-reported': 'master',
     'config-epoch': server.node.master.term,
-    'num-slaves': server.sentinel.replicasOf(named).length,
-    'num-other-sentinels': otherSentinels(server).length,
+    'num-slaves': server.sentinel.listReplicas(masterNode).length,
+    'num-other-sentinels': listOtherSentinels(server).length,
     quorum: Math.floor(server.members.length / 2) + 1,
   });
 }
@@ -119,13 +124,13 @@ function masterEntry(session: SentinelSession, named: ClusterMember, name: Reply
 /** A node reads from a quorum whatever its role, so a client that reads from these replicas gets no stale data. */
 function replicas(session: SentinelSession, args: Args): Reply {
   const { server } = session;
-  const named = ask(session, args);
-  if (named === undefined) return arrayReply([]);
-  const primary = reachable(named, session);
+  const masterNode = resolveMaster(session, args);
+  if (masterNode === undefined) return arrayReply([]);
+  const primary = withReachableHost(masterNode, session);
   return arrayReply(
-    server.sentinel.replicasOf(named).map((member) => {
-      const { host, port } = reachable(member, session);
-      return entry(textReply(`${host}:${port}`), {
+    server.sentinel.listReplicas(masterNode).map((member) => {
+      const { host, port } = withReachableHost(member, session);
+      return instanceReply(textReply(`${host}:${port}`), {
         ...addressFields(session, member),
         flags: 'slave',
         'down-after-milliseconds': server.downAfterMs,
@@ -144,10 +149,10 @@ function replicas(session: SentinelSession, args: Args): Reply {
 
 function sentinels(session: SentinelSession, args: Args): Reply {
   const { server } = session;
-  ask(session, args);
+  resolveMaster(session, args);
   return arrayReply(
-    otherSentinels(server).map((member) =>
-      entry(textReply(idOf(member)), {
+    listOtherSentinels(server).map((member) =>
+      instanceReply(textReply(memberClusterId(member)), {
         ...addressFields(session, member),
         flags: sentinelFlags(server.node, member),
         'down-after-milliseconds': server.downAfterMs,
@@ -159,10 +164,10 @@ function sentinels(session: SentinelSession, args: Args): Reply {
 /** Every node takes part in the choice of the master, so nodes without a Sentinel port count as usable too. */
 function checkQuorum(session: SentinelSession, args: Args): Reply {
   const { node, members } = session.server;
-  const named = ask(session, args);
+  const masterNode = resolveMaster(session, args);
   const usable = members.filter((member) => member.ids.includes(node.id) || isUp(node, member)).length;
   const problem = node.master.unhealthyReason();
-  if (named === undefined || problem !== undefined) {
+  if (masterNode === undefined || problem !== undefined) {
     throw new CommandError(
       `NOQUORUM ${usable} usable Sentinels. A failover is not possible: ${problem ?? 'no node is healthy'}`,
     );
@@ -172,7 +177,7 @@ function checkQuorum(session: SentinelSession, args: Args): Reply {
 
 function failOver(session: SentinelSession, args: Args): Reply {
   const { access, node } = session.server;
-  const user = session.presentUser;
+  const user = session.currentUser;
   const request = { user: user?.name, address: session.host };
   if (!access.isAuthDisabled && user?.isAdmin !== true) {
     access.recordRefusal({ ...request, reason: 'SENTINEL FAILOVER without permission' });
@@ -182,7 +187,7 @@ function failOver(session: SentinelSession, args: Args): Reply {
         : `NOPERM User ${user.name} has no permissions to run the 'sentinel|failover' command`,
     );
   }
-  ask(session, args);
+  resolveMaster(session, args);
   access.audit({ ...request, action: 'a Sentinel failover' });
   switch (node.master.failOver()) {
     case 'started':
@@ -198,18 +203,18 @@ function failOver(session: SentinelSession, args: Args): Reply {
   }
 }
 
-function refuseSetting(_session: SentinelSession, args: Args): Reply {
+function refuseConfiguration(_session: SentinelSession, args: Args): Reply {
   throw new CommandError(
-    `ERR SENTINEL ${optionOf(args[1]).toUpperCase()} is not supported: this sentinel follows the members and settings of its cluster`,
+    `ERR SENTINEL ${toKeyword(args[1]).toUpperCase()} is not supported: this sentinel follows the members and settings of its cluster`,
   );
 }
 
-function ask(session: SentinelSession, args: Args): ClusterMember | undefined {
-  return session.server.sentinel.ask(session, args[2]?.toString('latin1'));
+function resolveMaster(session: SentinelSession, args: Args): ClusterMember | undefined {
+  return session.server.sentinel.resolveMaster(session, args[2]?.toString('latin1'));
 }
 
 /** The other nodes that have advertised a Sentinel port, with that port. */
-function otherSentinels({ node, members }: SentinelServer): readonly ClusterMember[] {
+function listOtherSentinels({ node, members }: SentinelServer): readonly ClusterMember[] {
   return members.flatMap((member) => {
     const [port] = member.ids.filter(isNodeId).flatMap((id) => node.master.sentinelPortOf(id) ?? []);
     return port === undefined || member.ids.includes(node.id) ? [] : [{ ...member, port }];
@@ -217,7 +222,7 @@ function otherSentinels({ node, members }: SentinelServer): readonly ClusterMemb
 }
 
 /** All workers of a node share its Sentinel port, and so report the same id. */
-function ownId({ node, members }: SentinelServer): string {
-  const own = members.find(({ ids }) => ids.includes(node.id));
-  return own === undefined ? clusterIdOf(node.id) : idOf(own);
+function getLocalId({ node, members }: SentinelServer): string {
+  const localMember = members.find(({ ids }) => ids.includes(node.id));
+  return localMember === undefined ? toClusterId(node.id) : memberClusterId(localMember);
 }

@@ -18,7 +18,7 @@ export const sentinelChannels: readonly string[] = [
 const names = sentinelChannels.map((name) => Buffer.from(name));
 
 export function isSentinelChannel(kind: SubscriptionKind, name: Uint8Array): boolean {
-  return kind !== 'shards' && names.some((each) => each.equals(name));
+  return kind !== 'shards' && names.some((channel) => channel.equals(name));
 }
 
 /**

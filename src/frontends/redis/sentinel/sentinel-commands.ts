@@ -5,13 +5,19 @@
  */
 
 import type { ClusterMember } from '../cluster/cluster-slots.ts';
-import { idOf } from '../cluster/member-address.ts';
+import { memberClusterId } from '../cluster/member-address.ts';
 import type { Command } from '../command/command.ts';
 import type { Args } from '../command/command-args.ts';
 import { arrayReply, textReply, type Reply } from '../protocol/reply.ts';
 import type { Session } from '../session.ts';
 import { defineSubcommands } from '../command/subcommands.ts';
-import { addressFields, addressReply, entry, masterDown, sentinelFlags } from './sentinel-entries.ts';
+import {
+  addressFields,
+  addressReply,
+  instanceReply,
+  masterDownError,
+  sentinelFlags,
+} from './sentinel-entries.ts';
 
 export const sentinelCommands: readonly Command[] = [
   defineSubcommands(
@@ -24,28 +30,28 @@ export const sentinelCommands: readonly Command[] = [
 
 function masters(session: Session): Reply {
   const { sentinel } = session.server;
-  const named = sentinel.ask(session);
-  if (named === undefined) return arrayReply([]);
-  return arrayReply(sentinel.listedNames.map((name) => masterEntry(session, named, textReply(name))));
+  const masterNode = sentinel.resolveMaster(session);
+  if (masterNode === undefined) return arrayReply([]);
+  return arrayReply(sentinel.masterNames.map((name) => masterEntry(session, masterNode, textReply(name))));
 }
 
 function master(session: Session, args: Args): Reply {
-  const named = ask(session, args);
-  if (named === undefined) throw masterDown();
-  return masterEntry(session, named, { kind: 'bulk', value: args[2] ?? Buffer.alloc(0) });
+  const masterNode = resolveMaster(session, args);
+  if (masterNode === undefined) throw masterDownError();
+  return masterEntry(session, masterNode, { kind: 'bulk', value: args[2] ?? Buffer.alloc(0) });
 }
 
 function masterAddress(session: Session, args: Args): Reply {
-  return addressReply(ask(session, args), session);
+  return addressReply(resolveMaster(session, args), session);
 }
 
 function sentinels(session: Session, args: Args): Reply {
   const { node, server } = session;
-  ask(session, args);
+  resolveMaster(session, args);
   const others = server.members.filter(({ ids }) => !ids.includes(node.id));
   return arrayReply(
     others.map((member) =>
-      entry(textReply(idOf(member)), {
+      instanceReply(textReply(memberClusterId(member)), {
         ...addressFields(session, member),
         flags: sentinelFlags(node, member),
       }),
@@ -55,18 +61,18 @@ function sentinels(session: Session, args: Args): Reply {
 
 /** Returns an empty list. Only the Sentinel port lists replicas. */
 function replicas(session: Session, args: Args): Reply {
-  ask(session, args);
+  resolveMaster(session, args);
   return arrayReply([]);
 }
 
-function ask(session: Session, args: Args): ClusterMember | undefined {
-  return session.server.sentinel.ask(session, args[2]?.toString('latin1'));
+function resolveMaster(session: Session, args: Args): ClusterMember | undefined {
+  return session.server.sentinel.resolveMaster(session, args[2]?.toString('latin1'));
 }
 
-function masterEntry(session: Session, named: ClusterMember, name: Reply): Reply {
+function masterEntry(session: Session, masterNode: ClusterMember, name: Reply): Reply {
   const { length } = session.server.members;
-  return entry(name, {
-    ...addressFields(session, named),
+  return instanceReply(name, {
+    ...addressFields(session, masterNode),
     flags: 'master',
     'role-reported': 'master',
     'config-epoch': 0,

@@ -8,7 +8,7 @@
 import type { Socket } from 'node:net';
 import type { Observer } from '../../../ports/observer.ts';
 import type { ClientSocket } from '../../sockets/idle-connections.ts';
-import { optionOf, type Args } from '../command/command-args.ts';
+import { toKeyword, type Args } from '../command/command-args.ts';
 import type { ReplyEncoder } from '../protocol/reply-encoder.ts';
 import { ProtocolError, RequestParser } from '../protocol/request-parser.ts';
 import type { RedisLimits } from '../redis-limits.ts';
@@ -44,13 +44,13 @@ export class SentinelConnection implements ClientSocket {
   /** `waiting`: for a login, for the client to read its replies, or for the next tick. `ending`: no further request is accepted. */
   #stage: 'reading' | 'waiting' | 'ending' = 'reading';
   #isHalfClosed = false;
-  #usedAtMs: number;
+  #lastUsedAtMs: number;
 
   constructor(socket: Socket, session: SentinelSession, context: SentinelConnectionContext) {
     this.#socket = socket;
     this.#session = session;
     this.#context = context;
-    this.#usedAtMs = session.connectedAtMs;
+    this.#lastUsedAtMs = session.connectedAtMs;
     session.push = (event) => this.#push(event);
     session.hangUp = (reason) => this.#disconnect(reason);
     socket.on('data', (chunk: Buffer) => this.#onData(chunk));
@@ -60,7 +60,7 @@ export class SentinelConnection implements ClientSocket {
   }
 
   get idleSinceMs(): number | undefined {
-    return this.#session.subscriptions.total > 0 ? undefined : this.#usedAtMs;
+    return this.#session.subscriptions.total > 0 ? undefined : this.#lastUsedAtMs;
   }
 
   destroy(): void {
@@ -81,7 +81,7 @@ export class SentinelConnection implements ClientSocket {
 
   #onData(chunk: Buffer): void {
     if (this.#stage === 'ending') return;
-    this.#usedAtMs = this.#session.server.node.wallNow();
+    this.#lastUsedAtMs = this.#session.server.node.wallNow();
     this.#parser.push(chunk);
     this.#serve();
   }
@@ -94,14 +94,14 @@ export class SentinelConnection implements ClientSocket {
   /** Answers the requests that have arrived, until the input runs out or the connection has to wait. */
   #serve(): void {
     for (let served = 0; this.#stage === 'reading' && !this.#socket.destroyed; served++) {
-      if (this.#session.closing) return this.end();
+      if (this.#session.isClosing) return this.end();
       if (this.#socket.writableNeedDrain)
         return this.#waitFor((resume) => this.#socket.once('drain', resume));
       if (served === requestsPerTickMax) return this.#waitFor(setImmediate);
       const args = this.#takeRequest();
       if (args === undefined) return this.#awaitInput();
       // A malicious web page can make a browser send HTTP to this port.
-      if (['post', 'host:'].includes(optionOf(args[0]))) return this.#disconnect('http_on_redis');
+      if (['post', 'host:'].includes(toKeyword(args[0]))) return this.#disconnect('http_on_redis');
       this.#run(args);
     }
   }
@@ -134,12 +134,12 @@ export class SentinelConnection implements ClientSocket {
       this.#waitFor(
         (resume) =>
           void reply
-            .catch(replyToError)
-            .then((late) => this.#write(late))
+            .catch(toErrorReply)
+            .then((asyncReply) => this.#write(asyncReply))
             .then(resume),
       );
     } catch (error) {
-      this.#write(replyToError(error));
+      this.#write(toErrorReply(error));
     }
   }
 
@@ -155,7 +155,7 @@ export class SentinelConnection implements ClientSocket {
 
   #push(event: Reply): void {
     // The subscriber's user may have been removed since it subscribed.
-    if (this.#session.lacksLogin) return this.#disconnect('not_allowed');
+    if (this.#session.mustAuthenticate) return this.#disconnect('not_allowed');
     if (this.#socket.writableLength > unsentBytesMax) return this.#disconnect('messages_not_read');
     this.#write(event);
   }
@@ -176,7 +176,7 @@ export class SentinelConnection implements ClientSocket {
   }
 }
 
-function replyToError(error: unknown): Reply {
+function toErrorReply(error: unknown): Reply {
   if (error instanceof CommandError) return error.reply;
   throw error;
 }

@@ -5,26 +5,26 @@
 
 import type { StatusApi } from '../../../replica/node-api.ts';
 import type { ClusterMember } from '../cluster/cluster-slots.ts';
-import { idOf, reachable, type ClientRoute } from '../cluster/member-address.ts';
+import { memberClusterId, withReachableHost, type ClientAddresses } from '../cluster/member-address.ts';
 import { arrayReply, CommandError, mapReply, textReply, type Reply } from '../protocol/reply.ts';
 
-export type Fields = Readonly<Record<string, string | number>>;
+export type InstanceFields = Readonly<Record<string, string | number>>;
 
 /** The description of a master, a replica or a sentinel. */
-export function entry(name: Reply, fields: Fields): Reply {
+export function instanceReply(name: Reply, fields: InstanceFields): Reply {
   const texts = Object.entries(fields).map(([field, value]) => [field, textReply(String(value))] as const);
   return mapReply({ name, ...Object.fromEntries(texts) });
 }
 
-export function addressFields(client: ClientRoute, member: ClusterMember): Fields {
-  const { host, port } = reachable(member, client);
-  return { ip: host, port, runid: idOf(member) };
+export function addressFields(client: ClientAddresses, member: ClusterMember): InstanceFields {
+  const { host, port } = withReachableHost(member, client);
+  return { ip: host, port, runid: memberClusterId(member) };
 }
 
 /** The reply to `GET-MASTER-ADDR-BY-NAME`. */
-export function addressReply(named: ClusterMember | undefined, client: ClientRoute): Reply {
-  if (named === undefined) return { kind: 'null-array' };
-  const { host, port } = reachable(named, client);
+export function addressReply(masterNode: ClusterMember | undefined, client: ClientAddresses): Reply {
+  if (masterNode === undefined) return { kind: 'null-array' };
+  const { host, port } = withReachableHost(masterNode, client);
   return arrayReply([textReply(host), textReply(String(port))]);
 }
 
@@ -41,7 +41,7 @@ export function sentinelFlags(node: Pick<StatusApi, 'peers'>, member: ClusterMem
  * The error for a query about the master while no node is healthy. It makes clients try the next sentinel. If the reply were a master
  * flagged `s_down`, node-redis would query the same sentinel again.
  */
-export function masterDown(): CommandError {
+export function masterDownError(): CommandError {
   return new CommandError(
     'MASTERDOWN this sentinel cannot find a node that has a quorum; try another sentinel',
   );

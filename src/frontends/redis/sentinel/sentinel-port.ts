@@ -11,8 +11,8 @@ import type { Observer } from '../../../ports/observer.ts';
 import { closeLongestIdle } from '../../sockets/idle-connections.ts';
 import type { ClusterMember } from '../cluster/cluster-slots.ts';
 import { ReplyEncoder } from '../protocol/reply-encoder.ts';
-import { redisLimitsFor } from '../redis-limits.ts';
-import { startsRedis } from '../redis-server.ts';
+import { computeRedisLimits } from '../redis-limits.ts';
+import { isRedisPreamble } from '../redis-server.ts';
 import { Sentinel } from './sentinel.ts';
 import {
   SentinelConnection,
@@ -45,13 +45,13 @@ export class SentinelPort {
   readonly #context: SentinelConnectionContext;
   readonly #sessions = new Set<SentinelSession>();
   readonly #connections = new Set<SentinelConnection>();
-  #sessionsSoFar = 0;
+  #sessionCount = 0;
   #isStopped = false;
 
   /** The protocols for the port's listener. A connection that does not speak the Redis protocol is closed. */
   readonly protocols: readonly Protocol[] = [
     {
-      claims: (_, firstBytes) => startsRedis(firstBytes),
+      claims: (_, firstBytes) => isRedisPreamble(firstBytes),
       accept: (socket) => this.accept(socket),
       closeIdle: () => closeLongestIdle(this.#connections, this.#server.node.wallNow()),
     },
@@ -62,7 +62,7 @@ export class SentinelPort {
     members,
     masterNames,
     observer,
-    timeouts = redisLimitsFor(0),
+    timeouts = computeRedisLimits(0),
     ...shared
   }: SentinelPortOptions) {
     this.#context = { timeouts, observer, encoder: new ReplyEncoder() };
@@ -84,7 +84,7 @@ export class SentinelPort {
   accept(socket: Socket): void {
     if (this.#isStopped) return void socket.destroy();
     const session = new SentinelSession({
-      id: ++this.#sessionsSoFar,
+      id: ++this.#sessionCount,
       server: this.#server,
       address: `${socket.remoteAddress ?? '?'}:${socket.remotePort ?? 0}`,
       localAddress: `${socket.localAddress ?? '?'}:${socket.localPort ?? 0}`,

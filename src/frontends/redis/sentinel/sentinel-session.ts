@@ -16,7 +16,7 @@ export interface SentinelServer {
   readonly access: Access;
   /** Whether clients must authenticate, if the cluster has users. */
   readonly needsLogin: boolean;
-  /** See `ServerView.machineHost`. */
+  /** See `DatabaseContext.machineHost`. */
   readonly machineHost: string | undefined;
   /** How long a node may be silent before it is considered down. */
   readonly downAfterMs: number;
@@ -41,7 +41,7 @@ export class SentinelSession implements SentinelClient {
   libraryName = '';
   libraryVersion = '';
   /** If set, the connection closes after replying to the current command. */
-  closing = false;
+  isClosing = false;
   /** Sends an event. The connection installs this function. */
   push: (reply: Reply) => void = () => {};
   /** Closes the connection immediately. The connection installs this function. */
@@ -61,18 +61,18 @@ export class SentinelSession implements SentinelClient {
   }
 
   /** The connection's user among the current users; undefined if the client is unknown, or the cluster has no users. */
-  get presentUser(): User | undefined {
+  get currentUser(): User | undefined {
     const { users } = this.server.access;
     return this.user === undefined ? users?.anonymous : users?.findCurrent(this.user);
   }
 
   /** Whether the client has to authenticate before any other command. */
-  get lacksLogin(): boolean {
-    return this.server.needsLogin && !this.server.access.isAuthDisabled && this.presentUser === undefined;
+  get mustAuthenticate(): boolean {
+    return this.server.needsLogin && !this.server.access.isAuthDisabled && this.currentUser === undefined;
   }
 
   /** Whether only subscription commands are accepted, as for any RESP2 subscriber. */
-  get isListeningOnly(): boolean {
+  get isInSubscriberMode(): boolean {
     return this.protocol === 2 && this.subscriptions.total > 0;
   }
 }
@@ -94,7 +94,7 @@ class EventSubscriptions {
   }
 
   /** Throws `CommandError` unless all these subscriptions fit within the limits. */
-  checkRoom(kind: SubscriptionKind, names: readonly Buffer[]): void {
+  checkCapacity(kind: SubscriptionKind, names: readonly Buffer[]): void {
     const added = new Set(
       names.map((name) => name.toString('latin1')).filter((name) => !this.#names[kind].has(name)),
     );

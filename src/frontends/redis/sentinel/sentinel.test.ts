@@ -14,7 +14,7 @@ import {
 } from '../../../../test/support/redis/test-harness.ts';
 import type { NodeId } from '../../../core/config.ts';
 import type { MasterListener } from '../../../replica/advertised-node/master-tracker.ts';
-import { permissionOf } from '../command/command.ts';
+import { getRequiredPermission } from '../command/command.ts';
 import { commands } from '../command/command-table.ts';
 import type { RedisFrontendConfig } from '../redis-server.ts';
 import { sentinelChannels } from './sentinel-channels.ts';
@@ -107,7 +107,7 @@ test('subscribers hear of a change under each name in use, unless the name could
 test('before a login exactly the documented commands are answered', async (context) => {
   const stage = await start(context, { access: accessWith({ ops: { isAdmin: true } }).access });
   const open = commands.flatMap((command) => [
-    ...(permissionOf(command) === 'none' ? [command.name] : []),
+    ...(getRequiredPermission(command) === 'none' ? [command.name] : []),
     ...[...command.permissions].flatMap(([arg, needs]) =>
       arg !== '' && needs === 'none' ? [`${command.name} ${arg}`] : [],
     ),

@@ -11,11 +11,11 @@ import { matchesGlob } from '../../../core/keys/glob.ts';
 import type { SubscriptionKind } from '../../../protocol/pubsub-messages.ts';
 import type { MasterApi } from '../../../replica/advertised-node/master-tracker.ts';
 import type { ClusterMember } from '../cluster/cluster-slots.ts';
-import { reachable, type ClientRoute } from '../cluster/member-address.ts';
+import { withReachableHost, type ClientAddresses } from '../cluster/member-address.ts';
 import { textReply, type Reply } from '../protocol/reply.ts';
 import { isSentinelChannel } from './sentinel-channels.ts';
 
-export interface SentinelClient extends ClientRoute {
+export interface SentinelClient extends ClientAddresses {
   readonly subscriptions: { readonly total: number; listNames(kind: SubscriptionKind): readonly Buffer[] };
   push(reply: Reply): void;
   hangUp(reason: string): void;
@@ -35,20 +35,20 @@ type Port =
 /**
  * The maximum number of master names remembered for failover events. A limit is needed because unauthenticated clients can send any name.
  */
-const askedNamesMax = 32;
+const queriedNamesMax = 32;
 /**
  * Matches the master names that are safe to include in events. A client could use a name with spaces to forge the addresses in an event.
  */
-const safeName = /^[!-~]{1,128}$/;
+const safeNamePattern = /^[!-~]{1,128}$/;
 
 export class Sentinel {
   readonly #server: Server;
   readonly #port: Port;
   /** The master names that clients have queried, oldest first. */
-  readonly #askedNames = new Set<string>();
-  readonly #askers = new WeakSet<SentinelClient>();
+  readonly #queriedNames = new Set<string>();
+  readonly #sentinelClients = new WeakSet<SentinelClient>();
   /** The node that was last presented as the master, and whether it still is. */
-  #last: { readonly member: ClusterMember; readonly isNamed: boolean } | undefined;
+  #lastMaster: { readonly member: ClusterMember; readonly isCurrent: boolean } | undefined;
 
   /** The replicas as last announced. */
   #replicas: readonly ClusterMember[] = [];
@@ -58,7 +58,7 @@ export class Sentinel {
     this.#port = port;
     server.node.master.follow({
       onMasterChange: (id) => {
-        this.#onNamed(id);
+        this.#onMasterChange(id);
         this.#announceReplicas();
       },
       onHealthChange: () => this.#announceReplicas(),
@@ -67,45 +67,45 @@ export class Sentinel {
   }
 
   /** The nodes that are presented as replicas of a master: all other healthy nodes. */
-  replicasOf(master: ClusterMember): readonly ClusterMember[] {
+  listReplicas(master: ClusterMember): readonly ClusterMember[] {
     const healthy = new Set<string>(this.#server.node.master.healthyNodes);
     return this.#server.members.filter(
-      (member) => !isSame(member, master) && member.ids.some((id) => healthy.has(id)),
+      (member) => !isSameMember(member, master) && member.ids.some((id) => healthy.has(id)),
     );
   }
 
   /** The names that `SENTINEL MASTERS` lists. */
-  get listedNames(): readonly string[] {
-    const more = this.#port.kind === 'sentinel' ? this.#port.masterNames : [];
-    return [...new Set(['mymaster', this.#server.node.master.clusterName, ...more])];
+  get masterNames(): readonly string[] {
+    const configuredNames = this.#port.kind === 'sentinel' ? this.#port.masterNames : [];
+    return [...new Set(['mymaster', this.#server.node.master.clusterName, ...configuredNames])];
   }
 
   /** Returns the node that is presented as the master, or undefined if there is none. Every master name maps to the same node. */
-  ask(client: SentinelClient, name?: string): ClusterMember | undefined {
-    this.#askers.add(client);
-    if (name !== undefined && safeName.test(name)) {
-      this.#askedNames.delete(name);
-      this.#askedNames.add(name);
-      const [oldest = ''] = this.#askedNames;
-      if (this.#askedNames.size > askedNamesMax) this.#askedNames.delete(oldest);
+  resolveMaster(client: SentinelClient, name?: string): ClusterMember | undefined {
+    this.#sentinelClients.add(client);
+    if (name !== undefined && safeNamePattern.test(name)) {
+      this.#queriedNames.delete(name);
+      this.#queriedNames.add(name);
+      const [oldest = ''] = this.#queriedNames;
+      if (this.#queriedNames.size > queriedNamesMax) this.#queriedNames.delete(oldest);
     }
-    return this.#memberOf(this.#server.node.master.getMaster());
+    return this.#findMember(this.#server.node.master.getMaster());
   }
 
-  #memberOf(id: string | undefined): ClusterMember | undefined {
+  #findMember(id: string | undefined): ClusterMember | undefined {
     return id === undefined ? undefined : this.#server.members.find(({ ids }) => ids.includes(id));
   }
 
-  #onNamed(id: string | undefined): void {
-    const [last, next] = [this.#last, this.#memberOf(id)];
+  #onMasterChange(id: string | undefined): void {
+    const [last, next] = [this.#lastMaster, this.#findMember(id)];
     const member = next ?? last?.member;
-    this.#last = member && { member, isNamed: next !== undefined };
+    this.#lastMaster = member && { member, isCurrent: next !== undefined };
     if (last === undefined) return;
     this.#forSubscribers((client, name) => {
-      const from = addressOf(last.member, client);
-      const to = next && addressOf(next, client);
+      const from = formatAddress(last.member, client);
+      const to = next && formatAddress(next, client);
       // `+sdown` and `-sdown` are sent for node-redis, which does not listen to `+switch-master`.
-      if (last.isNamed) send(client, '+sdown', `master ${name} ${from}`);
+      if (last.isCurrent) send(client, '+sdown', `master ${name} ${from}`);
       else send(client, '-sdown', `master ${name} ${to}`);
       if (to !== undefined && to !== from) send(client, '+switch-master', `${name} ${from} ${to}`);
     });
@@ -113,25 +113,29 @@ export class Sentinel {
 
   /** Tells subscribers which replicas have been added or removed, so that clients that read from replicas query the list again. */
   #announceReplicas(): void {
-    if (this.#port.kind !== 'sentinel' || this.#last?.isNamed !== true) return;
-    const master = this.#last.member;
-    const [before, now] = [this.#replicas, this.replicasOf(master)];
-    this.#replicas = now;
+    if (this.#port.kind !== 'sentinel' || this.#lastMaster?.isCurrent !== true) return;
+    const master = this.#lastMaster.member;
+    const [previous, current] = [this.#replicas, this.listReplicas(master)];
+    this.#replicas = current;
     const events = [
-      ...without(now, before).map((member) => ({ channel: '+slave', member })),
-      ...without(before, [...now, master]).map((member) => ({ channel: '+sdown', member })),
+      ...without(current, previous).map((member) => ({ channel: '+slave', member })),
+      ...without(previous, [...current, master]).map((member) => ({ channel: '+sdown', member })),
     ];
     this.#forSubscribers((client, name) => {
       for (const { channel, member } of events) {
-        const { host, port } = reachable(member, client);
-        send(client, channel, `slave ${host}:${port} ${host} ${port} @ ${name} ${addressOf(master, client)}`);
+        const { host, port } = withReachableHost(member, client);
+        send(
+          client,
+          channel,
+          `slave ${host}:${port} ${host} ${port} @ ${name} ${formatAddress(master, client)}`,
+        );
       }
     });
   }
 
   /** Calls `announce` for each subscriber and each master name in use. */
   #forSubscribers(announce: (client: SentinelClient, name: string) => void): void {
-    const names = new Set([...this.listedNames, ...this.#askedNames]);
+    const names = new Set([...this.masterNames, ...this.#queriedNames]);
     for (const client of this.#server.sessions) {
       if (client.subscriptions.total > 0) for (const name of names) announce(client, name);
     }
@@ -140,31 +144,31 @@ export class Sentinel {
   /** Closes all client connections, except those that use this node as a sentinel. */
   #disconnectClients(): void {
     for (const client of this.#server.sessions) {
-      const listens = (['channels', 'patterns'] as const).some((kind) =>
+      const isSubscribed = (['channels', 'patterns'] as const).some((kind) =>
         client.subscriptions.listNames(kind).some((name) => isSentinelChannel(kind, name)),
       );
-      if (!listens && !this.#askers.has(client)) client.hangUp('failover');
+      if (!isSubscribed && !this.#sentinelClients.has(client)) client.hangUp('failover');
     }
   }
 }
 
-function isSame(one: ClusterMember, other: ClusterMember): boolean {
-  return one.ids[0] === other.ids[0];
+function isSameMember(member: ClusterMember, other: ClusterMember): boolean {
+  return member.ids[0] === other.ids[0];
 }
 
 function without(members: readonly ClusterMember[], others: readonly ClusterMember[]): ClusterMember[] {
-  return members.filter((member) => !others.some((other) => isSame(member, other)));
+  return members.filter((member) => !others.some((other) => isSameMember(member, other)));
 }
 
-function addressOf(member: ClusterMember, client: SentinelClient): string {
-  const { host, port } = reachable(member, client);
+function formatAddress(member: ClusterMember, client: SentinelClient): string {
+  const { host, port } = withReachableHost(member, client);
   return `${host} ${port}`;
 }
 
 function send(client: SentinelClient, channel: string, text: string): void {
   const name = Buffer.from(channel);
   const event = [textReply(channel), textReply(text)];
-  if (client.subscriptions.listNames('channels').some((each) => each.equals(name))) {
+  if (client.subscriptions.listNames('channels').some((subscribed) => subscribed.equals(name))) {
     client.push({ kind: 'push', items: [textReply('message'), ...event] });
   }
   for (const value of client.subscriptions.listNames('patterns')) {

@@ -11,10 +11,10 @@ import { ReadCounter } from '../../values/streams/read-counter.ts';
 import { greatestId, idAfter, leastId, type StreamId } from '../../values/streams/stream-id.ts';
 import type { Stream, StreamEntry } from '../../values/streams/stream.ts';
 import type { KeyCell } from '../engine/key-cell.ts';
-import type { ReadRoom } from './reading-words.ts';
+import type { ReadLimits } from './read-args.ts';
 
 /** A consumer group, with its stream and the working copy (`KeyCell`) of the stream's key. */
-export interface GroupOnKey {
+export interface GroupContext {
   readonly cell: KeyCell;
   readonly stream: Stream;
   readonly group: ConsumerGroup;
@@ -24,11 +24,11 @@ export interface GroupOnKey {
 export interface NewDeliveries {
   readonly entries: readonly StreamEntry[];
   readonly consumer: Consumer;
-  readonly before: GroupPosition;
+  readonly previousPosition: GroupPosition;
 }
 
 /** A delivered entry. `fields` is absent if the entry has been deleted from the stream. */
-export type Delivered = Pick<StreamEntry, 'id'> & Partial<StreamEntry>;
+export type DeliveredEntry = Pick<StreamEntry, 'id'> & Partial<StreamEntry>;
 
 /**
  * A request that gets no entries records its time only if the recorded time is this old. Otherwise every poll of an empty stream would be
@@ -37,91 +37,95 @@ export type Delivered = Pick<StreamEntry, 'id'> & Partial<StreamEntry>;
 const seenResolutionMs = 1_000;
 
 /** Whether a request that gets no entries has to create the consumer, or to reset its idle time. */
-export function looksIdle({ cell, group }: GroupOnKey, name: BinaryText): boolean {
+export function needsTouch({ cell, group }: GroupContext, name: BinaryText): boolean {
   return cell.nowMs - (group.consumer(name)?.seenMs ?? -Infinity) >= seenResolutionMs;
 }
 
 /** Records a request that gets no entries. */
-export function recordPoll(on: GroupOnKey, name: BinaryText): void {
-  if (!looksIdle(on, name)) return;
-  seeConsumer(on, name, 'idle');
-  on.cell.put(on.stream);
+export function recordPoll(context: GroupContext, name: BinaryText): void {
+  if (!needsTouch(context, name)) return;
+  touchConsumer(context, name, 'idle');
+  context.cell.put(context.stream);
 }
 
 /** Finds or creates a consumer, and records the time of its request. It is `active` if entries become pending for it. */
-export function seeConsumer({ cell, group }: GroupOnKey, name: BinaryText, as: 'active' | 'idle'): Consumer {
+export function touchConsumer(
+  { cell, group }: GroupContext,
+  name: BinaryText,
+  activity: 'active' | 'idle',
+): Consumer {
   if (group.consumer(name) === undefined) cell.events.push('xgroup-createconsumer');
-  return group.see(name, cell.nowMs, as);
+  return group.see(name, cell.nowMs, activity);
 }
 
 /** Whether the stream has entries that have not been delivered to the group. */
-export function hasNews(stream: Stream, { position }: ConsumerGroup): boolean {
+export function hasUndelivered(stream: Stream, { position }: ConsumerGroup): boolean {
   return stream.topId > position.lastId;
 }
 
-/** Delivers the next entries to a consumer. They stay pending until acknowledged, unless `isPending` is false (`NOACK`). */
+/** Delivers the next entries to a consumer. They stay pending until acknowledged, unless `needsAck` is false (`NOACK`). */
 export function deliverNew(
-  on: GroupOnKey,
+  context: GroupContext,
   name: BinaryText,
-  { count, bytesMax, isPending }: ReadRoom & { readonly isPending: boolean },
+  { count, bytesMax, needsAck }: ReadLimits & { readonly needsAck: boolean },
 ): NewDeliveries {
-  const { cell, stream, group } = on;
-  const consumer = seeConsumer(on, name, isPending ? 'active' : 'idle');
-  const before = group.position;
-  const { start, end } = stream.between(idAfter(before.lastId) ?? greatestId);
+  const { cell, stream, group } = context;
+  const consumer = touchConsumer(context, name, needsAck ? 'active' : 'idle');
+  const previousPosition = group.position;
+  const { start, end } = stream.between(idAfter(previousPosition.lastId) ?? greatestId);
   const entries = stream.slice({ start, end: Math.min(end, start + count) }, { bytesMax });
   const counter = new ReadCounter(stream);
-  group.moveTo(entries.reduce((position, { id }) => counter.after(position, id), before));
-  if (isPending) {
+  group.moveTo(entries.reduce((position, { id }) => counter.after(position, id), previousPosition));
+  if (needsAck) {
     group.preparePending(entries.map(({ id }) => id));
     const delivery = { consumer: consumer.number, deliveredMs: cell.nowMs, deliveries: 1 };
     for (const { id } of entries) group.deliver(id, delivery);
   }
   cell.put(stream);
-  return { entries, consumer, before };
+  return { entries, consumer, previousPosition };
 }
 
 /**
  * Undoes a delivery to a consumer that disconnected before it received the entries. If the group has delivered later entries in the
  * meantime, nothing is undone and the entries stay pending.
  */
-export function takeBack(
-  { cell, stream, group }: GroupOnKey,
-  { entries, consumer, before }: NewDeliveries,
+export function undoDelivery(
+  { cell, stream, group }: GroupContext,
+  { entries, consumer, previousPosition }: NewDeliveries,
 ): void {
   if (entries.length === 0 || group.position.lastId !== entries.at(-1)?.id) return;
-  group.moveTo(before);
+  group.moveTo(previousPosition);
   for (const { id } of entries) {
-    const held = group.deliveryOf(id);
-    if (held?.consumer === consumer.number && held.deliveries === 1) group.acknowledge(id);
+    const delivery = group.deliveryOf(id);
+    if (delivery?.consumer === consumer.number && delivery.deliveries === 1) group.acknowledge(id);
   }
   cell.put(stream);
 }
 
 /** Redelivers a consumer's pending entries with ids greater than `after`. */
-export function deliverAgain(
-  on: GroupOnKey,
+export function redeliver(
+  context: GroupContext,
   name: BinaryText,
   after: StreamId,
-  { count, bytesMax }: ReadRoom,
-): Delivered[] {
-  const { cell, stream, group } = on;
-  const { number } = seeConsumer(on, name, 'idle');
+  { count, bytesMax }: ReadLimits,
+): DeliveredEntry[] {
+  const { cell, stream, group } = context;
+  const { number } = touchConsumer(context, name, 'idle');
   const { start, end } = group.pendingBetween(idAfter(after) ?? leastId, greatestId, number);
   const ids = group.pendingIds({ start, end: Math.min(end, start + count) });
-  const entries = entriesOf(stream, ids, bytesMax);
+  const entries = loadEntries(stream, ids, bytesMax);
   group.preparePending(ids);
   for (const { id, fields } of entries) {
-    const held = group.deliveryOf(id);
-    if (fields === undefined || held === undefined) continue;
-    group.deliver(id, { ...held, deliveredMs: cell.nowMs, deliveries: held.deliveries + 1 });
+    const delivery = group.deliveryOf(id);
+    if (fields === undefined || delivery === undefined) continue;
+    group.deliver(id, { ...delivery, deliveredMs: cell.nowMs, deliveries: delivery.deliveries + 1 });
   }
   cell.put(stream);
   return entries;
 }
 
 /** The entries with these ids, as many as fit into `bytesMax`, but at least one. */
-export function entriesOf(stream: Stream, ids: readonly StreamId[], bytesMax: number): Delivered[] {
+export function loadEntries(stream: Stream, ids: readonly StreamId[], bytesMax: number): DeliveredEntry[] {
   return stream.getEach(ids, bytesMax).map((entry, index) => entry ?? { id: ids[index] ?? leastId });
 }
 

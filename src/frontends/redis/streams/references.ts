@@ -16,7 +16,7 @@ export function isReferencePolicy(option: string): option is ReferencePolicy {
 }
 
 /** Filters `ids` to the entries that every consumer group has read and acknowledged. */
-export function unreferenced({ groups }: Stream, ids: readonly StreamId[]): readonly StreamId[] {
+export function filterUnreferenced({ groups }: Stream, ids: readonly StreamId[]): readonly StreamId[] {
   const read = ids.filter((id) => groups.every(({ position }) => id <= position.lastId));
   for (const group of groups) group.preparePending(read);
   return read.filter((id) => groups.every((group) => group.deliveryOf(id) === undefined));

@@ -8,10 +8,10 @@ import {
   comparable,
   randomStreamCalls,
 } from '../../../../test/support/redis/stream-calls.ts';
-import { seededRandom } from '../engine/seeded-random.ts';
+import { createSeededRandom } from '../engine/seeded-random.ts';
 
 test('a large stream gives the same replies as a small one', () => {
-  const random = seededRandom(1);
+  const random = createSeededRandom(1);
   for (let batch = 0; batch < 10; batch++) {
     const [short, long] = [Number.MAX_VALUE, 0].map((bytes) => new CommandKeys(commandsOnStreams, bytes));
     const told: string[] = [];

@@ -10,18 +10,23 @@ import {
   type StreamId,
 } from '../../values/streams/stream-id.ts';
 import { Stream } from '../../values/streams/stream.ts';
-import { integerIn } from '../../values/whole-number.ts';
-import { arrayOf, expectedBytesOf, lazyReply, textOf } from '../collections/elements.ts';
+import { integerIn } from '../../values/int64.ts';
+import { toArrayReply, estimateReplyBytes, lazyReply, argToText } from '../collections/elements.ts';
 import type { Command } from '../command/command.ts';
-import { optionOf, syntaxError, wrongArguments, type Args } from '../command/command-args.ts';
+import { toKeyword, syntaxError, arityError, type Args } from '../command/command-args.ts';
 import { defineCommand } from '../command/define-command.ts';
 import type { KeyCell } from '../engine/key-cell.ts';
-import { integerOf } from '../command/numbers.ts';
+import { parseInteger } from '../command/numbers.ts';
 import { arrayReply, CommandError, integerReply, nullReply, okReply, type Reply } from '../protocol/reply.ts';
 import { entryReply, idReply } from './entry-replies.ts';
-import { idOfWord, idsBetween } from './id-words.ts';
-import { isReferencePolicy, removeReferences, unreferenced, type ReferencePolicy } from './references.ts';
-import { trimOf, trimStream } from './trim.ts';
+import { parseIdArg, parseIdRange } from './id-args.ts';
+import {
+  isReferencePolicy,
+  removeReferences,
+  filterUnreferenced,
+  type ReferencePolicy,
+} from './references.ts';
+import { parseTrim, trimStream } from './trim.ts';
 
 export const streamCommands: readonly Command[] = [
   defineCommand(
@@ -52,7 +57,7 @@ export const streamCommands: readonly Command[] = [
     (cell, args) => {
       const stream = cell.as('stream');
       if (stream === undefined) return integerReply(0);
-      const removed = stream.remove(args.slice(2).map(idOfWord));
+      const removed = stream.remove(args.slice(2).map(parseIdArg));
       if (removed > 0) cell.put(stream);
       return integerReply(removed);
     },
@@ -65,8 +70,8 @@ export const streamCommands: readonly Command[] = [
       event: 'xdel',
       onKey: (cell, args) => {
         const stream = cell.as('stream');
-        const { ids, references } = deletionOf(args, 2);
-        return arrayOf(ids, (id) =>
+        const { ids, references } = parseDeleteArgs(args, 2);
+        return toArrayReply(ids, (id) =>
           integerReply(stream === undefined ? -1 : deleteEntry(cell, stream, id, references)),
         );
       },
@@ -83,7 +88,7 @@ export const streamCommands: readonly Command[] = [
     'stream write 5.0.0 nondeterministic_output',
     'Trims a stream to a maximum length or a minimum id. Returns the number of entries removed. With `~`, removes entries only in batches.',
     (cell, args) => {
-      const { trim } = trimOf(args, 'xtrim');
+      const { trim } = parseTrim(args, 'xtrim');
       const stream = cell.as('stream');
       const removed = stream === undefined || trim === undefined ? 0 : trimStream(stream, trim);
       if (stream !== undefined && removed > 0) cell.put(stream);
@@ -99,22 +104,22 @@ export const streamCommands: readonly Command[] = [
 ];
 
 function add(cell: KeyCell, args: Args): Reply {
-  const { trim, isForKnown, next } = trimOf(args, 'xadd');
-  if (next === args.length) throw wrongArguments('xadd');
-  const idFor = newIdOf(args[next], cell.nowMs);
-  const fields = args.slice(next + 1).map(textOf);
-  if (fields.length === 0 || fields.length % 2 !== 0) throw wrongArguments('xadd');
-  if (idFor(leastId) === leastId) {
+  const { trim, requiresStream, nextIndex } = parseTrim(args, 'xadd');
+  if (nextIndex === args.length) throw arityError('xadd');
+  const generateId = parseNewId(args[nextIndex], cell.nowMs);
+  const fields = args.slice(nextIndex + 1).map(argToText);
+  if (fields.length === 0 || fields.length % 2 !== 0) throw arityError('xadd');
+  if (generateId(leastId) === leastId) {
     throw new CommandError('ERR The ID specified in XADD must be greater than 0-0');
   }
-  const known = cell.as('stream');
-  if (known === undefined && isForKnown) return nullReply;
-  const stream = known ?? new Stream();
+  const existing = cell.as('stream');
+  if (existing === undefined && requiresStream) return nullReply;
+  const stream = existing ?? new Stream();
   const { lastId } = stream.marks;
   if (idAfter(lastId) === undefined) {
     throw new CommandError('ERR The stream has exhausted the last possible ID, unable to add more items');
   }
-  const id = idFor(lastId);
+  const id = generateId(lastId);
   if (id === undefined || id <= lastId) {
     throw new CommandError(
       'ERR The ID specified in XADD is equal or smaller than the target stream top item',
@@ -128,7 +133,7 @@ function add(cell: KeyCell, args: Args): Reply {
 }
 
 /** Parses the id argument of `XADD`. Returns a function that computes the new id from the stream's last id. */
-function newIdOf(arg: Buffer | undefined, nowMs: number): (last: StreamId) => StreamId | undefined {
+function parseNewId(arg: Buffer | undefined, nowMs: number): (last: StreamId) => StreamId | undefined {
   const text = arg?.toString('latin1') ?? '';
   if (text === '*') return (last) => newId(last, nowMs);
   // With an id such as `1526919030474-*`, only the sequence number is generated.
@@ -137,34 +142,34 @@ function newIdOf(arg: Buffer | undefined, nowMs: number): (last: StreamId) => St
     const ms = millisecondsOf(start);
     return (last) => {
       if (ms !== millisecondsOf(last)) return idOf(ms, 0n);
-      const following = idAfter(last);
-      return following !== undefined && millisecondsOf(following) === ms ? following : undefined;
+      const nextId = idAfter(last);
+      return nextId !== undefined && millisecondsOf(nextId) === ms ? nextId : undefined;
     };
   }
-  const id = idOfWord(arg);
+  const id = parseIdArg(arg);
   return () => id;
 }
 
 /** Parses the options of `XDELEX` and `XACKDEL`, starting at argument `first`. */
-function deletionOf(
+function parseDeleteArgs(
   args: Args,
   first: number,
 ): { readonly ids: readonly StreamId[]; readonly references: ReferencePolicy } {
   let references: ReferencePolicy | undefined;
   let ids: Args | undefined;
-  for (let at = first; at < args.length; at++) {
-    const option = optionOf(args[at]);
+  for (let index = first; index < args.length; index++) {
+    const option = toKeyword(args[index]);
     if (isReferencePolicy(option) && references === undefined) references = option;
-    else if (option === 'ids' && at + 1 < args.length) {
-      const count = Number(integerIn(args[++at]) ?? 0);
+    else if (option === 'ids' && index + 1 < args.length) {
+      const count = Number(integerIn(args[++index]) ?? 0);
       if (count < 1) throw new CommandError('ERR Number of IDs must be a positive integer');
-      ids = args.slice(at + 1, (at += count) + 1);
+      ids = args.slice(index + 1, (index += count) + 1);
       if (ids.length < count)
         throw new CommandError('ERR The `numids` parameter must match the number of arguments');
     } else throw syntaxError();
   }
   if (ids === undefined) throw new CommandError('ERR IDS option is required');
-  return { ids: ids.map(idOfWord), references: references ?? 'keepref' };
+  return { ids: ids.map(parseIdArg), references: references ?? 'keepref' };
 }
 
 /**
@@ -172,7 +177,7 @@ function deletionOf(
  * group has not acknowledged it.
  */
 function deleteEntry(cell: KeyCell, stream: Stream, id: StreamId, references: ReferencePolicy): number {
-  if (references === 'acked' && unreferenced(stream, [id]).length === 0) return 2;
+  if (references === 'acked' && filterUnreferenced(stream, [id]).length === 0) return 2;
   const wasPending = references === 'delref' && removeReferences(stream, [id]);
   const isDeleted = stream.remove([id]) > 0;
   if (wasPending || isDeleted) cell.put(stream);
@@ -181,10 +186,10 @@ function deleteEntry(cell: KeyCell, stream: Stream, id: StreamId, references: Re
 
 function acknowledgeAndDelete(cell: KeyCell, args: Args): Reply {
   const stream = cell.as('stream');
-  const { ids, references } = deletionOf(args, 3);
-  const group = stream?.group(textOf(args[2]));
+  const { ids, references } = parseDeleteArgs(args, 3);
+  const group = stream?.group(argToText(args[2]));
   group?.preparePending(ids);
-  return arrayOf(ids, (id) => {
+  return toArrayReply(ids, (id) => {
     if (stream === undefined || group?.acknowledge(id) !== true) return integerReply(-1);
     cell.put(stream);
     return integerReply(Math.abs(deleteEntry(cell, stream, id, references)));
@@ -193,38 +198,38 @@ function acknowledgeAndDelete(cell: KeyCell, args: Args): Reply {
 
 function range(cell: KeyCell, args: Args, direction: 'forward' | 'backward'): Reply {
   const [first, last] = direction === 'forward' ? [args[2], args[3]] : [args[3], args[2]];
-  const [start, end] = idsBetween(first, last);
+  const [start, end] = parseIdRange(first, last);
   let count = Infinity;
   for (let index = 4; index < args.length; index += 2) {
-    if (optionOf(args[index]) !== 'count' || index + 1 >= args.length) throw syntaxError();
-    count = Math.max(0, integerOf(args[index + 1]));
+    if (toKeyword(args[index]) !== 'count' || index + 1 >= args.length) throw syntaxError();
+    count = Math.max(0, parseInteger(args[index + 1]));
   }
   const stream = cell.as('stream');
   if (stream === undefined) return arrayReply([]);
   if (count === 0) return { kind: 'null-array' };
-  const all = stream.between(start, end);
-  const part =
+  const matching = stream.between(start, end);
+  const selected =
     direction === 'forward'
-      ? { start: all.start, end: Math.min(all.end, all.start + count) }
-      : { start: Math.max(all.start, all.end - count), end: all.end };
+      ? { start: matching.start, end: Math.min(matching.end, matching.start + count) }
+      : { start: Math.max(matching.start, matching.end - count), end: matching.end };
   return lazyReply(
     'array',
-    stream.walk(part, direction),
+    stream.walk(selected, direction),
     entryReply,
-    expectedBytesOf(stream, part.end - part.start),
+    estimateReplyBytes(stream, selected.end - selected.start),
   );
 }
 
 function setId(cell: KeyCell, args: Args): Reply {
-  const lastId = idOfWord(args[2]);
+  const lastId = parseIdArg(args[2]);
   let [entriesAdded, maxDeletedId]: [number | undefined, StreamId | undefined] = [undefined, undefined];
   for (let index = 3; index < args.length; index += 2) {
-    const [option, value] = [optionOf(args[index]), args[index + 1]];
+    const [option, value] = [toKeyword(args[index]), args[index + 1]];
     if (option === 'entriesadded' && value !== undefined) {
-      entriesAdded = Math.min(integerOf(value), Number.MAX_SAFE_INTEGER);
+      entriesAdded = Math.min(parseInteger(value), Number.MAX_SAFE_INTEGER);
       if (entriesAdded < 0) throw new CommandError('ERR entries_added must be positive');
     } else if (option === 'maxdeletedid' && value !== undefined) {
-      maxDeletedId = idOfWord(value);
+      maxDeletedId = parseIdArg(value);
       if (lastId < maxDeletedId) {
         throw new CommandError(
           'ERR The ID specified in XSETID is smaller than the provided max_deleted_entry_id',

@@ -5,17 +5,22 @@
  * removes only whole radix tree nodes (up to 100 entries or 4 KiB), so a lagging reader finds about the same entries here as in Redis.
  */
 
-import type { TreeRange } from '../../values/collections/edited-tree.ts';
+import type { TreeRange } from '../../values/collections/tree-editor.ts';
 import { leastId, type StreamId } from '../../values/streams/stream-id.ts';
 import type { Stream } from '../../values/streams/stream.ts';
-import { optionOf, syntaxError } from '../command/command-args.ts';
-import { integerOf } from '../command/numbers.ts';
+import { toKeyword, syntaxError } from '../command/command-args.ts';
+import { parseInteger } from '../command/numbers.ts';
 import { CommandError } from '../protocol/reply.ts';
-import { idOfWord } from './id-words.ts';
-import { isReferencePolicy, removeReferences, unreferenced, type ReferencePolicy } from './references.ts';
+import { parseIdArg } from './id-args.ts';
+import {
+  isReferencePolicy,
+  removeReferences,
+  filterUnreferenced,
+  type ReferencePolicy,
+} from './references.ts';
 
-export interface Trim {
-  readonly keeps: { readonly length: number } | { readonly from: StreamId };
+export interface TrimOptions {
+  readonly retention: { readonly length: number } | { readonly from: StreamId };
   /** The maximum number of entries to remove; 0 for no limit. */
   readonly limit: number;
   readonly isExact: boolean;
@@ -23,28 +28,32 @@ export interface Trim {
 }
 
 /** The batch size of an approximate trim: 100 entries, or as many as fill 8 B+tree pages of 1 KiB, whichever is fewer. */
-const together = { entries: 100, pages: 8 } as const;
-const limitByDefault = 10_000;
+const trimBatch = { entries: 100, pages: 8 } as const;
+const defaultLimit = 10_000;
 
-export interface TrimWords {
-  readonly trim: Trim | undefined;
+export interface ParsedTrim {
+  readonly trim: TrimOptions | undefined;
   /** Whether `NOMKSTREAM` was given. */
-  readonly isForKnown: boolean;
+  readonly requiresStream: boolean;
   /** The index of the first argument after the options. */
-  readonly next: number;
+  readonly nextIndex: number;
 }
 
 /** Parses the options that follow the key. For `XADD`, parsing stops at the entry id. */
-export function trimOf(args: readonly Buffer[], command: 'xadd' | 'xtrim'): TrimWords {
-  let [keeps, isExact, limit, isForKnown]: [Trim['keeps'] | undefined, boolean, number | undefined, boolean] =
-    [undefined, true, undefined, false];
+export function parseTrim(args: readonly Buffer[], command: 'xadd' | 'xtrim'): ParsedTrim {
+  let [retention, isExact, limit, requiresStream]: [
+    TrimOptions['retention'] | undefined,
+    boolean,
+    number | undefined,
+    boolean,
+  ] = [undefined, true, undefined, false];
   let references: ReferencePolicy | undefined;
   let index = 2;
   for (; index < args.length; index++) {
-    const option = optionOf(args[index]);
+    const option = toKeyword(args[index]);
     const hasMore = index + 1 < args.length;
     if ((option === 'maxlen' || option === 'minid') && hasMore) {
-      if (keeps !== undefined) {
+      if (retention !== undefined) {
         throw new CommandError(
           'ERR syntax error, MAXLEN and MINID options at the same time are not compatible',
         );
@@ -53,67 +62,70 @@ export function trimOf(args: readonly Buffer[], command: 'xadd' | 'xtrim'): Trim
       isExact = sign !== '~';
       if (sign === '~' || sign === '=') index++;
       const arg = args[++index];
-      keeps = option === 'minid' ? { from: idOfWord(arg) } : { length: positiveOf(arg, 'MAXLEN') };
+      retention =
+        option === 'minid' ? { from: parseIdArg(arg) } : { length: parseNonNegative(arg, 'MAXLEN') };
     } else if (option === 'limit' && hasMore) {
-      limit = positiveOf(args[++index], 'LIMIT');
+      limit = parseNonNegative(args[++index], 'LIMIT');
     } else if (isReferencePolicy(option) && references === undefined) references = option;
-    else if (option === 'nomkstream' && command === 'xadd') isForKnown = true;
+    else if (option === 'nomkstream' && command === 'xadd') requiresStream = true;
     else if (command === 'xadd') break;
     else throw syntaxError();
   }
-  if (keeps === undefined && limit !== undefined && limit > 0) {
+  if (retention === undefined && limit !== undefined && limit > 0) {
     throw new CommandError('ERR syntax error, LIMIT cannot be used without specifying a trimming strategy');
   }
-  if (keeps === undefined && command === 'xtrim') {
+  if (retention === undefined && command === 'xtrim') {
     throw new CommandError('ERR syntax error, XTRIM must be called with a trimming strategy');
   }
   if (limit !== undefined && isExact) {
     throw new CommandError('ERR syntax error, LIMIT cannot be used without the special ~ option');
   }
-  const trim = keeps && {
-    keeps,
+  const trim = retention && {
+    retention,
     isExact,
-    limit: limit ?? (isExact ? 0 : limitByDefault),
+    limit: limit ?? (isExact ? 0 : defaultLimit),
     references: references ?? 'keepref',
   };
-  return { trim, isForKnown, next: index };
+  return { trim, requiresStream, nextIndex: index };
 }
 
 /** Removes the oldest entries. Returns the number removed. */
-export function trimStream(stream: Stream, { keeps, isExact, limit, references }: Trim): number {
+export function trimStream(stream: Stream, { retention, isExact, limit, references }: TrimOptions): number {
   const { size } = stream;
-  const excess = 'from' in keeps ? stream.between(keeps.from).start : Math.max(0, size - keeps.length);
+  const excess =
+    'from' in retention ? stream.between(retention.from).start : Math.max(0, size - retention.length);
   if (excess === 0) return 0;
   const allowed = limit === 0 ? excess : Math.min(excess, limit);
   if (references === 'acked')
-    return trimAcknowledged(stream, { count: allowed, among: 'from' in keeps ? excess : size });
-  const onPages = Math.floor((together.pages * size) / (stream.pages + 1));
-  const unit = isExact || allowed === size ? 1 : Math.max(1, Math.min(onPages, together.entries));
+    return trimAcknowledged(stream, { count: allowed, candidateCount: 'from' in retention ? excess : size });
+  const entriesPerPageBatch = Math.floor((trimBatch.pages * size) / (stream.pages + 1));
+  const batchSize =
+    isExact || allowed === size ? 1 : Math.max(1, Math.min(entriesPerPageBatch, trimBatch.entries));
   // Batches of 100 entries are aligned to the first entry ever added, not to the oldest remaining entry.
-  const gone = unit === together.entries ? stream.marks.entriesAdded - size : 0;
-  const count = Math.max(0, allowed - ((gone + allowed) % unit));
+  const removedBefore = batchSize === trimBatch.entries ? stream.marks.entriesAdded - size : 0;
+  const count = Math.max(0, allowed - ((removedBefore + allowed) % batchSize));
   if (count === 0) return 0;
-  if (references === 'delref') removeReferences(stream, idsIn(stream, { start: 0, end: count }));
+  if (references === 'delref') removeReferences(stream, listIds(stream, { start: 0, end: count }));
   stream.trim(count);
   return count;
 }
 
 /**
- * Removes up to `count` of the first `among` entries, skipping any entry that a consumer group has not acknowledged. Returns the number
+ * Removes up to `count` of the first `candidateCount` entries, skipping any entry that a consumer group has not acknowledged. Returns the number
  * removed.
  */
 function trimAcknowledged(
   stream: Stream,
-  { count, among }: { readonly count: number; readonly among: number },
+  { count, candidateCount }: { readonly count: number; readonly candidateCount: number },
 ): number {
   const end = Math.min(
-    among,
+    candidateCount,
     ...stream.groups.map(({ position }) => stream.between(leastId, position.lastId).end),
   );
   const ids: StreamId[] = [];
   for (let start = 0; start < end && ids.length < count;) {
-    const range = { start, end: Math.min(end, start + Math.max(count - ids.length, together.entries)) };
-    for (const id of unreferenced(stream, idsIn(stream, range))) ids.push(id);
+    const range = { start, end: Math.min(end, start + Math.max(count - ids.length, trimBatch.entries)) };
+    for (const id of filterUnreferenced(stream, listIds(stream, range))) ids.push(id);
     start = range.end;
   }
   // A trim must not change `max-deleted-entry-id`.
@@ -123,12 +135,12 @@ function trimAcknowledged(
   return removed;
 }
 
-function idsIn(stream: Stream, range: TreeRange): readonly StreamId[] {
+function listIds(stream: Stream, range: TreeRange): readonly StreamId[] {
   return Array.from(stream.walk(range), ({ id }) => id);
 }
 
-function positiveOf(arg: Buffer | undefined, option: string): number {
-  const number = integerOf(arg);
+function parseNonNegative(arg: Buffer | undefined, option: string): number {
+  const number = parseInteger(arg);
   if (number < 0) throw new CommandError(`ERR The ${option} argument must be >= 0.`);
   return number;
 }

@@ -1,14 +1,14 @@
 /** Commands on the bits of a string. Bit 0 is the most significant bit of the first byte. */
 
 import type { Command } from '../command/command.ts';
-import { optionOf, syntaxError, type Args } from '../command/command-args.ts';
+import { toKeyword, syntaxError, type Args } from '../command/command-args.ts';
 import { defineCommand } from '../command/define-command.ts';
 import type { KeyCell } from '../engine/key-cell.ts';
-import { integerOf } from '../command/numbers.ts';
+import { parseInteger } from '../command/numbers.ts';
 import { CommandError, integerReply, type Reply } from '../protocol/reply.ts';
-import { rangeOf } from './editing-commands.ts';
-import { bytesIn, checkLength } from './string-cell.ts';
-import { integerIn } from '../../values/whole-number.ts';
+import { toHalfOpenRange } from './string-edit-commands.ts';
+import { getStringBytes, checkLength } from './string-cell.ts';
+import { integerIn } from '../../values/int64.ts';
 
 /** The number of bits in a 512 MiB string, the maximum size in Redis. */
 const bitsMax = 2 ** 32;
@@ -25,8 +25,8 @@ export const bitCommands: readonly Command[] = [
     'string readonly fast 2.2.0 @bitmap',
     'Returns the bit at an offset, or 0 if the offset is past the end of the value.',
     (cell, args) => {
-      const offset = bitOffsetOf(args[2]);
-      return integerReply(bitAt(bytesIn(cell), offset));
+      const offset = parseBitOffset(args[2]);
+      return integerReply(bitAt(getStringBytes(cell), offset));
     },
   ),
   defineCommand(
@@ -44,68 +44,68 @@ export const bitCommands: readonly Command[] = [
 ];
 
 function setBit(cell: KeyCell, args: Args): Reply {
-  const offset = bitOffsetOf(args[2]);
+  const offset = parseBitOffset(args[2]);
   const bit = integerIn(args[3]);
   if (bit !== 0 && bit !== 1) throw new CommandError('ERR bit is not an integer or out of range');
-  const held = bytesIn(cell);
-  const length = Math.max(held.length, (offset >>> 3) + 1);
+  const current = getStringBytes(cell);
+  const length = Math.max(current.length, (offset >>> 3) + 1);
   checkLength(cell, length);
   const bytes = new Uint8Array(length);
-  bytes.set(held);
+  bytes.set(current);
   bytes[offset >>> 3] = withBit(bytes[offset >>> 3] ?? 0, offset, bit === 1);
   cell.putBytes(bytes);
-  return integerReply(bitAt(held, offset));
+  return integerReply(bitAt(current, offset));
 }
 
 function countBits(cell: KeyCell, args: Args): Reply {
-  const unit = optionOf(args[4]);
+  const unit = toKeyword(args[4]);
   if (args.length === 3 || args.length > 5 || !/^(?:|byte|bit)$/.test(unit)) throw syntaxError();
-  const bytes = bytesIn(cell);
-  if (args.length === 2) return integerReply(onesIn(bytes));
-  const range = { start: integerOf(args[2]), end: integerOf(args[3]) };
-  if (unit !== 'bit') return integerReply(onesIn(bytes.subarray(...rangeOf(range, bytes.length))));
-  const [from, to] = rangeOf(range, bytes.length * 8);
+  const bytes = getStringBytes(cell);
+  if (args.length === 2) return integerReply(countOnes(bytes));
+  const range = { start: parseInteger(args[2]), end: parseInteger(args[3]) };
+  if (unit !== 'bit') return integerReply(countOnes(bytes.subarray(...toHalfOpenRange(range, bytes.length))));
+  const [from, to] = toHalfOpenRange(range, bytes.length * 8);
   if (from === to) return integerReply(0);
   const touched = bytes.subarray(from >>> 3, (to + 7) >>> 3);
-  const before = onesIn(touched.subarray(0, 1).map((byte) => byte >>> (8 - (from & 7))));
-  const after = onesIn(touched.subarray(-1).map((byte) => byte & (0xff >>> (((to - 1) & 7) + 1))));
-  return integerReply(onesIn(touched) - before - after);
+  const onesBefore = countOnes(touched.subarray(0, 1).map((byte) => byte >>> (8 - (from & 7))));
+  const onesAfter = countOnes(touched.subarray(-1).map((byte) => byte & (0xff >>> (((to - 1) & 7) + 1))));
+  return integerReply(countOnes(touched) - onesBefore - onesAfter);
 }
 
 function findBit(cell: KeyCell, args: Args): Reply {
-  const bit = integerOf(args[2]);
+  const bit = parseInteger(args[2]);
   if (bit !== 0 && bit !== 1) throw new CommandError('ERR The bit argument must be 1 or 0.');
-  const unit = optionOf(args[5]);
+  const unit = toKeyword(args[5]);
   if (args.length > 6 || !/^(?:|byte|bit)$/.test(unit)) throw syntaxError();
-  const [start, end] = [args[3], args[4]].map((arg) => (arg === undefined ? undefined : integerOf(arg)));
+  const [start, end] = [args[3], args[4]].map((arg) => (arg === undefined ? undefined : parseInteger(arg)));
   const bytes = cell.as('string')?.bytes;
   if (bytes === undefined) return integerReply(bit === 0 ? 0 : -1);
   const width = unit === 'bit' ? 1 : 8;
   const length = (bytes.length * 8) / width;
   // Unlike `BITCOUNT`, `BITPOS` clamps both positions before it checks their order.
   const range = { start: Math.max(start ?? 0, -length), end: Math.max(end ?? -1, -length) };
-  const [from, to] = rangeOf(range, length).map((position) => position * width);
-  const found = firstBit(bytes, bit, { from: from ?? 0, to: to ?? 0 });
+  const [from, to] = toHalfOpenRange(range, length).map((position) => position * width);
+  const found = findFirstBit(bytes, bit, { from: from ?? 0, to: to ?? 0 });
   // If no end is given, the value is treated as padded with zeros on the right.
-  const isOpen = bit === 0 && end === undefined && (from ?? 0) < (to ?? 0);
-  return integerReply(found ?? (isOpen ? bytes.length * 8 : -1));
+  const isUnbounded = bit === 0 && end === undefined && (from ?? 0) < (to ?? 0);
+  return integerReply(found ?? (isUnbounded ? bytes.length * 8 : -1));
 }
 
-function firstBit(
+function findFirstBit(
   bytes: Uint8Array,
   bit: 0 | 1,
   { from, to }: { readonly from: number; readonly to: number },
 ): number | undefined {
-  const others = bit === 1 ? 0 : 0xff;
-  for (let at = from; at < to; at++) {
+  const skipByte = bit === 1 ? 0 : 0xff;
+  for (let offset = from; offset < to; offset++) {
     // Skip whole bytes that lack the wanted bit.
-    while ((at & 7) === 0 && at + 8 <= to && bytes[at >>> 3] === others) at += 8;
-    if (at < to && bitAt(bytes, at) === bit) return at;
+    while ((offset & 7) === 0 && offset + 8 <= to && bytes[offset >>> 3] === skipByte) offset += 8;
+    if (offset < to && bitAt(bytes, offset) === bit) return offset;
   }
   return undefined;
 }
 
-function onesIn(bytes: Uint8Array): number {
+function countOnes(bytes: Uint8Array): number {
   let ones = 0;
   for (let rest of bytes) for (; rest !== 0; rest &= rest - 1) ones++;
   return ones;
@@ -121,14 +121,14 @@ export function withBit(byte: number, offset: number, isOne: boolean): number {
   return isOne ? byte | mask : byte & ~mask;
 }
 
-export function bitOffsetOf(arg: Buffer | undefined): number {
+export function parseBitOffset(arg: Buffer | undefined): number {
   const offset = integerIn(arg);
   if (typeof offset !== 'number' || offset < 0 || offset >= bitsMax) {
-    throw invalidBitOffset();
+    throw invalidBitOffsetError();
   }
   return offset;
 }
 
-export function invalidBitOffset(): CommandError {
+export function invalidBitOffsetError(): CommandError {
   return new CommandError('ERR bit offset is not an integer or out of range');
 }

@@ -1,13 +1,13 @@
 /** `BITFIELD`: integers of any width within a string. Bit 0 is the most significant bit of the first byte. */
 
 import type { Command } from '../command/command.ts';
-import { optionOf, syntaxError, type Args } from '../command/command-args.ts';
+import { toKeyword, syntaxError, type Args } from '../command/command-args.ts';
 import { defineCommand } from '../command/define-command.ts';
 import type { KeyCell } from '../engine/key-cell.ts';
-import { wholeNumberOf } from '../command/numbers.ts';
+import { parseInt64 } from '../command/numbers.ts';
 import { arrayReply, CommandError, integerReply, nullReply, type Reply } from '../protocol/reply.ts';
-import { bitAt, bitOffsetOf, invalidBitOffset, withBit } from './bit-commands.ts';
-import { bytesIn, checkLength } from './string-cell.ts';
+import { bitAt, parseBitOffset, invalidBitOffsetError, withBit } from './bit-commands.ts';
+import { getStringBytes, checkLength } from './string-cell.ts';
 
 interface Field {
   readonly isSigned: boolean;
@@ -28,38 +28,41 @@ export const bitFieldCommands: readonly Command[] = [
     'bitfield key [GET encoding offset | [OVERFLOW <WRAP | SAT | FAIL>] SET encoding offset value | INCRBY encoding offset increment ...]',
     'string write 3.2.0 denyoom @bitmap',
     'Reads, sets and increments bit fields, such as `u8` or `i5`, in a value.',
-    { event: 'setbit', onKey: (cell, args) => carryOut(cell, operationsIn(args)) },
+    { event: 'setbit', onKey: (cell, args) => applyOperations(cell, parseOperations(args)) },
   ),
   defineCommand(
     'bitfield_ro key [GET encoding offset [GET encoding offset ...]]',
     'string readonly fast 6.0.0 @bitmap',
     'Reads bit fields in a value.',
     (cell, args) => {
-      const operations = operationsIn(args);
+      const operations = parseOperations(args);
       if (operations.some(({ name }) => name !== 'get')) {
         throw new CommandError('ERR BITFIELD_RO only supports the GET subcommand');
       }
-      return carryOut(cell, operations);
+      return applyOperations(cell, operations);
     },
   ),
 ];
 
-function operationsIn(args: Args): readonly Operation[] {
+function parseOperations(args: Args): readonly Operation[] {
   const operations: Operation[] = [];
   let overflow: Operation['overflow'] = 'wrap';
   for (let index = 2; index < args.length;) {
-    const name = optionOf(args[index]);
-    const left = args.length - index - 1;
-    if (name === 'overflow' && left >= 1) {
-      const type = optionOf(args[index + 1]);
+    const name = toKeyword(args[index]);
+    const remaining = args.length - index - 1;
+    if (name === 'overflow' && remaining >= 1) {
+      const type = toKeyword(args[index + 1]);
       if (type !== 'wrap' && type !== 'sat' && type !== 'fail') {
         throw new CommandError('ERR Invalid OVERFLOW type specified');
       }
       overflow = type;
       index += 2;
-    } else if ((name === 'get' && left >= 2) || ((name === 'set' || name === 'incrby') && left >= 3)) {
-      const field = fieldOf(args[index + 1], args[index + 2]);
-      const value = name === 'get' ? 0n : BigInt(wholeNumberOf(args[index + 3]));
+    } else if (
+      (name === 'get' && remaining >= 2) ||
+      ((name === 'set' || name === 'incrby') && remaining >= 3)
+    ) {
+      const field = parseField(args[index + 1], args[index + 2]);
+      const value = name === 'get' ? 0n : BigInt(parseInt64(args[index + 3]));
       operations.push({ name, field, value, overflow });
       index += name === 'get' ? 3 : 4;
     } else throw syntaxError();
@@ -67,7 +70,7 @@ function operationsIn(args: Args): readonly Operation[] {
   return operations;
 }
 
-function fieldOf(type: Buffer | undefined, offset: Buffer | undefined): Field {
+function parseField(type: Buffer | undefined, offset: Buffer | undefined): Field {
   const [, sign, width = ''] = /^([iu])(\d{1,2})$/.exec(type?.toString('latin1') ?? '') ?? [];
   const bits = Number(width);
   if (sign === undefined || bits < 1 || bits > (sign === 'i' ? 64 : 63)) {
@@ -75,35 +78,35 @@ function fieldOf(type: Buffer | undefined, offset: Buffer | undefined): Field {
       'ERR Invalid bitfield type. Use something like i16 u8. Note that u64 is not supported but i64 is.',
     );
   }
-  const isCounted = offset?.[0] === 0x23;
-  const first = bitOffsetOf(isCounted ? offset.subarray(1) : offset) * (isCounted ? bits : 1);
-  if (first + bits > 2 ** 32) throw invalidBitOffset();
+  const isFieldIndex = offset?.[0] === 0x23;
+  const first = parseBitOffset(isFieldIndex ? offset.subarray(1) : offset) * (isFieldIndex ? bits : 1);
+  if (first + bits > 2 ** 32) throw invalidBitOffsetError();
   return { isSigned: sign === 'i', bits, offset: first };
 }
 
-function carryOut(cell: KeyCell, operations: readonly Operation[]): Reply {
-  const held = bytesIn(cell);
-  const ends = operations.map(({ name, field }) =>
+function applyOperations(cell: KeyCell, operations: readonly Operation[]): Reply {
+  const current = getStringBytes(cell);
+  const endOffsets = operations.map(({ name, field }) =>
     name === 'get' ? 0 : Math.ceil((field.offset + field.bits) / 8),
   );
-  const length = Math.max(held.length, ...ends);
+  const length = Math.max(current.length, ...endOffsets);
   checkLength(cell, length);
   const bytes = new Uint8Array(length);
-  bytes.set(held);
-  const answers = operations.map(({ name, field, value, overflow }) => {
-    const before = numberIn(bytes, field);
+  bytes.set(current);
+  const replies = operations.map(({ name, field, value, overflow }) => {
+    const before = readNumber(bytes, field);
     if (name === 'get') return integerReply(before);
-    const wanted = name === 'incrby' ? before + value : field.isSigned ? value : BigInt.asUintN(64, value);
-    const after = withinField(wanted, field, overflow);
+    const unclamped = name === 'incrby' ? before + value : field.isSigned ? value : BigInt.asUintN(64, value);
+    const after = applyOverflow(unclamped, field, overflow);
     if (after === undefined) return nullReply;
     writeNumber(bytes, field, after);
     return integerReply(name === 'incrby' ? after : before);
   });
   if (operations.some(({ name }) => name !== 'get')) cell.putBytes(bytes);
-  return arrayReply(answers);
+  return arrayReply(replies);
 }
 
-function numberIn(bytes: Uint8Array, { isSigned, bits, offset }: Field): bigint {
+function readNumber(bytes: Uint8Array, { isSigned, bits, offset }: Field): bigint {
   let value = 0n;
   for (let bit = offset; bit < offset + bits; bit++) value = (value << 1n) | BigInt(bitAt(bytes, bit));
   return isSigned ? BigInt.asIntN(bits, value) : value;
@@ -117,7 +120,7 @@ function writeNumber(bytes: Uint8Array, { bits, offset }: Field, value: bigint):
 }
 
 /** Applies the overflow policy, and returns the value to store in the field. Returns undefined on overflow if the policy is `FAIL`. */
-function withinField(
+function applyOverflow(
   value: bigint,
   { isSigned, bits }: Field,
   overflow: Operation['overflow'],

@@ -19,34 +19,36 @@ const denseBytes = headerBytes + (registerCount * 6) / 8;
  */
 const sparseBytesMax = 3_000;
 /** The header flag that marks Redis' cached cardinality as stale. */
-const staleCount = 0x80;
-const factor = 0xc6a4a7935bd1e995n;
+const staleCardinalityFlag = 0x80;
+const murmurMultiplier = 0xc6a4a7935bd1e995n;
 
 /** The value of each register: the longest run of zeros seen, plus one. A register is 0 if no element has hashed to it. */
 export type Registers = Uint8Array;
 
 /** Decodes the registers. Throws `CommandError` if the bytes are not a HyperLogLog. */
-export function registersIn(bytes: Uint8Array | undefined): Registers {
+export function decodeRegisters(bytes: Uint8Array | undefined): Registers {
   if (bytes === undefined) return new Uint8Array(registerCount);
   const isSparse = bytes[4] === 1;
-  const isKnown = isSparse ? bytes.length >= headerBytes : bytes[4] === 0 && bytes.length === denseBytes;
-  if (!isKnown || Buffer.from(bytes.subarray(0, 4)).toString('latin1') !== 'HYLL') {
+  const isValidLength = isSparse
+    ? bytes.length >= headerBytes
+    : bytes[4] === 0 && bytes.length === denseBytes;
+  if (!isValidLength || Buffer.from(bytes.subarray(0, 4)).toString('latin1') !== 'HYLL') {
     throw new CommandError('WRONGTYPE Key is not a valid HyperLogLog string value.');
   }
-  return isSparse ? sparseRegisters(bytes) : denseRegisters(bytes);
+  return isSparse ? decodeSparse(bytes) : decodeDense(bytes);
 }
 
-export function bytesOfRegisters(registers: Registers): Uint8Array {
-  const body = sparseBody(registers) ?? denseBody(registers);
+export function encodeRegisters(registers: Registers): Uint8Array {
+  const body = encodeSparse(registers) ?? encodeDense(registers);
   const isSparse = body.length !== denseBytes - headerBytes;
   const header = Buffer.from(`HYLL${isSparse ? '\x01' : '\0'}`.padEnd(headerBytes, '\0'), 'latin1');
-  header[headerBytes - 1] = staleCount;
+  header[headerBytes - 1] = staleCardinalityFlag;
   return Buffer.concat([header, body]);
 }
 
 /** Adds an element; returns whether a register changed. */
 export function addElement(registers: Registers, element: Uint8Array): boolean {
-  const hash = hashOf(element);
+  const hash = murmurHash64(element);
   const index = Number(hash & 0x3fffn);
   const rest = hash >> 14n;
   let run = 1;
@@ -57,52 +59,52 @@ export function addElement(registers: Registers, element: Uint8Array): boolean {
 }
 
 /** Estimates the number of distinct elements with Otmar Ertl's method (arXiv:1702.01284). The standard error is about 0.8%. */
-export function estimateOf(registers: Registers): number {
-  const withRun = new Array<number>(64).fill(0);
-  for (const run of registers) withRun[run] = (withRun[run] ?? 0) + 1;
-  let sum = registerCount * tau(1 - (withRun[runMax] ?? 0) / registerCount);
-  for (let run = runMax - 1; run >= 1; run--) sum = (sum + (withRun[run] ?? 0)) / 2;
-  sum += registerCount * sigma((withRun[0] ?? 0) / registerCount);
+export function estimateCardinality(registers: Registers): number {
+  const histogram = new Array<number>(64).fill(0);
+  for (const run of registers) histogram[run] = (histogram[run] ?? 0) + 1;
+  let sum = registerCount * tau(1 - (histogram[runMax] ?? 0) / registerCount);
+  for (let run = runMax - 1; run >= 1; run--) sum = (sum + (histogram[run] ?? 0)) / 2;
+  sum += registerCount * sigma((histogram[0] ?? 0) / registerCount);
   return Math.round((0.5 / Math.LN2) * registerCount * (registerCount / sum));
 }
 
-function sigma(share: number): number {
-  if (share === 1) return Infinity;
-  let [power, sum, before, weight] = [share, share, -1, 1];
-  while (sum !== before) {
+function sigma(fraction: number): number {
+  if (fraction === 1) return Infinity;
+  let [power, sum, previous, weight] = [fraction, fraction, -1, 1];
+  while (sum !== previous) {
     power *= power;
-    before = sum;
+    previous = sum;
     sum += power * weight;
     weight *= 2;
   }
   return sum;
 }
 
-function tau(share: number): number {
-  if (share === 0 || share === 1) return 0;
-  let [root, sum, before, weight] = [share, 1 - share, -1, 1];
-  while (sum !== before) {
+function tau(fraction: number): number {
+  if (fraction === 0 || fraction === 1) return 0;
+  let [root, sum, previous, weight] = [fraction, 1 - fraction, -1, 1];
+  while (sum !== previous) {
     root = Math.sqrt(root);
-    before = sum;
+    previous = sum;
     weight /= 2;
     sum -= (1 - root) ** 2 * weight;
   }
   return sum / 3;
 }
 
-function denseRegisters(bytes: Uint8Array): Registers {
+function decodeDense(bytes: Uint8Array): Registers {
   return new Uint8Array(registerCount).map((_, index) => {
-    const at = headerBytes + ((index * 6) >>> 3);
-    return (((bytes[at] ?? 0) | ((bytes[at + 1] ?? 0) << 8)) >>> ((index * 6) & 7)) & 63;
+    const offset = headerBytes + ((index * 6) >>> 3);
+    return (((bytes[offset] ?? 0) | ((bytes[offset + 1] ?? 0) << 8)) >>> ((index * 6) & 7)) & 63;
   });
 }
 
-function denseBody(registers: Registers): Uint8Array {
+function encodeDense(registers: Registers): Uint8Array {
   const body = new Uint8Array(denseBytes - headerBytes);
   for (const [index, run] of registers.entries()) {
-    const [at, shifted] = [(index * 6) >>> 3, run << ((index * 6) & 7)];
-    body[at] = (body[at] ?? 0) | (shifted & 0xff);
-    if (shifted > 0xff) body[at + 1] = shifted >>> 8;
+    const [offset, shifted] = [(index * 6) >>> 3, run << ((index * 6) & 7)];
+    body[offset] = (body[offset] ?? 0) | (shifted & 0xff);
+    if (shifted > 0xff) body[offset + 1] = shifted >>> 8;
   }
   return body;
 }
@@ -113,18 +115,18 @@ function denseBody(registers: Registers): Uint8Array {
  * - `00nnnnnn` or `01nnnnnn nnnnnnnn` stands for n + 1 registers that hold zero.
  * - `1vvvvvnn` stands for n + 1 registers that hold v + 1.
  */
-function sparseRegisters(bytes: Uint8Array): Registers {
+function decodeSparse(bytes: Uint8Array): Registers {
   const registers = new Uint8Array(registerCount);
   let index = 0;
-  for (let at = headerBytes; at < bytes.length; at++) {
-    const code = bytes[at] ?? 0;
+  for (let offset = headerBytes; offset < bytes.length; offset++) {
+    const code = bytes[offset] ?? 0;
     if (code >= 0x80) {
       const length = (code & 3) + 1;
       registers.fill(((code >>> 2) & 31) + 1, index, index + length);
       index += length;
     } else if (code >= 0x40) {
-      at++;
-      index += (((code & 63) << 8) | (bytes[at] ?? 0)) + 1;
+      offset++;
+      index += (((code & 63) << 8) | (bytes[offset] ?? 0)) + 1;
     } else {
       index += code + 1;
     }
@@ -134,14 +136,14 @@ function sparseRegisters(bytes: Uint8Array): Registers {
 }
 
 /** Builds the sparse encoding. Returns undefined if a register's value exceeds 32, or the result would exceed `sparseBytesMax`. */
-function sparseBody(registers: Registers): Uint8Array | undefined {
+function encodeSparse(registers: Registers): Uint8Array | undefined {
   const body: number[] = [];
   for (let index = 0; index < registerCount;) {
     const run = registers[index] ?? 0;
     if (run > 32 || body.length > sparseBytesMax) return undefined;
-    const most = run === 0 ? registerCount : 4;
+    const lengthMax = run === 0 ? registerCount : 4;
     let length = 1;
-    while (length < most && registers[index + length] === run) length++;
+    while (length < lengthMax && registers[index + length] === run) length++;
     index += length;
     if (run > 0) body.push(0x80 | ((run - 1) << 2) | (length - 1));
     else if (length > 64) body.push(0x40 | ((length - 1) >>> 8), (length - 1) & 0xff);
@@ -151,20 +153,21 @@ function sparseBody(registers: Registers): Uint8Array | undefined {
 }
 
 /** MurmurHash64A, with the seed of Redis. */
-function hashOf(element: Uint8Array): bigint {
+function murmurHash64(element: Uint8Array): bigint {
   const view = new DataView(element.buffer, element.byteOffset, element.length);
-  const whole = element.length - (element.length & 7);
-  let hash = BigInt.asUintN(64, 0xadc83b19n ^ BigInt.asUintN(64, BigInt(element.length) * factor));
-  for (let at = 0; at < whole; at += 8) {
-    const arg = BigInt.asUintN(64, view.getBigUint64(at, true) * factor);
-    const mixed = BigInt.asUintN(64, (arg ^ (arg >> 47n)) * factor);
-    hash = BigInt.asUintN(64, (hash ^ mixed) * factor);
+  const alignedBytes = element.length - (element.length & 7);
+  let hash = BigInt.asUintN(64, 0xadc83b19n ^ BigInt.asUintN(64, BigInt(element.length) * murmurMultiplier));
+  for (let offset = 0; offset < alignedBytes; offset += 8) {
+    const arg = BigInt.asUintN(64, view.getBigUint64(offset, true) * murmurMultiplier);
+    const mixed = BigInt.asUintN(64, (arg ^ (arg >> 47n)) * murmurMultiplier);
+    hash = BigInt.asUintN(64, (hash ^ mixed) * murmurMultiplier);
   }
-  if (whole < element.length) {
+  if (alignedBytes < element.length) {
     let rest = 0n;
-    for (let at = element.length - 1; at >= whole; at--) rest = (rest << 8n) | BigInt(element[at] ?? 0);
-    hash = BigInt.asUintN(64, (hash ^ rest) * factor);
+    for (let offset = element.length - 1; offset >= alignedBytes; offset--)
+      rest = (rest << 8n) | BigInt(element[offset] ?? 0);
+    hash = BigInt.asUintN(64, (hash ^ rest) * murmurMultiplier);
   }
-  hash = BigInt.asUintN(64, (hash ^ (hash >> 47n)) * factor);
+  hash = BigInt.asUintN(64, (hash ^ (hash >> 47n)) * murmurMultiplier);
   return hash ^ (hash >> 47n);
 }

@@ -3,21 +3,21 @@
 import type { KeyCell } from '../engine/key-cell.ts';
 import { CommandError, nullReply, type Reply } from '../protocol/reply.ts';
 
-const none = new Uint8Array(0);
+const emptyBytes = new Uint8Array(0);
 
 /** The bytes of the string; empty for a missing key. Throws `WRONGTYPE` for a value that is not a string. */
-export function bytesIn(cell: KeyCell): Uint8Array {
-  return cell.as('string')?.bytes ?? none;
+export function getStringBytes(cell: KeyCell): Uint8Array {
+  return cell.as('string')?.bytes ?? emptyBytes;
 }
 
 /** The string as a reply; null for a missing key. */
 export function stringReply(cell: KeyCell): Reply {
-  const held = cell.as('string');
-  return held === undefined ? nullReply : { kind: 'bulk', value: held.bytes };
+  const value = cell.as('string');
+  return value === undefined ? nullReply : { kind: 'bulk', value: value.bytes };
 }
 
 /** Replaces the value with a string that has no content type. An `expiresAtMs` of 0 means no expiry. */
-export function setString(cell: KeyCell, bytes: Uint8Array = none, expiresAtMs = 0): void {
+export function setString(cell: KeyCell, bytes: Uint8Array = emptyBytes, expiresAtMs = 0): void {
   cell.put({ kind: 'string', bytes, contentType: '' });
   cell.expireAt(expiresAtMs);
 }

@@ -3,20 +3,20 @@
 import { lazyReply } from '../collections/elements.ts';
 import { type Command } from '../command/command.ts';
 import {
-  expiryOf,
+  parsePositiveExpiryMs,
   isExpiryOption,
-  optionOf,
+  toKeyword,
   syntaxError,
-  wrongArguments,
+  arityError,
   type Args,
 } from '../command/command-args.ts';
 import { defineCommand, type Version } from '../command/define-command.ts';
 import type { KeyCell } from '../engine/key-cell.ts';
 import { integerReply, nullReply, okReply, type Reply } from '../protocol/reply.ts';
-import { holds, setCommand, setManyCommand } from './set-command.ts';
+import { hasValue, setCommand, msetexCommand } from './set-command.ts';
 import { setString, stringReply } from './string-cell.ts';
 
-const none: Buffer = Buffer.alloc(0);
+const emptyBuffer: Buffer = Buffer.alloc(0);
 
 export const stringCommands: readonly Command[] = [
   defineCommand(
@@ -24,13 +24,13 @@ export const stringCommands: readonly Command[] = [
     'string readonly fast 1.0.0',
     'Returns the value of a key, read from R replicas.',
     {
-      plainWords: 2,
+      fastPathArgCount: 2,
       onKey: stringReply,
     },
   ),
   setCommand,
-  expiringSet('setex', 'ex', 'seconds', '2.0.0'),
-  expiringSet('psetex', 'px', 'milliseconds', '2.6.0'),
+  defineSetWithTtl('setex', 'ex', 'seconds', '2.0.0'),
+  defineSetWithTtl('psetex', 'px', 'milliseconds', '2.6.0'),
   defineCommand(
     'setnx key value',
     'string write fast 1.0.0 denyoom',
@@ -50,7 +50,7 @@ export const stringCommands: readonly Command[] = [
     'Sets a value and returns the old value.',
     {
       event: 'set',
-      isAlone: () => true,
+      isPipelineBarrier: () => true,
       onKey: (cell, args) => {
         const old = stringReply(cell);
         setString(cell, args[2]);
@@ -60,7 +60,7 @@ export const stringCommands: readonly Command[] = [
   ),
   defineCommand('getdel key', 'string write fast 6.2.0', 'Deletes a key and returns its value.', {
     event: 'del',
-    isAlone: () => true,
+    isPipelineBarrier: () => true,
     onKey: (cell) => {
       const old = stringReply(cell);
       if (old.kind !== 'null') cell.delete();
@@ -71,7 +71,7 @@ export const stringCommands: readonly Command[] = [
     'getex key [EX seconds | PX milliseconds | EXAT unix-seconds | PXAT unix-milliseconds | PERSIST]',
     'string write fast 6.2.0',
     'Returns the value of a key, and sets or removes its expiry.',
-    { event: 'expire', isAlone: () => true, keepsValue: true, onKey: getAndExpire },
+    { event: 'expire', isPipelineBarrier: () => true, changesOnlyExpiry: true, onKey: getAndExpire },
   ),
   defineCommand(
     'delex key [IFEQ value | IFNE value]',
@@ -81,8 +81,8 @@ export const stringCommands: readonly Command[] = [
   ),
   defineCommand('delifeq key value', 'string write fast 9.0.0', 'The Valkey name for DELEX with IFEQ.', {
     event: 'del',
-    onKey: (cell, [, , value = none]) => {
-      const isMet = holds(cell, value);
+    onKey: (cell, [, , value = emptyBuffer]) => {
+      const isMet = hasValue(cell, value);
       if (isMet) cell.delete();
       return integerReply(Number(isMet));
     },
@@ -91,18 +91,18 @@ export const stringCommands: readonly Command[] = [
     'mget key [key ...]',
     'string readonly fast 1.0.0 request_policy:multi_shard',
     'Returns the values of several keys. Atomic if the keys share a key group.',
-    { byKey: 'list', onKey: getSeveral },
+    { mergeMode: 'list', onKey: getMany },
   ),
   defineCommand(
     'mset key value [key value ...]',
     'string write 1.0.1 denyoom request_policy:multi_shard response_policy:all_succeeded',
     'Sets several keys. Atomic if the keys share a key group; otherwise other clients may see a partial result.',
-    { event: 'set', isBlind: () => true, byKey: 'all', onKey: setSeveral },
+    { event: 'set', isBlind: () => true, mergeMode: 'all', onKey: setMany },
   ),
-  setManyCommand,
+  msetexCommand,
 ];
 
-function expiringSet(name: string, option: 'ex' | 'px', argument: string, since: Version): Command {
+function defineSetWithTtl(name: string, option: 'ex' | 'px', argument: string, since: Version): Command {
   return defineCommand(
     `${name} key ${argument} value`,
     `string write ${since} denyoom`,
@@ -111,7 +111,7 @@ function expiringSet(name: string, option: 'ex' | 'px', argument: string, since:
       event: 'set',
       isBlind: () => true,
       onKey: (cell, args) => {
-        setString(cell, args[3], expiryOf(option, args[2], { time: cell.time, command: name }));
+        setString(cell, args[3], parsePositiveExpiryMs(option, args[2], { time: cell.time, command: name }));
         return okReply;
       },
     },
@@ -122,46 +122,46 @@ function getAndExpire(cell: KeyCell, args: Args): Reply {
   let option = '';
   let amount: Buffer | undefined;
   for (let index = 2; index < args.length; index++) {
-    const given = optionOf(args[index]);
-    const isTimed = isExpiryOption(given);
+    const keyword = toKeyword(args[index]);
+    const hasAmount = isExpiryOption(keyword);
     // An option may be repeated, but two different options cannot be combined.
-    if ((!isTimed && given !== 'persist') || (option || given) !== given) throw syntaxError();
-    option = given;
-    if (!isTimed) continue;
+    if ((!hasAmount && keyword !== 'persist') || (option || keyword) !== keyword) throw syntaxError();
+    option = keyword;
+    if (!hasAmount) continue;
     amount = args[++index];
     if (amount === undefined) throw syntaxError();
   }
   const value = stringReply(cell);
   if (value.kind === 'null') return value;
   if (isExpiryOption(option)) {
-    cell.expireAt(expiryOf(option, amount, { time: cell.time, command: 'getex' }));
+    cell.expireAt(parsePositiveExpiryMs(option, amount, { time: cell.time, command: 'getex' }));
   } else if (option === 'persist') {
-    cell.during('persist', () => cell.expireAt(0));
+    cell.withEvent('persist', () => cell.expireAt(0));
   }
   return value;
 }
 
 function deleteIf(cell: KeyCell, args: Args): Reply {
-  const option = optionOf(args[2]);
+  const option = toKeyword(args[2]);
   if (args.length > 2 && (args.length !== 4 || !/^if(?:eq|ne)$/.test(option))) throw syntaxError();
-  const isThere = cell.value !== undefined;
-  const isMet = args[3] === undefined || (isThere && holds(cell, args[3]) === (option === 'ifeq'));
+  const exists = cell.value !== undefined;
+  const isMet = args[3] === undefined || (exists && hasValue(cell, args[3]) === (option === 'ifeq'));
   if (isMet) cell.delete();
-  return integerReply(isThere && isMet ? 1 : 0);
+  return integerReply(exists && isMet ? 1 : 0);
 }
 
-function getSeveral(cell: KeyCell, args: Args): Reply {
+function getMany(cell: KeyCell, args: Args): Reply {
   return lazyReply('array', args.slice(1), (key) => {
-    const each = cell.peek(key);
-    return each.value?.kind === 'string' ? stringReply(each) : nullReply;
+    const keyCell = cell.peek(key);
+    return keyCell.value?.kind === 'string' ? stringReply(keyCell) : nullReply;
   });
 }
 
-function setSeveral(cell: KeyCell, args: Args): Reply {
-  if (args.length % 2 === 0) throw wrongArguments('mset');
+function setMany(cell: KeyCell, args: Args): Reply {
+  if (args.length % 2 === 0) throw arityError('mset');
   for (let index = 1; index < args.length; index += 2) {
-    const each = cell.beside(args[index] ?? none);
-    each.during('set', () => setString(each, args[index + 1]));
+    const keyCell = cell.forKey(args[index] ?? emptyBuffer);
+    keyCell.withEvent('set', () => setString(keyCell, args[index + 1]));
   }
   return okReply;
 }

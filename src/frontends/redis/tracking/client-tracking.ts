@@ -11,8 +11,8 @@ import type { KeyChangeListener } from '../../../replica/pubsub/key-notification
 import type { NodeApi } from '../../../replica/node-api.ts';
 import type { Users } from '../../access/users.ts';
 import { nextFieldExpiryMs } from '../../values/field-expiry.ts';
-import { databases, nameIn } from '../databases/database.ts';
-import type { ExpiryTracker } from '../pubsub/expired-keys.ts';
+import { databases, toKeyName } from '../databases/database.ts';
+import type { ExpiryTracker } from '../pubsub/expiry-tracker.ts';
 import { KeyDeadlines } from '../pubsub/key-deadlines.ts';
 import {
   arrayReply,
@@ -30,7 +30,7 @@ export interface TrackedClient {
   readonly subscriptions: { readonly total: number };
   push(reply: Reply): void;
   toStoredKey(key: Uint8Array): Uint8Array;
-  userOf(users: Users): { mayRead(key: Uint8Array): boolean } | undefined;
+  resolveUser(users: Users): { mayRead(key: Uint8Array): boolean } | undefined;
 }
 
 export interface TrackingSettings {
@@ -238,7 +238,7 @@ export class ClientTracking implements KeyChangeListener {
     for (const [client, state] of this.#clients) {
       if (state.mode !== 'bcast' || state.writesInFlight.includes(toMapKey(key))) continue;
       // As in Redis, a broadcast covers all databases.
-      const name = databases.map((database) => nameIn(database, key)).find((found) => found !== undefined);
+      const name = databases.map((database) => toKeyName(database, key)).find((found) => found !== undefined);
       const matchesPrefix =
         state.prefixes.length === 0 || state.prefixes.some((prefix) => startsWith(name, prefix));
       if (name === undefined || !matchesPrefix) continue;
@@ -253,14 +253,15 @@ export class ClientTracking implements KeyChangeListener {
     this.#expiries.clear();
     const { users } = this.#server.access;
     for (const [client, state] of this.#clients) {
-      if (users === undefined || client.userOf(users) !== undefined) this.#send(client, state, undefined);
+      if (users === undefined || client.resolveUser(users) !== undefined)
+        this.#send(client, state, undefined);
     }
   }
 
   /** Whether the client may still read the key. Its permissions may have changed since it last read the key. */
   #mayRead(client: TrackedClient, key: Uint8Array): boolean {
     const { users } = this.#server.access;
-    return users === undefined || client.userOf(users)?.mayRead(key) === true;
+    return users === undefined || client.resolveUser(users)?.mayRead(key) === true;
   }
 
   #untrack(key: string): void {

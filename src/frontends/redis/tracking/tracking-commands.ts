@@ -1,8 +1,8 @@
 /** `CLIENT TRACKING`, `CACHING`, `TRACKINGINFO` and `GETREDIR`. Error messages match those of Redis. */
 
-import { keysOf, type Call } from '../command/command.ts';
-import { optionOf, syntaxError, type Args } from '../command/command-args.ts';
-import { integerOf } from '../command/numbers.ts';
+import { extractKeys, type Call } from '../command/command.ts';
+import { toKeyword, syntaxError, type Args } from '../command/command-args.ts';
+import { parseInteger } from '../command/numbers.ts';
 import {
   arrayReply,
   CommandError,
@@ -21,12 +21,12 @@ type Mode = TrackingSettings['mode'];
 export function toTrackedCall({ command, args }: Call): TrackedCall {
   const [flag] = command.flags;
   const access = flag === 'readonly' ? 'read' : flag === 'write' ? 'write' : undefined;
-  return { name: command.name, access, keys: access === undefined ? [] : keysOf(command, args) };
+  return { name: command.name, access, keys: access === undefined ? [] : extractKeys(command, args) };
 }
 
 export async function track(session: Session, args: Args): Promise<Reply> {
   const { tracking } = session.server;
-  const setting = optionOf(args[2]);
+  const setting = toKeyword(args[2]);
   const options = parseTrackingOptions(args.slice(3));
   if (options.redirect !== 0 && !(await isConnected(session, options.redirect))) {
     throw trackingError('The client ID you want redirect to does not exist');
@@ -58,7 +58,7 @@ export async function track(session: Session, args: Args): Promise<Reply> {
 /** Whether a client with this id is connected to any node. */
 async function isConnected({ server }: Session, id: number): Promise<boolean> {
   if ([...server.sessions].some((other) => other.id === id)) return true;
-  const lines = await server.clientsOfNodes.askOthers(
+  const lines = await server.peerClients.queryPeers(
     ['CLIENT', 'LIST', 'ID', String(id)].map((arg) => Buffer.from(arg)),
   );
   return lines.some((line) => line !== '');
@@ -73,11 +73,11 @@ function parseTrackingOptions(args: Args): Pick<TrackingSettings, 'prefixes' | '
   const flags = new Set<string>();
   let redirect = 0;
   for (let index = 0; index < args.length; index++) {
-    const option = optionOf(args[index]);
+    const option = toKeyword(args[index]);
     const value = args[index + 1];
     if (option === 'redirect' && value !== undefined) {
       if (redirect !== 0) throw trackingError('A client can only redirect to a single other client');
-      redirect = integerOf(value);
+      redirect = parseInteger(value);
       index++;
     } else if (option === 'prefix' && value !== undefined) {
       prefixes.push(Buffer.from(value));
@@ -139,7 +139,7 @@ export function setCaching(session: Session, args: Args): Reply {
       'CLIENT CACHING can be called only when the client is in tracking mode with OPTIN or OPTOUT mode enabled',
     );
   }
-  const caching = optionOf(args[2]);
+  const caching = toKeyword(args[2]);
   if (caching !== 'yes' && caching !== 'no') throw syntaxError();
   const requiredMode = caching === 'yes' ? 'optin' : 'optout';
   if (mode !== requiredMode) {

@@ -4,7 +4,7 @@ import type { Command } from '../command/command.ts';
 import { defineCommand } from '../command/define-command.ts';
 import { CommandError, okReply, type Reply } from '../protocol/reply.ts';
 import type { OpenTransaction, Session } from '../session.ts';
-import { distinct, forEachKey } from '../engine/key-batches.ts';
+import { distinct, mapInBatches } from '../engine/key-batches.ts';
 import { crossGroupError } from '../engine/operation-cells.ts';
 import { runOperation } from '../engine/operation.ts';
 import { Transaction } from './transaction.ts';
@@ -15,7 +15,7 @@ export const transactionCommands: readonly Command[] = [
     'transactions fast loading stale 1.2.0 noscript allow_busy needs:user',
     'Starts a transaction. Later commands are queued until EXEC.',
     {
-      runsInTransaction: true,
+      bypassesMulti: true,
       run: (session) => {
         if (session.transaction !== undefined) throw new CommandError('ERR MULTI calls can not be nested');
         session.transaction = new Transaction(session.server.database.index);
@@ -28,12 +28,12 @@ export const transactionCommands: readonly Command[] = [
     'transactions fast loading stale 1.2.0 noscript skip_slowlog needs:user',
     'Runs the queued commands of a transaction atomically.',
     {
-      runsInTransaction: true,
+      bypassesMulti: true,
       run: (session) => {
         const { watched } = session;
         const transaction = takeTransaction(session, 'EXEC');
         if (watched instanceof CommandError) throw watched;
-        return transaction.runNoted(session, watched);
+        return transaction.runAndRecord(session, watched);
       },
     },
   ),
@@ -42,7 +42,7 @@ export const transactionCommands: readonly Command[] = [
     'transactions fast loading stale 2.0.0 noscript allow_busy needs:user',
     'Discards a transaction without running it.',
     {
-      runsInTransaction: true,
+      bypassesMulti: true,
       run: (session) => {
         takeTransaction(session, 'DISCARD');
         return okReply;
@@ -53,7 +53,7 @@ export const transactionCommands: readonly Command[] = [
     'watch key [key ...]',
     'transactions fast loading stale 2.2.0 noscript allow_busy needs:read',
     'Watches keys. If any of them changes before the next EXEC, that EXEC returns null and changes nothing.',
-    { isAlone: () => true, runsInTransaction: true, run: watch },
+    { isPipelineBarrier: () => true, bypassesMulti: true, run: watch },
   ),
   defineCommand(
     'unwatch',
@@ -87,7 +87,7 @@ async function watch(session: Session, args: readonly Buffer[]): Promise<Reply> 
     session.watched = refusal;
     throw refusal;
   }
-  const added = await forEachKey(keys.slice(watched.length), async (key) => {
+  const added = await mapInBatches(keys.slice(watched.length), async (key) => {
     const result = await runOperation(session.server, [session], {
       mode: 'dry run',
       keys: [key],
@@ -106,5 +106,5 @@ function checkWatchable(session: Session, keys: readonly Buffer[]): CommandError
       'ERR cannot WATCH a key that is configured to keep siblings (concurrent versions)',
     );
   }
-  return session.areTogether(keys) ? undefined : crossGroupError(keys);
+  return session.canRunAtomically(keys) ? undefined : crossGroupError(keys);
 }

@@ -124,9 +124,9 @@ test('a batch stops reading once its replies are too large, but still writes', a
   const calls = ['GET a', 'GET a', 'GET a', 'SET c 1'].map((call) =>
     call.split(' ').map((arg) => Buffer.from(arg)),
   );
-  const replies = await harness.frontend.byHttp.run({
+  const replies = await harness.frontend.gateway.run({
     calls,
-    areTogether: true,
+    isTransaction: true,
     user: undefined,
     address: 'here',
   });

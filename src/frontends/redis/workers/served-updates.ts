@@ -10,12 +10,12 @@ import { StoreError } from '../../../core/errors.ts';
 import { clientLimits } from '../../client-limits.ts';
 import { encodeForwarded, decodeForwarded } from '../../forwarding/forwarded-message.ts';
 import { alwaysNext, ReplyAccount, Reservation } from '../../memory/reservation.ts';
-import { decodeCalls, encodeReplies, ForwardedSessions } from '../home/served-calls.ts';
+import { decodeCalls, encodeReplies, ForwardedSessions } from '../home/serve-forwarded-calls.ts';
 import { ReplyEncoder } from '../protocol/reply-encoder.ts';
 import type { Reply } from '../protocol/reply.ts';
-import type { EarlierWrites } from '../scripts/early-scripts.ts';
-import type { ServerView, Session } from '../session.ts';
-import { replyOfThrown } from '../engine/store-replies.ts';
+import type { EarlierWrites } from '../scripts/speculative-scripts.ts';
+import type { DatabaseContext, Session } from '../session.ts';
+import { errorToReply } from '../engine/store-replies.ts';
 import { updatesService, type ResultsHead, type UpdateResult, type UpdatesHead } from './updates-content.ts';
 
 const needsMemory = new StoreError(
@@ -28,10 +28,10 @@ const tooEarly = new StoreError(
 );
 
 /** Only the sender knows when the earlier writes have finished. */
-const earlierAtSender: EarlierWrites = { areRunning: () => true, finished: () => Promise.reject(tooEarly) };
+const earlierAtSender: EarlierWrites = { isPending: () => true, wait: () => Promise.reject(tooEarly) };
 
 /** Registers the handler, if this node has other workers. `isSimulated` is that of `MeteredRequest`. */
-export function serveWorkerUpdates(server: ServerView, { isSimulated = false } = {}): void {
+export function serveWorkerUpdates(server: DatabaseContext, { isSimulated = false } = {}): void {
   const encoder = new ReplyEncoder();
   const sessions = new ForwardedSessions(server);
   server.node.workers?.serve(updatesService, async (content, client) => {
@@ -54,7 +54,7 @@ export function serveWorkerUpdates(server: ServerView, { isSimulated = false } =
       request.earlierWrites = header.early.includes(at) ? earlierAtSender : undefined;
       return run()
         .catch((error: unknown) =>
-          error === needsMemory ? 'declined' : error === tooEarly ? 'too early' : replyOfThrown(error),
+          error === needsMemory ? 'declined' : error === tooEarly ? 'too early' : errorToReply(error),
         )
         .finally(() => reservation.unfinished--);
     });
@@ -67,7 +67,7 @@ export function serveWorkerUpdates(server: ServerView, { isSimulated = false } =
       return items?.length ?? 'reply';
     });
     reservation.account.close();
-    const acknowledged = session.takeFewestHolders();
+    const acknowledged = session.takeMinAckCount();
     return encodeForwarded<ResultsHead>({
       header: { acknowledged, results },
       parts: encodeReplies(encoder, replies, header),

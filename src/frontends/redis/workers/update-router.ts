@@ -15,11 +15,11 @@ import type { WorkersApi } from '../../../replica/workers/worker-requests.ts';
 import { clientLimits } from '../../client-limits.ts';
 import { encodeForwarded, decodeForwarded } from '../../forwarding/forwarded-message.ts';
 import type { Call } from '../command/command.ts';
-import { encodeOperations, toEncodedReply } from '../home/sent-calls.ts';
+import { encodeOperations, toEncodedReply } from '../home/forward-calls.ts';
 import { arrayReply, errorReply, type Reply } from '../protocol/reply.ts';
-import type { EarlierWrites } from '../scripts/early-scripts.ts';
+import type { EarlierWrites } from '../scripts/speculative-scripts.ts';
 import type { Session, WatchedKey } from '../session.ts';
-import { replyOfThrownWrite } from '../engine/store-replies.ts';
+import { writeErrorToReply } from '../engine/store-replies.ts';
 import { updatesService, type ResultsHead, type UpdatesHead } from './updates-content.ts';
 
 /** A call or a transaction that needs consensus. */
@@ -41,7 +41,7 @@ export function routeUpdate(
   update: RoutedUpdate,
 ): Reply | Promise<Reply> {
   const [first] = update.keys;
-  if (first === undefined || session.isFarAway) return update.runHere();
+  if (first === undefined || session.isForwarded) return update.runHere();
   let router = routers.get(session);
   if (router === undefined) routers.set(session, (router = new UpdateRouter(session, workers)));
   return router.run(recordOf(session, first), update);
@@ -146,12 +146,12 @@ class UpdateRouter {
     if (!keys.every((key) => equalBytes(recordOf(this.#session, key), route.record))) return undefined;
     const portable: Call[] = [];
     let bytes = 0;
-    for (const { command, args: words } of calls) {
+    for (const { command, args: commandArgs } of calls) {
       // Such a command is about this connection or process, or publishes a message that must not overtake the connection's others.
-      if (command.run !== undefined || command.isSentAhead === true) return undefined;
+      if (command.run !== undefined || command.publishes === true) return undefined;
       // `MONITOR` shows the commands that a script runs.
       if (command.script !== undefined && this.#session.server.monitors.size > 0) return undefined;
-      const args = command.withSource === undefined ? words : command.withSource(words);
+      const args = command.withSource === undefined ? commandArgs : command.withSource(commandArgs);
       if (args === undefined) return undefined;
       for (const { length } of args) bytes += length + argumentHeapBytes;
       portable.push({ command, args });
@@ -186,7 +186,7 @@ class UpdateRouter {
     if (this.#open.get(message.worker) === message) this.#open.delete(message.worker);
     const entries = message.updates.map(({ entry }) => entry);
     const results = await this.#exchange(message).catch((error: unknown) =>
-      entries.map(() => replyOfThrownWrite(error)),
+      entries.map(() => writeErrorToReply(error)),
     );
     for (const [at, entry] of entries.entries()) {
       const result = results[at] ?? 'declined';
@@ -204,7 +204,7 @@ class UpdateRouter {
     const { keyspaceEvents } = session.server;
     const { header, parts } = encodeOperations(session, updates);
     const early = updates.flatMap(({ entry }, at) =>
-      entry.update.earlier?.areRunning() === true ? [at] : [],
+      entry.update.earlier?.isPending() === true ? [at] : [],
     );
     const events = keyspaceEvents.isEnabled ? keyspaceEvents.flags : '';
     const content = encodeForwarded<UpdatesHead>({ header: { ...header, events, early }, parts });
@@ -224,7 +224,7 @@ class UpdateRouter {
     } = decodeForwarded<ResultsHead>(answer.content);
     if (results.length !== updates.length)
       throw new StoreError('FRAME_INVALID', `the response of ${worker} is incomplete`);
-    if (acknowledged !== undefined) session.countHolders(acknowledged);
+    if (acknowledged !== undefined) session.recordAckCount(acknowledged);
     const declined = results.filter((result) => result === 'declined').length;
     if (declined > 0) session.server.observer.count('redis.updates_handed_back', declined);
     let end = 0;
@@ -238,7 +238,7 @@ class UpdateRouter {
 
   /** Runs a discarded script again, once the earlier writes of its connection have finished. No other update of its key has started. */
   async #runInOrder({ update, route }: Entry): Promise<Reply> {
-    await update.earlier?.finished();
+    await update.earlier?.wait();
     return await this.run(route.record, { ...update, earlier: undefined });
   }
 

@@ -3,14 +3,14 @@
  * each update. A response's parts are the replies, already encoded for the client.
  */
 
-import type { RequestHeader } from '../home/calls-content.ts';
+import type { RequestHeader } from '../home/forwarded-call-format.ts';
 
 export const updatesService = 'redis';
 
 export interface UpdatesHead extends RequestHeader {
   /** The sender's `notify-keyspace-events`. A change of that setting reaches the other workers a moment later. */
   readonly events: string;
-  /** The indexes of the scripts that have started before the earlier writes of their connection finished (scripts/early-scripts.ts). */
+  /** The indexes of the scripts that have started before the earlier writes of their connection finished (scripts/speculative-scripts.ts). */
   readonly early: readonly number[];
 }
 

@@ -16,7 +16,7 @@ export interface AnyCollection {
   /** The content as B+trees. A small collection rebuilds them on each call. */
   readonly trees: readonly BTree[];
   /** The whole content serialised as a single value, in the format of collection-codec.ts. */
-  readonly inOnePiece: OnePiece;
+  readonly inline: OnePiece;
 }
 
 export interface OnePiece {

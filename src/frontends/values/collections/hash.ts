@@ -21,7 +21,7 @@ import { wallMsMax } from '../../../core/clock/hybrid-logical-clock.ts';
 import type { BTree } from '../../../core/btree/btree.ts';
 import { bytesOf, numberText, textOf, TextReader, withLength, type BinaryText } from '../text-codec.ts';
 import type { Element, OnePiece, Positioned, ScanPart } from './collection.ts';
-import { NamedCollection, scanNames, treeOf } from './named-collection.ts';
+import { NamedCollection, scanNames, treeOf } from './map-collection.ts';
 import { SortedSet } from './sorted-set.ts';
 import { UnexpiredFields, type Field } from './unexpired-fields.ts';
 
@@ -81,7 +81,7 @@ export class Hash extends NamedCollection<BinaryText> {
   }
 
   /** Serialises the fields in insertion order. */
-  get inOnePiece(): OnePiece {
+  get inline(): OnePiece {
     if (!this.hasExpiries) {
       let text = '';
       for (const [name, value] of this) text += withLength(name) + withLength(value);

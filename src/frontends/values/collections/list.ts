@@ -4,7 +4,7 @@ import { noPages, BTree } from '../../../core/btree/btree.ts';
 import type { Entry } from '../../../core/btree/page.ts';
 import { bytesOf, textOf, withLength, type BinaryText, type TextReader } from '../text-codec.ts';
 import type { AnyCollection, Element, OnePiece, Positioned } from './collection.ts';
-import { entriesIn, type TreeRange } from './edited-tree.ts';
+import { entriesIn, type TreeRange } from './tree-editor.ts';
 
 const noKey = new Uint8Array(0);
 
@@ -34,7 +34,7 @@ export class List implements AnyCollection, Iterable<BinaryText> {
     return [this.#content instanceof BTree ? this.#content : BTree.of(this.#content.map(entryOf), noPages)];
   }
 
-  get inOnePiece(): OnePiece {
+  get inline(): OnePiece {
     let text = '';
     for (const item of this) text += withLength(item);
     return { text };

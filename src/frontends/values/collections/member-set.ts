@@ -3,7 +3,7 @@
 import type { BTree } from '../../../core/btree/btree.ts';
 import { withLength, type BinaryText, type TextReader } from '../text-codec.ts';
 import type { OnePiece } from './collection.ts';
-import { NamedCollection } from './named-collection.ts';
+import { NamedCollection } from './map-collection.ts';
 
 const noValue = new Uint8Array(0);
 
@@ -29,7 +29,7 @@ export class MemberSet extends NamedCollection<undefined> {
   }
 
   /** Serialises the members in insertion order. */
-  get inOnePiece(): OnePiece {
+  get inline(): OnePiece {
     let text = '';
     for (const member of this.keys()) text += withLength(member);
     return { text };

@@ -8,8 +8,8 @@ import type { Entry } from '../../../core/btree/page.ts';
 import { encodeScoreKey, scoreBytes, decodeKeyScore } from '../../../core/btree/tree-keys.ts';
 import { bytesOf, textFrom, textOf, withLength, type BinaryText, type TextReader } from '../text-codec.ts';
 import type { OnePiece, Positioned } from './collection.ts';
-import { EditedTree, entriesIn, type TreeRange } from './edited-tree.ts';
-import { NamedCollection, treeOf } from './named-collection.ts';
+import { EditedTree, entriesIn, type TreeRange } from './tree-editor.ts';
+import { NamedCollection, treeOf } from './map-collection.ts';
 
 export type ScoredMember = readonly [member: BinaryText, score: number];
 
@@ -50,7 +50,7 @@ export class SortedSet extends NamedCollection<number> {
     return [...super.trees, treeOf(entries)];
   }
 
-  get inOnePiece(): OnePiece {
+  get inline(): OnePiece {
     const members = this.elements.slice(0, this.size);
     let text = '';
     for (const [member] of members) text += withLength(member);

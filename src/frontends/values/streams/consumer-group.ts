@@ -8,7 +8,7 @@
  * The numbers of pending entries, in total and per consumer, are not stored. They are computed from key positions in the tree.
  */
 
-import type { EditedTree, TreeRange } from '../collections/edited-tree.ts';
+import type { EditedTree, TreeRange } from '../collections/tree-editor.ts';
 import type { BinaryText } from '../text-codec.ts';
 import { numberText, TextReader } from '../text-codec.ts';
 import { greatestId, idAfter, idOfKey, keyOfId, leastId, type StreamId } from './stream-id.ts';

@@ -50,7 +50,7 @@ test('a command on a stream of twenty thousand entries, all pending, reads and w
     const pages = new CountedPages(stored);
     const long = new Stream(
       roots.map((root) => new BTree(root, pages)),
-      'long',
+      'large',
     );
     step(long);
     const written = long.trees.reduce((sum, tree) => sum + stored.commit(tree).written.length, 0);

@@ -15,7 +15,7 @@
 import { noPages, BTree } from '../../../core/btree/btree.ts';
 import type { Entry } from '../../../core/btree/page.ts';
 import type { AnyCollection, OnePiece } from '../collections/collection.ts';
-import { EditedTree, type TreeRange } from '../collections/edited-tree.ts';
+import { EditedTree, type TreeRange } from '../collections/tree-editor.ts';
 import { bytesOf, numberText, TextReader, withLength, type BinaryText } from '../text-codec.ts';
 import { ConsumerGroup, type GroupPosition } from './consumer-group.ts';
 import { greatestId, idAfter, idOfKey, keyOfId, leastId, type StreamId } from './stream-id.ts';
@@ -54,15 +54,15 @@ export class Stream implements AnyCollection {
 
   constructor(
     [entries, members, pending]: readonly (BTree | undefined)[] = [],
-    form: 'short' | 'long' = 'short',
+    form: 'small' | 'large' = 'small',
   ) {
-    this.isLong = form === 'long';
+    this.isLong = form === 'large';
     this.#entries = new EditedTree(entries);
     this.#members = new EditedTree(members);
     this.#pending = new EditedTree(pending);
   }
 
-  /** Decodes a stream of `size` entries, as serialized by `inOnePiece`; undefined for invalid bytes. */
+  /** Decodes a stream of `size` entries, as serialized by `inline`; undefined for invalid bytes. */
   static read(reader: TextReader, size: number): Stream | undefined {
     const trees: BTree[] = [];
     for (const [index, bytes] of keyBytes.entries()) {
@@ -85,7 +85,7 @@ export class Stream implements AnyCollection {
    * Serializes the keys and values of the three trees. The second and third tree are each preceded by their number of entries. The first
    * tree needs no count, since its count is the stream's size.
    */
-  get inOnePiece(): OnePiece {
+  get inline(): OnePiece {
     const texts = [this.#entries, this.#members, this.#pending].map((tree, index) => {
       const entries = tree.slice({ start: 0, end: tree.tree.length });
       const text = entries.map((entry) => entry.map(withLength).join('')).join('');

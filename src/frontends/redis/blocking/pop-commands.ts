@@ -1,0 +1,258 @@
+/**
+ * Commands that pop from the first non-empty key among their arguments: `LMPOP`, `ZMPOP`, and the blocking pops and moves.
+ *
+ * The keys are tried in order, and only one of them changes. Commands that move an item change two keys atomically.
+ */
+
+import type { Command } from '../command/command.ts';
+import { toKeyword, syntaxError, type Args } from '../command/command-args.ts';
+import { elementReply } from '../collections/elements.ts';
+import { pushItems, popListItems, type ListEnd } from '../collections/list.ts';
+import { parseCount } from '../collections/positions.ts';
+import { scoredMemberReplies, getSortedSet, popSortedMembers } from '../collections/sorted-set.ts';
+import { defineCommand, type Traits } from '../command/define-command.ts';
+import type { KeyCell } from '../engine/key-cell.ts';
+import { parseDouble } from '../command/numbers.ts';
+import { arrayReply, CommandError, nullReply, type Reply } from '../protocol/reply.ts';
+import { unblockOnError, type TakeResult } from './take-request.ts';
+
+type PopFunction = (cell: KeyCell) => TakeResult | undefined;
+
+export const popCommands: readonly Command[] = [
+  definePop(
+    'lmpop numkeys key [key ...] <LEFT | RIGHT> [COUNT count]',
+    'list write 7.0.0',
+    'Pops elements from the first non-empty list.',
+    (args) => popItems(args, 1),
+  ),
+  definePop(
+    'blpop key [key ...] timeout',
+    'list write 2.0.0 noscript blocking',
+    'Pops the first element of the first non-empty list, or blocks until there is one.',
+    () => popOneItem('head'),
+  ),
+  definePop(
+    'brpop key [key ...] timeout',
+    'list write 2.0.0 noscript blocking',
+    'Pops the last element of the first non-empty list, or blocks until there is one.',
+    () => popOneItem('tail'),
+  ),
+  definePop(
+    'blmpop timeout numkeys key [key ...] <LEFT | RIGHT> [COUNT count]',
+    'list write 7.0.0 blocking',
+    'Like LMPOP, but blocks until there are elements.',
+    (args) => popItems(args, 2),
+  ),
+  defineMove('lmove source destination <LEFT | RIGHT> <LEFT | RIGHT>', 'list write 6.2.0 denyoom', (args) => [
+    parseEnd(args[3]),
+    parseEnd(args[4]),
+  ]),
+  defineMove('rpoplpush source destination', 'list write 1.2.0 denyoom', () => ['tail', 'head']),
+  definePop(
+    'blmove source destination <LEFT | RIGHT> <LEFT | RIGHT> timeout',
+    'list write 6.2.0 denyoom noscript blocking',
+    'Like LMOVE, but blocks until there is an element.',
+    (args) => moveElement(args, parseEnd(args[3]), parseEnd(args[4])),
+  ),
+  definePop(
+    'brpoplpush source destination timeout',
+    'list write 2.2.0 denyoom noscript blocking',
+    'Like RPOPLPUSH, but blocks until there is an element.',
+    (args) => moveElement(args, 'tail', 'head'),
+  ),
+  definePop(
+    'zmpop numkeys key [key ...] <MIN | MAX> [COUNT count]',
+    'sorted-set write 7.0.0',
+    'Pops members from the first non-empty sorted set.',
+    (args) => popMembers(args, 1),
+  ),
+  definePop(
+    'bzpopmin key [key ...] timeout',
+    'sorted-set write fast 5.0.0 noscript blocking',
+    'Pops the member with the lowest score from the first non-empty sorted set, or blocks until there is one.',
+    () => popOneMember('min'),
+  ),
+  definePop(
+    'bzpopmax key [key ...] timeout',
+    'sorted-set write fast 5.0.0 noscript blocking',
+    'Pops the member with the highest score from the first non-empty sorted set, or blocks until there is one.',
+    () => popOneMember('max'),
+  ),
+  definePop(
+    'bzmpop timeout numkeys key [key ...] <MIN | MAX> [COUNT count]',
+    'sorted-set write 7.0.0 blocking',
+    'Like ZMPOP, but blocks until there are members.',
+    (args) => popMembers(args, 2),
+  ),
+];
+
+/**
+ * Defines a popping command, which blocks if its syntax has a timeout. `parsePop` parses the arguments, and throws `CommandError` if they are
+ * invalid.
+ */
+function definePop(
+  syntax: string,
+  traits: Traits,
+  summary: string,
+  parsePop: (args: Args) => PopFunction,
+): Command {
+  const timeoutIndex = syntax.endsWith(' timeout') ? -1 : syntax.includes(' timeout ') ? 1 : undefined;
+  return defineCommand(syntax, traits, summary, {
+    blocking: (args, keys) => {
+      const timeoutMs = timeoutIndex && parseTimeoutMs(args.at(timeoutIndex));
+      const request = { keys, take: parsePop(args), cacheKey: () => traits, timeoutMs };
+      // A move command pops only from its first key. The second key is the destination.
+      return syntax.includes(' destination ')
+        ? { ...request, keys: keys.slice(0, 1), emptyReply: nullReply }
+        : request;
+    },
+  });
+}
+
+/** Defines a non-blocking command that moves an item from one list to another, such as `LMOVE`. */
+function defineMove(
+  syntax: string,
+  traits: Traits,
+  parseEnds: (args: Args) => readonly [from: ListEnd, to: ListEnd],
+): Command {
+  const summary =
+    'Pops an element from one list, pushes it to another list or the same list, and returns it.';
+  return defineCommand(
+    syntax,
+    traits,
+    summary,
+    (cell, args) => moveElement(args, ...parseEnds(args))(cell)?.reply ?? nullReply,
+  );
+}
+
+function popOneItem(end: ListEnd): PopFunction {
+  return (cell) => {
+    const taken = cell.withEvent(popEventName(end), () => popListItems(cell, 1, end));
+    return (
+      taken && {
+        reply: arrayReply([keyNameReply(cell), ...taken.map(elementReply)]),
+        putBack: createItemRestorer(taken, end),
+      }
+    );
+  };
+}
+
+function popItems(args: Args, numKeysIndex: number): PopFunction {
+  const [endArg, count] = parseEndAndCount(args, numKeysIndex);
+  const end = parseEnd(endArg);
+  return (cell) => {
+    const taken = cell.withEvent(popEventName(end), () => popListItems(cell, count, end));
+    const reply = arrayReply([keyNameReply(cell), arrayReply((taken ?? []).map(elementReply))]);
+    return taken && { reply, putBack: createItemRestorer(taken, end) };
+  };
+}
+
+function createItemRestorer(taken: readonly string[], end: ListEnd): (cell: KeyCell) => void {
+  return (cell) => void cell.withEvent(pushEventName(end), () => pushItems(cell, taken.toReversed(), end));
+}
+
+function popEventName(end: ListEnd): string {
+  return end === 'head' ? 'lpop' : 'rpop';
+}
+
+function pushEventName(end: ListEnd): string {
+  return end === 'head' ? 'lpush' : 'rpush';
+}
+
+function moveElement([, , destination = Buffer.alloc(0)]: Args, from: ListEnd, to: ListEnd): PopFunction {
+  return (cell) => {
+    const items = cell.as('list');
+    if (items === undefined) return undefined;
+    const target = unblockOnError(() => {
+      const list = cell.forKey(destination);
+      list.as('list');
+      return list;
+    });
+    const index = from === 'head' ? 0 : items.size - 1;
+    const taken = items.slice(index, index + 1);
+    // Push before popping. Otherwise, rotating a one-item list would delete the key and lose its expiry.
+    pushItems(target, taken, to);
+    popListItems(cell, 1, from);
+    target.events.push(pushEventName(to));
+    cell.events.push(popEventName(from));
+    if (!cell.exists) cell.events.push('del');
+    const putBack = (source: KeyCell): void => {
+      const list = source.forKey(destination);
+      const items = list.as('list');
+      // There is nothing to put back if source and destination are the same list. Also give up if the item is no longer where it was
+      // pushed, for example because another client has popped it.
+      if (list === source || items?.at(to === 'head' ? 0 : items.size - 1) !== taken[0]) return;
+      popListItems(list, 1, to);
+      pushItems(source, taken, from);
+    };
+    return { reply: elementReply(taken[0]), putBack };
+  };
+}
+
+function popOneMember(end: 'min' | 'max'): PopFunction {
+  return (cell) => {
+    const taken = cell.withEvent(`zpop${end}`, () => popSortedMembers(cell, 1, end));
+    const reply = arrayReply([keyNameReply(cell), ...taken.flatMap(scoredMemberReplies)]);
+    return taken.length === 0 ? undefined : { reply, putBack: createMemberRestorer(taken) };
+  };
+}
+
+function popMembers(args: Args, numKeysIndex: number): PopFunction {
+  const [endArg, count] = parseEndAndCount(args, numKeysIndex);
+  const end = toKeyword(endArg);
+  if (end !== 'min' && end !== 'max') throw syntaxError();
+  return (cell) => {
+    const taken = cell.withEvent(`zpop${end}`, () => popSortedMembers(cell, count, end));
+    const members = arrayReply(taken.map((member) => arrayReply(scoredMemberReplies(member))));
+    return taken.length === 0
+      ? undefined
+      : { reply: arrayReply([keyNameReply(cell), members]), putBack: createMemberRestorer(taken) };
+  };
+}
+
+/** Puts popped members back. A member that was added again in the meantime keeps its new score. */
+function createMemberRestorer(taken: ReturnType<typeof popSortedMembers>): (cell: KeyCell) => void {
+  return (cell) => {
+    const scores = getSortedSet(cell);
+    for (const [member, score] of taken) if (!scores.has(member)) scores.set(member, score);
+    cell.withEvent('zadd', () => cell.put(scores));
+  };
+}
+
+function keyNameReply({ name }: KeyCell): Reply {
+  return { kind: 'bulk', value: Buffer.from(name) };
+}
+
+/**
+ * Parses the arguments after the keys: which end to pop from, and the count. Throws `CommandError` if the arguments are invalid, or if
+ * there are fewer keys than `numkeys`.
+ */
+function parseEndAndCount(args: Args, numKeysIndex: number): readonly [place: Buffer, count: number] {
+  const keyCount = parsePositive(args[numKeysIndex], 'numkeys');
+  const [endArg, option, count, ...extra] = args.slice(numKeysIndex + 1 + keyCount);
+  if (endArg === undefined || extra.length > 0) throw syntaxError();
+  if (option === undefined) return [endArg, 1];
+  if (toKeyword(option) !== 'count' || count === undefined) throw syntaxError();
+  return [endArg, parsePositive(count, 'count')];
+}
+
+function parsePositive(arg: Buffer | undefined, name: string): number {
+  const message = `${name} should be greater than 0`;
+  const count = parseCount(arg, message);
+  if (count === 0) throw new CommandError(`ERR ${message}`);
+  return count;
+}
+
+function parseEnd(arg: Buffer | undefined): ListEnd {
+  const end = { left: 'head', right: 'tail' }[toKeyword(arg)];
+  if (end !== 'head' && end !== 'tail') throw syntaxError();
+  return end;
+}
+
+/** Converts a timeout in fractional seconds to milliseconds. */
+function parseTimeoutMs(arg: Buffer | undefined): number {
+  const timeoutMs = Math.ceil(parseDouble(arg, 'timeout is not a float or out of range') * 1_000);
+  if (timeoutMs < 0) throw new CommandError('ERR timeout is negative');
+  if (timeoutMs >= 2 ** 63) throw new CommandError('ERR timeout is out of range');
+  return timeoutMs;
+}

@@ -1,0 +1,115 @@
+/** Records commands for diagnostics: failed and slow commands, and which client changed which key. */
+
+import type { Token } from '../../../core/ring/token.ts';
+import { extractKeys, type Call } from '../command/command.ts';
+import type { ErrorReply, Reply } from '../protocol/reply.ts';
+import {
+  isStoreFault,
+  redactTokens,
+  type FinishedRequest,
+  type Failure,
+} from '../../recent/recent-requests.ts';
+import { formatPublicArgs, formatArgs } from '../admin/redact-args.ts';
+import type { Session } from '../session.ts';
+
+/** Limits on the number of recorded arguments and on the bytes of each. They match the limits of the Redis slow log. */
+const displayLimits = { argsMax: 32, bytesMax: 128 } as const;
+
+interface FinishedCall {
+  readonly reply: Reply;
+  readonly tookMs: number;
+  /** The token (hash) of the written key; set only for a single-key write. */
+  readonly token?: Token | undefined;
+  readonly isWrite: boolean;
+  /** Builds the `Call` lazily, since most commands are not recorded. */
+  readonly call: () => Call;
+}
+
+/** Records a finished command. */
+export function recordCall(session: Session, { reply, tookMs, token, isWrite, call }: FinishedCall): void {
+  const { recent, activity } = session.server.history;
+  const error =
+    reply.kind === 'error' ? reply : reply.kind === 'array' ? findStoreFault(reply.items, call()) : undefined;
+  const code = error === undefined ? '' : parseErrorCode(error);
+  if (error !== undefined && isStoreFault(code))
+    recent.recordFailure(classifyFailure(error, reply, call()), () =>
+      toFinishedRequest(session, call(), tookMs),
+    );
+  // Record the writer even if the outcome is unknown, since the write may have been applied.
+  if (isWrite && (reply.kind !== 'error' || code === 'UNKNOWN')) {
+    if (token !== undefined) activity.recordWriter(token, session.label);
+    if (token === undefined || activity.isWatching) recordChange(session, call());
+  }
+  if (tookMs <= recent.slowerThanMs) return;
+  recent.recordSlow(
+    toFinishedRequest(session, call(), tookMs),
+    error && classifyFailure(error, reply, call()),
+  );
+}
+
+/** Finds a server-side error in the reply of a non-atomic `EXEC`, whose commands ran separately. Prefers an `UNKNOWN` error. */
+function findStoreFault(replies: readonly Reply[], { command }: Call): ErrorReply | undefined {
+  if (command.name !== 'exec') return undefined;
+  const faults = replies
+    .filter((reply) => reply.kind === 'error')
+    .filter((error) => isStoreFault(parseErrorCode(error)));
+  return faults.find((error) => parseErrorCode(error) === 'UNKNOWN') ?? faults[0];
+}
+
+/** In the Redis protocol the first word of an error is its code. */
+function parseErrorCode({ text }: ErrorReply): string {
+  return text.split(' ', 1)[0] ?? '';
+}
+
+/** Classifies an error. Only `UNKNOWN` means that the outcome is unknown (`store-replies.ts`). */
+function classifyFailure(error: ErrorReply, fullReply: Reply, { command }: Call): Failure {
+  const code = parseErrorCode(error);
+  const isScript = command.script !== undefined;
+  // Omit messages that may hold private data: client errors quote arguments, and a script can return any text.
+  const details = {
+    code: /^[A-Z_]{1,32}$/.test(code) ? code : 'ERR',
+    message: isScript || !isStoreFault(code) ? '' : error.text.slice(code.length + 1),
+  };
+  if (code === 'UNKNOWN') return { ...details, outcome: 'unknown' };
+  if (!command.flags.includes('write') && command.name !== 'exec') return { ...details, outcome: 'not-read' };
+  const isPartial = fullReply.kind === 'array' ? fullReply.items.length > 1 : isScript && !isStoreFault(code);
+  return { ...details, outcome: isPartial ? 'failed' : 'not-applied' };
+}
+
+/** Records this client as the last writer of the call's keys. If any key is open in the web console, also records the command. */
+export function recordChange(session: Session, call: Call): void {
+  const { command, args } = call;
+  const { activity } = session.server.history;
+  const keys = extractKeys(command, args);
+  for (const name of keys) {
+    const key = session.toStoredKey(name);
+    activity.recordWriter(session.node.partitioner.tokenOf(key), session.label);
+    if (!activity.isWatching) continue;
+    activity.recordChange(key, session.label, () => {
+      const [first = '', ...others] = formatArgs(call, displayLimits).map((arg) => String(redactTokens(arg)));
+      // Record only the command name for a multi-key command or a script. Their arguments may hold data that a viewer of this key is not
+      // allowed to read.
+      return keys.length > 1 || command.script !== undefined
+        ? [first]
+        : [first, ...others.filter((_, index) => args[index + 1] !== name)];
+    });
+  }
+}
+
+function toFinishedRequest(session: Session, { command, args }: Call, tookMs: number): FinishedRequest {
+  const keys = extractKeys(command, args);
+  const { users } = session.server.access;
+  return {
+    tookMs,
+    address: session.address,
+    client: session.label,
+    name: session.name,
+    args: formatArgs({ command, args }, displayLimits),
+    privacy: users && {
+      sender: session.resolveUser(users),
+      args: formatPublicArgs(args, keys, displayLimits),
+    },
+    keys: keys.map((key) => session.toStoredKey(key)),
+    slowHint: command.slowHint,
+  };
+}

@@ -1,0 +1,111 @@
+/**
+ * Runs commands that arrive over HTTP or from another region, rather than on a Redis connection. They run with the same ordering and
+ * concurrency as a pipeline.
+ */
+
+import { clientLimits } from '../../client-limits.ts';
+import type { Reservation } from '../../memory/reservation.ts';
+import type { TimeSlices } from '../../operations/time-slices.ts';
+import { nullReply, measureReply, type Reply } from '../protocol/reply.ts';
+import type { Session } from '../session.ts';
+import { computeBatchSize } from '../engine/key-batches.ts';
+import { PendingQueue } from './pending-queue.ts';
+import { createPendingRequest, PendingRequest, type Requester } from './pending-request.ts';
+
+/** A single call or a transaction. `args` is undefined for a transaction. */
+export interface ConnectionlessCall {
+  readonly args?: readonly Buffer[];
+  /** Executes the call. If it fails, the error becomes the reply. */
+  readonly run: () => Promise<Reply>;
+}
+
+/** Options for a client that must get a reply to every call, even if the replies exceed the size limit. */
+interface OverflowOptions {
+  /**
+   * The errors that replace replies once the size limit is exceeded. `tooLargeReply` is for a call that was executed, and `skippedReply` is for a
+   * read-only call that was skipped.
+   */
+  readonly tooLargeReply: Reply;
+  readonly skippedReply: Reply;
+  readonly slices: TimeSlices;
+}
+
+export class ConnectionlessCalls implements Requester {
+  readonly session: Session;
+  readonly #overflow: OverflowOptions | undefined;
+  readonly #queue = new PendingQueue();
+  #replyBytes = 0;
+  #finishedCount = 0;
+  #onFinished = (): void => {};
+
+  /**
+   * All replies stay in memory until the last one arrives, so their total size is limited. If `overflow` is omitted, exceeding the limit
+   * prevents further calls from starting.
+   */
+  constructor(session: Session, overflow?: OverflowOptions) {
+    this.session = session;
+    this.#overflow = overflow;
+  }
+
+  /** Resolves to the replies of the calls that were started. At least one call is always started. */
+  async run(calls: readonly ConnectionlessCall[]): Promise<readonly Reply[]> {
+    const started: PendingRequest[] = [];
+    const { request } = this.session;
+    if (request !== undefined && calls.length > 1)
+      request.reservation.upfrontBytes = clientLimits.replyUpfrontBytes;
+    for (const { args, run } of calls) {
+      if (this.#overflow?.slices.isExpired === true) await this.#overflow.slices.next();
+      // A transaction must not run concurrently with other calls.
+      const pending = args === undefined ? new PendingRequest(this) : createPendingRequest(this, args, 0);
+      while (pending.reply === undefined && !this.#canStart(pending)) await this.#waitForCompletion();
+      if (this.#isFull && this.#overflow === undefined) break;
+      if (this.#isFull && pending.command?.flags.includes('write') === false && pending.access !== 'publish')
+        pending.reply ??= this.#overflow?.skippedReply;
+      started.push(pending);
+      if (pending.reply !== undefined) continue;
+      this.#queue.begin(pending);
+      run().then(
+        (reply) => this.settle(pending, reply),
+        (error: unknown) => pending.onThrown(error),
+      );
+    }
+    while (this.#queue.running > 0) await this.#waitForCompletion();
+    return started.map(({ reply = nullReply }) => reply);
+  }
+
+  reserve(): Reservation {
+    throw new Error('expected the calls to share the reservation of their request');
+  }
+
+  settle(pending: PendingRequest, reply: Reply): void {
+    this.#queue.end(pending);
+    const bytes = measureReply(reply);
+    this.#replyBytes += bytes;
+    const refusal = this.#isFull ? this.#overflow?.tooLargeReply : undefined;
+    const { request } = this.session;
+    if (refusal !== undefined && request !== undefined)
+      request.usedBytes = Math.max(0, request.usedBytes - bytes);
+    pending.setReply(refusal ?? reply, bytes);
+    this.#finishedCount++;
+    // Drop finished calls, since the conflict check scans the whole queue.
+    while (this.#queue.head?.isRunning === false) this.#queue.shift();
+    this.#onFinished();
+  }
+
+  #canStart(next: PendingRequest): boolean {
+    // Allow fewer concurrent reads than other calls, since each read may return a value of the maximum size.
+    const runningMax =
+      next.access === 'read'
+        ? computeBatchSize(this.#finishedCount, this.#replyBytes)
+        : clientLimits.clientPipelineMax;
+    return (this.#overflow === undefined || this.#queue.running < runningMax) && this.#queue.canStart(next);
+  }
+
+  get #isFull(): boolean {
+    return this.#replyBytes > clientLimits.clientOutputBytesMax;
+  }
+
+  #waitForCompletion(): Promise<void> {
+    return new Promise((resolve) => (this.#onFinished = resolve));
+  }
+}

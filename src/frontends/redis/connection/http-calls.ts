@@ -1,0 +1,167 @@
+/**
+ * Runs Redis commands that arrive over HTTP. Each runs like the first command of a new connection, and never blocks. If `isTransaction` is
+ * set, the commands of a request run as one transaction.
+ */
+
+import { StoreError } from '../../../core/errors.ts';
+import type { GatewayRequest } from '../../operations/redis-gateway.ts';
+import { TimeSlices } from '../../operations/time-slices.ts';
+import { authorizeCall } from '../command/authorize-call.ts';
+import { lookupCommand } from '../command/command-table.ts';
+import { extractKeys, type Call, type Command } from '../command/command.ts';
+import { toKeyword } from '../command/command-args.ts';
+import { moveOffHeap } from '../memory/reply-builder.ts';
+import { ReplyEncoder } from '../protocol/reply-encoder.ts';
+import { CommandError, errorReply, type Reply } from '../protocol/reply.ts';
+import { runNestedCall } from '../engine/run-call.ts';
+import { Session, type DatabaseContext } from '../session.ts';
+import { errorToReply } from '../engine/store-replies.ts';
+import { Transaction } from '../transactions/transaction.ts';
+import { ConnectionlessCalls } from './connectionless-calls.ts';
+import { recordCall } from './call-diagnostics.ts';
+
+/** Implements `RedisGateway.run`. Throws `FOREIGN_PAGE` if a read-only request contains a command that may write. */
+export async function runHttpCalls(server: DatabaseContext, request: GatewayRequest): Promise<Buffer> {
+  const { calls, isTransaction, isReadOnly = false, user, address, client = 'console' } = request;
+  if (isReadOnly && calls.some(mayWrite)) throw new StoreError('FOREIGN_PAGE', writeRefusedMessage);
+  const session = new Session({ id: 0, server, address: `${address}:0`, localAddress: '' });
+  session.user = user;
+  session.libraryName = client;
+  session.request = request.reservation && { reservation: request.reservation, order: 0, usedBytes: 0 };
+  const slices = new TimeSlices();
+  // Encode each array or map reply immediately. Left as an object until it is sent, the reply would take several times as much heap.
+  const runnable = calls.map((args) => ({
+    args,
+    run: async () => moveOffHeap(await runOne(session, args), 2),
+  }));
+  const replies = isTransaction
+    ? [await runTransaction(session, calls, slices).catch(errorToReply)]
+    : await new ConnectionlessCalls(session, { tooLargeReply, skippedReply, slices }).run(runnable);
+  const encoder = new ReplyEncoder();
+  for (const reply of replies) {
+    encoder.encode(reply, 2);
+    if (slices.isExpired) await slices.next();
+  }
+  // The caller converts the replies to JSON, which takes about two more copies.
+  request.reservation?.resize(3 * encoder.pendingBytes);
+  return Buffer.concat(encoder.take());
+}
+
+const writeRefusedMessage =
+  'browsers may not write with GET or HEAD, since any web page can trigger such requests; use POST, or send a token';
+
+/** Keyless commands that are read-only. */
+const readOnlyKeylessCommands: ReadonlySet<string> = new Set(
+  'ping echo time info dbsize lastsave role command pubsub'.split(' '),
+);
+
+function mayWrite(args: readonly Buffer[]): boolean {
+  let command: Command;
+  try {
+    command = lookupCommand(args);
+  } catch {
+    // An invalid command changes nothing, since it is rejected when it runs.
+    return false;
+  }
+  // To be safe, treat every script as a possible write, even a read-only script.
+  return (
+    !(command.flags.includes('readonly') && command.script === undefined) &&
+    !readOnlyKeylessCommands.has(command.name)
+  );
+}
+
+const skippedReply = errorReply(
+  'ERR the command was not executed, because the replies to this request exceed the size limit: send fewer commands at once',
+);
+/** Keep the prefix `ERR it was carried out`: the TypeScript client matches it to report the outcome `unknown`. */
+const tooLargeReply = errorReply(
+  'ERR it was carried out, but the replies to this request exceed the size limit: send fewer commands at once',
+);
+
+async function runOne(session: Session, args: readonly Buffer[]): Promise<Reply> {
+  let call: Call;
+  try {
+    call = resolveCall(session, args);
+    const isKeyByKey = (): boolean =>
+      call.command.mergeMode !== undefined && !session.isSingleGroup(extractKeys(call.command, args));
+    if (args.length > keysReadMax && !isKeyByKey()) checkKeysRead([call]);
+  } catch (error) {
+    // Return the error instead of throwing it. A thrown error would be reported as an unknown outcome, though the command never ran.
+    return errorToReply(error);
+  }
+  const startedAtMs = performance.now();
+  const reply = await runNestedCall(session, call);
+  const tookMs = performance.now() - startedAtMs;
+  const isWrite = call.command.flags.includes('write');
+  recordCall(session, { reply, tookMs, isWrite, call: () => call });
+  return reply;
+}
+
+const execArgs = [Buffer.from('EXEC')];
+
+async function runTransaction(
+  session: Session,
+  calls: GatewayRequest['calls'],
+  slices: TimeSlices,
+): Promise<Reply> {
+  const resolvedCalls: Call[] = [];
+  for (const args of calls) {
+    resolvedCalls.push(resolveCall(session, args));
+    if (slices.isExpired) await slices.next();
+  }
+  checkKeysRead(resolvedCalls);
+  if (resolvedCalls.filter(({ command }) => command.run !== undefined).length > serverCallsMax)
+    throw new CommandError(
+      `ERR a transaction over HTTP may contain at most ${serverCallsMax} server-wide commands, such as INFO or SCAN`,
+    );
+  const startedAtMs = performance.now();
+  const reply = await new Transaction(0, resolvedCalls).runAndRecord(session).catch(errorToReply);
+  const tookMs = performance.now() - startedAtMs;
+  recordCall(session, {
+    reply,
+    tookMs,
+    isWrite: false,
+    call: () => ({ command: lookupCommand(execArgs), args: execArgs }),
+  });
+  return reply;
+}
+
+/**
+ * The maximum number of keys in one atomic read. Such a read needs a few kilobytes of memory per key, and does not yield to the event loop.
+ * Atomic updates have a separate, lower limit.
+ */
+const keysReadMax = 10_000;
+
+/**
+ * The maximum number of server-wide commands, such as INFO or SCAN, in a transaction. These commands run before the rest of the
+ * transaction, do not yield to the event loop, and may have large replies.
+ */
+const serverCallsMax = 64;
+
+function checkKeysRead(calls: readonly Call[]): void {
+  const reads = calls.filter(({ command }) => !command.flags.includes('write'));
+  if (reads.reduce((sum, { command, args }) => sum + extractKeys(command, args).length, 0) <= keysReadMax)
+    return;
+  throw new CommandError(
+    `ERR a command or transaction over HTTP may read at most ${keysReadMax} keys atomically`,
+  );
+}
+
+/** Looks up the command for these arguments. Throws `CommandError` if it is unavailable over HTTP, or if the user may not run it. */
+function resolveCall(session: Session, args: readonly Buffer[]): Call {
+  const command = lookupCommand(args);
+  const { name, needsConnection = [] } = command;
+  const requiresConnection =
+    needsConnection === true ||
+    needsConnection.includes(toKeyword(args[1])) ||
+    command.changesSubscriptions === true ||
+    command.bypassesMulti === true;
+  if (requiresConnection) {
+    throw new CommandError(
+      `ERR ${name.toUpperCase()} needs a Redis connection and is not available over HTTP; use redis-cli`,
+    );
+  }
+  const refusal = authorizeCall(session, { command, args });
+  if (refusal !== undefined) throw new CommandError(refusal.text);
+  return { command, args };
+}

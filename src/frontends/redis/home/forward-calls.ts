@@ -1,0 +1,244 @@
+/**
+ * Forwards calls to the home region of their keys. A key's home region is the region that executes writes to that key. The whole call is
+ * sent, and the replies come back encoded for the client.
+ *
+ * The calls of a connection keep their order, and are batched. Calls that arrive while a batch is in flight are sent together in the next
+ * batch. A blocking call is sent alone, since it would delay the replies to other calls.
+ */
+
+import { StoreError } from '../../../core/errors.ts';
+import { formatDot, parseDot } from '../../../core/record/dot.ts';
+import type { ForwardAnswer } from '../../../replica/peers/forwarded-requests.ts';
+import {
+  encodeForwarded,
+  decodeForwarded,
+  type ForwardedMessage,
+} from '../../forwarding/forwarded-message.ts';
+import { waitUntilVisible, type ChangedKey } from '../../forwarding/read-your-writes.ts';
+import { authorizeCall } from '../command/authorize-call.ts';
+import { extractKeys, type Call } from '../command/command.ts';
+import { errorReply, integerReply, type Reply } from '../protocol/reply.ts';
+import type { Session, WatchedKey } from '../session.ts';
+import { formatStoreError, writeErrorToReply } from '../engine/store-replies.ts';
+import { disconnectedReply } from '../blocking/blocked-clients.ts';
+import { callsService, type ResponseHeader, type RequestHeader } from './forwarded-call-format.ts';
+
+/** A call, or a transaction. */
+interface ForwardedOperation {
+  readonly region: string;
+  readonly calls: readonly Call[];
+  /** The watched keys; present only for a transaction. */
+  readonly watched?: readonly WatchedKey[];
+  readonly resolve: (reply: Reply) => void;
+}
+
+const errorTypeByte = 0x2d;
+const integer = 0x3a;
+/** An integer with this many digits fits a `number` exactly. */
+const safeDigitsMax = 15;
+/** The array header that precedes the reply of a one-call transaction. It is the same in RESP2 and RESP3. */
+const singleItemHeader = '*1\r\n';
+/** The timeout for a blocking command, which may wait forever. It is the longest delay that a timer supports. */
+const blockTimeoutMsMax = 2 ** 31 - 1;
+
+/** Runs a call in another region. */
+export function forwardCall(session: Session, region: string, call: Call): Promise<Reply> {
+  return getForwardingQueue(session).run({ region, calls: [call] });
+}
+
+/**
+ * Runs a call in another region without blocking. A blocking command is wrapped in a one-call transaction, because commands in a
+ * transaction never block. This needs no protocol support, so it works whichever release the home region runs.
+ */
+export async function forwardWithoutBlocking(session: Session, region: string, call: Call): Promise<Reply> {
+  if (!call.command.isBlocking) return await forwardCall(session, region, call);
+  const reply = await forwardTransaction(session, { region, calls: [call], watched: [] });
+  // If the reply is an error instead of an array, the whole transaction was refused.
+  return reply.kind === 'encoded' ? toEncodedReply(reply.value.subarray(singleItemHeader.length)) : reply;
+}
+
+/** Runs a transaction in another region. */
+export function forwardTransaction(
+  session: Session,
+  transaction: Omit<ForwardedOperation, 'resolve'>,
+): Promise<Reply> {
+  return getForwardingQueue(session).run(transaction);
+}
+
+const queuesBySession = new WeakMap<Session, ForwardingQueue>();
+
+function getForwardingQueue(session: Session): ForwardingQueue {
+  const queue = queuesBySession.get(session) ?? new ForwardingQueue(session);
+  queuesBySession.set(session, queue);
+  return queue;
+}
+
+class ForwardingQueue {
+  readonly #session: Session;
+  readonly #waiting: ForwardedOperation[] = [];
+  #isSending = false;
+
+  constructor(session: Session) {
+    this.#session = session;
+  }
+
+  run(operation: Omit<ForwardedOperation, 'resolve'>): Promise<Reply> {
+    return new Promise((resolve) => {
+      this.#waiting.push({ ...operation, resolve });
+      if (!this.#isSending) void this.#sendAll();
+    });
+  }
+
+  async #sendAll(): Promise<void> {
+    this.#isSending = true;
+    // Yield once, so that the remaining calls of a pipeline are queued in this tick and join the batch.
+    await Promise.resolve();
+    while (this.#waiting.length > 0) {
+      const operations = this.#takeNext();
+      const replies = await sendOperations(this.#session, operations).catch((thrown: unknown) =>
+        operations.map(() => writeErrorToReply(thrown)),
+      );
+      for (const [index, reply] of replies.entries()) operations[index]?.resolve(reply);
+      this.#waiting.unshift(...operations.slice(replies.length));
+    }
+    this.#isSending = false;
+  }
+
+  /** Dequeues the longest prefix of the queue that can be sent as one batch. */
+  #takeNext(): readonly ForwardedOperation[] {
+    const [first] = this.#waiting;
+    const end = this.#waiting.findIndex(
+      (operation, index) =>
+        index > 0 && (operation.region !== first?.region || mayBlock(operation) || mayBlock(first)),
+    );
+    return this.#waiting.splice(0, end < 0 ? this.#waiting.length : end);
+  }
+}
+
+/** Whether a call may block on its keys. */
+function mayBlock({ calls: [call], watched }: ForwardedOperation): boolean {
+  return watched === undefined && call?.command.isBlocking === true;
+}
+
+function sendOperations(
+  session: Session,
+  operations: readonly ForwardedOperation[],
+): Promise<readonly Reply[]> {
+  const [first] = operations;
+  return first !== undefined && mayBlock(first)
+    ? sendBlocking(session, operations)
+    : send(session, operations);
+}
+
+/**
+ * Sends a batch, and resolves to at least one reply. The replies may cover only a prefix of `operations`. `signal` cancels a blocking call.
+ */
+async function send(
+  session: Session,
+  operations: readonly ForwardedOperation[],
+  signal?: AbortSignal,
+): Promise<readonly Reply[]> {
+  const { node, server } = session;
+  const [key] = operations.flatMap(({ calls }) =>
+    calls.flatMap(({ command, args }) => extractKeys(command, args)),
+  );
+  const stored = session.toStoredKey(key ?? Buffer.alloc(0));
+  const response = await node.members.regions.home.send(operations[0]?.region ?? '', {
+    service: callsService,
+    key: node.groupOf(stored) ?? stored,
+    content: encodeForwarded(encodeOperations(session, operations)),
+    signal,
+    timeoutMs: signal === undefined ? undefined : blockTimeoutMsMax,
+  });
+  if (response.kind !== 'answered') return operations.map(() => toFailureReply(response));
+  const { header: responseHeader, parts: responseParts } = decodeForwarded<ResponseHeader>(response.content);
+  if (responseHeader.holders !== undefined) session.recordAckCount(responseHeader.holders);
+  const replies = responseParts
+    .slice(0, responseParts.length - responseHeader.changed.length)
+    .map(toEncodedReply);
+  if (replies.length === 0)
+    throw new StoreError('FRAME_INVALID', 'the response of the home region contains no replies');
+  const changes = responseParts.slice(replies.length).map((key, index): ChangedKey => {
+    const dot = parseDot(responseHeader.changed[index] ?? '');
+    return { key, dot, isDeleted: dot === undefined };
+  });
+  await waitUntilVisible(server, changes);
+  return replies;
+}
+
+/** Lays out calls and transactions, with the state of their connection that they depend on. */
+export function encodeOperations(
+  session: Session,
+  operations: readonly Pick<ForwardedOperation, 'calls' | 'watched'>[],
+): ForwardedMessage<RequestHeader> {
+  const { server } = session;
+  const { users } = server.access;
+  const header: RequestHeader = {
+    client: session.id,
+    database: server.database.index,
+    protocol: session.protocol,
+    rights: users && session.resolveUser(users)?.rights,
+    steps: operations.map(({ calls, watched }) => ({
+      words: calls.map(({ args }) => args.length),
+      ...(watched && { watched: watched.map(({ dot }) => (dot === undefined ? null : formatDot(dot))) }),
+    })),
+  };
+  const parts = operations.flatMap(({ calls, watched = [] }) => [
+    ...watched.map(({ key }) => key),
+    ...calls.flatMap(({ args }) => args),
+  ]);
+  return { header, parts };
+}
+
+function toFailureReply(response: Exclude<ForwardAnswer, { readonly kind: 'answered' }>): Reply {
+  return response.kind === 'unknown'
+    ? errorReply(`UNKNOWN outcome unknown: ${response.message}`)
+    : errorReply(formatStoreError(response.code, response.message));
+}
+
+/** Wraps an encoded reply. Errors and integers are decoded, since callers inspect them. */
+export function toEncodedReply(bytes: Uint8Array): Reply {
+  if (bytes.length === 0) return disconnectedReply;
+  if (bytes[0] !== errorTypeByte && bytes[0] !== integer) return { kind: 'encoded', value: bytes };
+  const text = Buffer.from(bytes.buffer, bytes.byteOffset + 1, bytes.length - 3).toString('latin1');
+  if (bytes[0] === integer) return integerReply(text.length <= safeDigitsMax ? Number(text) : BigInt(text));
+  return { kind: 'error', text, encoding: 'latin1' };
+}
+
+/** Sends a blocking call, and cancels it if the client disconnects or is unblocked. */
+async function sendBlocking(
+  session: Session,
+  operations: readonly ForwardedOperation[],
+): Promise<readonly Reply[]> {
+  const controller = new AbortController();
+  /** Each cancellation adds a function here. If the call popped nothing, the first function builds the client's reply. */
+  const cancellations: (() => Reply)[] = [];
+  const leave = (end: () => Reply): void => {
+    cancellations.push(end);
+    controller.abort();
+  };
+  session.waiter = {
+    unblock: (reply) => leave(() => reply),
+    onDisconnect: () => leave(() => disconnectedReply),
+    hangUp: () =>
+      leave(() => {
+        session.hangUp('waits_elsewhere');
+        return disconnectedReply;
+      }),
+  };
+  // The client may have disconnected while an earlier command was in flight.
+  if (session.isDisconnected) return [disconnectedReply];
+  const { access } = session.server;
+  // The home region uses the permissions that were sent with the call. So this node must recheck the call if the permissions change while
+  // it is blocked.
+  const unsubscribe = access.onChange(() => {
+    const [call] = operations.flatMap(({ calls }) => calls);
+    const refusal = call && authorizeCall(session, call);
+    if (refusal !== undefined) leave(() => refusal);
+  });
+  const replies = await send(session, operations, controller.signal).finally(unsubscribe);
+  session.waiter = undefined;
+  const [end] = cancellations;
+  // Prefer the home region's reply, since the call may have popped an element just before it was cancelled.
+  return replies[0] === disconnectedReply && end !== undefined ? [end()] : replies;
+}

@@ -1,0 +1,44 @@
+/** Counts of keys, for `DBSIZE` and `INFO`. */
+
+import { readsAsDeleted } from '../../../core/record/record.ts';
+import type { KeyEntry } from '../../../replica/requests/api/request-outcomes.ts';
+import { findDatabase } from '../databases/database.ts';
+
+/** The number of live keys, how many of them have an expiry, and their average TTL. */
+export class KeyCounts {
+  keys: number;
+  expires = 0;
+  #ttlSumMs = 0;
+
+  constructor(keys = 0) {
+    this.keys = keys;
+  }
+
+  get averageTtlMs(): number {
+    return this.expires === 0 ? 0 : Math.round(this.#ttlSumMs / this.expires);
+  }
+
+  /**
+   * Counts an entry unless it is deleted or expired. An entry that stands for a large key group (keys stored as one record) adds the
+   * group's key count. When sampling, each entry represents `weight` entries.
+   */
+  add({ digest, groupKeyCount = 1 }: KeyEntry, nowMs: number, weight = 1): void {
+    if (readsAsDeleted(digest, nowMs)) return;
+    this.keys += groupKeyCount * weight;
+    if (digest.expiresAtMs === 0) return;
+    this.expires += weight;
+    this.#ttlSumMs += (digest.expiresAtMs - nowMs) * weight;
+  }
+}
+
+/**
+ * Returns the counter for the database that a stored key belongs to, creating it in `counts` if needed. Returns undefined for an internal
+ * key.
+ */
+export function getDatabaseCounts(counts: Map<number, KeyCounts>, stored: Uint8Array): KeyCounts | undefined {
+  const database = findDatabase(stored);
+  if (database === undefined) return undefined;
+  const databaseCounts = counts.get(database.index) ?? new KeyCounts();
+  counts.set(database.index, databaseCounts);
+  return databaseCounts;
+}

@@ -1,0 +1,149 @@
+/**
+ * Commands that move, copy or set values across keys: `RENAME`, `COPY`, `MOVE`, `MSETNX`, `SMOVE`.
+ *
+ * All keys change atomically. If source and destination are in one key group (keys stored as one record), a large collection keeps its
+ * B+tree pages instead of being rewritten.
+ */
+
+import { MemberSet } from '../../values/collections/member-set.ts';
+import { decodeValue, longValueOf, storedOf, type KeyValue } from '../../values/redis-value.ts';
+import { argToText } from '../collections/elements.ts';
+import type { Command } from '../command/command.ts';
+import { toKeyword, syntaxError, arityError, type Args } from '../command/command-args.ts';
+import { defineCommand } from '../command/define-command.ts';
+import type { KeyCell } from '../engine/key-cell.ts';
+import { parseInteger } from '../command/numbers.ts';
+import { CommandError, integerReply, okReply, type Reply } from '../protocol/reply.ts';
+import { setString } from '../strings/string-cell.ts';
+
+const emptyBuffer = Buffer.alloc(0);
+
+export const moveCommands: readonly Command[] = [
+  defineCommand('rename key newkey', 'generic write 1.0.0', 'Renames a key.', (cell, args) => {
+    rename(cell, args);
+    return okReply;
+  }),
+  defineCommand(
+    'renamenx key newkey',
+    'generic write fast 1.0.0',
+    'Renames a key only if the new name does not exist. Returns 1 or 0.',
+    (cell, args) => {
+      if (cell.exists && cell.forKey(args[2] ?? emptyBuffer).exists) return integerReply(0);
+      rename(cell, args);
+      return integerReply(1);
+    },
+  ),
+  defineCommand(
+    'copy source destination [DB destination-db] [REPLACE]',
+    'generic write 6.2.0 denyoom',
+    'Copies a value to another key. Returns 0 if the destination exists, unless REPLACE is given.',
+    copy,
+  ),
+  defineCommand(
+    'move key db',
+    'generic write fast 1.0.0',
+    'Moves a key to another database. Returns 0 if the key is missing, or already exists there.',
+    {
+      isPipelineBarrier: () => true,
+      onKey: (cell, args) => {
+        const target = cell.forKey(args[1] ?? emptyBuffer, parseInteger(args[2], 'value'));
+        if (target === cell) throw sameKeyError();
+        if (!cell.exists || target.exists) return integerReply(0);
+        moveValue(cell, target);
+        cell.events.push('move_from');
+        target.events.push('move_to');
+        return integerReply(1);
+      },
+    },
+  ),
+  defineCommand(
+    'msetnx key value [key value ...]',
+    'string write 1.0.1 denyoom request_policy:multi_shard response_policy:agg_min',
+    'Sets several keys only if none of them exists. Returns 1 or 0.',
+    (cell, args) => {
+      if (args.length % 2 === 0) throw arityError('msetnx');
+      const keys = args.slice(1).filter((_, index) => index % 2 === 0);
+      if (keys.some((key) => cell.forKey(key).exists)) return integerReply(0);
+      for (const [index, key] of keys.entries()) {
+        const keyCell = cell.forKey(key);
+        keyCell.withEvent('set', () => setString(keyCell, args[2 * index + 2]));
+      }
+      return integerReply(1);
+    },
+  ),
+  defineCommand(
+    'smove source destination member',
+    'set write fast 1.0.0',
+    'Moves a member from one set to another. Returns 1, or 0 if it is not in the source set.',
+    moveMember,
+  ),
+];
+
+function rename(cell: KeyCell, args: Args): void {
+  if (!cell.exists) throw new CommandError('ERR no such key');
+  const target = cell.forKey(args[2] ?? emptyBuffer);
+  if (target === cell) return;
+  moveValue(cell, target);
+  cell.events.push('rename_from');
+  target.events.push('rename_to');
+}
+
+function moveValue(from: KeyCell, to: KeyCell): void {
+  const { value, expiresAtMs } = from;
+  from.delete();
+  replaceValue(to, value, expiresAtMs);
+}
+
+/** Replaces the value and expiry of a key. An undefined value deletes the key. */
+export function replaceValue(cell: KeyCell, value: KeyValue | undefined, expiresAtMs = 0): void {
+  cell.delete();
+  if (value === undefined) return;
+  cell.put(value);
+  cell.expireAt(expiresAtMs);
+}
+
+function copy(cell: KeyCell, args: Args): Reply {
+  let database: number | undefined;
+  let replaces = false;
+  for (let index = 3; index < args.length; index++) {
+    const option = toKeyword(args[index]);
+    if (option === 'replace') replaces = true;
+    else if (option === 'db' && index + 1 < args.length) database = parseInteger(args[++index]);
+    else throw syntaxError();
+  }
+  const target = cell.forKey(args[2] ?? emptyBuffer, database);
+  if (target === cell) throw sameKeyError();
+  const { value, expiresAtMs } = cell;
+  if (value === undefined || (target.exists && !replaces)) return integerReply(0);
+  replaceValue(target, cloneValue(value, cell.treeThresholdBytes), expiresAtMs);
+  target.events.push('copy_to');
+  return integerReply(1);
+}
+
+/** Copies a value. Commands modify collections in place, so two keys must not share one object. */
+function cloneValue(value: KeyValue, treeThresholdBytes: number): KeyValue {
+  const stored = storedOf(value, treeThresholdBytes);
+  return 'trees' in stored ? longValueOf(stored) : decodeValue(stored);
+}
+
+function sameKeyError(): CommandError {
+  return new CommandError('ERR source and destination objects are the same');
+}
+
+function moveMember(cell: KeyCell, args: Args): Reply {
+  const from = cell.as('set');
+  if (from === undefined) return integerReply(0);
+  const target = cell.forKey(args[2] ?? emptyBuffer);
+  const [member, to] = [argToText(args[3]), target.as('set')];
+  if (!from.has(member)) return integerReply(0);
+  if (target === cell) return integerReply(1);
+  cell.withEvent('srem', () => {
+    from.delete(member);
+    cell.put(from);
+  });
+  if (to?.has(member) === true) return integerReply(1);
+  target.withEvent('sadd', () => {
+    target.put((to ?? new MemberSet()).add(member));
+  });
+  return integerReply(1);
+}

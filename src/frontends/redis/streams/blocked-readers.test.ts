@@ -1,0 +1,213 @@
+/** Clients that block on a stream at one node. `groups-across-nodes.test.ts` covers several nodes under faults. */
+
+import assert from 'node:assert/strict';
+import { tooFewAnswered } from '../../../../test/support/frontends/memory-node.ts';
+import { test, type TestContext } from 'node:test';
+import { accessWith } from '../../../../test/support/access/known-users.ts';
+import { createDeferred } from '../../../core/async/deferred.ts';
+import { wordsOf } from '../../../../test/support/redis/command-keys.ts';
+import {
+  ask,
+  leaveUnserved,
+  multibulk,
+  next,
+  startRedisHarness,
+  type RawRedisClient,
+  type RedisHarness,
+} from '../../../../test/support/redis/test-harness.ts';
+
+async function start(
+  context: TestContext,
+  config: Parameters<typeof startRedisHarness>[1] = {},
+): Promise<RedisHarness> {
+  const harness = await startRedisHarness(context, config);
+  harness.node.treeThresholdBytes = 100;
+  return harness;
+}
+
+/** Sends each command on a new connection, and resolves once all of them are blocked. */
+async function waitingFor(harness: RedisHarness, ...requests: readonly string[]): Promise<RawRedisClient[]> {
+  const admin = await harness.connect();
+  const clients: RawRedisClient[] = [];
+  for (const request of requests) {
+    const client = await harness.connect();
+    clients.push(client);
+    client.send(multibulk(...wordsOf(request)));
+    while (!String(await ask(admin, 'INFO clients')).includes(`blocked_clients:${clients.length}\r\n`));
+  }
+  // Once the node is idle, the key's wait queue has read the key for all clients.
+  for (let asked = -1; asked !== harness.node.gets.length || harness.node.watchers.size === 0;) {
+    asked = harness.node.gets.length;
+    await ask(admin, 'PING');
+  }
+  admin.close();
+  return clients;
+}
+
+test('all blocked XREAD clients get the same entry, and cause no writes', async (context) => {
+  const harness = await start(context);
+  const writer = await harness.connect();
+  assert.equal(await ask(writer, 'XADD door 5-0 state open'), '5-0');
+  const clients = await waitingFor(
+    harness,
+    'XREAD BLOCK 0 STREAMS door $',
+    'XREAD BLOCK 0 STREAMS gate door $ $',
+    'XREAD BLOCK 0 STREAMS door 6-0',
+  );
+  const before = harness.node.changes.length;
+  assert.equal(await ask(writer, 'XADD door 6-0 state closed'), '6-0');
+  const closed = [['door', [['6-0', ['state', 'closed']]]]];
+  assert.deepEqual([await next(clients[0]), await next(clients[1])], [closed, closed]);
+  assert.equal(harness.node.changes.length, before + 1);
+  assert.equal(await ask(writer, 'XADD door 7-0 state open'), '7-0');
+  assert.deepEqual(await next(clients[2]), [['door', [['7-0', ['state', 'open']]]]]);
+  assert.equal(harness.node.watchers.size, 0);
+});
+
+test('each entry goes to one consumer of a group, in order of arrival', async (context) => {
+  const harness = await start(context);
+  const writer = await harness.connect();
+  await ask(writer, 'XGROUP CREATE jobs g $ MKSTREAM');
+  const clients = await waitingFor(
+    harness,
+    'XREADGROUP GROUP g ada COUNT 1 BLOCK 0 STREAMS jobs >',
+    'XREADGROUP GROUP g bob COUNT 1 BLOCK 0 STREAMS jobs >',
+    'XREAD BLOCK 0 STREAMS jobs $',
+  );
+  await ask(writer, 'XADD jobs 1-0 job a');
+  assert.deepEqual(await next(clients[0]), [['jobs', [['1-0', ['job', 'a']]]]]);
+  assert.deepEqual(await next(clients[2]), [['jobs', [['1-0', ['job', 'a']]]]]);
+  await ask(writer, 'XADD jobs 2-0 job b');
+  assert.deepEqual(await next(clients[1]), [['jobs', [['2-0', ['job', 'b']]]]]);
+  assert.deepEqual(await ask(writer, 'XPENDING jobs g'), [
+    2,
+    '1-0',
+    '2-0',
+    [
+      ['ada', '1'],
+      ['bob', '1'],
+    ],
+  ]);
+});
+
+test('blocked consumers get an error if their group or stream is deleted, and XREAD clients keep waiting', async (context) => {
+  const harness = await start(context);
+  const writer = await harness.connect();
+  const table = [
+    ['DEL jobs', /^-NOGROUP No such key 'jobs' or consumer group 'g' in XREADGROUP/],
+    ['SET jobs 1', /^-WRONGTYPE /],
+    ['XGROUP DESTROY jobs g', /^-NOGROUP No such key 'jobs' or consumer group 'g' in XREADGROUP/],
+  ] as const;
+  for (const [request, error] of table) {
+    await ask(writer, 'DEL jobs');
+    await ask(writer, 'XGROUP CREATE jobs g $ MKSTREAM');
+    const [consumer, reader] = await waitingFor(
+      harness,
+      'XREADGROUP GROUP g ada BLOCK 0 STREAMS jobs >',
+      'XREAD BLOCK 0 STREAMS jobs $',
+    );
+    await ask(writer, request);
+    assert.match(String(await next(consumer)), error, request);
+    await ask(writer, 'DEL jobs');
+    assert.equal(await ask(writer, 'XADD jobs 9-0 job a'), '9-0');
+    assert.deepEqual(await next(reader), [['jobs', [['9-0', ['job', 'a']]]]]);
+  }
+});
+
+test('entries in flight to a consumer that disconnects go to the next consumer', async (context) => {
+  const harness = await start(context);
+  const writer = await harness.connect();
+  for (const noAck of ['', 'NOACK']) {
+    await ask(writer, 'XGROUP CREATE jobs g $ MKSTREAM');
+    const [client] = await waitingFor(harness, `XREADGROUP GROUP g ada ${noAck} BLOCK 0 STREAMS jobs >`);
+    await leaveUnserved(harness, client, () => ask(writer, 'XADD jobs 1-0 job a'));
+    assert.deepEqual(await ask(writer, 'XREADGROUP GROUP g bob STREAMS jobs >'), [
+      ['jobs', [['1-0', ['job', 'a']]]],
+    ]);
+    assert.deepEqual(await ask(writer, 'XREADGROUP GROUP g ada STREAMS jobs 0'), [['jobs', []]]);
+    await ask(writer, 'DEL jobs');
+  }
+});
+
+test('a user who loses access to a stream while blocked receives nothing from it', async (context) => {
+  const { access } = accessWith({ ada: { read: ['a'] }, ops: { isAdmin: true } });
+  const harness = await start(context, { access });
+  const client = await harness.connect();
+  await ask(client, 'AUTH ada ada-token');
+  assert.match(String(await ask(client, 'XREAD STREAMS b 0')), /^-NOPERM /);
+  assert.match(String(await ask(client, 'XREADGROUP GROUP g c STREAMS a >')), /^-NOPERM /);
+  client.send(multibulk(...wordsOf('XREAD BLOCK 0 STREAMS a $')));
+  const writer = await harness.connect();
+  await ask(writer, 'AUTH ops ops-token');
+  while (harness.node.watchers.size === 0) await ask(writer, 'PING');
+  access.users = accessWith({ ada: { read: ['b'] }, ops: { isAdmin: true } }).access.users;
+  await ask(writer, 'XADD a * x y');
+  assert.equal(await next(client), '-NOPERM No permissions to access a key');
+});
+
+test('an invalid call is refused, even if the first read of the store failed', async (context) => {
+  const harness = await start(context);
+  const client = await harness.connect();
+  await ask(client, 'SET text 1');
+  for (const [request, error] of [
+    ['XREAD BLOCK 0 STREAMS door x', /^-ERR Invalid stream ID/],
+    ['XREAD BLOCK 0 STREAMS text $', /^-WRONGTYPE /],
+    [
+      'XREADGROUP GROUP g ada BLOCK 0 STREAMS door >',
+      /^-NOGROUP No such key 'door' or consumer group 'g' in /,
+    ],
+  ] as const) {
+    assert.match(String(await ask(client, request)), error);
+    let isAway = true;
+    harness.node.read = () => {
+      harness.node.read = undefined;
+      isAway = false;
+      return Promise.resolve(tooFewAnswered);
+    };
+    assert.match(String(await ask(client, request)), error);
+    assert.ok(!isAway);
+  }
+});
+
+test('each reader resolves its own start id, even if its first read had to be repeated', async (context) => {
+  const harness = await start(context);
+  const writer = await harness.connect();
+  await ask(writer, 'XADD door 1-0 state open');
+  harness.node.read = () => Promise.resolve(tooFewAnswered);
+  const clients: RawRedisClient[] = [];
+  for (const id of ['$', '$', '0']) {
+    const client = await harness.connect();
+    clients.push(client);
+    client.send(multibulk(...wordsOf(`XREAD BLOCK 0 STREAMS door ${id}`)));
+    while (!String(await ask(writer, 'INFO clients')).includes(`blocked_clients:${clients.length}\r\n`));
+  }
+  harness.node.read = undefined;
+  assert.deepEqual(await next(clients[2]), [['door', [['1-0', ['state', 'open']]]]]);
+  await ask(writer, 'XADD door 2-0 state closed');
+  const closed = [['door', [['2-0', ['state', 'closed']]]]];
+  assert.deepEqual([await next(clients[0]), await next(clients[1])], [closed, closed]);
+});
+
+test('a consumer is not refused because of a read that started before it arrived', async (context) => {
+  const harness = await start(context);
+  const { node } = harness;
+  const writer = await harness.connect();
+  await ask(writer, 'XADD door 1-0 state open');
+  const before = await node.get({ key: Buffer.from('door') });
+  const slowRead = createDeferred<typeof before>();
+  node.read = () => {
+    node.read = undefined;
+    return slowRead.promise;
+  };
+  const comeAndWait = async (request: string, waiting: number): Promise<RawRedisClient> => {
+    const client = await harness.connect();
+    client.send(multibulk(...wordsOf(request)));
+    while (!String(await ask(writer, 'INFO clients')).includes(`blocked_clients:${waiting}\r\n`));
+    return client;
+  };
+  await comeAndWait('XREAD BLOCK 0 STREAMS door $', 1);
+  assert.equal(await ask(writer, 'XGROUP CREATE door g 0'), 'OK');
+  const consumer = await comeAndWait('XREADGROUP GROUP g ada BLOCK 0 STREAMS door >', 2);
+  slowRead.resolve(before);
+  assert.deepEqual(await next(consumer), [['door', [['1-0', ['state', 'open']]]]]);
+});

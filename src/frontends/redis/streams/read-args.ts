@@ -1,0 +1,127 @@
+/** Parses the arguments of `XREAD` and `XREADGROUP`. */
+
+import { clientLimits } from '../../client-limits.ts';
+import type { CommandKeys } from '../command/command.ts';
+import { toKeyword, syntaxError, type Args } from '../command/command-args.ts';
+import { parseInteger } from '../command/numbers.ts';
+import { CommandError } from '../protocol/reply.ts';
+import { integerIn } from '../../values/int64.ts';
+
+const { streamEntriesDefault, streamEntriesMax, streamReadBytesMax } = clientLimits;
+
+/** The limits on a read from one stream. The first entry is returned even if it exceeds `bytesMax`. */
+export interface ReadLimits {
+  readonly count: number;
+  readonly bytesMax: number;
+}
+
+export interface ReadOptions extends ReadLimits {
+  readonly keys: Args;
+  /** The start id (exclusive) for each stream, not yet parsed. */
+  readonly ids: Args;
+  /** The `BLOCK` timeout: 0 blocks forever, and undefined does not block. */
+  readonly timeoutMs: number | undefined;
+}
+
+export interface GroupReadOptions extends ReadOptions {
+  readonly group: Buffer;
+  readonly consumer: Buffer;
+  /** Whether delivered entries stay pending until acknowledged. False with `NOACK`. */
+  readonly needsAck: boolean;
+}
+
+/** Locates the keys in the arguments. After `STREAMS` come the keys, and then one id per key. */
+export const streamKeys: CommandKeys = {
+  first: 0,
+  last: 0,
+  step: 0,
+  extract: (args) => {
+    const start = findStreamsKeyword(args) + 1;
+    return args.slice(start, start + Math.floor((args.length - start) / 2));
+  },
+};
+
+/**
+ * The index of the `STREAMS` keyword, or of the last argument if the keyword is missing. Option values are skipped, since a consumer group
+ * may itself be named "streams".
+ */
+function findStreamsKeyword(args: Args): number {
+  for (let index = 1; index < args.length; index++) {
+    const option = toKeyword(args[index]);
+    if (option === 'streams') return index;
+    if (option === 'group') index += 2;
+    else if (option === 'count' || option === 'block') index++;
+  }
+  return args.length - 1;
+}
+
+export function parseXread(args: Args): ReadOptions {
+  return parseReadArgs(args, 'xread');
+}
+
+export function parseXreadgroup(args: Args): GroupReadOptions {
+  const { group, consumer, ...others } = parseReadArgs(args, 'xreadgroup');
+  if (group === undefined || consumer === undefined) {
+    throw new CommandError('ERR Missing GROUP option for XREADGROUP');
+  }
+  return { group, consumer, ...others };
+}
+
+function parseReadArgs(
+  args: Args,
+  command: 'xread' | 'xreadgroup',
+): Omit<GroupReadOptions, 'group' | 'consumer'> & Partial<Pick<GroupReadOptions, 'group' | 'consumer'>> {
+  let [count, needsAck]: [number, boolean] = [0, true];
+  let timeoutMs: number | undefined;
+  let names: Partial<Pick<GroupReadOptions, 'group' | 'consumer'>> = {};
+  for (let index = 1; index < args.length; index++) {
+    const option = toKeyword(args[index]);
+    const [next, afterNext] = args.slice(index + 1);
+    if (option === 'block' && next !== undefined) {
+      timeoutMs = parseTimeoutMs(next);
+      index++;
+    } else if (option === 'count' && next !== undefined) {
+      count = parseInteger(next);
+      index++;
+    } else if (option === 'group' && next !== undefined && afterNext !== undefined) {
+      if (command === 'xread') throw groupOnlyError('GROUP');
+      names = { group: next, consumer: afterNext };
+      index += 2;
+    } else if (option === 'noack') {
+      if (command === 'xread') throw groupOnlyError('NOACK');
+      needsAck = false;
+    } else if (option === 'streams' && next !== undefined) {
+      const streams = splitKeysAndIds(args.slice(index + 1));
+      const bytesMax = Math.floor(streamReadBytesMax / streams.keys.length);
+      return { ...streams, count: clampCount(count), bytesMax, timeoutMs, needsAck, ...names };
+    } else throw syntaxError();
+  }
+  throw syntaxError();
+}
+
+function clampCount(requested: number): number {
+  return requested > 0 ? Math.min(requested, streamEntriesMax) : streamEntriesDefault;
+}
+
+function splitKeysAndIds(args: Args): Pick<ReadOptions, 'keys' | 'ids'> {
+  if (args.length % 2 !== 0) {
+    throw new CommandError(
+      "ERR Unbalanced XREAD list of streams: for each stream key an ID or '$' must be specified.",
+    );
+  }
+  const half = args.length / 2;
+  return { keys: args.slice(0, half), ids: args.slice(half) };
+}
+
+function groupOnlyError(option: string): CommandError {
+  return new CommandError(
+    `ERR The ${option} option is only supported by XREADGROUP. You called XREAD instead.`,
+  );
+}
+
+function parseTimeoutMs(arg: Buffer): number {
+  const timeoutMs = integerIn(arg);
+  if (timeoutMs === undefined) throw new CommandError('ERR timeout is not an integer or out of range');
+  if (timeoutMs < 0) throw new CommandError('ERR timeout is negative');
+  return Number(timeoutMs);
+}

@@ -1,0 +1,144 @@
+/** `XREAD` and `XREADGROUP`, which read from one or more streams, and may block until a stream has new entries. */
+
+import { greatestId, idAfter, leastId, type StreamId } from '../../values/streams/stream-id.ts';
+import { argToText } from '../collections/elements.ts';
+import type { Args } from '../command/command-args.ts';
+import type { Command } from '../command/command.ts';
+import { defineCommand } from '../command/define-command.ts';
+import type { KeyCell } from '../engine/key-cell.ts';
+import { arrayReply, CommandError, okReply, type Reply } from '../protocol/reply.ts';
+import { unblockOnError, type TakeResult, type TakeRequest } from '../blocking/take-request.ts';
+import { findGroup, noSuchGroupError } from './claim-commands.ts';
+import {
+  redeliver,
+  deliverNew,
+  hasUndelivered,
+  needsTouch,
+  recordPoll,
+  undoDelivery,
+  type GroupContext,
+} from './deliveries.ts';
+import { entryReply } from './entry-replies.ts';
+import { parseIdArg } from './id-args.ts';
+import { parseXreadgroup, parseXread, streamKeys, type GroupReadOptions } from './read-args.ts';
+
+export const streamReadCommands: readonly Command[] = [
+  defineCommand(
+    'xread [COUNT count] [BLOCK milliseconds] STREAMS key [key ...] id [id ...]',
+    'stream readonly 5.0.0 blocking',
+    'Returns the entries after the given id in each stream. Use `$` for new entries only, or `+` for the last entry. With BLOCK, waits for entries.',
+    { arity: -4, keys: streamKeys, blocking: createReadRequest },
+  ),
+  defineCommand(
+    'xreadgroup GROUP group consumer [COUNT count] [BLOCK milliseconds] [NOACK] STREAMS key [key ...] id [id ...]',
+    'stream write 5.0.0 blocking',
+    'With `>`, delivers entries that no consumer of the group has read; they stay pending until XACK. ' +
+      'With an id, returns the pending entries of this consumer after that id.',
+    { arity: -7, keys: streamKeys, blocking: createGroupReadRequest },
+  ),
+];
+
+/** The part of a reply for one stream. */
+function streamReply({ name }: KeyCell, entries: readonly Parameters<typeof entryReply>[0][]): Reply {
+  const key = { kind: 'bulk', value: Buffer.from(name) } as const;
+  return { kind: 'nested-map', entries: [[key, arrayReply(entries.map(entryReply))]] };
+}
+
+function merge(replies: readonly Reply[]): Reply {
+  return {
+    kind: 'nested-map',
+    entries: replies.flatMap((reply) => ('entries' in reply ? reply.entries : [])),
+  };
+}
+
+function createReadRequest(args: Args): TakeRequest {
+  const { keys, ids, count, bytesMax, timeoutMs } = parseXread(args);
+  /** The start id for each stream. It is resolved on the first read, so that `$` and `+` keep their meaning while the client is blocked. */
+  const starts: (StreamId | undefined)[] = [];
+  const take: TakeRequest['take'] = (cell, keyIndex) => {
+    const first = idAfter((starts[keyIndex] ??= unblockOnError(() => resolveStartId(cell, ids[keyIndex]))));
+    const stream = cell.as('stream');
+    if (stream === undefined || first === undefined) return undefined;
+    const { start, end } = stream.between(first);
+    if (start === end) return undefined;
+    return {
+      reply: streamReply(cell, stream.slice({ start, end: Math.min(end, start + count) }, { bytesMax })),
+    };
+  };
+  const cacheKey: TakeRequest['cacheKey'] = (keyIndex) =>
+    starts[keyIndex] === undefined ? undefined : `xread ${starts[keyIndex]} ${count}`;
+  return { keys, take, merge, cacheKey, isReadOnly: true, timeoutMs };
+}
+
+/** The id after which `XREAD` starts. */
+function resolveStartId(cell: KeyCell, arg: Buffer | undefined): StreamId {
+  const stream = cell.as('stream');
+  const text = arg?.toString('latin1');
+  if (text === '$') return stream?.marks.lastId ?? leastId;
+  if (text === '+')
+    return stream === undefined ? leastId : stream.size === 0 ? stream.marks.lastId : stream.topId - 1n;
+  if (text === '>') {
+    throw new CommandError(
+      'ERR The > ID can be specified only when calling XREADGROUP using the GROUP <group> <consumer> option.',
+    );
+  }
+  return parseIdArg(arg);
+}
+
+function createGroupReadRequest(args: Args): TakeRequest {
+  const options = parseXreadgroup(args);
+  const { keys, ids, group } = options;
+  const consumer = argToText(options.consumer);
+  const take: TakeRequest['take'] = (cell, keyIndex, attempt) => {
+    const context = unblockOnError(() => requireGroup(cell, group));
+    const after = parseAfterId(ids[keyIndex]);
+    const isEmpty = after === greatestId && !hasUndelivered(context.stream, context.group);
+    if (isEmpty && (attempt === 'retry' || !needsTouch(context, consumer))) return undefined;
+    // A dry run only needs to know whether an update is due, so it skips the expensive delivery.
+    if (cell.operation.isDryRun === true) return { reply: okReply };
+    if (!isEmpty) return deliver(cell, { ...context, after }, options);
+    recordPoll(context, consumer);
+    return undefined;
+  };
+  const check: TakeRequest['check'] = (cell, keyIndex) => {
+    requireGroup(cell, group);
+    parseAfterId(ids[keyIndex]);
+  };
+  // A read of pending entries never blocks, even if there are none.
+  const timeoutMs = ids.every((id) => argToText(id) === '>') ? options.timeoutMs : undefined;
+  return { keys, take, check, merge, cacheKey: () => `xreadgroup ${argToText(group)}`, timeoutMs };
+}
+
+function requireGroup(cell: KeyCell, group: Buffer): GroupContext {
+  const context = findGroup(cell, group);
+  if (context === undefined) throw noSuchGroupError(cell.name, group, ' in XREADGROUP with GROUP option');
+  return context;
+}
+
+/** Parses the id after which `XREADGROUP` reads. Returns `greatestId` for `>`, which requests the entries that no consumer has read yet. */
+function parseAfterId(arg: Buffer | undefined): StreamId {
+  const text = argToText(arg);
+  if (text === '$' || text === '+') {
+    throw new CommandError(
+      `ERR The ${text} ID is meaningless in the context of XREADGROUP: you want to read the history of this consumer by ` +
+        `specifying a proper ID, or use the > ID to get new messages. The ${text} ID would just return an empty result set.`,
+    );
+  }
+  return text === '>' ? greatestId : parseIdArg(arg);
+}
+
+function deliver(
+  cell: KeyCell,
+  context: GroupContext & { readonly after: StreamId },
+  options: GroupReadOptions,
+): TakeResult {
+  const consumer = argToText(options.consumer);
+  if (context.after !== greatestId)
+    return { reply: streamReply(cell, redeliver(context, consumer, context.after, options)) };
+  const deliveries = deliverNew(context, consumer, options);
+  const putBack = (currentCell: KeyCell): void => {
+    const currentContext = findGroup(currentCell, options.group);
+    if (currentContext !== undefined) undoDelivery(currentContext, deliveries);
+  };
+  return { reply: streamReply(cell, deliveries.entries), putBack };
+}

@@ -1,0 +1,108 @@
+/**
+ * Commands that modify a string or read a part of it: `INCR`, `APPEND`, `SETRANGE`, `GETRANGE` and others. A modified string keeps its
+ * expiry and its content type.
+ */
+
+import type { Args } from '../command/command-args.ts';
+import type { Command } from '../command/command.ts';
+import { defineCommand, type Version } from '../command/define-command.ts';
+import type { KeyCell } from '../engine/key-cell.ts';
+import { addFloats, addIntegers, parseInteger, negate, parseInt64 } from '../command/numbers.ts';
+import { CommandError, integerReply, textReply, type Reply } from '../protocol/reply.ts';
+import { getStringBytes, checkLength } from './string-cell.ts';
+import type { WholeNumber } from '../../values/int64.ts';
+
+const zero = Buffer.from('0');
+const emptyBuffer: Buffer = Buffer.alloc(0);
+
+export const stringEditCommands: readonly Command[] = [
+  defineIncrement('incr key', 'Increments an integer by one. A missing key counts as 0.', () => 1),
+  defineIncrement('decr key', 'Decrements an integer by one.', () => -1),
+  defineIncrement('incrby key increment', 'Increments an integer by the given amount.', (args) =>
+    parseInt64(args[2]),
+  ),
+  defineIncrement('decrby key decrement', 'Decrements an integer by the given amount.', (args) =>
+    negate(parseInt64(args[2])),
+  ),
+  defineCommand(
+    'incrbyfloat key increment',
+    'string write fast 2.6.0 denyoom',
+    'Increments a number by a decimal amount.',
+    (cell, args) => {
+      const sum = addFloats(cell.as('string')?.bytes ?? zero, args[2] ?? emptyBuffer);
+      cell.putBytes(Buffer.from(sum));
+      return textReply(sum);
+    },
+  ),
+  defineCommand(
+    'append key value',
+    'string write fast 2.0.0 denyoom',
+    'Appends bytes to a value. Returns the new length.',
+    (cell, args) => writeAt(cell, getStringBytes(cell).length, args[2] ?? emptyBuffer),
+  ),
+  defineCommand(
+    'setrange key offset value',
+    'string write 2.2.0 denyoom',
+    'Overwrites part of a value. Pads with zero bytes if the offset is past the end. Returns the new length.',
+    (cell, args) => {
+      const [offset, bytes = emptyBuffer] = [parseInteger(args[2]), args[3]];
+      if (offset < 0) throw new CommandError('ERR offset is out of range');
+      return bytes.length === 0 ? integerReply(getStringBytes(cell).length) : writeAt(cell, offset, bytes);
+    },
+  ),
+  defineGetRange(
+    'getrange',
+    'Returns a substring of a value. Negative positions count from the end.',
+    '2.4.0',
+  ),
+  defineGetRange('substr', 'An alias of GETRANGE.', '1.0.0'),
+  defineCommand('strlen key', 'string readonly fast 2.2.0', 'Returns the length of a value.', (cell) =>
+    integerReply(getStringBytes(cell).length),
+  ),
+];
+
+function defineIncrement(
+  syntax: string,
+  summary: string,
+  parseIncrement: (args: Args) => WholeNumber,
+): Command {
+  return defineCommand(syntax, 'string write fast 1.0.0 denyoom', summary, {
+    event: 'incrby',
+    onKey: (cell, args) => {
+      const increment = parseIncrement(args);
+      const sum = addIntegers(parseInt64(cell.as('string')?.bytes ?? zero), increment);
+      cell.putBytes(Buffer.from(String(sum)));
+      return integerReply(sum);
+    },
+  });
+}
+
+function writeAt(cell: KeyCell, offset: number, bytes: Uint8Array): Reply {
+  const current = getStringBytes(cell);
+  const length = Math.max(current.length, offset + bytes.length);
+  checkLength(cell, length);
+  const written = new Uint8Array(length);
+  written.set(current);
+  written.set(bytes, offset);
+  cell.putBytes(written);
+  return integerReply(length);
+}
+
+function defineGetRange(name: string, summary: string, since: Version): Command {
+  return defineCommand(`${name} key start end`, `string readonly ${since}`, summary, (cell, args) => {
+    const [start, end] = [parseInteger(args[2]), parseInteger(args[3])];
+    const bytes = getStringBytes(cell);
+    return { kind: 'bulk', value: bytes.subarray(...toHalfOpenRange({ start, end }, bytes.length)) };
+  });
+}
+
+/** Converts an inclusive Redis range, in which negative positions count from the end, to a half-open range. */
+export function toHalfOpenRange(
+  { start, end }: { start: number; end: number },
+  length: number,
+): [number, number] {
+  const from = Math.max(0, start < 0 ? length + start : start);
+  // If `end` lies before the first byte, it is clamped to that byte. The range is empty if both positions are negative and `start > end`.
+  const to = Math.max(0, end < 0 ? length + end : end) + 1;
+  return start < 0 && end < 0 && start > end ? [0, 0] : [from, Math.max(from, Math.min(to, length))];
+}

@@ -1,0 +1,58 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { MemoryNode } from '../../../test/support/frontends/memory-node.ts';
+import { budgetOf, exhaust } from '../../../test/support/frontends/reply-budgets.ts';
+import { startHarness, until } from '../../../test/support/frontends/test-harness.ts';
+import { multibulk, startRedisHarness } from '../../../test/support/redis/test-harness.ts';
+import { collectionKinds, encodeCollection } from './collection-codec.ts';
+import { jsonOf } from './json-value.ts';
+import { longValueOf } from './redis-value.ts';
+
+const names = Array.from({ length: 600 }, (_, at) => `"],"last_id":${at}`.padEnd(1_000, 'é'));
+
+test('a collection that is converted part by part waits for memory, and equals one that is converted whole', async (context) => {
+  const [node, replyBudget] = [new MemoryNode(), budgetOf(4 << 20)];
+  node.treeThresholdBytes = 4_096;
+  const redis = await startRedisHarness(context, { node, replyBudget });
+  const http = await startHarness(context, { node, replyBudget, redis: redis.frontend.gateway });
+  const client = await redis.connect();
+  const commands = [
+    ['RPUSH', 'list', ...names],
+    ['SADD', 'set', ...names],
+    ['HSET', 'hash', ...names.flatMap((name, at) => [String(at), name])],
+    ['ZADD', 'zset', ...names.flatMap((name, at) => [String(at % 7), name])],
+    ...names.map((name) => ['XADD', 'stream', '*', 'field', name]),
+    ['XGROUP', 'CREATE', 'stream', 'group', '0'],
+    ['XREADGROUP', 'GROUP', 'group', 'consumer', 'COUNT', '2', 'STREAMS', 'stream', '>'],
+  ];
+  client.send(Buffer.concat(commands.map((words) => multibulk(...words))));
+  assert.ok((await client.replies(commands.length)).every((reply) => !reply.startsWith('-')));
+  const afterWait = async (...request: Parameters<typeof http.request>): Promise<Buffer> => {
+    await until(() => replyBudget.reservedBytes === 0);
+    const free = exhaust(replyBudget);
+    const waiting = http.request(...request);
+    await until(() => replyBudget.waiterCount === 1);
+    free();
+    return (await waiting).body;
+  };
+  for (const [kind, { contentType }] of Object.entries(collectionKinds)) {
+    const read = await node.get({ key: Buffer.from(kind) });
+    const whole = longValueOf({ trees: node.pagesOf(read)?.trees ?? [], contentType });
+    assert.ok(whole.kind !== 'string');
+    assert.ok((await afterWait('GET', `/kv/${kind}`)).toString() === jsonOf(whole), kind);
+    const stored = await afterWait('GET', `/kv/${kind}`, { headers: { Accept: contentType } });
+    assert.ok(stored.equals(encodeCollection(whole, Infinity).value), kind);
+  }
+  const body = JSON.stringify({
+    commands: [
+      ['INCR', 'runs'],
+      ['LPOP', 'list', 599],
+      ['LPOP', 'list'],
+      ['GET', 'runs'],
+    ],
+  });
+  const { replies } = JSON.parse((await afterWait('POST', '/commands', { body })).toString()) as {
+    replies: unknown;
+  };
+  assert.deepEqual(replies, [1, names.slice(0, 599), names[599], '1']);
+});
