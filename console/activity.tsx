@@ -2,46 +2,46 @@
 
 import type { JSX } from 'preact';
 import { useEffect, useRef, useState } from 'preact/hooks';
-import type { NotedRequest, Seen } from './cluster.ts';
+import type { RecentRequest, ClusterSnapshot } from './cluster.ts';
 import { CommandLine } from './command-line.tsx';
-import { nameOf } from './key-names.ts';
-import { messageOf, send } from './node.ts';
-import { countText, failedCount, slowCount } from './failure-counts.ts';
-import { countsOf, QueueSearch, type QueueCounts } from './queues.ts';
-import { useReading } from './reading.ts';
+import { toDisplayName } from './key-names.ts';
+import { errorMessage, send } from './api-client.ts';
+import { formatRequestCount, countFailed, countSlow } from './failure-counts.ts';
+import { fetchQueueCounts, QueueSearch, type QueueCounts } from './queues.ts';
+import { usePolling } from './use-polling.ts';
 import { Table, type Column } from './table.tsx';
-import { countOf, durationOf, timeOf } from './text.ts';
+import { formatCount, formatDuration, formatTime } from './format.ts';
 
 export type Tab = 'commands' | 'failed' | 'slow' | 'queues' | 'messages';
 
-export interface FoundQueues {
+export interface QueueScan {
   readonly queues: readonly QueueCounts[];
   /** The fraction of all keys that the search has scanned. */
-  readonly share: number;
+  readonly progress: number;
 }
 
 interface ActivityProps {
-  readonly seen: Seen;
-  readonly found: FoundQueues;
+  readonly snapshot: ClusterSnapshot;
+  readonly queueScan: QueueScan;
   readonly tab: Tab;
   readonly onTab: (tab: Tab) => void;
   readonly onOpen: (name: string) => void;
 }
 
-/** The interval between scans for queues: `often` while the Queues tab is open, otherwise `rarely`. */
-const lookMs = { rarely: 5_000, often: 1_000 } as const;
+/** The interval between scans for queues: `foreground` while the Queues tab is open, otherwise `background`. */
+const scanIntervalMs = { background: 5_000, foreground: 1_000 } as const;
 
-export function Activity({ seen, found, tab, onTab, onOpen }: ActivityProps): JSX.Element {
-  const { failed, slow } = seen.requests;
-  const failedJobs = found.queues.reduce((sum, queue) => sum + queue.failed, 0);
+export function ActivityPane({ snapshot, queueScan, tab, onTab, onOpen }: ActivityProps): JSX.Element {
+  const { failed, slow } = snapshot.requests;
+  const failedJobs = queueScan.queues.reduce((sum, queue) => sum + queue.failed, 0);
   const tabs: readonly (readonly [tab: Tab, title: string, count: string, isTrouble: boolean])[] = [
     ['commands', 'Commands', '', false],
-    ['failed', 'Failed', countText(failedCount(seen.requests)), failed.length > 0],
-    ['slow', 'Slow', countText(slowCount(seen.requests)), false],
+    ['failed', 'Failed', formatRequestCount(countFailed(snapshot.requests)), failed.length > 0],
+    ['slow', 'Slow', formatRequestCount(countSlow(snapshot.requests)), false],
     ['queues', 'Queues', failedJobs === 0 ? '' : `${failedJobs} failed`, true],
     ['messages', 'Messages', '', false],
   ];
-  const walk = (event: KeyboardEvent): void => {
+  const onTabKey = (event: KeyboardEvent): void => {
     const step = { ArrowRight: 1, ArrowLeft: -1 }[event.key];
     if (step === undefined) return;
     const next = tabs.at((tabs.findIndex(([name]) => name === tab) + step) % tabs.length)?.[0] ?? 'commands';
@@ -51,8 +51,8 @@ export function Activity({ seen, found, tab, onTab, onOpen }: ActivityProps): JS
   };
   return (
     <section class="activity" aria-label="Activity">
-      <div class="tabs" role="tablist" aria-label="Activity" onKeyDown={walk}>
-        {tabs.map(([name, title, count, isTrouble]) => (
+      <div class="tabs" role="tablist" aria-label="Activity" onKeyDown={onTabKey}>
+        {tabs.map(([name, title, count, isAlert]) => (
           <button
             key={name}
             type="button"
@@ -63,47 +63,51 @@ export function Activity({ seen, found, tab, onTab, onOpen }: ActivityProps): JS
             tabIndex={name === tab ? 0 : -1}
             onClick={() => onTab(name)}
           >
-            {title} {count !== '' && <span class={isTrouble ? 'trouble' : ''}>{count}</span>}
+            {title} {count !== '' && <span class={isAlert ? 'trouble' : ''}>{count}</span>}
           </button>
         ))}
       </div>
       <div id="panel" class={tab} role="tabpanel" aria-labelledby={`tab-${tab}`} tabIndex={0}>
         {/* Hidden rather than unmounted, so that its output survives switching tabs. */}
         <div class="terminal" hidden={tab !== 'commands'}>
-          <CommandLine node={seen.cluster?.id ?? ''} />
+          <CommandLine node={snapshot.cluster?.id ?? ''} />
         </div>
         {tab === 'failed' && (
-          <Requests requests={failed} columns={failedColumns} none="No request failed" onOpen={onOpen} />
+          <Requests requests={failed} columns={failedColumns} emptyText="No request failed" onOpen={onOpen} />
         )}
         {tab === 'slow' && (
           <Requests
             requests={slow}
             columns={slowColumns}
-            none="No request took more than 0.1 s"
+            emptyText="No request took more than 0.1 s"
             onOpen={onOpen}
           />
         )}
-        {tab === 'queues' && <Queues {...found} onOpen={onOpen} />}
+        {tab === 'queues' && <Queues {...queueScan} onOpen={onOpen} />}
         {tab === 'messages' && <Messages />}
       </div>
     </section>
   );
 }
 
-interface NotedRow extends NotedRequest {
+interface RequestRow extends RecentRequest {
   readonly onOpen: (name: string) => void;
 }
 
-const when: Column<NotedRow> = { title: 'When', cell: ({ at }) => timeOf(at) };
-const client: Column<NotedRow> = { title: 'Client', kind: 'wide', cell: (request) => request.client };
-const node: Column<NotedRow> = { title: 'Node', kind: 'wide', cell: (request) => request.node };
-const cause: Column<NotedRow> = { title: 'Cause', kind: 'wide grow', cell: (request) => request.cause };
+const timeColumn: Column<RequestRow> = { title: 'When', cell: ({ at }) => formatTime(at) };
+const client: Column<RequestRow> = { title: 'Client', className: 'wide', cell: (request) => request.client };
+const node: Column<RequestRow> = { title: 'Node', className: 'wide', cell: (request) => request.node };
+const cause: Column<RequestRow> = {
+  title: 'Cause',
+  className: 'wide grow',
+  cell: (request) => request.cause,
+};
 
 /** The Request column. On narrow screens, where some other columns are hidden, this column also shows `narrowText`. */
-function requestColumn(narrowText: (request: NotedRequest) => string): Column<NotedRow> {
+function requestColumn(narrowText: (request: RecentRequest) => string): Column<RequestRow> {
   return {
     title: 'Request',
-    kind: 'request',
+    className: 'request',
     cell: (request) => (
       <code>
         <Request {...request} />
@@ -113,18 +117,22 @@ function requestColumn(narrowText: (request: NotedRequest) => string): Column<No
   };
 }
 
-const failedColumns: readonly Column<NotedRow>[] = [
-  when,
+const failedColumns: readonly Column<RequestRow>[] = [
+  timeColumn,
   client,
   requestColumn((request) => `${request.client}. ${request.outcome}`),
-  { title: 'Outcome', kind: 'wide', cell: ({ outcome }) => outcome },
-  { title: 'Code', kind: 'wide', cell: ({ code }) => <code>{code}</code> },
+  { title: 'Outcome', className: 'wide', cell: ({ outcome }) => outcome },
+  { title: 'Code', className: 'wide', cell: ({ code }) => <code>{code}</code> },
   node,
   cause,
 ];
-const slowColumns: readonly Column<NotedRow>[] = [
-  when,
-  { title: 'Took', kind: 'n', cell: (request) => `${Math.round(request.took_ms).toLocaleString('en')} ms` },
+const slowColumns: readonly Column<RequestRow>[] = [
+  timeColumn,
+  {
+    title: 'Took',
+    className: 'n',
+    cell: (request) => `${Math.round(request.took_ms).toLocaleString('en')} ms`,
+  },
   client,
   requestColumn((request) => request.cause),
   node,
@@ -134,14 +142,14 @@ const slowColumns: readonly Column<NotedRow>[] = [
 function Requests({
   requests,
   columns,
-  none,
+  emptyText,
   onOpen,
 }: Pick<ActivityProps, 'onOpen'> & {
-  readonly requests: readonly NotedRequest[];
-  readonly columns: readonly Column<NotedRow>[];
-  readonly none: string;
+  readonly requests: readonly RecentRequest[];
+  readonly columns: readonly Column<RequestRow>[];
+  readonly emptyText: string;
 }): JSX.Element {
-  if (requests.length === 0) return <p>{none} in the last 10 minutes.</p>;
+  if (requests.length === 0) return <p>{emptyText} in the last 10 minutes.</p>;
   return (
     <Table
       columns={columns}
@@ -152,32 +160,36 @@ function Requests({
 }
 
 /** Renders a request. A request that names a key is rendered as a link to that key. */
-function Request({ onOpen, ...request }: NotedRow): JSX.Element {
+function Request({ onOpen, ...request }: RequestRow): JSX.Element {
   if (request.key === undefined && request.key_base64 === undefined) return <>{request.request}</>;
   return (
-    <button type="button" class="plain" onClick={() => onOpen(nameOf(request))}>
+    <button type="button" class="plain" onClick={() => onOpen(toDisplayName(request))}>
       {request.request}
     </button>
   );
 }
 
 /** Polls for BullMQ queues and their job counts. While the node is unreachable, returns the last known counts. */
-export function useQueues(tab: Tab): FoundQueues {
+export function useQueues(tab: Tab): QueueScan {
   const [search] = useState(() => new QueueSearch());
-  const read = async (): Promise<FoundQueues> => ({
-    queues: await countsOf(await search.look()),
-    share: search.share,
+  const read = async (): Promise<QueueScan> => ({
+    queues: await fetchQueueCounts(await search.scanNext()),
+    progress: search.progress,
   });
-  const { value } = useReading(read, [], tab === 'queues' ? lookMs.often : lookMs.rarely);
-  return value ?? { queues: [], share: 0 };
+  const { value } = usePolling(
+    read,
+    [],
+    tab === 'queues' ? scanIntervalMs.foreground : scanIntervalMs.background,
+  );
+  return value ?? { queues: [], progress: 0 };
 }
 
-function Queues({ queues, share, onOpen }: FoundQueues & Pick<ActivityProps, 'onOpen'>): JSX.Element {
-  if (queues.length === 0 && share < 1)
+function Queues({ queues, progress, onOpen }: QueueScan & Pick<ActivityProps, 'onOpen'>): JSX.Element {
+  if (queues.length === 0 && progress < 1)
     return (
       <p>
-        Scanning for BullMQ queues: {Math.floor(100 * share)} % of all keys scanned. To open a queue such as
-        “mails” directly, type “bull:mails” in the search box and press Open.
+        Scanning for BullMQ queues: {Math.floor(100 * progress)} % of all keys scanned. To open a queue such
+        as “mails” directly, type “bull:mails” in the search box and press Open.
       </p>
     );
   if (queues.length === 0) return <p>No BullMQ queues were found under the prefix “bull:”.</p>;
@@ -188,7 +200,7 @@ function Queues({ queues, share, onOpen }: FoundQueues & Pick<ActivityProps, 'on
       columns={[
         {
           title: 'Queue',
-          isName: true,
+          isRowHeader: true,
           cell: ({ name }) => (
             <button type="button" class="plain" onClick={() => onOpen(name)}>
               {name.replace(/^bull:/, '')}
@@ -197,45 +209,45 @@ function Queues({ queues, share, onOpen }: FoundQueues & Pick<ActivityProps, 'on
         },
         {
           title: 'Failed',
-          kind: 'n',
-          cell: ({ failed }) => <span class={failed > 0 ? 'trouble' : ''}>{countOf(failed)}</span>,
+          className: 'n',
+          cell: ({ failed }) => <span class={failed > 0 ? 'trouble' : ''}>{formatCount(failed)}</span>,
         },
-        { title: 'Active', kind: 'n', cell: ({ active }) => countOf(active) },
-        { title: 'Waiting', kind: 'n', cell: ({ waiting }) => countOf(waiting) },
-        { title: 'Delayed', kind: 'n wide', cell: ({ delayed }) => countOf(delayed) },
+        { title: 'Active', className: 'n', cell: ({ active }) => formatCount(active) },
+        { title: 'Waiting', className: 'n', cell: ({ waiting }) => formatCount(waiting) },
+        { title: 'Delayed', className: 'n wide', cell: ({ delayed }) => formatCount(delayed) },
         {
           title: 'Longest wait',
-          kind: 'wide grow',
+          className: 'wide grow',
           cell: ({ oldestMs }) =>
-            oldestMs === undefined ? 'no waiting jobs' : durationOf(Date.now() - oldestMs),
+            oldestMs === undefined ? 'no waiting jobs' : formatDuration(Date.now() - oldestMs),
         },
       ]}
     />
   );
 }
 
-interface Heard {
+interface ReceivedMessage {
   readonly number: number;
   readonly atMs: number;
   readonly channel: string;
   readonly message: string;
 }
 
-const heardMax = 200;
+const messagesMax = 200;
 
 /** The pub/sub tab. It holds a subscription only while it is visible. */
 function Messages(): JSX.Element {
   const [pattern, setPattern] = useState('*');
-  const [wanted, setWanted] = useState('*');
-  const [heard, setHeard] = useState<readonly Heard[]>([]);
+  const [activePattern, setActivePattern] = useState('*');
+  const [messages, setMessages] = useState<readonly ReceivedMessage[]>([]);
   const [status, setStatus] = useState('Connecting…');
   const channel = useRef<HTMLInputElement>(null);
   const message = useRef<HTMLInputElement>(null);
   useEffect(() => {
-    const source = new EventSource(`messages?pattern=${encodeURIComponent(wanted)}`);
-    source.addEventListener('open', () => setStatus(`Listening to ${wanted}`));
+    const source = new EventSource(`messages?pattern=${encodeURIComponent(activePattern)}`);
+    source.addEventListener('open', () => setStatus(`Listening to ${activePattern}`));
     source.addEventListener('error', () =>
-      setStatus(`Can’t subscribe to ${wanted}: permission denied, or the node is unreachable.`),
+      setStatus(`Can’t subscribe to ${activePattern}: permission denied, or the node is unreachable.`),
     );
     source.addEventListener('message', ({ data }: MessageEvent<string>) => {
       const event = JSON.parse(data) as Partial<
@@ -246,10 +258,12 @@ function Messages(): JSX.Element {
         channel: event.channel ?? `base64:${event.channel_base64}`,
         message: event.message ?? `base64:${event.message_base64}`,
       };
-      setHeard((known) => [{ ...next, number: (known[0]?.number ?? 0) + 1 }, ...known].slice(0, heardMax));
+      setMessages((previous) =>
+        [{ ...next, number: (previous[0]?.number ?? 0) + 1 }, ...previous].slice(0, messagesMax),
+      );
     });
     return () => source.close();
-  }, [wanted]);
+  }, [activePattern]);
   const publish = (event: Event): void => {
     event.preventDefault();
     const name = channel.current?.value ?? '';
@@ -261,7 +275,7 @@ function Messages(): JSX.Element {
       .then(async (reply) => ((await reply.json()) as { delivered: number }).delivered)
       .then(
         (count) => setStatus(`Delivered to ${count} ${count === 1 ? 'subscriber' : 'subscribers'}.`),
-        (error: unknown) => setStatus(messageOf(error)),
+        (error: unknown) => setStatus(errorMessage(error)),
       );
   };
   return (
@@ -270,7 +284,7 @@ function Messages(): JSX.Element {
         <form
           onSubmit={(event) => {
             event.preventDefault();
-            setWanted(pattern || '*');
+            setActivePattern(pattern || '*');
           }}
         >
           <label>
@@ -293,12 +307,12 @@ function Messages(): JSX.Element {
         </p>
       </div>
       <Table
-        rows={heard}
+        rows={messages}
         keyOf={({ number }) => String(number)}
         columns={[
-          { title: 'When', cell: ({ atMs }) => timeOf(atMs) },
+          { title: 'When', cell: ({ atMs }) => formatTime(atMs) },
           { title: 'Channel', cell: (event) => <code>{event.channel}</code> },
-          { title: 'Message', kind: 'grow', cell: (event) => <code>{event.message}</code> },
+          { title: 'Message', className: 'grow', cell: (event) => <code>{event.message}</code> },
         ]}
       />
     </>

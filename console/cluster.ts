@@ -7,11 +7,11 @@ import type {
   RequestsPage,
   UserPage,
 } from '../src/frontends/http/console/console-schemas.ts';
-import { Absence, ask, Refusal } from './node.ts';
-import { rest } from './reading.ts';
+import { UnreachableError, fetchJson, ApiError } from './api-client.ts';
+import { sleepUntilVisible } from './use-polling.ts';
 
 export type Member = ClusterStats['members'][number];
-export type NotedRequest = RequestsPage['failed'][number];
+export type RecentRequest = RequestsPage['failed'][number];
 
 export interface Readiness {
   readonly read: boolean;
@@ -20,75 +20,75 @@ export interface Readiness {
 }
 
 /** The latest cluster state and request lists received from the node. */
-export interface Seen {
+export interface ClusterSnapshot {
   /** The cluster state. Undefined before the first reply, or if the user lacks the monitor permission. */
   readonly cluster: ClusterStats | undefined;
   readonly requests: RequestsPage;
   readonly caches: CachesPage['caches'];
-  readonly person: UserPage | undefined;
+  readonly user: UserPage | undefined;
   /** Whether reads and writes are available. Fetched only for users who lack the monitor permission. */
   readonly ready: Readiness | undefined;
   /** Whether the node that served this page is unreachable. */
-  readonly isAbsent: boolean;
+  readonly isUnreachable: boolean;
   readonly atMs: number;
 }
 
-const everyMs = 1_000;
+const pollIntervalMs = 1_000;
 /** A node that has not replied within this timeout counts as unreachable. */
-const answerMs = 5_000;
-const nothingNoted: RequestsPage = { failed_last_minute: 0, failed: [], slow: [] };
-const nothing: Seen = {
+const timeoutMs = 5_000;
+const noRequests: RequestsPage = { failed_last_minute: 0, failed: [], slow: [] };
+const emptySnapshot: ClusterSnapshot = {
   cluster: undefined,
-  requests: nothingNoted,
+  requests: noRequests,
   caches: [],
-  person: undefined,
+  user: undefined,
   ready: undefined,
-  isAbsent: false,
+  isUnreachable: false,
   atMs: 0,
 };
 
-export function useCluster(): Seen {
-  const [seen, setSeen] = useState(nothing);
+export function useCluster(): ClusterSnapshot {
+  const [snapshot, setSnapshot] = useState(emptySnapshot);
   useEffect(() => {
-    let isOver = false;
+    let isCancelled = false;
     void (async () => {
-      for (let last = nothing; !isOver;) {
-        last = await look(last);
-        setSeen(last);
-        await rest(everyMs);
+      for (let last = emptySnapshot; !isCancelled;) {
+        last = await fetchSnapshot(last);
+        setSnapshot(last);
+        await sleepUntilVisible(pollIntervalMs);
       }
     })();
     return () => {
-      isOver = true;
+      isCancelled = true;
     };
   }, []);
-  return seen;
+  return snapshot;
 }
 
-async function look(last: Seen): Promise<Seen> {
-  const inTime = { signal: AbortSignal.timeout(answerMs) };
+async function fetchSnapshot(last: ClusterSnapshot): Promise<ClusterSnapshot> {
+  const init = { signal: AbortSignal.timeout(timeoutMs) };
   try {
-    const person = last.person ?? (await ask<UserPage>('user', inTime));
+    const user = last.user ?? (await fetchJson<UserPage>('user', init));
     const [cluster, requests, { caches }, ready] = await Promise.all([
-      person.monitor ? ask<ClusterStats>('debug/cluster', inTime) : undefined,
-      ask<RequestsPage>('debug/requests', inTime),
-      person.monitor ? ask<CachesPage>('debug/persist', inTime) : { caches: [] },
-      person.monitor ? undefined : readiness(),
+      user.monitor ? fetchJson<ClusterStats>('debug/cluster', init) : undefined,
+      fetchJson<RequestsPage>('debug/requests', init),
+      user.monitor ? fetchJson<CachesPage>('debug/persist', init) : { caches: [] },
+      user.monitor ? undefined : fetchReadiness(),
     ]);
-    return { cluster, requests, caches, person, ready, isAbsent: false, atMs: Date.now() };
+    return { cluster, requests, caches, user, ready, isUnreachable: false, atMs: Date.now() };
   } catch (error) {
     // The user's permissions have changed, or the user must authenticate again.
-    if (error instanceof Refusal && error.status < 500) return { ...last, person: undefined };
-    return error instanceof Absence ? { ...last, isAbsent: true } : last;
+    if (error instanceof ApiError && error.status < 500) return { ...last, user: undefined };
+    return error instanceof UnreachableError ? { ...last, isUnreachable: true } : last;
   }
 }
 
 /** Fetches `/ready`. It calls `fetch` directly because the body is needed even if the status is 503 (no quorum). */
-async function readiness(): Promise<Seen['ready']> {
+async function fetchReadiness(): Promise<ClusterSnapshot['ready']> {
   try {
-    const reply = await fetch('ready', { signal: AbortSignal.timeout(answerMs) });
-    return (await reply.json()) as Seen['ready'];
+    const reply = await fetch('ready', { signal: AbortSignal.timeout(timeoutMs) });
+    return (await reply.json()) as ClusterSnapshot['ready'];
   } catch {
-    throw new Absence('The node is not responding.');
+    throw new UnreachableError('The node is not responding.');
   }
 }

@@ -10,8 +10,8 @@ import {
   type Element,
   type Planner,
 } from './element-changes.ts';
-import { durationOf, escapedGlob } from './text.ts';
-import { checked, listOf, run, runAll, textOf, wordOf, type Reply, type Word } from './node.ts';
+import { formatDuration, escapeGlob } from './format.ts';
+import { throwIfError, toList, run, runAll, toText, toArg, type Reply, type Arg } from './api-client.ts';
 
 export const pageLength = 200;
 
@@ -26,7 +26,7 @@ export interface CollectionKind {
   readonly element: string;
   readonly columns: readonly string[];
   /** Whether the first column shows each element's position. */
-  readonly hasPlaces: boolean;
+  readonly hasPositions: boolean;
   readonly read: (name: string, from: string) => Promise<Page>;
   /** Finds the elements that contain `text`. In a list, only exact matches are found. */
   readonly find: (name: string, text: string) => Promise<readonly Element[]>;
@@ -38,41 +38,42 @@ export const collections: Readonly<Record<string, CollectionKind>> = {
     title: 'Hash',
     element: 'field',
     columns: ['Field', 'Value', 'Expires'],
-    hasPlaces: false,
+    hasPositions: false,
     read: async (name, from) => {
-      const { elements, next } = await scanned('HSCAN', name, from, pairsOf);
+      const { elements, next } = await scanPage('HSCAN', name, from, parsePairs);
       return { elements: await withExpiries(name, elements), next };
     },
-    find: async (name, text) => await withExpiries(name, await searched('HSCAN', name, text, pairsOf)),
+    find: async (name, text) =>
+      await withExpiries(name, await searchElements('HSCAN', name, text, parsePairs)),
     planner: hashPlanner,
   },
   set: {
     title: 'Set',
     element: 'member',
     columns: ['Member'],
-    hasPlaces: false,
-    read: (name, from) => scanned('SSCAN', name, from, membersOf),
-    find: (name, text) => searched('SSCAN', name, text, membersOf),
+    hasPositions: false,
+    read: (name, from) => scanPage('SSCAN', name, from, parseMembers),
+    find: (name, text) => searchElements('SSCAN', name, text, parseMembers),
     planner: setPlanner,
   },
   list: {
     title: 'List',
     element: 'item',
     columns: ['Item'],
-    hasPlaces: true,
+    hasPositions: true,
     read: async (name, from) => {
       const start = Number(from);
-      const items = listOf(await run('LRANGE', wordOf(name), start, start + pageLength - 1));
-      return pageOf(
-        items.map((item, at) => ({ id: String(start + at), cells: [textOf(item)] })),
+      const items = toList(await run('LRANGE', toArg(name), start, start + pageLength - 1));
+      return toPage(
+        items.map((item, at) => ({ id: String(start + at), cells: [toText(item)] })),
         start,
       );
     },
     find: async (name, text) => {
-      const places = listOf(
-        await run('LPOS', wordOf(name), wordOf(text), 'COUNT', pageLength, 'MAXLEN', 100_000),
+      const positions = toList(
+        await run('LPOS', toArg(name), toArg(text), 'COUNT', pageLength, 'MAXLEN', 100_000),
       );
-      return places.map((place) => ({ id: textOf(place), cells: [text] }));
+      return positions.map((position) => ({ id: toText(position), cells: [text] }));
     },
     planner: listPlanner,
   },
@@ -80,93 +81,93 @@ export const collections: Readonly<Record<string, CollectionKind>> = {
     title: 'Sorted set',
     element: 'member',
     columns: ['Score', 'Member'],
-    hasPlaces: true,
+    hasPositions: true,
     read: async (name, from) => {
       const start = Number(from);
-      const found = await run('ZRANGE', wordOf(name), start, start + pageLength - 1, 'REV', 'WITHSCORES');
-      return pageOf(scoresOf(found), start);
+      const found = await run('ZRANGE', toArg(name), start, start + pageLength - 1, 'REV', 'WITHSCORES');
+      return toPage(parseScores(found), start);
     },
-    find: (name, text) => searched('ZSCAN', name, text, scoresOf),
+    find: (name, text) => searchElements('ZSCAN', name, text, parseScores),
     planner: sortedSetPlanner,
   },
 };
 
-function pageOf(elements: readonly Element[], start: number): Page {
+function toPage(elements: readonly Element[], start: number): Page {
   return { elements, next: elements.length < pageLength ? undefined : String(start + pageLength) };
 }
 
-function pairsOf(reply: Reply): readonly Element[] {
-  const items = listOf(reply).map(textOf);
+function parsePairs(reply: Reply): readonly Element[] {
+  const items = toList(reply).map(toText);
   return items.flatMap((id, at) => (at % 2 === 0 ? [{ id, cells: [id, items[at + 1] ?? ''] }] : []));
 }
 
 /** Appends each hash field's expiry to its row, as the third cell. */
 async function withExpiries(name: string, fields: readonly Element[]): Promise<readonly Element[]> {
   if (fields.length === 0) return fields;
-  const times = listOf(
-    await run('HPEXPIRETIME', wordOf(name), 'FIELDS', fields.length, ...fields.map(({ id }) => wordOf(id))),
+  const times = toList(
+    await run('HPEXPIRETIME', toArg(name), 'FIELDS', fields.length, ...fields.map(({ id }) => toArg(id))),
   );
   return fields.map(({ id, cells }, at) => {
     const expiresAtMs = Number(times[at]);
     return expiresAtMs > 0
-      ? { id, cells: [...cells, `in ${durationOf(expiresAtMs - Date.now())}`], expiresAtMs }
+      ? { id, cells: [...cells, `in ${formatDuration(expiresAtMs - Date.now())}`], expiresAtMs }
       : { id, cells: [...cells, ''] };
   });
 }
 
-function membersOf(reply: Reply): readonly Element[] {
-  return listOf(reply).map((member) => ({ id: textOf(member), cells: [textOf(member)] }));
+function parseMembers(reply: Reply): readonly Element[] {
+  return toList(reply).map((member) => ({ id: toText(member), cells: [toText(member)] }));
 }
 
-function scoresOf(reply: Reply): readonly Element[] {
-  return pairsOf(reply).map(({ id, cells: [, score = ''] }) => ({ id, cells: [score, id] }));
+function parseScores(reply: Reply): readonly Element[] {
+  return parsePairs(reply).map(({ id, cells: [, score = ''] }) => ({ id, cells: [score, id] }));
 }
 
 type Scan = 'HSCAN' | 'SSCAN' | 'ZSCAN';
 
-async function scanned(
+async function scanPage(
   scan: Scan,
   name: string,
   from: string,
-  elementsOf: (reply: Reply) => readonly Element[],
+  parseElements: (reply: Reply) => readonly Element[],
 ): Promise<Page> {
-  const [cursor, found = null] = listOf(await run(scan, wordOf(name), from, 'COUNT', pageLength));
-  const next = textOf(cursor);
-  return { elements: elementsOf(found), next: next === '0' ? undefined : next };
+  const [cursor, found = null] = toList(await run(scan, toArg(name), from, 'COUNT', pageLength));
+  const next = toText(cursor);
+  return { elements: parseElements(found), next: next === '0' ? undefined : next };
 }
 
 /** Scans the collection for `text`. Stops once it has a full page of matches, or after five seconds. */
-async function searched(
+async function searchElements(
   scan: Scan,
   name: string,
   text: string,
-  elementsOf: (reply: Reply) => readonly Element[],
+  parseElements: (reply: Reply) => readonly Element[],
 ): Promise<readonly Element[]> {
-  const pattern = /[*?[]/.test(text) ? text : `*${escapedGlob(text)}*`;
-  const found: Element[] = [];
+  const pattern = /[*?[]/.test(text) ? text : `*${escapeGlob(text)}*`;
+  const matches: Element[] = [];
   const endMs = Date.now() + 5_000;
-  for (let cursor = '0'; Date.now() < endMs && found.length < pageLength;) {
-    const [next, some = null] = listOf(
-      await run(scan, wordOf(name), cursor, 'MATCH', pattern, 'COUNT', 5_000),
+  for (let cursor = '0'; Date.now() < endMs && matches.length < pageLength;) {
+    const [next, batch = null] = toList(
+      await run(scan, toArg(name), cursor, 'MATCH', pattern, 'COUNT', 5_000),
     );
-    found.push(...elementsOf(some));
-    cursor = textOf(next);
+    matches.push(...parseElements(batch));
+    cursor = toText(next);
     if (cursor === '0') break;
   }
-  return found;
+  return matches;
 }
 
 /** Thrown if another client has changed an element since the console loaded the element for editing. */
-export class Overtaken extends Error {
+export class ConflictError extends Error {
   /** The index of the conflicting edit. */
   readonly edit: number;
   /** The element's current value or score; undefined if the element was removed. */
-  readonly found: string | undefined;
+  readonly actual: string | undefined;
 
-  constructor(edit: number, found: string | undefined) {
+  constructor(edit: number, actual: string | undefined) {
     super('Another client has changed this element.');
     this.edit = edit;
-    this.found = found;
+    this.actual = actual;
   }
 }
 
@@ -194,34 +195,38 @@ for each = 1, tonumber(take()) do call() end
 return 'OK'`;
 
 /**
- * Applies all edits atomically. Throws `Overtaken` on a concurrent change, and a plain `Error` if an edit would overwrite another element.
+ * Applies all edits atomically. Throws `ConflictError` on a concurrent change, and a plain `Error` if an edit would overwrite another element.
  */
 export async function applyEdits(name: string, kind: CollectionKind, edits: readonly Edit[]): Promise<void> {
   const { checks, calls } = kind.planner.plan(edits);
-  const wordsOf = (call: Call): Call => [call.length, ...call];
-  const words = [
+  const withLength = (call: Call): Call => [call.length, ...call];
+  const args = [
     checks.length,
-    ...checks.flatMap(({ call, is }) => [...wordsOf(call), is === undefined ? 0 : 1, wordOf(is ?? '')]),
+    ...checks.flatMap(({ call, expected }) => [
+      ...withLength(call),
+      expected === undefined ? 0 : 1,
+      toArg(expected ?? ''),
+    ]),
     calls.length,
-    ...calls.flatMap(wordsOf),
+    ...calls.flatMap(withLength),
   ];
-  const [reply = null] = await runAll([['EVAL', script, 1, wordOf(name), ...words]]);
-  const [place, found = null] = listOf(checked(reply));
-  const failed = checks[Number(place) - 1];
+  const [reply = null] = await runAll([['EVAL', script, 1, toArg(name), ...args]]);
+  const [position, found = null] = toList(throwIfError(reply));
+  const failed = checks[Number(position) - 1];
   if (failed === undefined) return;
-  if (failed.freeName !== undefined)
-    throw new Error(`The ${kind.element} “${failed.freeName}” already exists. Edit or remove it instead.`);
+  if (failed.unusedName !== undefined)
+    throw new Error(`The ${kind.element} “${failed.unusedName}” already exists. Edit or remove it instead.`);
   // `SISMEMBER` returns 0 for a removed member.
-  throw new Overtaken(failed.edit, found === null || found === 0 ? undefined : textOf(found));
+  throw new ConflictError(failed.edit, found === null || found === 0 ? undefined : toText(found));
 }
 
 /** Formats a command as a user would type it. */
-export function commandText(name: string, [command = '', ...words]: Call): string {
-  return [typed(command), name, ...words.map(typed)]
-    .map((word) => (word === '' || /[\s"']/.test(word) ? JSON.stringify(word) : word))
+export function formatCommand(name: string, [command = '', ...args]: Call): string {
+  return [formatArg(command), name, ...args.map(formatArg)]
+    .map((arg) => (arg === '' || /[\s"']/.test(arg) ? JSON.stringify(arg) : arg))
     .join(' ');
 }
 
-function typed(word: Word): string {
-  return typeof word === 'object' ? `base64:${word.base64}` : String(word);
+function formatArg(arg: Arg): string {
+  return typeof arg === 'object' ? `base64:${arg.base64}` : String(arg);
 }

@@ -3,78 +3,79 @@
 import type { JSX } from 'preact';
 import { useEffect, useRef, useState } from 'preact/hooks';
 import type { CommandsPage } from '../src/frontends/http/console/console-schemas.ts';
-import { wordsOf } from './command-words.ts';
-import { ask, isError, messageOf, runAll, type Reply } from './node.ts';
-import { useReading } from './reading.ts';
+import { parseArgs } from './parse-args.ts';
+import { fetchJson, isError, errorMessage, runAll, type Reply } from './api-client.ts';
+import { usePolling } from './use-polling.ts';
 
-interface Answered {
+interface OutputEntry {
   readonly command: string;
-  readonly answer: string;
-  readonly tookMs: number | undefined;
+  readonly output: string;
+  readonly durationMs: number | undefined;
 }
 
 /** The command timeout. It is long because commands such as `KEYS *` can be slow. */
-const longestMs = 60_000;
+const timeoutMs = 60_000;
 const historyMax = 100;
-const answersMax = 50;
-const shownMax = 200_000;
+const outputsMax = 50;
+const outputLengthMax = 200_000;
 const storageKey = 'mini-dynamo commands';
 
 export function CommandLine({ node }: { readonly node: string }): JSX.Element {
-  const { value: known } = useReading(() => ask<CommandsPage>('commands'), []);
-  const described = known?.commands ?? [];
+  const { value: page } = usePolling(() => fetchJson<CommandsPage>('commands'), []);
+  const commands = page?.commands ?? [];
   const [text, setText] = useState('');
-  const [answers, setAnswers] = useState<readonly Answered[]>([]);
-  const [history, setHistory] = useState<readonly string[]>(storedHistory);
+  const [outputs, setOutputs] = useState<readonly OutputEntry[]>([]);
+  const [history, setHistory] = useState<readonly string[]>(loadHistory);
   /** How many entries back in the history the user has moved with the arrow keys. */
-  const [back, setBack] = useState(0);
+  const [historyOffset, setHistoryOffset] = useState(0);
   const log = useRef<HTMLDivElement>(null);
   useEffect(() => {
     if (log.current !== null) log.current.scrollTop = log.current.scrollHeight;
-  }, [answers]);
+  }, [outputs]);
 
   const submit = async (event: Event): Promise<void> => {
     event.preventDefault();
     const command = text.trim();
     if (command === '') return;
-    const isForAll = deletesAllKeys(command);
-    if (isForAll && !confirm('Delete all keys in the cluster?')) return;
+    const isFlush = isFlushCommand(command);
+    if (isFlush && !confirm('Delete all keys in the cluster?')) return;
     setText('');
-    setBack(0);
-    const kept = [command, ...history.filter((other) => other !== command)].slice(0, historyMax);
-    setHistory(kept);
-    store(kept);
-    const beganMs = performance.now();
-    let answer: string;
+    setHistoryOffset(0);
+    const nextHistory = [command, ...history.filter((other) => other !== command)].slice(0, historyMax);
+    setHistory(nextHistory);
+    saveHistory(nextHistory);
+    const startMs = performance.now();
+    let output: string;
     try {
-      const [reply = null] = await runAll([wordsOf(command)], AbortSignal.timeout(longestMs));
-      answer = replyText(reply);
+      const [reply = null] = await runAll([parseArgs(command)], AbortSignal.timeout(timeoutMs));
+      output = formatReply(reply);
     } catch (error) {
-      answer = `(error) ${messageOf(error)}`;
+      output = `(error) ${errorMessage(error)}`;
     }
-    const tookMs = performance.now() - beganMs;
-    setAnswers((earlier) =>
-      [...earlier, { command, answer: answer.slice(0, shownMax), tookMs }].slice(-answersMax),
+    const durationMs = performance.now() - startMs;
+    setOutputs((previous) =>
+      [...previous, { command, output: output.slice(0, outputLengthMax), durationMs }].slice(-outputsMax),
     );
   };
-  const typed = text.trimStart().split(/\s/, 1)[0]?.toLowerCase() ?? '';
-  const fitting = typed === '' ? [] : described.filter(({ name }) => name.startsWith(typed));
-  const exact = described.find(({ name }) => name === typed);
-  const press = (event: KeyboardEvent): void => {
+  const commandPrefix = text.trimStart().split(/\s/, 1)[0]?.toLowerCase() ?? '';
+  const completions =
+    commandPrefix === '' ? [] : commands.filter(({ name }) => name.startsWith(commandPrefix));
+  const exact = commands.find(({ name }) => name === commandPrefix);
+  const onKeyDown = (event: KeyboardEvent): void => {
     if (event.key === 'Tab' && !event.shiftKey) {
-      const [first] = fitting;
+      const [first] = completions;
       if (first === undefined || /\s/.test(text.trimStart())) return;
       setText(`${first.name.toUpperCase()} `);
     } else if (event.key === 'ArrowUp' || event.key === 'ArrowDown') {
-      const next = Math.max(0, Math.min(history.length, back + (event.key === 'ArrowUp' ? 1 : -1)));
-      setBack(next);
+      const next = Math.max(0, Math.min(history.length, historyOffset + (event.key === 'ArrowUp' ? 1 : -1)));
+      setHistoryOffset(next);
       setText(history[next - 1] ?? '');
     } else return;
     event.preventDefault();
   };
   const hint =
     exact === undefined
-      ? fitting
+      ? completions
           .slice(0, 8)
           .map(({ name }) => name.toUpperCase())
           .join('  ') || 'Tab completes, ↑ recalls history, F6 moves to the next pane'
@@ -82,11 +83,13 @@ export function CommandLine({ node }: { readonly node: string }): JSX.Element {
   return (
     <>
       <div class="answers" role="log" aria-label="Command output" tabIndex={0} ref={log}>
-        {answers.map(({ command, answer, tookMs }, at) => (
+        {outputs.map(({ command, output, durationMs }, at) => (
           <div key={at}>
             <b>{command}</b>{' '}
-            <span class="faint">{tookMs === undefined ? '' : `${Math.max(0.1, tookMs).toFixed(1)} ms`}</span>
-            <pre>{answer}</pre>
+            <span class="faint">
+              {durationMs === undefined ? '' : `${Math.max(0.1, durationMs).toFixed(1)} ms`}
+            </span>
+            <pre>{output}</pre>
           </div>
         ))}
       </div>
@@ -101,7 +104,7 @@ export function CommandLine({ node }: { readonly node: string }): JSX.Element {
           aria-describedby="hint"
           value={text}
           onInput={({ currentTarget }) => setText(currentTarget.value)}
-          onKeyDown={press}
+          onKeyDown={onKeyDown}
         />
         <span id="hint" class="faint wide">
           {hint}
@@ -111,9 +114,9 @@ export function CommandLine({ node }: { readonly node: string }): JSX.Element {
   );
 }
 
-function deletesAllKeys(line: string): boolean {
+function isFlushCommand(line: string): boolean {
   try {
-    const [name] = wordsOf(line);
+    const [name] = parseArgs(line);
     return typeof name === 'string' && /^flush(?:all|db)$/i.test(name);
   } catch {
     // A line that cannot be parsed is never executed.
@@ -122,7 +125,7 @@ function deletesAllKeys(line: string): boolean {
 }
 
 /** Formats a reply as `redis-cli` does. */
-function replyText(reply: Reply, indent = ''): string {
+function formatReply(reply: Reply, indent = ''): string {
   if (reply === null) return '(nil)';
   if (typeof reply === 'number') return `(integer) ${reply}`;
   if (typeof reply === 'string') return /[\r\n]/.test(reply) ? reply : JSON.stringify(reply);
@@ -132,8 +135,8 @@ function replyText(reply: Reply, indent = ''): string {
   const width = String(reply.length).length;
   return reply
     .map((item, at) => {
-      const place = `${String(at + 1).padStart(width)}) `;
-      return (at === 0 ? '' : indent) + place + replyText(item, indent + ' '.repeat(place.length));
+      const label = `${String(at + 1).padStart(width)}) `;
+      return (at === 0 ? '' : indent) + label + formatReply(item, indent + ' '.repeat(label.length));
     })
     .join('\n');
 }
@@ -142,7 +145,7 @@ function replyText(reply: Reply, indent = ''): string {
  * Loads the command history. Commands may contain secrets, so the history is kept in `sessionStorage`, which is cleared when the tab
  * closes.
  */
-function storedHistory(): readonly string[] {
+function loadHistory(): readonly string[] {
   try {
     return JSON.parse(sessionStorage.getItem(storageKey) ?? '[]') as readonly string[];
   } catch {
@@ -150,7 +153,7 @@ function storedHistory(): readonly string[] {
   }
 }
 
-function store(history: readonly string[]): void {
+function saveHistory(history: readonly string[]): void {
   try {
     sessionStorage.setItem(storageKey, JSON.stringify(history));
   } catch {

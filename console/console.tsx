@@ -5,118 +5,119 @@
 
 import { render, type JSX } from 'preact';
 import { useEffect, useRef, useState } from 'preact/hooks';
-import { AboutKey, useActivity } from './about-key.tsx';
-import { Activity, useQueues, type Tab } from './activity.tsx';
+import { KeyDetails, useActivity } from './key-details.tsx';
+import { ActivityPane, useQueues, type Tab } from './activity.tsx';
 import { useCluster } from './cluster.ts';
-import { Alarm, Top } from './health.tsx';
-import { nameOf } from './key-names.ts';
+import { Alarm, Header } from './health.tsx';
+import { toDisplayName } from './key-names.ts';
 import { KeyView } from './key-view.tsx';
 import { Keys, useKeyTree } from './keys.tsx';
 import { isQueueName } from './queues.ts';
-import { troubleOf } from './trouble.ts';
+import { detectIncident } from './incident.ts';
 
 /** The panes of the console. On a phone, only one is shown at a time. */
-const parts = [
+const panes = [
   ['keys', 'Keys'],
   ['value', 'Value'],
   ['about', 'Details'],
   ['activity', 'Activity'],
 ] as const;
-type Part = (typeof parts)[number][0];
+type Pane = (typeof panes)[number][0];
 
 function Console(): JSX.Element {
-  const seen = useCluster();
-  const [chosen, setChosen] = useState(keyOfAddress);
-  const [part, setPart] = useState<Part>(chosen === '' ? 'keys' : 'value');
+  const snapshot = useCluster();
+  const [selected, setSelected] = useState(readKeyFromUrl);
+  const [pane, setPane] = useState<Pane>(selected === '' ? 'keys' : 'value');
   const [tab, setTab] = useState<Tab>('commands');
   const [isUnsaved, setUnsaved] = useState(false);
-  const activity = useActivity(queueKeyOf(chosen), isUnsaved);
+  const activity = useActivity(toQueueMetaKey(selected), isUnsaved);
   const tree = useKeyTree();
-  const found = useQueues(tab);
-  const trouble = troubleOf(seen);
-  const isTroubled = trouble !== undefined;
-  const hasFailures = seen.requests.failed_last_minute > 0;
+  const queueScan = useQueues(tab);
+  const incident = detectIncident(snapshot);
+  const hasIncident = incident !== undefined;
+  const hasFailures = snapshot.requests.failed_last_minute > 0;
   /** True until the user first selects or types something. */
-  const isUntouched = useRef(true);
+  const isPristine = useRef(true);
 
   useEffect(() => {
-    document.title = trouble === undefined ? 'mini-dynamo' : `${trouble.what.title} – mini-dynamo`;
-  }, [trouble?.what.title]);
+    document.title = incident === undefined ? 'mini-dynamo' : `${incident.cause.title} – mini-dynamo`;
+  }, [incident?.cause.title]);
   useEffect(() => {
     // Switch to the Failed tab, unless the user has already interacted with the page.
-    if (!isUntouched.current || !hasFailures) return;
+    if (!isPristine.current || !hasFailures) return;
     setTab('failed');
-    if (chosen === '') setPart('activity');
+    if (selected === '') setPane('activity');
   }, [hasFailures]);
-  useWindowEvents(setChosen);
+  useWindowEvents(setSelected);
 
-  const choose = (name: string): void => {
-    if (isUnsaved && name !== chosen && !confirm('Leave without saving?')) return;
-    isUntouched.current = false;
+  const select = (name: string): void => {
+    if (isUnsaved && name !== selected && !confirm('Leave without saving?')) return;
+    isPristine.current = false;
     setUnsaved(false);
-    setChosen(name);
-    setPart('value');
+    setSelected(name);
+    setPane('value');
     history.replaceState(null, '', name === '' ? location.pathname : `#key=${encodeURIComponent(name)}`);
   };
-  const openPart = (next: Part): void => {
-    isUntouched.current = false;
-    setPart(next);
+  const openPane = (next: Pane): void => {
+    isPristine.current = false;
+    setPane(next);
   };
   return (
     <div
-      class={`screen${isTroubled ? ' troubled' : ''}`}
-      data-part={part}
-      onInput={() => (isUntouched.current = false)}
+      class={`screen${hasIncident ? ' troubled' : ''}`}
+      data-part={pane}
+      onInput={() => (isPristine.current = false)}
     >
-      <Top seen={seen} />
-      <Alarm seen={seen} />
+      <Header snapshot={snapshot} />
+      <Alarm snapshot={snapshot} />
       <main>
-        <Keys tree={tree} queues={found.queues} chosen={chosen} onChoose={choose} />
+        <Keys tree={tree} queues={queueScan.queues} selected={selected} onSelect={select} />
         <section class="value" aria-label="Value">
-          {chosen === '' ? (
+          {selected === '' ? (
             <p class="facts faint">
               Choose a key on the left, or type its name in the search box and press Enter.
             </p>
           ) : (
             <KeyView
-              key={chosen}
-              name={chosen}
-              mayWrite={activity?.may_write ?? seen.person?.writes ?? true}
-              onFound={() => tree.reveal(chosen)}
+              key={selected}
+              name={selected}
+              canWrite={activity?.may_write ?? snapshot.user?.writes ?? true}
+              onFound={() => tree.reveal(selected)}
               onUnsaved={setUnsaved}
               onDeleted={() => {
-                tree.forget(chosen);
-                choose('');
+                tree.remove(selected);
+                select('');
               }}
             />
           )}
         </section>
-        {chosen === '' ? (
+        {selected === '' ? (
           <section class="about" aria-label="About this key" />
         ) : (
-          <AboutKey
-            key={chosen}
-            name={queueKeyOf(chosen)}
+          <KeyDetails
+            key={selected}
+            name={toQueueMetaKey(selected)}
             activity={activity}
-            failures={seen.requests.failed.filter(
-              (request) => (request.key ?? request.key_base64) !== undefined && nameOf(request) === chosen,
+            failures={snapshot.requests.failed.filter(
+              (request) =>
+                (request.key ?? request.key_base64) !== undefined && toDisplayName(request) === selected,
             )}
           />
         )}
-        <Activity
-          seen={seen}
-          found={found}
+        <ActivityPane
+          snapshot={snapshot}
+          queueScan={queueScan}
           tab={tab}
           onTab={(next) => {
-            isUntouched.current = false;
+            isPristine.current = false;
             setTab(next);
           }}
-          onOpen={choose}
+          onOpen={select}
         />
       </main>
       <nav class="parts" aria-label="Console panes">
-        {parts.map(([name, title]) => (
-          <button key={name} type="button" aria-current={name === part} onClick={() => openPart(name)}>
+        {panes.map(([name, title]) => (
+          <button key={name} type="button" aria-current={name === pane} onClick={() => openPane(name)}>
             {title}
           </button>
         ))}
@@ -128,23 +129,23 @@ function Console(): JSX.Element {
 /** Listens for changes of the key in the URL, and for keyboard shortcuts. */
 function useWindowEvents(onKey: (name: string) => void): void {
   useEffect(() => {
-    const follow = (): void => onKey(keyOfAddress());
-    addEventListener('hashchange', follow);
-    addEventListener('keydown', goToPart);
+    const onHashChange = (): void => onKey(readKeyFromUrl());
+    addEventListener('hashchange', onHashChange);
+    addEventListener('keydown', handleShortcut);
     return () => {
-      removeEventListener('hashchange', follow);
-      removeEventListener('keydown', goToPart);
+      removeEventListener('hashchange', onHashChange);
+      removeEventListener('keydown', handleShortcut);
     };
   }, []);
 }
 
 /** Maps a queue name to the queue's `meta` key, which exists for as long as the queue does. Other names are returned unchanged. */
-function queueKeyOf(name: string): string {
+function toQueueMetaKey(name: string): string {
   return isQueueName(name) ? `${name}:meta` : name;
 }
 
 /** Reads the selected key from the URL fragment. The key is kept in the URL so that a link or a reload opens the same key. */
-function keyOfAddress(): string {
+function readKeyFromUrl(): string {
   const [, name = ''] = /^#key=(.+)$/.exec(location.hash) ?? [];
   try {
     return decodeURIComponent(name);
@@ -157,18 +158,20 @@ function keyOfAddress(): string {
  * For each pane, two CSS selectors: the pane itself, and the element in it that F6 focuses. The console has no single-letter shortcuts, as
  * they would interfere with typing.
  */
-const stops = [
+const focusTargets = [
   ['.keys', '#key'],
   ['.value', '.value :is(textarea, input, button)'],
   ['.about', '.about'],
   ['.activity', '.activity [role=tab][aria-selected=true]'],
 ] as const;
 
-function goToPart(event: KeyboardEvent): void {
+function handleShortcut(event: KeyboardEvent): void {
   const isCommand = event.ctrlKey || event.metaKey;
   if (event.key === 'F6') {
-    const at = stops.findIndex(([part]) => document.querySelector(part)?.contains(document.activeElement));
-    const next = stops.at((at + (event.shiftKey ? -1 : 1)) % stops.length);
+    const at = focusTargets.findIndex(([pane]) =>
+      document.querySelector(pane)?.contains(document.activeElement),
+    );
+    const next = focusTargets.at((at + (event.shiftKey ? -1 : 1)) % focusTargets.length);
     document.querySelector<HTMLElement>(next?.[1] ?? '#key')?.focus();
   } else if (isCommand && event.key === 'k') document.getElementById('key')?.focus();
   else if (isCommand && event.key === 's') document.getElementById('write')?.click();
@@ -176,5 +179,5 @@ function goToPart(event: KeyboardEvent): void {
   event.preventDefault();
 }
 
-const place = document.getElementById('console');
-if (place !== null) render(<Console />, place);
+const container = document.getElementById('console');
+if (container !== null) render(<Console />, container);

@@ -1,17 +1,17 @@
 /** The props shared by the editors of all value types. */
 
-import type { AboutPage } from '../src/frontends/http/console/console-schemas.ts';
+import type { KeyInfoPage } from '../src/frontends/http/console/console-schemas.ts';
 
-export type AboutValue = AboutPage['keys'][number] & {
+export type ValueMetadata = KeyInfoPage['keys'][number] & {
   /** The media type for a new text value. */
   readonly newType?: string | undefined;
 };
 
 export interface EditorProps {
   readonly name: string;
-  readonly about: AboutValue;
+  readonly metadata: ValueMetadata;
   /** An opaque string that changes whenever the key is modified. */
   readonly version: string;
-  readonly mayWrite: boolean;
+  readonly canWrite: boolean;
   readonly onSaved: () => void;
 }

@@ -5,8 +5,8 @@
  * never briefly empty. An empty collection is deleted, and its expiry is lost.
  */
 
-import { wordOf, type Word } from './node.ts';
-import { msOfDuration } from './text.ts';
+import { toArg, type Arg } from './api-client.ts';
+import { parseDurationMs } from './format.ts';
 
 /** A collection element as a table row with editable cells. */
 export interface Element {
@@ -26,16 +26,16 @@ export interface Edit {
 }
 
 /** A Redis command without its key argument. All commands in a plan use the same key. */
-export type Call = readonly Word[];
+export type Call = readonly Arg[];
 
 export interface Check {
   /** The index of the edit that this check guards. */
   readonly edit: number;
   readonly call: Call;
   /** The expected reply; undefined for nil. */
-  readonly is: string | undefined;
+  readonly expected: string | undefined;
   /** The name that must be unused, if this check guards against overwriting another element. */
-  readonly freeName?: string;
+  readonly unusedName?: string;
 }
 
 export interface Plan {
@@ -51,7 +51,7 @@ export interface Planner {
 
 /** The commands for a collection whose elements have unique names: a hash, set or sorted set. */
 interface NamedElements {
-  readonly nameAt: number;
+  readonly nameIndex: number;
   /**
    * The command that reads one element. `reply` computes the command's expected reply from the element's cells, which are undefined if the
    * element should not exist.
@@ -62,8 +62,8 @@ interface NamedElements {
   readonly remove: string;
 }
 
-export const hashPlanner: Planner = namedPlanner({
-  nameAt: 0,
+export const hashPlanner: Planner = createNamedPlanner({
+  nameIndex: 0,
   read: 'HGET',
   reply: (cells) => cells?.[1],
   write: writeField,
@@ -75,7 +75,7 @@ function writeField(
   [name = '', value = '', expires = '']: readonly string[],
   before: Element | undefined,
 ): Call {
-  const field = [wordOf(name), wordOf(value)];
+  const field = [toArg(name), toArg(value)];
   if (before?.expiresAtMs !== undefined && expires === before.cells[2])
     return [
       'HSETEX',
@@ -84,23 +84,23 @@ function writeField(
       1,
       ...field,
     ];
-  const ttlMs = msOfDuration(expires) ?? Infinity;
+  const ttlMs = parseDurationMs(expires) ?? Infinity;
   return ttlMs === Infinity ? ['HSET', ...field] : ['HSETEX', 'PX', ttlMs, 'FIELDS', 1, ...field];
 }
 
-export const setPlanner: Planner = namedPlanner({
-  nameAt: 0,
+export const setPlanner: Planner = createNamedPlanner({
+  nameIndex: 0,
   read: 'SISMEMBER',
   reply: (cells) => (cells === undefined ? '0' : '1'),
-  write: (cells) => ['SADD', ...cells.map(wordOf)],
+  write: (cells) => ['SADD', ...cells.map(toArg)],
   remove: 'SREM',
 });
 
-export const sortedSetPlanner: Planner = namedPlanner({
-  nameAt: 1,
+export const sortedSetPlanner: Planner = createNamedPlanner({
+  nameIndex: 1,
   read: 'ZSCORE',
   reply: (cells) => cells?.[0],
-  write: (cells) => ['ZADD', ...cells.map(wordOf)],
+  write: (cells) => ['ZADD', ...cells.map(toArg)],
   remove: 'ZREM',
 });
 
@@ -110,10 +110,10 @@ const removedItem = '\u0000removed by the console\u0000';
 export const listPlanner: Planner = {
   plan: (edits) => {
     const checks = edits.flatMap(({ before }, edit) =>
-      before === undefined ? [] : [{ edit, call: ['LINDEX', before.id], is: before.cells[0] }],
+      before === undefined ? [] : [{ edit, call: ['LINDEX', before.id], expected: before.cells[0] }],
     );
     const writes = edits.map(({ before, after }) => {
-      const item = after === undefined ? removedItem : wordOf(after[0] ?? '');
+      const item = after === undefined ? removedItem : toArg(after[0] ?? '');
       return before === undefined ? ['RPUSH', item] : ['LSET', before.id, item];
     });
     const removed = edits.filter(({ after }) => after === undefined).length;
@@ -122,29 +122,29 @@ export const listPlanner: Planner = {
 };
 
 /** Returns a name that occurs in more than one edited row, or undefined if all names are unique. */
-export function duplicateName({ nameOf }: Planner, edits: readonly Edit[]): string | undefined {
+export function findDuplicateName({ nameOf }: Planner, edits: readonly Edit[]): string | undefined {
   if (nameOf === undefined) return undefined;
   const names = edits.flatMap(({ after }) => (after === undefined ? [] : nameOf(after)));
   return names.find((name, at) => names.indexOf(name) < at);
 }
 
-function namedPlanner({ nameAt, read, reply, write, remove }: NamedElements): Planner {
-  const nameOf = (cells: readonly string[]): string => cells[nameAt] ?? '';
+function createNamedPlanner({ nameIndex, read, reply, write, remove }: NamedElements): Planner {
+  const nameOf = (cells: readonly string[]): string => cells[nameIndex] ?? '';
   const plan = (edits: readonly Edit[]): Plan => {
-    const formerNames = new Set(edits.flatMap(({ before }) => before?.id ?? []));
-    const written = edits.flatMap(({ after }) => (after === undefined ? [] : [after]));
-    const newNames = new Set(written.map(nameOf));
+    const oldNames = new Set(edits.flatMap(({ before }) => before?.id ?? []));
+    const writtenRows = edits.flatMap(({ after }) => (after === undefined ? [] : [after]));
+    const newNames = new Set(writtenRows.map(nameOf));
     const checks: Check[] = [];
     for (const [edit, { before, after }] of edits.entries()) {
       if (before !== undefined)
-        checks.push({ edit, call: [read, wordOf(before.id)], is: reply(before.cells) });
-      const freeName = after && nameOf(after);
-      if (freeName !== undefined && !formerNames.has(freeName))
-        checks.push({ edit, call: [read, wordOf(freeName)], is: reply(undefined), freeName });
+        checks.push({ edit, call: [read, toArg(before.id)], expected: reply(before.cells) });
+      const unusedName = after && nameOf(after);
+      if (unusedName !== undefined && !oldNames.has(unusedName))
+        checks.push({ edit, call: [read, toArg(unusedName)], expected: reply(undefined), unusedName });
     }
-    const removed = [...formerNames].filter((name) => !newNames.has(name));
+    const removed = [...oldNames].filter((name) => !newNames.has(name));
     const writes = edits.flatMap(({ before, after }) => (after === undefined ? [] : [write(after, before)]));
-    return { checks, calls: [...writes, ...removed.map((name) => [remove, wordOf(name)])] };
+    return { checks, calls: [...writes, ...removed.map((name) => [remove, toArg(name)])] };
   };
   return { plan, nameOf };
 }

@@ -13,16 +13,16 @@ const failuresListedMin = 50;
 const slowListedMin = 128;
 
 /** The number of failures in the last ten minutes. Only the last minute is counted exactly. */
-export function failedCount({ failed, failed_last_minute: lastMinute }: RequestsPage): RequestCount {
+export function countFailed({ failed, failed_last_minute: lastMinute }: RequestsPage): RequestCount {
   const count = Math.max(failed.length, lastMinute);
   return { count, isLowerBound: count > failed.length || count >= failuresListedMin };
 }
 
-export function slowCount({ slow }: RequestsPage): RequestCount {
+export function countSlow({ slow }: RequestsPage): RequestCount {
   return { count: slow.length, isLowerBound: slow.length >= slowListedMin };
 }
 
 /** Formats a count as `12`, or as `200+` if it is a lower bound. */
-export function countText({ count, isLowerBound }: RequestCount): string {
+export function formatRequestCount({ count, isLowerBound }: RequestCount): string {
   return `${count.toLocaleString('en')}${isLowerBound ? '+' : ''}`;
 }

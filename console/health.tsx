@@ -3,35 +3,35 @@
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
 import type { ClusterStats } from '../src/frontends/http/console/console-schemas.ts';
-import type { Member, Seen } from './cluster.ts';
-import { failedCount } from './failure-counts.ts';
+import type { Member, ClusterSnapshot } from './cluster.ts';
+import { countFailed } from './failure-counts.ts';
 import { Table } from './table.tsx';
-import { countOf, several, sizeOf } from './text.ts';
-import { troubleOf, type Hurt } from './trouble.ts';
+import { formatCount, pluralize, formatSize } from './format.ts';
+import { detectIncident, type AffectedClient } from './incident.ts';
 
-export function Top({ seen }: { readonly seen: Seen }): JSX.Element {
-  const { cluster, person } = seen;
+export function Header({ snapshot }: { readonly snapshot: ClusterSnapshot }): JSX.Element {
+  const { cluster, user } = snapshot;
   return (
     <header class="top">
       <h1>mini-dynamo</h1>
-      <Health seen={seen} />
+      <Health snapshot={snapshot} />
       {cluster !== undefined && (
         <>
           <button class="nodes" popovertarget="nodes" title="Node details">
             {cluster.members.slice(0, 9).map((member) => (
-              <span key={member.id} class={isWell(member) ? '' : 'trouble'}>
-                <Mark member={member} />
+              <span key={member.id} class={isUp(member) ? '' : 'trouble'}>
+                <StateIcon member={member} />
                 {member.id}
-                {isWell(member) ? '' : ` ${member.state}`}
+                {isUp(member) ? '' : ` ${member.state}`}
               </span>
             ))}
           </button>
-          <Nodes cluster={cluster} seen={seen} />
+          <Nodes cluster={cluster} snapshot={snapshot} />
         </>
       )}
-      {typeof person?.name === 'string' && (
+      {typeof user?.name === 'string' && (
         <span class="person faint">
-          {person.name}, {person.admin ? 'admin' : person.writes ? 'read-write' : 'read-only'}
+          {user.name}, {user.admin ? 'admin' : user.writes ? 'read-write' : 'read-only'}
         </span>
       )}
       <a href="ui/playground/">Playground</a>
@@ -40,54 +40,60 @@ export function Top({ seen }: { readonly seen: Seen }): JSX.Element {
 }
 
 /** Shows a node's state as a shape, so that it can be read without relying on colour. */
-export function Mark({ member }: { readonly member: Pick<Member, 'state'> }): JSX.Element {
-  return <i class={isWell(member) ? 'mark' : 'mark down'} />;
+export function StateIcon({ member }: { readonly member: Pick<Member, 'state'> }): JSX.Element {
+  return <i class={isUp(member) ? 'mark' : 'mark down'} />;
 }
 
-export function isWell({ state }: Pick<Member, 'state'>): boolean {
+export function isUp({ state }: Pick<Member, 'state'>): boolean {
   return state === 'up';
 }
 
-function Health({ seen }: { readonly seen: Seen }): JSX.Element {
-  const { cluster, requests, isAbsent, atMs } = seen;
-  const isTroubled = troubleOf(seen) !== undefined;
+function Health({ snapshot }: { readonly snapshot: ClusterSnapshot }): JSX.Element {
+  const { cluster, requests, isUnreachable, atMs } = snapshot;
+  const hasIncident = detectIncident(snapshot) !== undefined;
   let text = 'Connecting…';
-  if (isTroubled) text = isAbsent || cluster === undefined ? '' : `Reported by ${cluster.id}`;
+  if (hasIncident) text = isUnreachable || cluster === undefined ? '' : `Reported by ${cluster.id}`;
   else if (cluster !== undefined) {
     const count = cluster.members.length;
     const up = count === 1 ? 'The node is up' : `All ${count} nodes are up`;
-    const failed = failedCount(requests);
+    const failed = countFailed(requests);
     text =
       failed.count === 0
         ? `${up}, and no request failed in the last 10 minutes.`
-        : `${up}. ${failed.isLowerBound ? 'At least ' : ''}${several(failed.count, 'request')} failed in the last 10 minutes.`;
+        : `${up}. ${failed.isLowerBound ? 'At least ' : ''}${pluralize(failed.count, 'request')} failed in the last 10 minutes.`;
   } else if (atMs > 0) text = 'The cluster is available.';
   return (
     <p class="health">
-      <strong role="status" class={isTroubled ? 'faint' : ''}>
+      <strong role="status" class={hasIncident ? 'faint' : ''}>
         {text}
       </strong>{' '}
-      {cluster !== undefined && !isTroubled && <span class="faint">{loadOf(cluster)}</span>}
+      {cluster !== undefined && !hasIncident && <span class="faint">{formatLoad(cluster)}</span>}
     </p>
   );
 }
 
 /** The current request rate and average latency across all nodes. */
-function loadOf({ members }: ClusterStats): string {
+function formatLoad({ members }: ClusterStats): string {
   const latest = members.flatMap(({ recent }) => {
     const rate = recent?.requests.at(-1);
-    return rate === undefined ? [] : [{ rate, answerMs: recent?.answer_ms.at(-1) ?? 0 }];
+    return rate === undefined ? [] : [{ rate, latencyMs: recent?.answer_ms.at(-1) ?? 0 }];
   });
   const rate = latest.reduce((sum, each) => sum + each.rate, 0);
   if (rate < 1) return '';
-  const answerMs = latest.reduce((sum, each) => sum + each.rate * each.answerMs, 0) / rate;
-  const requests = `${countOf(Math.round(rate))} ${Math.round(rate) === 1 ? 'request' : 'requests'} per second`;
-  return answerMs === 0 ? requests : `${requests}, ${Number(answerMs.toPrecision(2))} ms average latency`;
+  const latencyMs = latest.reduce((sum, each) => sum + each.rate * each.latencyMs, 0) / rate;
+  const requests = `${formatCount(Math.round(rate))} ${Math.round(rate) === 1 ? 'request' : 'requests'} per second`;
+  return latencyMs === 0 ? requests : `${requests}, ${Number(latencyMs.toPrecision(2))} ms average latency`;
 }
 
-function Nodes({ cluster, seen }: { readonly cluster: ClusterStats; readonly seen: Seen }): JSX.Element {
+function Nodes({
+  cluster,
+  snapshot,
+}: {
+  readonly cluster: ClusterStats;
+  readonly snapshot: ClusterSnapshot;
+}): JSX.Element {
   const { quorum, siblings, cluster_level: level } = cluster;
-  const programs = [...new Set(cluster.members.flatMap(({ program }) => program ?? []))];
+  const versions = [...new Set(cluster.members.flatMap(({ program }) => program ?? []))];
   const prefixes = siblings.map((entry) => (typeof entry === 'string' ? entry : entry.prefix));
   return (
     <div id="nodes" popover="auto">
@@ -98,35 +104,40 @@ function Nodes({ cluster, seen }: { readonly cluster: ClusterStats; readonly see
           columns={[
             {
               title: 'Node',
-              isName: true,
+              isRowHeader: true,
               cell: (member) => (
                 <>
-                  <Mark member={member} />
+                  <StateIcon member={member} />
                   {member.url === null ? member.id : <a href={`${member.url}/ui`}>{member.id}</a>}
                 </>
               ),
             },
             {
               title: 'State',
-              cell: (member) => <span class={isWell(member) ? '' : 'trouble'}>{member.state}</span>,
+              cell: (member) => <span class={isUp(member) ? '' : 'trouble'}>{member.state}</span>,
             },
-            { title: 'Requests/s', kind: 'n', cell: ({ recent }) => figure(recent?.requests.at(-1)) },
-            { title: 'Keys', kind: 'n', cell: ({ keys }) => figure(keys) },
+            {
+              title: 'Requests/s',
+              className: 'n',
+              cell: ({ recent }) => formatStat(recent?.requests.at(-1)),
+            },
+            { title: 'Keys', className: 'n', cell: ({ keys }) => formatStat(keys) },
             { title: 'In sync', cell: (member) => member.level ?? '–' },
-            { title: 'Hints', cell: keptBy },
+            { title: 'Hints', cell: formatHints },
           ]}
         />
       </div>
       <ul class="faint">
-        {seen.caches.map((cache) => (
+        {snapshot.caches.map((cache) => (
           <li key={cache.prefix}>
             {cache.prefix === '' ? 'All keys' : `Keys under ${cache.prefix}`} use{' '}
-            {cache.used_bytes === null ? 'at most' : `${sizeOf(cache.used_bytes)} of`} {sizeOf(cache.bytes)}
+            {cache.used_bytes === null ? 'at most' : `${formatSize(cache.used_bytes)} of`}{' '}
+            {formatSize(cache.bytes)}
           </li>
         ))}
         <li>
           {quorum.n === 1 ? 'One replica' : `${quorum.n} replicas`} of each key · version{' '}
-          {programs.join(' and ') || 'unknown'}, compatibility level {level}
+          {versions.join(' and ') || 'unknown'}, compatibility level {level}
           {prefixes.length > 0 && ` · siblings under ${prefixes.join(', ')}`} · reported by {cluster.id}
         </li>
       </ul>
@@ -134,49 +145,49 @@ function Nodes({ cluster, seen }: { readonly cluster: ClusterStats; readonly see
   );
 }
 
-function figure(value: number | undefined): string {
-  return value === undefined ? '–' : countOf(Math.round(value));
+function formatStat(value: number | undefined): string {
+  return value === undefined ? '–' : formatCount(Math.round(value));
 }
 
-function keptBy({ hints }: Member): string {
+function formatHints({ hints }: Member): string {
   if (hints === undefined) return '–';
-  const kept = Object.entries(hints).map(([target, count]) => `${several(count, 'write')} for ${target}`);
-  return kept.join(', ') || 'none';
+  const parts = Object.entries(hints).map(([target, count]) => `${pluralize(count, 'write')} for ${target}`);
+  return parts.join(', ') || 'none';
 }
 
-export function Alarm({ seen }: { readonly seen: Seen }): JSX.Element | null {
-  const trouble = troubleOf(seen);
-  if (trouble === undefined) return null;
-  const { what, hurt, todo, others } = trouble;
+export function Alarm({ snapshot }: { readonly snapshot: ClusterSnapshot }): JSX.Element | null {
+  const incident = detectIncident(snapshot);
+  if (incident === undefined) return null;
+  const { cause, impact, action, otherNodes } = incident;
   return (
     <section class="alarm" aria-label="What is wrong">
       <div class="what" role="alert">
         <h2>
           <i class="mark down" />
-          {what.title}
+          {cause.title}
         </h2>
-        <p>{what.text}</p>
+        <p>{cause.text}</p>
       </div>
       <div class="hurt">
-        <h2>{hurt.title}</h2>
+        <h2>{impact.title}</h2>
         <ul>
-          {hurt.clients.map((client) => (
-            <HurtClient key={client.client} hurt={client} />
+          {impact.clients.map((client) => (
+            <AffectedClientRow key={client.client} impact={client} />
           ))}
-          {hurt.clients.length > 0 && (
+          {impact.clients.length > 0 && (
             <li class="axis" aria-hidden="true">
               <span>1 min ago</span>
               <span>now</span>
             </li>
           )}
         </ul>
-        <p>{hurt.text}</p>
+        <p>{impact.text}</p>
       </div>
       <div class="todo">
-        <h2>{todo.title}</h2>
+        <h2>{action.title}</h2>
         <p>
-          {todo.text}
-          {others.map(({ id, url }) => (
+          {action.text}
+          {otherNodes.map(({ id, url }) => (
             <>
               {' '}
               <a key={id} href={`${url}/ui`}>
@@ -185,27 +196,27 @@ export function Alarm({ seen }: { readonly seen: Seen }): JSX.Element | null {
             </>
           ))}
         </p>
-        {todo.command !== undefined && <Command text={todo.command} />}
-        <p>{todo.further}</p>
+        {action.command !== undefined && <Command text={action.command} />}
+        <p>{action.followUp}</p>
       </div>
     </section>
   );
 }
 
 /** One client's failures, with a chart of the last minute that shows whether they are still occurring. */
-function HurtClient({ hurt }: { readonly hurt: Hurt }): JSX.Element {
-  const highest = Math.max(1, ...hurt.seconds);
-  const bars = hurt.seconds.flatMap((count, second) =>
+function AffectedClientRow({ impact }: { readonly impact: AffectedClient }): JSX.Element {
+  const highest = Math.max(1, ...impact.seconds);
+  const bars = impact.seconds.flatMap((count, second) =>
     count === 0 ? [] : [`M${second + 0.5} 10V${(10 - 3 - (7 * count) / highest).toFixed(1)}`],
   );
   return (
     <li>
-      <strong class="client">{hurt.client}</strong>
+      <strong class="client">{impact.client}</strong>
       <svg viewBox="0 0 60 10" preserveAspectRatio="none" aria-hidden="true">
         <path d={bars.join('')} />
       </svg>
       <span>
-        <strong>{hurt.title}</strong> {hurt.text}
+        <strong>{impact.title}</strong> {impact.text}
       </span>
     </li>
   );

@@ -12,7 +12,7 @@ export type JsonTree = string | readonly JsonTree[] | ReadonlyMap<string, JsonTr
 /** The style of single-line JSON. `compact` has no spaces. `spaced` has a space after each comma and colon, as in Python's output. */
 export type LineStyle = 'compact' | 'spaced';
 
-const token = /"[^"\\]*(?:\\.[^"\\]*)*"|[{}[\],:]|[^\s"{}[\],:]+/g;
+const tokenPattern = /"[^"\\]*(?:\\.[^"\\]*)*"|[{}[\],:]|[^\s"{}[\],:]+/g;
 /** The maximum indentation level. The cap keeps the output size linear in the input size. */
 const indentsMax = 32;
 /** The maximum nesting depth of a tree. Trees are traversed recursively, so a deeper tree could overflow the stack. */
@@ -28,30 +28,30 @@ export function isJson(text: string): boolean {
 }
 
 /** Detects the style of single-line JSON. Returns undefined if the text is invalid or matches neither style exactly. */
-export function lineStyleOf(text: string): LineStyle | undefined {
+export function detectLineStyle(text: string): LineStyle | undefined {
   if (!isJson(text)) return undefined;
-  return (['compact', 'spaced'] as const).find((style) => oneLineJson(text, style) === text);
+  return (['compact', 'spaced'] as const).find((style) => toOneLineJson(text, style) === text);
 }
 
 /** Reformats valid JSON as a single line. */
-export function oneLineJson(text: string, style: LineStyle): string {
-  const blank = style === 'spaced' ? ' ' : '';
-  return tokensOf(text)
-    .map((each) => (each === ',' || each === ':' ? each + blank : each))
+export function toOneLineJson(text: string, style: LineStyle): string {
+  const space = style === 'spaced' ? ' ' : '';
+  return tokenize(text)
+    .map((token) => (token === ',' || token === ':' ? token + space : token))
     .join('');
 }
 
 /** Pretty-prints single-line JSON. Returns undefined for any other text. */
 export function prettyJson(text: string): string | undefined {
-  return lineStyleOf(text) === undefined ? undefined : indented(tokensOf(text));
+  return detectLineStyle(text) === undefined ? undefined : indentTokens(tokenize(text));
 }
 
 /** Parses JSON into a tree. Returns undefined if the JSON is invalid or nested too deeply. */
-export function treeOf(text: string): JsonTree | undefined {
+export function parseJsonTree(text: string): JsonTree | undefined {
   if (!isJson(text)) return undefined;
-  const tokens = tokensOf(text).filter((each) => each !== ',' && each !== ':');
+  const tokens = tokenize(text).filter((token) => token !== ',' && token !== ':');
   let depth = 0;
-  if (tokens.some((each) => (depth += Number(isOpening(each)) - Number(isClosing(each))) > treeDepthMax))
+  if (tokens.some((token) => (depth += Number(isOpening(token)) - Number(isClosing(token))) > treeDepthMax))
     return undefined;
   let at = 0;
   const next = (): JsonTree => {
@@ -61,7 +61,7 @@ export function treeOf(text: string): JsonTree | undefined {
     const fields = new Map<string, JsonTree>();
     while (!isClosing(tokens[at])) {
       if (first === '[') items.push(next());
-      else fields.set(normalString(tokens[at++] ?? ''), next());
+      else fields.set(normalizeString(tokens[at++] ?? ''), next());
     }
     at++;
     return first === '[' ? items : fields;
@@ -70,43 +70,43 @@ export function treeOf(text: string): JsonTree | undefined {
 }
 
 /** Serialises a tree as compact JSON. `leafText` can rewrite each string, number and literal. */
-export function textOfTree(tree: JsonTree, leafText = (leaf: string): string => leaf): string {
+export function stringifyJsonTree(tree: JsonTree, leafText = (leaf: string): string => leaf): string {
   if (typeof tree === 'string') return leafText(tree);
-  if (!isFields(tree)) return `[${tree.map((item) => textOfTree(item, leafText)).join()}]`;
-  return `{${Array.from(tree, ([name, value]) => `${name}:${textOfTree(value, leafText)}`).join()}}`;
+  if (!isObjectNode(tree)) return `[${tree.map((item) => stringifyJsonTree(item, leafText)).join()}]`;
+  return `{${Array.from(tree, ([name, value]) => `${name}:${stringifyJsonTree(value, leafText)}`).join()}}`;
 }
 
-export function isFields(tree: JsonTree): tree is ReadonlyMap<string, JsonTree> {
+export function isObjectNode(tree: JsonTree): tree is ReadonlyMap<string, JsonTree> {
   return tree instanceof Map;
 }
 
 /** Normalises the escapes of a string token. Other tokens are returned unchanged. */
-export function normalString(leaf: string): string {
+export function normalizeString(leaf: string): string {
   return leaf.startsWith('"') ? JSON.stringify(JSON.parse(leaf)) : leaf;
 }
 
-function tokensOf(text: string): readonly string[] {
-  return text.match(token) ?? [];
+function tokenize(text: string): readonly string[] {
+  return text.match(tokenPattern) ?? [];
 }
 
 /** Indents tokens as `JSON.stringify(value, null, 2)` would. */
-function indented(tokens: readonly string[]): string {
+function indentTokens(tokens: readonly string[]): string {
   let [text, depth] = ['', 0];
-  for (const [at, each] of tokens.entries()) {
-    const former = tokens[at - 1];
-    if (isClosing(each)) depth--;
-    const startsLine = former === ',' || isOpening(former) !== isClosing(each);
+  for (const [at, token] of tokens.entries()) {
+    const previous = tokens[at - 1];
+    if (isClosing(token)) depth--;
+    const startsLine = previous === ',' || isOpening(previous) !== isClosing(token);
     if (startsLine) text += `\n${'  '.repeat(Math.min(depth, indentsMax))}`;
-    text += each === ':' ? ': ' : each;
-    if (isOpening(each)) depth++;
+    text += token === ':' ? ': ' : token;
+    if (isOpening(token)) depth++;
   }
   return text;
 }
 
-function isOpening(each: string | undefined): boolean {
-  return each === '[' || each === '{';
+function isOpening(token: string | undefined): boolean {
+  return token === '[' || token === '{';
 }
 
-function isClosing(each: string | undefined): boolean {
-  return each === ']' || each === '}';
+function isClosing(token: string | undefined): boolean {
+  return token === ']' || token === '}';
 }

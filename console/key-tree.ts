@@ -1,12 +1,12 @@
 /**
  * The key tree, loaded lazily as the user expands it. A branch is a key prefix that ends in `/` or `:`. The node scans keys in pages of a
- * few thousand, and reports the fraction of all keys that each page covers (`share`). A branch's key count is extrapolated from that
+ * few thousand, and reports the fraction of all keys that each page covers (`progress`). A branch's key count is extrapolated from that
  * fraction until the scan is complete.
  */
 
 import type { TreePage } from '../src/frontends/http/console/console-schemas.ts';
-import { escaped, nameOf } from './key-names.ts';
-import { ask, messageOf } from './node.ts';
+import { percentEncode, toDisplayName } from './key-names.ts';
+import { fetchJson, errorMessage } from './api-client.ts';
 
 /** A row of the tree. Clicking a `more` row resumes a paused scan. */
 export type Row =
@@ -15,17 +15,17 @@ export type Row =
       readonly name: string;
       readonly level: number;
       readonly isOpen: boolean;
-      readonly about: number;
+      readonly keyCount: number;
       readonly isEstimate: boolean;
     }
   | { readonly kind: 'key'; readonly name: string; readonly level: number; readonly label: string }
   | { readonly kind: 'more'; readonly name: string; readonly level: number; readonly label: string };
 
-const order = new Intl.Collator('en', { numeric: true });
+const collator = new Intl.Collator('en', { numeric: true });
 /** A scan pauses once it has found this many new keys. */
-const keysAtOnce = 200;
+const keysPerScan = 200;
 /** The maximum number of pages that a scan reads before it pauses. */
-const pagesAtOnceMax = 40;
+const pagesPerScanMax = 40;
 /**
  * A complete listing of at most this many pages is reloaded on every refresh. The limit is above 1 because a busy node may split even a
  * small listing into several pages.
@@ -36,49 +36,52 @@ const shortPagesMax = 3;
 class Listing {
   readonly query: string;
   readonly keys = new Set<string>();
-  readonly seen = new Map<string, number>();
+  readonly scannedCounts = new Map<string, number>();
   /** Key counts per top-level branch. The node includes them in the first page of a multi-page listing. */
-  readonly counted = new Map<string, number>();
+  readonly reportedCounts = new Map<string, number>();
   hasMoreBranches = false;
-  share = 0;
+  progress = 0;
   pages = 0;
   /** The scan cursor: undefined before the first page, and null after the last page. */
   cursor: string | null | undefined;
-  problem = '';
+  errorText = '';
   isReading = false;
   /** Whether a replacement for this listing is being loaded. */
-  #isRenewing = false;
+  #isReloading = false;
   /** The number of refreshes since this listing was last read. */
   #age = 0;
   /** The key that the user opened, or the branch that contains it. It is shown even if the scan has not reached it yet. */
   revealed: { readonly name: string; readonly isBranch: boolean } | undefined;
-  #reading = new AbortController();
+  #abortController = new AbortController();
 
   constructor(query: string) {
     this.query = query;
   }
 
   /** Reads pages until there are enough new rows for a screen. Calls `onPage` after each page. */
-  async read(onPage: () => void, pagesMax = pagesAtOnceMax): Promise<void> {
+  async read(onPage: () => void, pagesMax = pagesPerScanMax): Promise<void> {
     if (this.isReading || this.cursor === null) return;
     this.isReading = true;
-    this.#reading = new AbortController();
-    const { signal } = this.#reading;
-    const [keys, branches] = [this.keys.size, this.seen.size];
+    this.#abortController = new AbortController();
+    const { signal } = this.#abortController;
+    const [keys, branches] = [this.keys.size, this.scannedCounts.size];
     try {
       for (let page = 0; page < pagesMax && this.cursor !== null; page++) {
         const cursor = this.cursor === undefined ? '' : `&cursor=${this.cursor}`;
-        this.#add(await ask<TreePage>(`keys/tree?${this.query}${cursor}`, { signal }));
-        this.problem = '';
+        this.#add(await fetchJson<TreePage>(`keys/tree?${this.query}${cursor}`, { signal }));
+        this.errorText = '';
         onPage();
         if (
-          this.keys.size >= keys + keysAtOnce ||
-          (branches === 0 && this.seen.size > 0 && this.share > 0.01 && this.pages >= shortPagesMax)
+          this.keys.size >= keys + keysPerScan ||
+          (branches === 0 &&
+            this.scannedCounts.size > 0 &&
+            this.progress > 0.01 &&
+            this.pages >= shortPagesMax)
         )
           break;
       }
     } catch (error) {
-      if (!signal.aborted) this.problem = messageOf(error);
+      if (!signal.aborted) this.errorText = errorMessage(error);
     }
     this.isReading = false;
     onPage();
@@ -88,44 +91,44 @@ class Listing {
    * Loads a replacement listing whose scan gets as far as this listing's scan. Returns undefined if no refresh is due, the load fails, or
    * this listing has grown in the meantime.
    */
-  async renewedIfDue(): Promise<Listing | undefined> {
-    const { pages, share, cursor } = this;
+  async reloadIfDue(): Promise<Listing | undefined> {
+    const { pages, progress, cursor } = this;
     const isShort = cursor === null && pages <= shortPagesMax;
-    if (this.#isRenewing || this.isReading || (!isShort && ++this.#age < pages)) return undefined;
-    this.#isRenewing = true;
+    if (this.#isReloading || this.isReading || (!isShort && ++this.#age < pages)) return undefined;
+    this.#isReloading = true;
     this.#age = 0;
-    const renewed = new Listing(this.query);
+    const reloaded = new Listing(this.query);
     // Allow more pages than last time: there may be more keys now, and a busy node returns fewer keys per page.
     const pagesMax = Math.max(shortPagesMax, 2 * pages);
-    const isWanted = (): boolean => cursor === null || renewed.share < share;
-    while (renewed.pages < pagesMax && renewed.cursor !== null && renewed.problem === '' && isWanted())
-      await renewed.read(() => undefined, 1);
-    this.#isRenewing = false;
-    if (renewed.problem !== '' || this.isReading || this.pages !== pages) return undefined;
-    if (renewed.cursor !== null && this.revealed !== undefined) renewed.reveal(this.revealed);
-    return renewed;
+    const needsMore = (): boolean => cursor === null || reloaded.progress < progress;
+    while (reloaded.pages < pagesMax && reloaded.cursor !== null && reloaded.errorText === '' && needsMore())
+      await reloaded.read(() => undefined, 1);
+    this.#isReloading = false;
+    if (reloaded.errorText !== '' || this.isReading || this.pages !== pages) return undefined;
+    if (reloaded.cursor !== null && this.revealed !== undefined) reloaded.reveal(this.revealed);
+    return reloaded;
   }
 
   reveal(revealed: NonNullable<Listing['revealed']>): void {
     const { name, isBranch } = (this.revealed = revealed);
-    if (isBranch) this.seen.set(name, this.seen.get(name) ?? 0);
+    if (isBranch) this.scannedCounts.set(name, this.scannedCounts.get(name) ?? 0);
     else this.keys.add(name);
   }
 
-  end(): void {
-    this.#reading.abort();
+  abort(): void {
+    this.#abortController.abort();
   }
 
-  #add({ keys, branches, share, cursor, more_branches: hasMore }: TreePage): void {
-    for (const key of keys) this.keys.add(nameOf(key));
+  #add({ keys, branches, share: progress, cursor, more_branches: hasMore }: TreePage): void {
+    for (const key of keys) this.keys.add(toDisplayName(key));
     for (const branch of branches) {
-      const name = nameOf(branch);
-      if (branch.seen > 0) this.seen.set(name, (this.seen.get(name) ?? 0) + branch.seen);
-      if (hasMore === false || branch.seen === 0) this.counted.set(name, branch.about);
+      const name = toDisplayName(branch);
+      if (branch.seen > 0) this.scannedCounts.set(name, (this.scannedCounts.get(name) ?? 0) + branch.seen);
+      if (hasMore === false || branch.seen === 0) this.reportedCounts.set(name, branch.about);
     }
     if (hasMore !== undefined) this.hasMoreBranches = hasMore;
-    if (cursor === null) this.counted.clear();
-    this.share += share;
+    if (cursor === null) this.reportedCounts.clear();
+    this.progress += progress;
     this.pages++;
     this.cursor = cursor;
   }
@@ -134,7 +137,7 @@ class Listing {
 export class KeyTree {
   readonly #onChange: () => void;
   readonly #open = new Map<string, Listing>();
-  #found: Listing | undefined;
+  #searchResults: Listing | undefined;
 
   constructor(onChange: () => void) {
     this.#onChange = onChange;
@@ -142,13 +145,13 @@ export class KeyTree {
   }
 
   open(prefix: string, pagesMax?: number): void {
-    const listing = this.#open.get(prefix) ?? new Listing(`prefix=${escaped(prefix)}`);
+    const listing = this.#open.get(prefix) ?? new Listing(`prefix=${percentEncode(prefix)}`);
     this.#open.set(prefix, listing);
     void listing.read(this.#onChange, pagesMax);
   }
 
   close(prefix: string): void {
-    this.#open.get(prefix)?.end();
+    this.#open.get(prefix)?.abort();
     this.#open.delete(prefix);
     this.#onChange();
   }
@@ -157,7 +160,7 @@ export class KeyTree {
   reveal(name: string): void {
     if (name.startsWith('base64:')) return;
     let prefix = '';
-    for (const branch of branchesOf(name)) {
+    for (const branch of listBranches(name)) {
       this.#open.get(prefix)?.reveal({ name: branch, isBranch: true });
       // Limit the pages, so that opening a link to one key does not start a long scan.
       if (!this.#open.has(branch)) this.open(branch, shortPagesMax);
@@ -168,8 +171,8 @@ export class KeyTree {
   }
 
   /** Removes a deleted key from the tree immediately, since long listings are refreshed infrequently. */
-  forget(name: string): void {
-    for (const listing of [this.#found, ...this.#open.values()]) {
+  remove(name: string): void {
+    for (const listing of [this.#searchResults, ...this.#open.values()]) {
       listing?.keys.delete(name);
       if (listing?.revealed?.name === name) listing.revealed = undefined;
     }
@@ -181,100 +184,112 @@ export class KeyTree {
    * empty.
    */
   search(text: string, type: string): void {
-    this.#found?.end();
-    this.#found = undefined;
+    this.#searchResults?.abort();
+    this.#searchResults = undefined;
     if (text !== '' || type !== '') {
       // Text without wildcards is treated as a prefix.
       const pattern = /[*?[]/.test(text) ? text : `${text.replaceAll('\\', '\\\\')}*`;
       const isExact = text.startsWith('base64:');
-      const wanted = isExact ? `prefix=${escaped(text)}` : `match=${escaped(pattern)}`;
-      this.#found = new Listing(`${wanted}${type === '' ? '' : `&type=${type}`}`);
-      void this.#found.read(this.#onChange);
+      const filter = isExact ? `prefix=${percentEncode(text)}` : `match=${percentEncode(pattern)}`;
+      this.#searchResults = new Listing(`${filter}${type === '' ? '' : `&type=${type}`}`);
+      void this.#searchResults.read(this.#onChange);
     }
     this.#onChange();
   }
 
-  more(name: string): void {
-    void (this.#found ?? this.#open.get(name))?.read(this.#onChange);
+  loadMore(name: string): void {
+    void (this.#searchResults ?? this.#open.get(name))?.read(this.#onChange);
   }
 
   /** Reloads the visible listings. A short listing is reloaded on every call, and a longer listing of n pages on every nth call. */
   refresh(): void {
-    const renew = (listing: Listing, put: (renewed: Listing) => void): void => {
-      if (listing.problem !== '') return void listing.read(this.#onChange);
-      void listing.renewedIfDue().then((renewed) => {
-        if (renewed === undefined) return;
-        put(renewed);
+    const reload = (listing: Listing, replace: (reloaded: Listing) => void): void => {
+      if (listing.errorText !== '') return void listing.read(this.#onChange);
+      void listing.reloadIfDue().then((reloaded) => {
+        if (reloaded === undefined) return;
+        replace(reloaded);
         this.#onChange();
       });
     };
-    const found = this.#found;
-    if (found !== undefined) renew(found, (renewed) => this.#found === found && (this.#found = renewed));
+    const results = this.#searchResults;
+    if (results !== undefined)
+      reload(results, (reloaded) => this.#searchResults === results && (this.#searchResults = reloaded));
     for (const [prefix, listing] of this.#open)
-      renew(listing, (renewed) => this.#open.get(prefix) === listing && this.#open.set(prefix, renewed));
+      reload(listing, (reloaded) => this.#open.get(prefix) === listing && this.#open.set(prefix, reloaded));
   }
 
   get rows(): readonly Row[] {
-    if (this.#found === undefined) return this.#rowsOf('', 1);
-    const keys = [...this.#found.keys].sort(order.compare);
+    if (this.#searchResults === undefined) return this.#buildRows('', 1);
+    const keys = [...this.#searchResults.keys].sort(collator.compare);
     return [
       ...keys.map((name): Row => ({ kind: 'key', name, level: 1, label: name })),
-      ...moreOf('', 1, this.#found),
+      ...buildMoreRow('', 1, this.#searchResults),
     ];
   }
 
   /** The status line: the exact or estimated number of keys, the progress of a search, or an error. */
   get status(): string {
-    const listing = this.#found ?? this.#open.get('');
+    const listing = this.#searchResults ?? this.#open.get('');
     if (listing === undefined) return '';
-    const { problem, share, keys, cursor, seen } = listing;
-    if (problem !== '') return problem;
-    const isWhole = cursor === null;
-    if (this.#found !== undefined) {
-      const found = `${keys.size.toLocaleString('en')} found`;
-      return isWhole ? found : `${found} so far, ${Math.floor(100 * share)} % scanned`;
+    const { errorText, progress, keys, cursor, scannedCounts } = listing;
+    if (errorText !== '') return errorText;
+    const isComplete = cursor === null;
+    if (this.#searchResults !== undefined) {
+      const foundText = `${keys.size.toLocaleString('en')} found`;
+      return isComplete ? foundText : `${foundText} so far, ${Math.floor(100 * progress)} % scanned`;
     }
-    const count = keys.size + [...seen.values()].reduce((sum, each) => sum + each, 0);
+    const count = keys.size + [...scannedCounts.values()].reduce((sum, each) => sum + each, 0);
     if (cursor === undefined) return 'Scanning…';
-    if (isWhole) return count === 1 ? '1 key' : `${count.toLocaleString('en')} keys`;
-    const about = (count / share).toLocaleString('en', {
+    if (isComplete) return count === 1 ? '1 key' : `${count.toLocaleString('en')} keys`;
+    const keyCount = (count / progress).toLocaleString('en', {
       notation: 'compact',
       maximumSignificantDigits: 2,
       compactDisplay: 'long',
     });
-    return `About ${about} keys`;
+    return `About ${keyCount} keys`;
   }
 
-  #rowsOf(prefix: string, level: number): readonly Row[] {
+  #buildRows(prefix: string, level: number): readonly Row[] {
     const listing = this.#open.get(prefix);
     if (listing === undefined) return [];
-    const { keys, seen, counted, share, cursor } = listing;
-    const names = [...keys, ...new Set([...seen.keys(), ...counted.keys()])].sort(order.compare);
+    const { keys, scannedCounts, reportedCounts, progress, cursor } = listing;
+    const names = [...keys, ...new Set([...scannedCounts.keys(), ...reportedCounts.keys()])].sort(
+      collator.compare,
+    );
     const rows = names.flatMap((name): readonly Row[] => {
-      const count = counted.get(name) ?? seen.get(name);
+      const count = reportedCounts.get(name) ?? scannedCounts.get(name);
       if (count === undefined)
         return [{ kind: 'key', name, level, label: name.slice(prefix.length) || name }];
-      const isEstimate = cursor !== null && share > 0;
-      const about = isEstimate ? Number((counted.get(name) ?? count / share).toPrecision(2)) : count;
+      const isEstimate = cursor !== null && progress > 0;
+      const keyCount = isEstimate
+        ? Number((reportedCounts.get(name) ?? count / progress).toPrecision(2))
+        : count;
       return [
-        { kind: 'branch', name, level, isOpen: this.#open.has(name), about: Math.round(about), isEstimate },
-        ...this.#rowsOf(name, level + 1),
+        {
+          kind: 'branch',
+          name,
+          level,
+          isOpen: this.#open.has(name),
+          keyCount: Math.round(keyCount),
+          isEstimate,
+        },
+        ...this.#buildRows(name, level + 1),
       ];
     });
-    return [...rows, ...moreOf(prefix, level, listing)];
+    return [...rows, ...buildMoreRow(prefix, level, listing)];
   }
 }
 
 /** Returns the branches that contain a key. For `cart/old/1`, these are `cart/` and `cart/old/`. */
-function branchesOf(name: string): readonly string[] {
+function listBranches(name: string): readonly string[] {
   return Array.from(name.matchAll(/[/:](?=.)/gs), ({ index }) => name.slice(0, index + 1));
 }
 
-function moreOf(name: string, level: number, listing: Listing): readonly Row[] {
-  const { cursor, isReading, share, problem, hasMoreBranches } = listing;
+function buildMoreRow(name: string, level: number, listing: Listing): readonly Row[] {
+  const { cursor, isReading, progress, errorText, hasMoreBranches } = listing;
   if (cursor === null) return [];
-  if (problem !== '') return [{ kind: 'more', name, level, label: 'failed to load; click to retry' }];
-  const further = `${hasMoreBranches ? 'more branches may exist: ' : ''}scan more (${Math.floor(100 * share)} % scanned)`;
-  const label = isReading || cursor === undefined ? 'scanning…' : further;
+  if (errorText !== '') return [{ kind: 'more', name, level, label: 'failed to load; click to retry' }];
+  const moreLabel = `${hasMoreBranches ? 'more branches may exist: ' : ''}scan more (${Math.floor(100 * progress)} % scanned)`;
+  const label = isReading || cursor === undefined ? 'scanning…' : moreLabel;
   return [{ kind: 'more', name, level, label }];
 }

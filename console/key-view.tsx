@@ -2,58 +2,67 @@
 
 import type { JSX } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
-import type { AboutPage } from '../src/frontends/http/console/console-schemas.ts';
-import type { AboutValue } from './editor.ts';
-import { fieldsOfKey } from './key-names.ts';
+import type { KeyInfoPage } from '../src/frontends/http/console/console-schemas.ts';
+import type { ValueMetadata } from './editor.ts';
+import { toKeyFields } from './key-names.ts';
 import { types } from './keys.tsx';
-import { messageOf, post, run, wordOf } from './node.ts';
+import { errorMessage, post, run, toArg } from './api-client.ts';
 import { isQueueName } from './queues.ts';
 import { QueueValue } from './queue-value.tsx';
-import { useReading } from './reading.ts';
-import { Unsaved } from './save-bar.tsx';
+import { usePolling } from './use-polling.ts';
+import { UnsavedContext } from './save-bar.tsx';
 import { Siblings } from './siblings.tsx';
 import { StreamValue } from './stream-value.tsx';
 import { TableValue } from './table-value.tsx';
 import { TextValue } from './text-value.tsx';
-import { durationOf, msOfDuration, timeOf } from './text.ts';
+import { formatDuration, parseDurationMs, formatTime } from './format.ts';
 
 const refreshMs = 2_000;
 
 interface KeyViewProps {
   readonly name: string;
-  readonly mayWrite: boolean;
+  readonly canWrite: boolean;
   /** Called once the key is known to exist. */
   readonly onFound: () => void;
   readonly onUnsaved: (isChanged: boolean) => void;
   readonly onDeleted: () => void;
 }
 
-export function KeyView({ name, mayWrite, onFound, onUnsaved, onDeleted }: KeyViewProps): JSX.Element {
+export function KeyView({ name, canWrite, onFound, onUnsaved, onDeleted }: KeyViewProps): JSX.Element {
   const [newType, setNewType] = useState('text');
   const [failure, setFailure] = useState('');
-  const [renewals, setRenewals] = useState(0);
-  const { value: about, problem: unread } = useReading(() => aboutOf(name), [renewals], refreshMs);
-  const problem = failure || unread;
-  const isQueue = about?.type === null && isQueueName(name);
-  const isThere = about !== undefined && about.type !== null;
+  const [reloads, setReloads] = useState(0);
+  const { value: metadata, errorText: readError } = usePolling(
+    () => fetchMetadata(name),
+    [reloads],
+    refreshMs,
+  );
+  const errorText = failure || readError;
+  const isQueue = metadata?.type === null && isQueueName(name);
+  const exists = metadata !== undefined && metadata.type !== null;
   useEffect(() => {
-    if (isThere) onFound();
-  }, [isThere]);
+    if (exists) onFound();
+  }, [exists]);
 
-  const renew = (): void => setRenewals((count) => count + 1);
+  const reload = (): void => setReloads((count) => count + 1);
   const remove = (): void => {
     if (!confirm(`Delete ${name}?`)) return;
-    run('DEL', wordOf(name)).then(onDeleted, (error: unknown) => setFailure(messageOf(error)));
+    run('DEL', toArg(name)).then(onDeleted, (error: unknown) => setFailure(errorMessage(error)));
   };
   return (
     <article aria-label={name}>
       <header class="head">
         <h2>{name}</h2>
         {isQueue && <span class="chip">BullMQ queue</span>}
-        {isThere && (
-          <Expiry name={name} expiresAt={about.expires_at ?? null} mayWrite={mayWrite} onChanged={renew} />
+        {exists && (
+          <Expiry
+            name={name}
+            expiresAt={metadata.expires_at ?? null}
+            canWrite={canWrite}
+            onChanged={reload}
+          />
         )}
-        {about?.type === null && !isQueue && mayWrite && (
+        {metadata?.type === null && !isQueue && canWrite && (
           <label>
             New key type
             <select
@@ -69,79 +78,79 @@ export function KeyView({ name, mayWrite, onFound, onUnsaved, onDeleted }: KeyVi
             </select>
           </label>
         )}
-        {isThere && mayWrite && (
+        {exists && canWrite && (
           <button id="delete" type="button" onClick={remove}>
             Delete key
           </button>
         )}
       </header>
-      {problem !== '' && <p class="facts trouble">{problem}</p>}
-      <Unsaved.Provider value={onUnsaved}>
-        {about !== undefined && (
+      {errorText !== '' && <p class="facts trouble">{errorText}</p>}
+      <UnsavedContext.Provider value={onUnsaved}>
+        {metadata !== undefined && (
           <Value
             name={name}
-            type={isQueue ? 'queue' : (about.type ?? newType)}
-            about={about}
-            version={`${about.version} ${renewals}`}
-            mayWrite={mayWrite}
-            onSaved={renew}
+            type={isQueue ? 'queue' : (metadata.type ?? newType)}
+            metadata={metadata}
+            version={`${metadata.version} ${reloads}`}
+            canWrite={canWrite}
+            onSaved={reload}
           />
         )}
-      </Unsaved.Provider>
+      </UnsavedContext.Provider>
     </article>
   );
 }
 
-async function aboutOf(name: string): Promise<AboutValue | undefined> {
-  const { keys } = await post<AboutPage>('keys/about', { keys: [fieldsOfKey(name)] });
+async function fetchMetadata(name: string): Promise<ValueMetadata | undefined> {
+  const { keys } = await post<KeyInfoPage>('keys/about', { keys: [toKeyFields(name)] });
   return keys[0];
 }
 
 function Value({
   type,
-  about,
+  metadata,
   ...props
 }: Parameters<typeof TextValue>[0] & { readonly type: string }): JSX.Element | null {
-  if (type === 'queue') return <QueueValue name={props.name} mayWrite={props.mayWrite} />;
-  if ((about.values ?? 1) > 1) return <Siblings {...props} about={about} />;
-  if (type === 'stream') return <StreamValue {...props} about={about} />;
+  if (type === 'queue') return <QueueValue name={props.name} canWrite={props.canWrite} />;
+  if ((metadata.values ?? 1) > 1) return <Siblings {...props} metadata={metadata} />;
+  if (type === 'stream') return <StreamValue {...props} metadata={metadata} />;
   if (type === 'text' || type === 'json') {
     const newType = type === 'json' ? 'application/json' : 'text/plain; charset=utf-8';
-    return <TextValue {...props} about={{ ...about, newType }} />;
+    return <TextValue {...props} metadata={{ ...metadata, newType }} />;
   }
-  return <TableValue key={type} {...props} about={about} type={type} />;
+  return <TableValue key={type} {...props} metadata={metadata} type={type} />;
 }
 
 /** An editable field that shows when the key expires, such as `in 4 d 9 h` or `never`. */
 function Expiry({
   name,
   expiresAt,
-  mayWrite,
+  canWrite,
   onChanged,
 }: {
   readonly name: string;
   readonly expiresAt: number | null;
-  readonly mayWrite: boolean;
+  readonly canWrite: boolean;
   readonly onChanged: () => void;
 }): JSX.Element {
   const [draft, setDraft] = useState<string>();
-  const [problem, setProblem] = useState('');
-  const shown = expiresAt === null ? 'never' : `in ${durationOf(expiresAt - Date.now())}`;
-  const ms = draft === undefined ? undefined : msOfDuration(draft);
+  const [errorText, setErrorText] = useState('');
+  const displayText = expiresAt === null ? 'never' : `in ${formatDuration(expiresAt - Date.now())}`;
+  const ms = draft === undefined ? undefined : parseDurationMs(draft);
   const save = (event: Event): void => {
     event.preventDefault();
     // The displayed duration is rounded, so saving it unedited would shift the expiry.
-    if (draft === undefined || draft === shown) return;
+    if (draft === undefined || draft === displayText) return;
     if (ms === undefined)
-      return setProblem('Enter a duration such as “10 min”, “4 d 9 h”, “1 month” or “never”.');
-    const words = ms === Infinity ? ['PERSIST', wordOf(name)] : ['PEXPIRE', wordOf(name), ms];
-    run(...words).then(
+      return setErrorText('Enter a duration such as “10 min”, “4 d 9 h”, “1 month” or “never”.');
+    const args = ms === Infinity ? ['PERSIST', toArg(name)] : ['PEXPIRE', toArg(name), ms];
+    run(...args).then(
       () => {
         setDraft(undefined);
-        setProblem('');
+        setErrorText('');
         onChanged();
       },
-      (error: unknown) => setProblem(messageOf(error)),
+      (error: unknown) => setErrorText(errorMessage(error)),
     );
   };
   return (
@@ -151,17 +160,17 @@ function Expiry({
         <input
           class="field"
           autocomplete="off"
-          readOnly={!mayWrite}
-          value={draft ?? shown}
+          readOnly={!canWrite}
+          value={draft ?? displayText}
           onInput={({ currentTarget }) => setDraft(currentTarget.value)}
         />
       </label>
-      {draft !== undefined && draft !== shown ? (
+      {draft !== undefined && draft !== displayText ? (
         <button>Set</button>
       ) : (
-        expiresAt !== null && <span class="faint wide">{timeOf(expiresAt)}</span>
+        expiresAt !== null && <span class="faint wide">{formatTime(expiresAt)}</span>
       )}
-      {problem !== '' && <span class="trouble">{problem}</span>}
+      {errorText !== '' && <span class="trouble">{errorText}</span>}
     </form>
   );
 }

@@ -2,14 +2,14 @@
 
 import type { JSX } from 'preact';
 import { useEffect, useMemo, useReducer, useRef, useState } from 'preact/hooks';
-import type { AboutPage } from '../src/frontends/http/console/console-schemas.ts';
+import type { KeyInfoPage } from '../src/frontends/http/console/console-schemas.ts';
 import { KeyTree, type Row } from './key-tree.ts';
-import { fieldsOfKey, nameOf } from './key-names.ts';
-import { post } from './node.ts';
+import { toKeyFields, toDisplayName } from './key-names.ts';
+import { post } from './api-client.ts';
 import type { QueueCounts } from './queues.ts';
-import { countOf, durationOf } from './text.ts';
+import { formatCount, formatDuration } from './format.ts';
 
-export interface AboutKey {
+export interface KeyMetadata {
   readonly type: string | null;
   readonly values?: number;
   readonly failedJobs?: number;
@@ -27,15 +27,15 @@ export const types: readonly (readonly [type: string, name: string])[] = [
 ];
 
 /** The number of extra rows rendered above and below the visible rows. */
-const spareRows = 10;
+const overscanRows = 10;
 const refreshMs = 4_000;
-const typingMs = 250;
+const debounceMs = 250;
 
 interface KeysProps {
   readonly tree: KeyTree;
   readonly queues: readonly QueueCounts[];
-  readonly chosen: string;
-  readonly onChoose: (name: string) => void;
+  readonly selected: string;
+  readonly onSelect: (name: string) => void;
 }
 
 /** Creates the key tree, and re-renders the calling component whenever the tree changes. */
@@ -50,16 +50,16 @@ export function useKeyTree(): KeyTree {
 }
 
 export function Keys(props: KeysProps): JSX.Element {
-  const { tree, queues, onChoose } = props;
+  const { tree, queues, onSelect } = props;
   const [text, setText] = useState('');
   const [type, setType] = useState('');
   useEffect(() => {
-    const timer = setTimeout(() => tree.search(text, type), typingMs);
+    const timer = setTimeout(() => tree.search(text, type), debounceMs);
     return () => clearTimeout(timer);
   }, [text, type]);
   const open = (event: Event): void => {
     event.preventDefault();
-    if (text !== '') onChoose(text);
+    if (text !== '') onSelect(text);
   };
   return (
     <section class="keys" aria-label="Keys">
@@ -93,7 +93,7 @@ export function Keys(props: KeysProps): JSX.Element {
           Open
         </button>
       </form>
-      <Tree {...props} rows={tree.rows.map((row) => queueRowOf(row, queues) ?? row)} />
+      <Tree {...props} rows={tree.rows.map((row) => toQueueRow(row, queues) ?? row)} />
       <p class="small faint">
         <span role="status">{tree.status}</span>
         <kbd>Ctrl K to find</kbd>
@@ -105,10 +105,10 @@ export function Keys(props: KeysProps): JSX.Element {
 /**
  * Replaces the branch of a BullMQ queue with a single row that opens the queue's jobs. A search still finds the queue's individual keys.
  */
-function queueRowOf(row: Row, queues: readonly QueueCounts[]): Row | undefined {
+function toQueueRow(row: Row, queues: readonly QueueCounts[]): Row | undefined {
   const queue = row.kind === 'branch' && !row.isOpen && queues.find(({ name }) => `${name}:` === row.name);
   if (!queue) return undefined;
-  return { kind: 'key', name: queue.name, level: row.level, label: lastPartOf(row.name).slice(0, -1) };
+  return { kind: 'key', name: queue.name, level: row.level, label: lastSegment(row.name).slice(0, -1) };
 }
 
 interface TreeProps extends KeysProps {
@@ -119,52 +119,52 @@ interface TreeProps extends KeysProps {
  * The tree view. It renders only the visible rows, so the focus stays on the tree element and `aria-activedescendant` identifies the
  * current row.
  */
-function Tree({ rows, queues, chosen, onChoose, tree }: TreeProps): JSX.Element {
+function Tree({ rows, queues, selected, onSelect, tree }: TreeProps): JSX.Element {
   const list = useRef<HTMLDivElement>(null);
   const [top, setTop] = useState(0);
   const [height, setHeight] = useState(0);
-  const [at, setAt] = useState(0);
+  const [cursor, setCursor] = useState(0);
   useEffect(() => {
     const observer = new ResizeObserver(() => setHeight(list.current?.clientHeight ?? 0));
     if (list.current !== null) observer.observe(list.current);
     return () => observer.disconnect();
   }, []);
   const rowPx = matchMedia('(max-width: 45rem)').matches ? 40 : 26;
-  const first = Math.max(0, Math.floor(top / rowPx) - spareRows);
-  const shown = rows.slice(first, first + Math.ceil(height / rowPx) + 2 * spareRows);
-  const about = useAbout(shown.flatMap((row) => (row.kind === 'key' ? row.name : [])));
-  const aboutQueues = new Map(
+  const first = Math.max(0, Math.floor(top / rowPx) - overscanRows);
+  const visibleRows = rows.slice(first, first + Math.ceil(height / rowPx) + 2 * overscanRows);
+  const metadata = useKeyMetadata(visibleRows.flatMap((row) => (row.kind === 'key' ? row.name : [])));
+  const queueMetadata = new Map(
     queues.map(({ name, failed }) => [name, { type: 'queue', failedJobs: failed }]),
   );
-  const reached = Math.max(0, Math.min(at, rows.length - 1));
-  const isReachedDrawn = reached >= first && reached < first + shown.length;
+  const activeIndex = Math.max(0, Math.min(cursor, rows.length - 1));
+  const isActiveRendered = activeIndex >= first && activeIndex < first + visibleRows.length;
 
-  const use = (row: Row | undefined, index: number): void => {
-    setAt(index);
-    if (row?.kind === 'key') onChoose(row.name);
-    else if (row?.kind === 'more') tree.more(row.name);
+  const activate = (row: Row | undefined, index: number): void => {
+    setCursor(index);
+    if (row?.kind === 'key') onSelect(row.name);
+    else if (row?.kind === 'more') tree.loadMore(row.name);
     else if (row?.isOpen === true) tree.close(row.name);
     else if (row !== undefined) tree.open(row.name);
   };
-  const walk = (event: KeyboardEvent): void => {
-    const row = rows[reached];
+  const onKeyDown = (event: KeyboardEvent): void => {
+    const row = rows[activeIndex];
     const targets: Readonly<Record<string, number>> = {
-      ArrowDown: reached + 1,
-      ArrowUp: reached - 1,
+      ArrowDown: activeIndex + 1,
+      ArrowUp: activeIndex - 1,
       Home: 0,
       End: rows.length - 1,
     };
     const target = targets[event.key];
     if (target !== undefined) {
       const next = Math.max(0, Math.min(rows.length - 1, target));
-      setAt(next);
+      setCursor(next);
       const box = list.current;
       if (box !== null) {
         if (next * rowPx < box.scrollTop) box.scrollTop = next * rowPx;
         else if ((next + 1) * rowPx > box.scrollTop + box.clientHeight)
           box.scrollTop = (next + 1) * rowPx - box.clientHeight;
       }
-    } else if (event.key === 'Enter' || event.key === ' ') use(row, reached);
+    } else if (event.key === 'Enter' || event.key === ' ') activate(row, activeIndex);
     else if (event.key === 'ArrowRight' && row?.kind === 'branch' && !row.isOpen) tree.open(row.name);
     else if (event.key === 'ArrowLeft' && row?.kind === 'branch' && row.isOpen) tree.close(row.name);
     else return;
@@ -177,23 +177,23 @@ function Tree({ rows, queues, chosen, onChoose, tree }: TreeProps): JSX.Element 
       aria-label="Keys"
       tabIndex={0}
       ref={list}
-      aria-activedescendant={isReachedDrawn ? `row-${reached}` : undefined}
+      aria-activedescendant={isActiveRendered ? `row-${activeIndex}` : undefined}
       onScroll={({ currentTarget }) => setTop(currentTarget.scrollTop)}
-      onKeyDown={walk}
+      onKeyDown={onKeyDown}
     >
       <div
         role="presentation"
         style={{ height: `${rows.length * rowPx}px`, paddingTop: `${first * rowPx}px` }}
       >
-        {shown.map((row, index) => (
+        {visibleRows.map((row, index) => (
           <TreeRow
             key={`${row.kind} ${row.name}`}
             id={`row-${first + index}`}
             row={row}
-            isReached={first + index === reached}
-            isChosen={row.kind === 'key' && row.name === chosen}
-            about={aboutQueues.get(row.name) ?? about.get(row.name)}
-            onUse={() => use(row, first + index)}
+            isActive={first + index === activeIndex}
+            isSelected={row.kind === 'key' && row.name === selected}
+            metadata={queueMetadata.get(row.name) ?? metadata.get(row.name)}
+            onActivate={() => activate(row, first + index)}
           />
         ))}
       </div>
@@ -204,78 +204,80 @@ function Tree({ rows, queues, chosen, onChoose, tree }: TreeProps): JSX.Element 
 function TreeRow({
   id,
   row,
-  isReached,
-  isChosen,
-  about,
-  onUse,
+  isActive,
+  isSelected,
+  metadata,
+  onActivate,
 }: {
   readonly id: string;
   readonly row: Row;
-  readonly isReached: boolean;
-  readonly isChosen: boolean;
-  readonly about: AboutKey | undefined;
-  readonly onUse: () => void;
+  readonly isActive: boolean;
+  readonly isSelected: boolean;
+  readonly metadata: KeyMetadata | undefined;
+  readonly onActivate: () => void;
 }): JSX.Element {
-  const label = row.kind === 'branch' ? lastPartOf(row.name) : row.label;
+  const label = row.kind === 'branch' ? lastSegment(row.name) : row.label;
   return (
     // Keyboard events are handled by the parent `Tree`.
     <div
       id={id}
       role="treeitem"
-      class={`row ${row.kind}${isReached ? ' reached' : ''}`}
+      class={`row ${row.kind}${isActive ? ' reached' : ''}`}
       aria-level={row.level}
-      aria-selected={isChosen}
+      aria-selected={isSelected}
       aria-expanded={row.kind === 'branch' ? row.isOpen : undefined}
       style={{ paddingLeft: `${0.75 + (row.level - 1) * 0.875}rem` }}
-      onClick={onUse}
+      onClick={onActivate}
     >
       <span class="name" title={row.name}>
         {label}
       </span>
-      {row.kind === 'branch' && row.about > 0 && (
+      {row.kind === 'branch' && row.keyCount > 0 && (
         <span class="left">
           {row.isEstimate && '~'}
-          {countOf(row.about)}
+          {formatCount(row.keyCount)}
         </span>
       )}
-      {about !== undefined && <Left about={about} />}
-      {typeof about?.type === 'string' && <span class="chip">{about.type}</span>}
+      {metadata !== undefined && <KeyBadge metadata={metadata} />}
+      {typeof metadata?.type === 'string' && <span class="chip">{metadata.type}</span>}
     </div>
   );
 }
 
-function Left({
-  about: { expires_at: expiresAt = null, values = 1, failedJobs = 0 },
+function KeyBadge({
+  metadata: { expires_at: expiresAt = null, values = 1, failedJobs = 0 },
 }: {
-  readonly about: AboutKey;
+  readonly metadata: KeyMetadata;
 }): JSX.Element | null {
-  if (failedJobs > 0) return <span class="left trouble">{countOf(failedJobs)} failed</span>;
+  if (failedJobs > 0) return <span class="left trouble">{formatCount(failedJobs)} failed</span>;
   if (values > 1) return <span class="left trouble">{values} values</span>;
   if (expiresAt === null) return null;
-  return <span class="left">{durationOf(expiresAt - Date.now()).replace(/ \d+ \w+$/, '')} left</span>;
+  return <span class="left">{formatDuration(expiresAt - Date.now()).replace(/ \d+ \w+$/, '')} left</span>;
 }
 
 /** Returns the last segment of a branch name, such as `1/` for `cart/1/`. */
-function lastPartOf(name: string): string {
+function lastSegment(name: string): string {
   return /[^/:]*[/:]$/.exec(name)?.[0] ?? name;
 }
 
 /** Fetches the type, TTL and sibling count of the visible keys in one batched request. Stale entries are fetched again. */
-function useAbout(names: readonly string[]): ReadonlyMap<string, AboutKey> {
-  const [about, setAbout] = useState<ReadonlyMap<string, AboutKey & { readonly atMs: number }>>(new Map());
-  const wanted = names
-    .filter((name) => (about.get(name)?.atMs ?? 0) < Date.now() - 5 * refreshMs)
+function useKeyMetadata(names: readonly string[]): ReadonlyMap<string, KeyMetadata> {
+  const [metadata, setMetadata] = useState<ReadonlyMap<string, KeyMetadata & { readonly atMs: number }>>(
+    new Map(),
+  );
+  const staleNames = names
+    .filter((name) => (metadata.get(name)?.atMs ?? 0) < Date.now() - 5 * refreshMs)
     .slice(0, 100);
-  const list = wanted.join('\n');
+  const list = staleNames.join('\n');
   useEffect(() => {
-    if (wanted.length === 0) return undefined;
+    if (staleNames.length === 0) return undefined;
     const timer = setTimeout(() => {
-      post<AboutPage>('keys/about', { keys: wanted.map(fieldsOfKey) }).then(
+      post<KeyInfoPage>('keys/about', { keys: staleNames.map(toKeyFields) }).then(
         ({ keys }) =>
-          setAbout((known) => {
-            const entries = keys.map((key) => [nameOf(key), { ...key, atMs: Date.now() }] as const);
-            return new Map<string, AboutKey & { readonly atMs: number }>([
-              ...(known.size > 5_000 ? [] : known),
+          setMetadata((previous) => {
+            const entries = keys.map((key) => [toDisplayName(key), { ...key, atMs: Date.now() }] as const);
+            return new Map<string, KeyMetadata & { readonly atMs: number }>([
+              ...(previous.size > 5_000 ? [] : previous),
               ...entries,
             ]);
           }),
@@ -285,5 +287,5 @@ function useAbout(names: readonly string[]): ReadonlyMap<string, AboutKey> {
     }, 50);
     return () => clearTimeout(timer);
   }, [list]);
-  return about;
+  return metadata;
 }

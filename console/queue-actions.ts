@@ -5,7 +5,7 @@
  * for unsupported versions.
  */
 
-import { checked, run, runAll, textOf, wordOf } from './node.ts';
+import { throwIfError, run, runAll, toText, toArg } from './api-client.ts';
 
 /** The differences between versions of BullMQ. */
 export interface QueueRules {
@@ -18,11 +18,11 @@ export interface QueueRules {
 }
 
 /** Returns the rules for a version string such as `bullmq:5.81.6`, or undefined unless it is BullMQ 5 or 6. */
-export function rulesOf(version: string): QueueRules | undefined {
+export function rulesForVersion(version: string): QueueRules | undefined {
   const [, ...numbers] = /^bullmq:([56])\.(\d+)\.(\d+)$/.exec(version) ?? [];
   if (numbers.length === 0) return undefined;
-  const isAtLeast = (...least: readonly number[]): boolean =>
-    (least.map((number, at) => Number(numbers[at]) - number).find((difference) => difference !== 0) ?? 0) >=
+  const isAtLeast = (...minimum: readonly number[]): boolean =>
+    (minimum.map((number, at) => Number(numbers[at]) - number).find((difference) => difference !== 0) ?? 0) >=
     0;
   return {
     hasPausedList: !isAtLeast(6),
@@ -107,22 +107,23 @@ export async function pauseQueue(queue: string, state: 'paused' | 'resumed'): Pr
   await runScript(pauseScript, queue, [state]);
 }
 
-/** Runs a script once for each element of `each`. Throws if the queue's library or version is unsupported. */
+/** Runs a script once for each element of `values`. Throws if the queue's library or version is unsupported. */
 async function runScript(
   script: string,
   queue: string,
-  each: readonly string[],
+  values: readonly string[],
 ): Promise<readonly unknown[]> {
-  const version = textOf(await run('HGET', `${queue}:meta`, 'version'));
-  const rules = rulesOf(version);
-  if (rules === undefined) throw new Error(withoutActions(version));
+  const version = toText(await run('HGET', `${queue}:meta`, 'version'));
+  const rules = rulesForVersion(version);
+  if (rules === undefined) throw new Error(unsupportedMessage(version));
   const keys = ['meta', 'marker', 'events', 'wait', 'paused'].map((part) => `${queue}:${part}`);
-  const words = ['EVAL', script, keys.length, ...keys, queue, version, JSON.stringify(rules)];
-  return (await runAll(each.map((last) => [...words, wordOf(last)]))).map(checked);
+  const args = ['EVAL', script, keys.length, ...keys, queue, version, JSON.stringify(rules)];
+  return (await runAll(values.map((last) => [...args, toArg(last)]))).map(throwIfError);
 }
 
 /** Explains why the console offers no actions for a queue of an unsupported library or version. */
-export function withoutActions(version: string): string {
-  const what = version === '' ? 'This queue does not record a library version' : `This queue uses ${version}`;
-  return `${what}. Retry and Pause are available only for BullMQ 5 and 6.`;
+export function unsupportedMessage(version: string): string {
+  const subject =
+    version === '' ? 'This queue does not record a library version' : `This queue uses ${version}`;
+  return `${subject}. Retry and Pause are available only for BullMQ 5 and 6.`;
 }

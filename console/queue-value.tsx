@@ -3,12 +3,20 @@
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
 import { prettyJson } from './json-text.ts';
-import { messageOf } from './node.ts';
-import { useReading } from './reading.ts';
+import { errorMessage } from './api-client.ts';
+import { usePolling } from './use-polling.ts';
 import { Outcome } from './save-bar.tsx';
-import { rulesOf, withoutActions } from './queue-actions.ts';
-import { countsOf, jobsOf, pauseQueue, retryJobs, type Job, type Jobs, type QueueCounts } from './queues.ts';
-import { countOf, durationOf, several, timeOf } from './text.ts';
+import { rulesForVersion, unsupportedMessage } from './queue-actions.ts';
+import {
+  fetchQueueCounts,
+  fetchJobs,
+  pauseQueue,
+  retryJobs,
+  type Job,
+  type Jobs,
+  type QueueCounts,
+} from './queues.ts';
+import { formatCount, formatDuration, pluralize, formatTime } from './format.ts';
 
 const refreshMs = 2_000;
 
@@ -24,13 +32,14 @@ interface Queue {
 function useQueue(name: string): Queue {
   const [outcome, setOutcome] = useState('');
   const [changes, setChanges] = useState(0);
-  const read = (): Promise<[readonly QueueCounts[], Jobs]> => Promise.all([countsOf([name]), jobsOf(name)]);
-  const { value, problem } = useReading(read, [name, changes], refreshMs);
+  const read = (): Promise<[readonly QueueCounts[], Jobs]> =>
+    Promise.all([fetchQueueCounts([name]), fetchJobs(name)]);
+  const { value, errorText } = usePolling(read, [name, changes], refreshMs);
   const [[counts], jobs] = value ?? [[], { failed: [], active: [], waiting: [] }];
   /** Shows the result of an action, and reloads the queue. */
-  const tell = (change: Promise<string>): void => {
-    change
-      .catch(messageOf)
+  const report = (action: Promise<string>): void => {
+    action
+      .catch(errorMessage)
       .then((text) => {
         setOutcome(text);
         setChanges((last) => last + 1);
@@ -38,42 +47,42 @@ function useQueue(name: string): Queue {
       .catch(() => undefined);
   };
   const retry = (ids: readonly string[]): void =>
-    tell(retryJobs(name, ids).then((count) => `${several(count, 'job')} moved back to waiting.`));
+    report(retryJobs(name, ids).then((count) => `${pluralize(count, 'job')} moved back to waiting.`));
   const pause = (state: 'paused' | 'resumed'): void =>
-    tell(
+    report(
       pauseQueue(name, state).then(() =>
         state === 'paused' ? 'Queue paused: workers start no new jobs.' : 'Queue resumed.',
       ),
     );
-  return { counts, jobs, outcome: problem || outcome, retry, pause };
+  return { counts, jobs, outcome: errorText || outcome, retry, pause };
 }
 
 export function QueueValue({
   name,
-  mayWrite,
+  canWrite,
 }: {
   readonly name: string;
-  readonly mayWrite: boolean;
+  readonly canWrite: boolean;
 }): JSX.Element {
   const { counts, jobs, outcome, retry, pause } = useQueue(name);
-  const [chosen, setChosen] = useState('');
+  const [selected, setSelected] = useState('');
   const nowMs = Date.now();
   const { failed, active, waiting } = jobs;
   const isPaused = counts?.isPaused === true;
-  const rules = mayWrite ? rulesOf(counts?.version ?? '') : undefined;
+  const rules = canWrite ? rulesForVersion(counts?.version ?? '') : undefined;
   const retryable = failed.filter(
     ({ hasParent }) => rules !== undefined && (rules.retriesInFlows || !hasParent),
   );
-  const rows = { chosen, onChoose: setChosen };
+  const rows = { selected, onSelect: setSelected };
   return (
     <>
       <div class="facts">
         <p>
           {isPaused && <strong>Paused. </strong>}
           {counts?.oldestMs !== undefined &&
-            `The oldest job has waited for ${durationOf(nowMs - counts.oldestMs)}.`}{' '}
-          {!mayWrite && 'You have read-only access to this queue.'}
-          {mayWrite && counts !== undefined && rules === undefined && withoutActions(counts.version)}
+            `The oldest job has waited for ${formatDuration(nowMs - counts.oldestMs)}.`}{' '}
+          {!canWrite && 'You have read-only access to this queue.'}
+          {canWrite && counts !== undefined && rules === undefined && unsupportedMessage(counts.version)}
           {rules !== undefined &&
             retryable.length < failed.length &&
             'Retrying child jobs in a flow requires BullMQ 5.79.2 or later.'}
@@ -91,13 +100,13 @@ export function QueueValue({
       </div>
       <div class="body" tabIndex={0} role="region" aria-label="Jobs">
         <table class="jobs">
-          <Group title="Failed" count={counts?.failed} columns={['failed at', 'attempt', 'error']} isTrouble>
+          <Group title="Failed" count={counts?.failed} columns={['failed at', 'attempt', 'error']} isAlert>
             {failed.map((job) => (
               <JobRow
                 key={job.id}
                 {...rows}
                 job={job}
-                cells={[timeOf(job.endedMs), `${job.attempts} of ${job.attemptsMax}`, job.failure]}
+                cells={[formatTime(job.finishedMs), `${job.attempts} of ${job.attemptsMax}`, job.failure]}
                 onRetry={retryable.includes(job) ? () => retry([job.id]) : undefined}
               />
             ))}
@@ -109,7 +118,7 @@ export function QueueValue({
                 {...rows}
                 job={job}
                 cells={[
-                  durationOf(nowMs - job.beganMs),
+                  formatDuration(nowMs - job.startedMs),
                   `${job.attempts + 1} of ${job.attemptsMax}`,
                   job.worker,
                 ]}
@@ -122,7 +131,7 @@ export function QueueValue({
                 key={job.id}
                 {...rows}
                 job={job}
-                cells={[durationOf(nowMs - job.addedMs), '', job.data]}
+                cells={[formatDuration(nowMs - job.addedMs), '', job.data]}
               />
             ))}
           </Group>
@@ -140,21 +149,21 @@ function Group({
   title,
   count,
   columns: [time, attempt, text],
-  isTrouble = false,
+  isAlert = false,
   children,
 }: {
   readonly title: string;
   readonly count: number | undefined;
   readonly columns: readonly [string, string, string];
-  readonly isTrouble?: boolean;
+  readonly isAlert?: boolean;
   readonly children?: JSX.Element[];
 }): JSX.Element {
   return (
     <tbody>
       <tr class="group">
         <th colSpan={2} scope="rowgroup">
-          <strong class={isTrouble && (count ?? 0) > 0 ? 'trouble' : ''}>
-            {title} {count === undefined ? '' : countOf(count)}
+          <strong class={isAlert && (count ?? 0) > 0 ? 'trouble' : ''}>
+            {title} {count === undefined ? '' : formatCount(count)}
           </strong>
         </th>
         <td class="n">{time}</td>
@@ -171,26 +180,26 @@ function Group({
 function JobRow({
   job,
   cells: [time, attempt, text],
-  chosen,
-  onChoose,
+  selected,
+  onSelect,
   onRetry,
 }: {
   readonly job: Job;
   readonly cells: readonly [time: string, attempt: string, text: string];
-  readonly chosen: string;
-  readonly onChoose: (id: string) => void;
+  readonly selected: string;
+  readonly onSelect: (id: string) => void;
   readonly onRetry?: (() => void) | undefined;
 }): JSX.Element {
-  const isChosen = job.id === chosen;
+  const isSelected = job.id === selected;
   return (
     <>
-      <tr class={isChosen ? 'chosen' : ''}>
+      <tr class={isSelected ? 'chosen' : ''}>
         <th scope="row">
           <button
             type="button"
             class="plain"
-            aria-expanded={isChosen}
-            onClick={() => onChoose(isChosen ? '' : job.id)}
+            aria-expanded={isSelected}
+            onClick={() => onSelect(isSelected ? '' : job.id)}
           >
             {job.id}
           </button>
@@ -207,7 +216,7 @@ function JobRow({
           )}
         </td>
       </tr>
-      {isChosen && (
+      {isSelected && (
         <tr class="job">
           <td colSpan={6}>
             {job.failure !== '' && <p class="trouble">{job.failure}</p>}

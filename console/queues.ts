@@ -1,8 +1,8 @@
 /** Reads BullMQ queues directly from their keys (https://docs.bullmq.io). */
 
 import type { TreePage } from '../src/frontends/http/console/console-schemas.ts';
-import { escaped, nameOf } from './key-names.ts';
-import { ask, checked, listOf, runAll, textOf, type Word } from './node.ts';
+import { percentEncode, toDisplayName } from './key-names.ts';
+import { fetchJson, throwIfError, toList, runAll, toText, type Arg } from './api-client.ts';
 
 export { pauseQueue, retryJobs } from './queue-actions.ts';
 
@@ -34,8 +34,8 @@ export interface Job {
   readonly name: string;
   readonly data: string;
   readonly addedMs: number;
-  readonly beganMs: number;
-  readonly endedMs: number;
+  readonly startedMs: number;
+  readonly finishedMs: number;
   readonly attempts: number;
   readonly attemptsMax: number;
   readonly failure: string;
@@ -52,7 +52,7 @@ export interface Jobs {
   readonly waiting: readonly Job[];
 }
 
-const jobsShown = 20;
+const jobsPerStateMax = 20;
 const jobFields = [
   ...['name', 'data', 'timestamp', 'processedOn', 'finishedOn', 'atm', 'attemptsMade', 'opts'],
   ...['failedReason', 'stacktrace', 'pb', 'parentKey'],
@@ -61,19 +61,21 @@ const jobFields = [
 /** Scans for queues, since the node has no list of them. Each step covers a few thousand keys. */
 export class QueueSearch {
   /** The fraction of all keys scanned so far. It stays at 1 after the first full scan. */
-  share = 0;
+  progress = 0;
   #cursor = '';
   #known: ReadonlySet<string> = new Set();
   #seen = new Set<string>();
 
   /** Scans one more page, and returns all known queue names. */
-  async look(): Promise<readonly string[]> {
-    const { branches, share, cursor } = await ask<TreePage>(
-      `keys/tree?prefix=${escaped(queuePrefix)}${this.#cursor}`,
-    );
-    for (const branch of branches) this.#seen.add(nameOf(branch).replace(/:$/, ''));
+  async scanNext(): Promise<readonly string[]> {
+    const {
+      branches,
+      share: progress,
+      cursor,
+    } = await fetchJson<TreePage>(`keys/tree?prefix=${percentEncode(queuePrefix)}${this.#cursor}`);
+    for (const branch of branches) this.#seen.add(toDisplayName(branch).replace(/:$/, ''));
     this.#cursor = cursor === null ? '' : `&cursor=${cursor}`;
-    this.share = cursor === null ? 1 : Math.min(1, this.share + share);
+    this.progress = cursor === null ? 1 : Math.min(1, this.progress + progress);
     if (cursor === null) {
       // The scan is complete. Forget any queue that it did not find.
       this.#known = this.#seen;
@@ -83,8 +85,8 @@ export class QueueSearch {
   }
 }
 
-export async function countsOf(names: readonly string[]): Promise<readonly QueueCounts[]> {
-  const calls = names.flatMap((name): (readonly Word[])[] => [
+export async function fetchQueueCounts(names: readonly string[]): Promise<readonly QueueCounts[]> {
+  const calls = names.flatMap((name): (readonly Arg[])[] => [
     ['ZCARD', `${name}:failed`],
     ['LLEN', `${name}:active`],
     ['LLEN', `${name}:wait`],
@@ -99,11 +101,14 @@ export async function countsOf(names: readonly string[]): Promise<readonly Queue
     ['EXISTS', `${name}:meta`],
   ]);
   const replies = await runAll(calls);
-  const each = calls.length / names.length;
-  const rows = names.map((name, at) => ({ name, replies: replies.slice(at * each, (at + 1) * each) }));
+  const repliesPerQueue = calls.length / names.length;
+  const rows = names.map((name, at) => ({
+    name,
+    replies: replies.slice(at * repliesPerQueue, (at + 1) * repliesPerQueue),
+  }));
   const queues = rows.filter(({ replies }) => replies.at(-1) === 1);
   const oldest = await runAll(
-    queues.map(({ name, replies }) => ['HGET', `${name}:${textOf(replies[9] ?? replies[8])}`, 'timestamp']),
+    queues.map(({ name, replies }) => ['HGET', `${name}:${toText(replies[9] ?? replies[8])}`, 'timestamp']),
   );
   return queues.map(({ name, replies }, at) => {
     const [failed, active, wait, paused, prioritized, delayed, done, pause] = replies.map(
@@ -117,26 +122,26 @@ export async function countsOf(names: readonly string[]): Promise<readonly Queue
       delayed: delayed ?? 0,
       done: done ?? 0,
       isPaused: pause === 1,
-      version: textOf(replies[10]),
+      version: toText(replies[10]),
       oldestMs: Number(oldest[at]) || undefined,
     };
   });
 }
 
-export async function jobsOf(queue: string): Promise<Jobs> {
+export async function fetchJobs(queue: string): Promise<Jobs> {
   const lists = await runAll([
-    ['ZRANGE', `${queue}:failed`, 0, jobsShown - 1, 'REV'],
-    ['LRANGE', `${queue}:active`, 0, jobsShown - 1],
+    ['ZRANGE', `${queue}:failed`, 0, jobsPerStateMax - 1, 'REV'],
+    ['LRANGE', `${queue}:active`, 0, jobsPerStateMax - 1],
     // Workers take jobs from the end of the list.
-    ['LRANGE', `${queue}:wait`, -jobsShown, -1],
-    ['LRANGE', `${queue}:paused`, -jobsShown, -1],
+    ['LRANGE', `${queue}:wait`, -jobsPerStateMax, -1],
+    ['LRANGE', `${queue}:paused`, -jobsPerStateMax, -1],
   ]);
   const [failed = [], active = [], waiting = [], paused = []] = lists.map((list) =>
-    listOf(checked(list)).map(textOf),
+    toList(throwIfError(list)).map(toText),
   );
-  const ids = [...failed, ...active, ...[...waiting, ...paused].reverse().slice(0, jobsShown)];
-  const found = await runAll(ids.map((id) => ['HMGET', `${queue}:${id}`, ...jobFields]));
-  const jobs = ids.map((id, at) => jobOf(id, listOf(found[at]).map(textOf)));
+  const ids = [...failed, ...active, ...[...waiting, ...paused].reverse().slice(0, jobsPerStateMax)];
+  const jobReplies = await runAll(ids.map((id) => ['HMGET', `${queue}:${id}`, ...jobFields]));
+  const jobs = ids.map((id, at) => parseJob(id, toList(jobReplies[at]).map(toText)));
   return {
     failed: jobs.slice(0, failed.length),
     active: jobs.slice(failed.length, failed.length + active.length),
@@ -144,27 +149,27 @@ export async function jobsOf(queue: string): Promise<Jobs> {
   };
 }
 
-function jobOf(id: string, values: readonly string[]): Job {
+function parseJob(id: string, values: readonly string[]): Job {
   const field = (name: string): string => values[jobFields.indexOf(name)] ?? '';
   return {
     id,
     name: field('name'),
     data: field('data'),
     addedMs: Number(field('timestamp')),
-    beganMs: Number(field('processedOn')),
-    endedMs: Number(field('finishedOn')),
+    startedMs: Number(field('processedOn')),
+    finishedMs: Number(field('finishedOn')),
     // BullMQ before version 5 calls this field `attemptsMade`.
     attempts: Number(field('atm') || field('attemptsMade') || 0),
     // BullMQ stores `attempts: 0` for a job without retries.
-    attemptsMax: (parsed(field('opts')) as { attempts?: number } | undefined)?.attempts || 1,
+    attemptsMax: (tryParseJson(field('opts')) as { attempts?: number } | undefined)?.attempts || 1,
     failure: field('failedReason'),
-    traces: ((parsed(field('stacktrace')) as readonly string[] | undefined) ?? []).toReversed(),
+    traces: ((tryParseJson(field('stacktrace')) as readonly string[] | undefined) ?? []).toReversed(),
     worker: field('pb'),
     hasParent: field('parentKey') !== '',
   };
 }
 
-function parsed(text: string): unknown {
+function tryParseJson(text: string): unknown {
   try {
     return JSON.parse(text);
   } catch {

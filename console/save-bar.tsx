@@ -2,10 +2,10 @@
 
 import { createContext, type ComponentChildren, type JSX } from 'preact';
 import { useContext, useEffect, useState } from 'preact/hooks';
-import { Absence, messageOf } from './node.ts';
+import { UnreachableError, errorMessage } from './api-client.ts';
 
 export interface Change {
-  readonly what: string;
+  readonly label: string;
   readonly from: string;
   readonly to: string;
   /** The equivalent Redis command; empty if there is none. */
@@ -13,15 +13,15 @@ export interface Change {
 }
 
 /** A callback through which the save bar reports whether there are unsaved changes. */
-export const Unsaved = createContext<(isChanged: boolean) => void>(() => undefined);
+export const UnsavedContext = createContext<(isChanged: boolean) => void>(() => undefined);
 
-const shownMax = 2;
+const visibleChangesMax = 2;
 
 export function SaveBar({
   changes,
   isReady,
-  isTyped = changes.length > 0,
-  problem = '',
+  isUserEdit = changes.length > 0,
+  errorText = '',
   outcome,
   saveLabel = 'Save',
   discardLabel = 'Discard',
@@ -33,9 +33,9 @@ export function SaveBar({
   /** Whether the current value has been loaded. Saving is disabled until then. */
   readonly isReady: boolean;
   /** Whether the user typed the changes. False if the console proposed them; the user can then leave the key without a warning. */
-  readonly isTyped?: boolean;
+  readonly isUserEdit?: boolean;
   /** Why the changes cannot be saved yet. */
-  readonly problem?: string;
+  readonly errorText?: string;
   /** The result of the last read or write. */
   readonly outcome: string;
   readonly saveLabel?: string;
@@ -47,24 +47,24 @@ export function SaveBar({
 }): JSX.Element {
   const [isSaving, setSaving] = useState(false);
   const [failure, setFailure] = useState('');
-  const tellUnsaved = useContext(Unsaved);
+  const reportUnsaved = useContext(UnsavedContext);
   const isChanged = changes.length > 0;
   useEffect(() => {
-    tellUnsaved(isTyped);
-    if (!isTyped) return undefined;
+    reportUnsaved(isUserEdit);
+    if (!isUserEdit) return undefined;
     setFailure('');
     const warn = (event: Event): void => event.preventDefault();
     addEventListener('beforeunload', warn);
     return () => removeEventListener('beforeunload', warn);
-  }, [isTyped]);
+  }, [isUserEdit]);
   const save = async (): Promise<void> => {
     setSaving(true);
     try {
       await onSave();
       setFailure('');
     } catch (error) {
-      const isOpen = error instanceof Absence;
-      setFailure(messageOf(error) + (isOpen ? ' The write may still have been applied.' : ''));
+      const isIndeterminate = error instanceof UnreachableError;
+      setFailure(errorMessage(error) + (isIndeterminate ? ' The write may still have been applied.' : ''));
     }
     setSaving(false);
   };
@@ -72,19 +72,21 @@ export function SaveBar({
     <footer class="save">
       <div>
         {children}
-        {changes.slice(0, shownMax).map(({ what, from, to, command }) => (
-          <p key={what}>
-            <strong>{what}</strong> {from !== '' && <>{short(from)} → </>}
-            {to === '' ? <em>removed</em> : short(to)} <code class="wide">{short(command, 80)}</code>
+        {changes.slice(0, visibleChangesMax).map(({ label, from, to, command }) => (
+          <p key={label}>
+            <strong>{label}</strong> {from !== '' && <>{truncate(from)} → </>}
+            {to === '' ? <em>removed</em> : truncate(to)} <code class="wide">{truncate(command, 80)}</code>
           </p>
         ))}
-        {changes.length > shownMax && <p class="faint">and {changes.length - shownMax} more</p>}
-        {problem !== '' && <p class="trouble">{problem}</p>}
+        {changes.length > visibleChangesMax && (
+          <p class="faint">and {changes.length - visibleChangesMax} more</p>
+        )}
+        {errorText !== '' && <p class="trouble">{errorText}</p>}
         <p id="outcome" role="status" class={failure === '' ? 'faint' : 'trouble'}>
           {failure || outcome || (isChanged || children ? '' : 'No unsaved changes.')}
         </p>
       </div>
-      {isTyped && (
+      {isUserEdit && (
         <button type="button" disabled={isSaving} onClick={onDiscard}>
           {discardLabel}
         </button>
@@ -93,7 +95,7 @@ export function SaveBar({
         id="write"
         type="button"
         class="main"
-        disabled={!isReady || !isChanged || isSaving || problem !== ''}
+        disabled={!isReady || !isChanged || isSaving || errorText !== ''}
         onClick={() => void save()}
       >
         {saveLabel} <kbd>Ctrl S</kbd>
@@ -114,6 +116,6 @@ export function Outcome({ text }: { readonly text: string }): JSX.Element | null
   );
 }
 
-function short(text: string, most = 60): string {
-  return text.length <= most ? text : `${text.slice(0, most)}…`;
+function truncate(text: string, lengthMax = 60): string {
+  return text.length <= lengthMax ? text : `${text.slice(0, lengthMax)}…`;
 }

@@ -3,54 +3,66 @@
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
 import type { EditorProps } from './editor.ts';
-import { messageOf, run, wordOf, type Word } from './node.ts';
-import { useReading } from './reading.ts';
+import { errorMessage, run, toArg, type Arg } from './api-client.ts';
+import { usePolling } from './use-polling.ts';
 import { Outcome } from './save-bar.tsx';
-import { entriesAtOnce, readStream, type Entry, type Group, type Held, type Stream } from './streams.ts';
+import {
+  entriesPerPage,
+  readStream,
+  type Entry,
+  type Group,
+  type PendingEntry,
+  type Stream,
+} from './streams.ts';
 import { Table } from './table.tsx';
-import { countOf, durationOf, several, sizeOf, timeOf } from './text.ts';
+import { formatCount, formatDuration, pluralize, formatSize, formatTime } from './format.ts';
 
 /** A consumer with pending entries is flagged once it has been idle this long. */
-const silentMs = 60_000;
+const idleThresholdMs = 60_000;
 const refreshMs = 3_000;
-const emptyStream: Stream = { groups: [], entries: [], held: [], group: '' };
+const emptyStream: Stream = { groups: [], entries: [], pendingEntries: [], group: '' };
 
 /** Runs a command that changes the stream. */
-type Change = (...words: readonly Word[]) => void;
+type Mutate = (...args: readonly Arg[]) => void;
 
 export function StreamValue(props: EditorProps): JSX.Element {
-  const { name, about, version, mayWrite, onSaved } = props;
-  const [chosen, setChosen] = useState('');
+  const { name, metadata, version, canWrite, onSaved } = props;
+  const [selected, setSelected] = useState('');
   const [from, setFrom] = useState('+');
   const [outcome, setOutcome] = useState('');
-  const [isAdding, setAdding] = useState(about.type === null);
+  const [isAdding, setAdding] = useState(metadata.type === null);
   const read = async (): Promise<Stream> =>
-    about.type === null ? emptyStream : await readStream(name, from, chosen);
-  const { value: stream = emptyStream, problem } = useReading(read, [version, from, chosen], refreshMs);
-  const { groups, entries, held } = stream;
+    metadata.type === null ? emptyStream : await readStream(name, from, selected);
+  const { value: stream = emptyStream, errorText } = usePolling(read, [version, from, selected], refreshMs);
+  const { groups, entries, pendingEntries } = stream;
   const group = groups.find((each) => each.name === stream.group);
 
-  const change: Change = (...words) => {
-    run(...words).then(
+  const mutate: Mutate = (...args) => {
+    run(...args).then(
       () => {
         setOutcome('Done.');
         onSaved();
       },
-      (error: unknown) => setOutcome(messageOf(error)),
+      (error: unknown) => setOutcome(errorMessage(error)),
     );
   };
   const add = (fields: readonly (readonly [string, string])[]): void => {
-    change('XADD', wordOf(name), '*', ...fields.flat().map(wordOf));
+    mutate('XADD', toArg(name), '*', ...fields.flat().map(toArg));
     setAdding(false);
   };
   return (
     <>
-      <Facts {...props} groups={groups} onAdd={() => setAdding(!isAdding)} />
+      <Summary {...props} groups={groups} onAdd={() => setAdding(!isAdding)} />
       <div class="body" tabIndex={0} role="region" aria-label="Groups and entries">
-        {isAdding && mayWrite && <NewEntry onAdd={add} />}
-        {groups.length > 0 && <Groups groups={groups} chosen={stream.group} onChoose={setChosen} />}
-        {group !== undefined && held.length > 0 && (
-          <HeldEntries name={name} group={group} held={held} change={mayWrite ? change : undefined} />
+        {isAdding && canWrite && <NewEntry onAdd={add} />}
+        {groups.length > 0 && <Groups groups={groups} selected={stream.group} onSelect={setSelected} />}
+        {group !== undefined && pendingEntries.length > 0 && (
+          <PendingEntries
+            name={name}
+            group={group}
+            pendingEntries={pendingEntries}
+            mutate={canWrite ? mutate : undefined}
+          />
         )}
         <h3>{from === '+' ? 'Entries, newest first' : 'Older entries'}</h3>
         <Entries entries={entries} />
@@ -60,43 +72,44 @@ export function StreamValue(props: EditorProps): JSX.Element {
               Newest
             </button>
           )}
-          {entries.length === entriesAtOnce && (
+          {entries.length === entriesPerPage && (
             <button type="button" onClick={() => setFrom(`(${entries.at(-1)?.id}`)}>
               Older entries
             </button>
           )}
         </p>
       </div>
-      <Outcome text={problem || outcome} />
+      <Outcome text={errorText || outcome} />
     </>
   );
 }
 
-function Facts({
-  about: { elements = null, bytes = 0 },
-  mayWrite,
+function Summary({
+  metadata: { elements = null, bytes = 0 },
+  canWrite,
   groups,
   onAdd,
 }: EditorProps & { readonly groups: readonly Group[]; readonly onAdd: () => void }): JSX.Element {
-  const [worst] = groups.flatMap(({ name: group, consumers }) =>
-    consumers.filter(isSilent).map((consumer) => ({ ...consumer, group })),
+  const [stalledConsumer] = groups.flatMap(({ name: group, consumers }) =>
+    consumers.filter(isStalled).map((consumer) => ({ ...consumer, group })),
   );
   return (
     <div class="facts">
       <p>
-        {worst !== undefined && (
+        {stalledConsumer !== undefined && (
           <strong class="trouble">
             <i class="mark down" />
-            {worst.name} has been idle for {durationOf(worst.idleMs)} and has{' '}
-            {several(worst.pending, 'entry', 'entries')} pending in the group {worst.group}.{' '}
+            {stalledConsumer.name} has been idle for {formatDuration(stalledConsumer.idleMs)} and has{' '}
+            {pluralize(stalledConsumer.pending, 'entry', 'entries')} pending in the group{' '}
+            {stalledConsumer.group}.{' '}
           </strong>
         )}
         {elements === null
           ? 'A new stream.'
-          : `Stream of ${several(elements, 'entry', 'entries')}, ${sizeOf(bytes)}.`}
-        {!mayWrite && <strong> You have read-only access to this key.</strong>}
+          : `Stream of ${pluralize(elements, 'entry', 'entries')}, ${formatSize(bytes)}.`}
+        {!canWrite && <strong> You have read-only access to this key.</strong>}
       </p>
-      {mayWrite && (
+      {canWrite && (
         <button type="button" onClick={onAdd}>
           Add entry
         </button>
@@ -105,45 +118,50 @@ function Facts({
   );
 }
 
-function isSilent({ pending, idleMs }: Group['consumers'][number]): boolean {
-  return pending > 0 && idleMs > silentMs;
+function isStalled({ pending, idleMs }: Group['consumers'][number]): boolean {
+  return pending > 0 && idleMs > idleThresholdMs;
 }
 
 function Groups({
   groups,
-  chosen,
-  onChoose,
+  selected,
+  onSelect,
 }: {
   readonly groups: readonly Group[];
-  readonly chosen: string;
-  readonly onChoose: (name: string) => void;
+  readonly selected: string;
+  readonly onSelect: (name: string) => void;
 }): JSX.Element {
   return (
     <Table
       rows={groups}
       keyOf={({ name }) => name}
-      chosen={chosen}
+      selected={selected}
       columns={[
         {
           title: 'Group',
-          isName: true,
+          isRowHeader: true,
           cell: ({ name }) => (
-            <button type="button" class="plain" aria-pressed={name === chosen} onClick={() => onChoose(name)}>
+            <button
+              type="button"
+              class="plain"
+              aria-pressed={name === selected}
+              onClick={() => onSelect(name)}
+            >
               {name}
             </button>
           ),
         },
-        { title: 'Undelivered', kind: 'n', cell: ({ lag }) => (lag === null ? '–' : countOf(lag)) },
-        { title: 'Unacknowledged', kind: 'n', cell: ({ pending }) => countOf(pending) },
+        { title: 'Undelivered', className: 'n', cell: ({ lag }) => (lag === null ? '–' : formatCount(lag)) },
+        { title: 'Unacknowledged', className: 'n', cell: ({ pending }) => formatCount(pending) },
         {
           title: 'Consumers',
-          kind: 'grow',
+          className: 'grow',
           cell: ({ consumers }) =>
             consumers.map((consumer, at) => (
-              <span key={consumer.name} class={isSilent(consumer) ? 'trouble' : ''}>
+              <span key={consumer.name} class={isStalled(consumer) ? 'trouble' : ''}>
                 {at > 0 && ', '}
                 {consumer.name}
-                {isSilent(consumer) && ' idle'}
+                {isStalled(consumer) && ' idle'}
               </span>
             )),
         },
@@ -152,56 +170,56 @@ function Groups({
   );
 }
 
-function HeldEntries({
+function PendingEntries({
   name,
   group,
-  held,
-  change,
+  pendingEntries,
+  mutate,
 }: {
   readonly name: string;
   readonly group: Group;
-  readonly held: readonly Held[];
-  readonly change: Change | undefined;
+  readonly pendingEntries: readonly PendingEntry[];
+  readonly mutate: Mutate | undefined;
 }): JSX.Element {
   /** The most recently active consumer. The console offers to reassign pending entries to it. */
-  const awake = group.consumers.toSorted((left, right) => left.idleMs - right.idleMs)[0]?.name ?? '';
-  const [key, groupName] = [wordOf(name), wordOf(group.name)];
+  const activeConsumer = group.consumers.toSorted((left, right) => left.idleMs - right.idleMs)[0]?.name ?? '';
+  const [key, groupName] = [toArg(name), toArg(group.name)];
   return (
     <>
       <h3>Unacknowledged entries in {group.name}</h3>
       <Table
-        rows={held}
+        rows={pendingEntries}
         keyOf={({ id }) => id}
         columns={[
-          { title: 'Entry', isName: true, cell: ({ id }) => <code>{shownId(id)}</code> },
+          { title: 'Entry', isRowHeader: true, cell: ({ id }) => <code>{formatEntryId(id)}</code> },
           {
             title: 'Consumer',
             cell: ({ consumer, idleMs }) => (
-              <span class={idleMs > silentMs ? 'trouble' : ''}>{consumer}</span>
+              <span class={idleMs > idleThresholdMs ? 'trouble' : ''}>{consumer}</span>
             ),
           },
-          { title: 'Idle time', kind: 'n', cell: ({ idleMs }) => durationOf(idleMs) },
+          { title: 'Idle time', className: 'n', cell: ({ idleMs }) => formatDuration(idleMs) },
           {
             title: 'Delivered',
-            kind: 'n wide',
+            className: 'n wide',
             cell: ({ deliveries }) => (deliveries === 1 ? 'once' : `${deliveries} times`),
           },
           {
             title: <span class="unseen">Actions</span>,
-            kind: 'text',
+            className: 'text',
             cell: ({ id, consumer }) =>
-              change !== undefined && (
+              mutate !== undefined && (
                 <>
-                  {awake !== consumer && (
+                  {activeConsumer !== consumer && (
                     <button
                       type="button"
                       class="plain"
-                      onClick={() => change('XCLAIM', key, groupName, wordOf(awake), 0, id)}
+                      onClick={() => mutate('XCLAIM', key, groupName, toArg(activeConsumer), 0, id)}
                     >
-                      Reassign to {awake}
+                      Reassign to {activeConsumer}
                     </button>
                   )}
-                  <button type="button" class="plain" onClick={() => change('XACK', key, groupName, id)}>
+                  <button type="button" class="plain" onClick={() => mutate('XACK', key, groupName, id)}>
                     Acknowledge
                   </button>
                 </>
@@ -214,9 +232,9 @@ function HeldEntries({
 }
 
 /** Formats an entry id as a time of day if the id is based on a timestamp. */
-function shownId(id: string): string {
+function formatEntryId(id: string): string {
   const [ms = '', number = '0'] = id.split('-');
-  return Number(ms) > 1e12 ? `${timeOf(Number(ms))}.${ms.slice(-3)}-${number}` : id;
+  return Number(ms) > 1e12 ? `${formatTime(Number(ms))}.${ms.slice(-3)}-${number}` : id;
 }
 
 /** A table of stream entries. It has one column per field, since most entries in a stream have the same fields. */
@@ -227,10 +245,10 @@ function Entries({ entries }: { readonly entries: readonly Entry[] }): JSX.Eleme
       rows={entries}
       keyOf={({ id }) => id}
       columns={[
-        { title: 'Entry', isName: true, cell: ({ id }) => <code title={id}>{shownId(id)}</code> },
+        { title: 'Entry', isRowHeader: true, cell: ({ id }) => <code title={id}>{formatEntryId(id)}</code> },
         ...names.map((name) => ({
           title: name,
-          kind: 'text',
+          className: 'text',
           cell: ({ fields }: Entry) => fields.find(([field]) => field === name)?.[1] ?? '',
         })),
       ]}

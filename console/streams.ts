@@ -1,6 +1,6 @@
 /** Reads a stream: its consumer groups, their pending entries, and its entries. */
 
-import { fieldsOf, isError, listOf, runAll, textOf, wordOf, type Reply, type Word } from './node.ts';
+import { toFields, isError, toList, runAll, toText, toArg, type Reply, type Arg } from './api-client.ts';
 
 export interface Group {
   readonly name: string;
@@ -10,7 +10,7 @@ export interface Group {
   readonly consumers: readonly { readonly name: string; readonly pending: number; readonly idleMs: number }[];
 }
 
-export interface Held {
+export interface PendingEntry {
   readonly id: string;
   readonly consumer: string;
   readonly idleMs: number;
@@ -25,67 +25,67 @@ export interface Entry {
 export interface Stream {
   readonly groups: readonly Group[];
   readonly entries: readonly Entry[];
-  readonly held: readonly Held[];
-  /** The consumer group whose pending entries are in `held`. */
+  readonly pendingEntries: readonly PendingEntry[];
+  /** The consumer group whose pending entries are in `pendingEntries`. */
   readonly group: string;
 }
 
-export const entriesAtOnce = 100;
-const heldMax = 50;
+export const entriesPerPage = 100;
+const pendingMax = 50;
 
 /**
  * Reads all consumer groups, and a page of entries going backwards from the id `from`. Pending entries are read only for the group
- * `wanted`, which defaults to the first group with pending entries.
+ * `selectedGroup`, which defaults to the first group with pending entries.
  */
-export async function readStream(name: string, from: string, wanted: string): Promise<Stream> {
-  const key = wordOf(name);
+export async function readStream(name: string, from: string, selectedGroup: string): Promise<Stream> {
+  const key = toArg(name);
   const [latest = null, groupList = null] = await runAll([
-    ['XREVRANGE', key, from, '-', 'COUNT', entriesAtOnce],
+    ['XREVRANGE', key, from, '-', 'COUNT', entriesPerPage],
     ['XINFO', 'GROUPS', key],
   ]);
   if (isError(latest)) throw new Error(latest.error);
-  const entries = listOf(latest).map(entryOf);
-  const listed = listOf(groupList).map(fieldsOf);
+  const entries = toList(latest).map(parseEntry);
+  const groupInfos = toList(groupList).map(toFields);
   const group = [
-    listed.find((fields) => textOf(fields['name']) === wanted),
-    listed.find(({ pending }) => Number(pending) > 0),
-    listed[0],
+    groupInfos.find((fields) => toText(fields['name']) === selectedGroup),
+    groupInfos.find(({ pending }) => Number(pending) > 0),
+    groupInfos[0],
   ].find((fields) => fields !== undefined);
-  if (group === undefined) return { groups: [], entries, held: [], group: '' };
-  const groupName = textOf(group['name']);
+  if (group === undefined) return { groups: [], entries, pendingEntries: [], group: '' };
+  const groupName = toText(group['name']);
   const [pending = null, ...consumers] = await runAll([
-    ['XPENDING', key, wordOf(groupName), '-', '+', heldMax],
-    ...listed.map(({ name: each }): readonly Word[] => ['XINFO', 'CONSUMERS', key, wordOf(textOf(each))]),
+    ['XPENDING', key, toArg(groupName), '-', '+', pendingMax],
+    ...groupInfos.map(({ name: each }): readonly Arg[] => ['XINFO', 'CONSUMERS', key, toArg(toText(each))]),
   ]);
-  const groups = listed.map((fields, at) => ({
-    name: textOf(fields['name']),
+  const groups = groupInfos.map((fields, at) => ({
+    name: toText(fields['name']),
     pending: Number(fields['pending']),
     lag: fields['lag'] === null ? null : Number(fields['lag']),
-    consumers: listOf(consumers[at])
-      .map(fieldsOf)
+    consumers: toList(consumers[at])
+      .map(toFields)
       .map((consumer) => ({
-        name: textOf(consumer['name']),
+        name: toText(consumer['name']),
         pending: Number(consumer['pending']),
         idleMs: Number(consumer['idle']),
       })),
   }));
-  const held = listOf(pending).map((each) => {
-    const [id, consumer, idle, deliveries] = listOf(each);
+  const pendingEntries = toList(pending).map((each) => {
+    const [id, consumer, idle, deliveries] = toList(each);
     return {
-      id: textOf(id),
-      consumer: textOf(consumer),
+      id: toText(id),
+      consumer: toText(consumer),
       idleMs: Number(idle),
       deliveries: Number(deliveries),
     };
   });
-  return { groups, entries, held, group: groupName };
+  return { groups, entries, pendingEntries, group: groupName };
 }
 
-function entryOf(reply: Reply): Entry {
-  const [id, fields] = listOf(reply);
-  const words = listOf(fields).map(textOf);
+function parseEntry(reply: Reply): Entry {
+  const [id, fields] = toList(reply);
+  const args = toList(fields).map(toText);
   return {
-    id: textOf(id),
-    fields: words.flatMap((name, at) => (at % 2 === 0 ? [[name, words[at + 1] ?? ''] as const] : [])),
+    id: toText(id),
+    fields: args.flatMap((name, at) => (at % 2 === 0 ? [[name, args[at + 1] ?? ''] as const] : [])),
   };
 }

@@ -5,28 +5,28 @@ import { useState } from 'preact/hooks';
 import {
   applyEdits,
   collections,
-  commandText,
-  Overtaken,
+  formatCommand,
+  ConflictError,
   pageLength,
   type CollectionKind,
   type Page,
 } from './collections.ts';
 import type { EditorProps } from './editor.ts';
-import { duplicateName, type Edit, type Element } from './element-changes.ts';
-import { useReading, type Reading } from './reading.ts';
+import { findDuplicateName, type Edit, type Element } from './element-changes.ts';
+import { usePolling, type PollResult } from './use-polling.ts';
 import { Outcome, SaveBar, type Change } from './save-bar.tsx';
-import { msOfDuration, several, sizeOf } from './text.ts';
+import { parseDurationMs, pluralize, formatSize } from './format.ts';
 
-const linesShownMax = 6;
+const visibleLinesMax = 6;
 
-interface ShownPage extends Page {
+interface CurrentPage extends Page {
   /** The position of the page's first element; undefined for search results. */
   readonly start?: number;
 }
 
 interface Conflict {
   readonly id: string;
-  readonly found: string | undefined;
+  readonly actual: string | undefined;
 }
 
 export function TableValue(props: EditorProps & { readonly type: string }): JSX.Element | null {
@@ -39,69 +39,69 @@ interface TableProps extends EditorProps {
 }
 
 function Table(props: TableProps): JSX.Element {
-  const { name, mayWrite, kind } = props;
+  const { name, canWrite, kind } = props;
   /** The start cursors of all pages visited so far. The last cursor belongs to the current page. */
-  const [places, setPlaces] = useState<readonly string[]>(['0']);
-  const [sought, setSought] = useState('');
-  const from = places.at(-1) ?? '0';
-  const { value: page, problem } = usePage(props, { from, sought });
-  const editing = useEdits(props);
-  const { edits, conflict } = editing;
+  const [cursors, setCursors] = useState<readonly string[]>(['0']);
+  const [searchText, setSearchText] = useState('');
+  const from = cursors.at(-1) ?? '0';
+  const { value: page, errorText } = usePage(props, { from, searchText });
+  const editState = useEdits(props);
+  const { edits, conflict } = editState;
   return (
     <>
-      <Facts {...props} onFind={setSought} onAdd={editing.add} />
+      <Summary {...props} onFind={setSearchText} onAdd={editState.add} />
       <div class="body" tabIndex={0} role="region" aria-label={`${kind.title} ${name}`}>
-        <table class={`cells${kind.hasPlaces ? ' places' : ''}`}>
-          <Heads kind={kind} mayWrite={mayWrite} />
-          <tbody onKeyDown={walkRows}>
+        <table class={`cells${kind.hasPositions ? ' places' : ''}`}>
+          <HeaderRow kind={kind} canWrite={canWrite} />
+          <tbody onKeyDown={moveRowFocus}>
             <Rows
               kind={kind}
               elements={page?.elements ?? []}
               start={page?.start}
-              editing={editing}
-              mayWrite={mayWrite}
+              editState={editState}
+              canWrite={canWrite}
             />
           </tbody>
         </table>
-        {sought !== '' && page?.elements.length === 0 && <p class="facts">No {kind.element} matches.</p>}
-        {sought === '' && (places.length > 1 || page?.next !== undefined) && (
+        {searchText !== '' && page?.elements.length === 0 && <p class="facts">No {kind.element} matches.</p>}
+        {searchText === '' && (cursors.length > 1 || page?.next !== undefined) && (
           <p class="pages">
             <button
               type="button"
-              disabled={places.length === 1}
-              onClick={() => setPlaces(places.slice(0, -1))}
+              disabled={cursors.length === 1}
+              onClick={() => setCursors(cursors.slice(0, -1))}
             >
               Previous {pageLength}
             </button>
             <button
               type="button"
               disabled={page?.next === undefined || page.next === from}
-              onClick={() => setPlaces([...places, page?.next ?? '0'])}
+              onClick={() => setCursors([...cursors, page?.next ?? '0'])}
             >
               Next {pageLength}
             </button>
           </p>
         )}
       </div>
-      {mayWrite ? (
+      {canWrite ? (
         <SaveBar
-          changes={Array.from(edits.values(), (change) => changeOf(name, kind, change))}
+          changes={Array.from(edits.values(), (change) => describeEdit(name, kind, change))}
           isReady={page !== undefined}
-          problem={problemOf(kind, edits)}
-          outcome={problem || editing.outcome}
-          onSave={editing.save}
-          onDiscard={editing.discard}
+          errorText={validateEdits(kind, edits)}
+          outcome={errorText || editState.outcome}
+          onSave={editState.save}
+          onDiscard={editState.discard}
         >
           {conflict !== undefined && (
             <p class="trouble">
               <i class="mark down" />
               While you were editing, another client{' '}
-              {conflict.found === undefined
+              {conflict.actual === undefined
                 ? `removed ${conflict.id}`
-                : `changed ${conflict.id} to ${conflict.found}`}
+                : `changed ${conflict.id} to ${conflict.actual}`}
               .{' '}
-              {conflict.found !== undefined && (
-                <button type="button" onClick={editing.accept}>
+              {conflict.actual !== undefined && (
+                <button type="button" onClick={editState.accept}>
                   Keep my edit
                 </button>
               )}
@@ -109,7 +109,7 @@ function Table(props: TableProps): JSX.Element {
           )}
         </SaveBar>
       ) : (
-        <Outcome text={problem} />
+        <Outcome text={errorText} />
       )}
     </>
   );
@@ -117,17 +117,17 @@ function Table(props: TableProps): JSX.Element {
 
 /** Reads a page of elements, or the results of a search. Reads again when the key changes or a field expires. */
 function usePage(
-  { kind, name, version, about: { type, elements } }: TableProps,
-  { from, sought }: { readonly from: string; readonly sought: string },
-): Reading<ShownPage> {
-  return useReading<ShownPage>(async () => {
+  { kind, name, version, metadata: { type, elements } }: TableProps,
+  { from, searchText }: { readonly from: string; readonly searchText: string },
+): PollResult<CurrentPage> {
+  return usePolling<CurrentPage>(async () => {
     if (type === null) return { elements: [], next: undefined };
-    if (sought !== '') return { elements: await kind.find(name, sought), next: undefined };
+    if (searchText !== '') return { elements: await kind.find(name, searchText), next: undefined };
     return { ...(await kind.read(name, from)), start: Number(from) };
-  }, [version, elements, from, sought]);
+  }, [version, elements, from, searchText]);
 }
 
-interface Editing {
+interface EditState {
   readonly edits: ReadonlyMap<string, Edit>;
   readonly conflict: Conflict | undefined;
   readonly outcome: string;
@@ -141,7 +141,7 @@ interface Editing {
 }
 
 /** Tracks unsaved edits by element id, and saves or discards them. */
-function useEdits({ name, kind, onSaved }: TableProps): Editing {
+function useEdits({ name, kind, onSaved }: TableProps): EditState {
   const [edits, setEdits] = useState<ReadonlyMap<string, Edit>>(new Map());
   const [conflict, setConflict] = useState<Conflict>();
   const [outcome, setOutcome] = useState('');
@@ -156,9 +156,9 @@ function useEdits({ name, kind, onSaved }: TableProps): Editing {
     if (isSame === true) drop(id);
     else put(new Map([...edits, [id, change]]));
   };
-  const finish = (told: string): void => {
+  const finish = (message: string): void => {
     put(new Map());
-    setOutcome(told);
+    setOutcome(message);
     onSaved();
   };
   const save = async (): Promise<void> => {
@@ -166,23 +166,26 @@ function useEdits({ name, kind, onSaved }: TableProps): Editing {
       await applyEdits(name, kind, [...edits.values()]);
       finish('Saved.');
     } catch (error) {
-      if (!(error instanceof Overtaken)) throw error;
-      setConflict({ id: [...edits.keys()][error.edit] ?? '', found: error.found });
+      if (!(error instanceof ConflictError)) throw error;
+      setConflict({ id: [...edits.keys()][error.edit] ?? '', actual: error.actual });
     }
   };
   const accept = (): void => {
-    const own = conflict && edits.get(conflict.id);
-    if (own?.before === undefined || conflict?.found === undefined) return;
-    const cells = kind.columns.length === 1 ? [conflict.found] : withFound(kind, own.before, conflict.found);
-    edit(conflict.id, { before: { ...own.before, cells }, after: own.after });
+    const localEdit = conflict && edits.get(conflict.id);
+    if (localEdit?.before === undefined || conflict?.actual === undefined) return;
+    const cells =
+      kind.columns.length === 1
+        ? [conflict.actual]
+        : withActualValue(kind, localEdit.before, conflict.actual);
+    edit(conflict.id, { before: { ...localEdit.before, cells }, after: localEdit.after });
   };
   const add = (): void => edit(`new ${Date.now()}`, { before: undefined, after: kind.columns.map(() => '') });
   return { edits, conflict, outcome, edit, drop, add, save, accept, discard: () => finish('') };
 }
 
-function Facts({
-  about: { elements = null, bytes = 0 },
-  mayWrite,
+function Summary({
+  metadata: { elements = null, bytes = 0 },
+  canWrite,
   kind,
   onFind,
   onAdd,
@@ -201,8 +204,8 @@ function Facts({
       <p>
         {elements === null
           ? `A new ${kind.title.toLowerCase()}.`
-          : `${kind.title} of ${several(elements, kind.element)}, ${sizeOf(bytes)}.`}
-        {!mayWrite && <strong> You have read-only access to this key.</strong>}
+          : `${kind.title} of ${pluralize(elements, kind.element)}, ${formatSize(bytes)}.`}
+        {!canWrite && <strong> You have read-only access to this key.</strong>}
       </p>
       <form role="search" aria-label="This key" onSubmit={find}>
         <input
@@ -217,7 +220,7 @@ function Facts({
           }}
         />
       </form>
-      {mayWrite && (
+      {canWrite && (
         <button type="button" onClick={onAdd}>
           Add {kind.element}
         </button>
@@ -226,27 +229,27 @@ function Facts({
   );
 }
 
-function Heads({
+function HeaderRow({
   kind,
-  mayWrite,
+  canWrite,
 }: {
   readonly kind: CollectionKind;
-  readonly mayWrite: boolean;
+  readonly canWrite: boolean;
 }): JSX.Element {
   return (
     <thead>
       <tr>
-        {kind.hasPlaces && (
+        {kind.hasPositions && (
           <th scope="col" class="place">
             #
           </th>
         )}
         {kind.columns.map((column) => (
-          <th key={column} scope="col" class={classOf(column)}>
+          <th key={column} scope="col" class={columnClass(column)}>
             {column}
           </th>
         ))}
-        {mayWrite && (
+        {canWrite && (
           <th scope="col" class="last">
             <span class="unseen">Remove</span>
           </th>
@@ -264,14 +267,14 @@ function Rows({
   kind,
   elements,
   start,
-  editing: { edits, edit, drop },
-  mayWrite,
+  editState: { edits, edit, drop },
+  canWrite,
 }: {
   readonly kind: CollectionKind;
   readonly elements: readonly Element[];
   readonly start: number | undefined;
-  readonly editing: Editing;
-  readonly mayWrite: boolean;
+  readonly editState: EditState;
+  readonly canWrite: boolean;
 }): JSX.Element {
   const added = [...edits].filter(([, { before }]) => before === undefined);
   return (
@@ -280,7 +283,7 @@ function Rows({
         <ElementRow
           key={id}
           kind={kind}
-          place="new"
+          position="new"
           cells={after}
           state="added"
           onEdit={(cells) => edit(id, { before: undefined, after: cells })}
@@ -289,17 +292,17 @@ function Rows({
       ))}
       {elements.map((element, at) => {
         const { id } = element;
-        const own = edits.get(id);
-        const before = own?.before ?? element;
-        const isRemoved = own !== undefined && own.after === undefined;
+        const localEdit = edits.get(id);
+        const before = localEdit?.before ?? element;
+        const isRemoved = localEdit !== undefined && localEdit.after === undefined;
         return (
           <ElementRow
             key={id}
             kind={kind}
-            place={placeOf(kind, element, start === undefined ? undefined : start + at)}
-            cells={own?.after ?? element.cells}
-            state={isRemoved ? 'removed' : own === undefined ? '' : 'changed'}
-            onEdit={mayWrite ? (cells) => edit(id, { before, after: cells }) : undefined}
+            position={formatPosition(kind, element, start === undefined ? undefined : start + at)}
+            cells={localEdit?.after ?? element.cells}
+            state={isRemoved ? 'removed' : localEdit === undefined ? '' : 'changed'}
+            onEdit={canWrite ? (cells) => edit(id, { before, after: cells }) : undefined}
             onRemove={() => edit(id, { before, after: isRemoved ? element.cells : undefined })}
           />
         );
@@ -308,30 +311,30 @@ function Rows({
   );
 }
 
-/** Returns an element's cells with the value or score replaced by `found`, which another client wrote. */
-function withFound(kind: CollectionKind, { cells }: Element, found: string): readonly string[] {
-  return kind.columns[0] === 'Score' ? cells.with(0, found) : cells.with(1, found);
+/** Returns an element's cells with the value or score replaced by `actual`, which another client wrote. */
+function withActualValue(kind: CollectionKind, { cells }: Element, actual: string): readonly string[] {
+  return kind.columns[0] === 'Score' ? cells.with(0, actual) : cells.with(1, actual);
 }
 
-function classOf(column: string | undefined): string {
+function columnClass(column: string | undefined): string {
   return column === 'Score' || column === 'Expires' ? 'score' : '';
 }
 
-function placeOf(kind: CollectionKind, { id }: Element, at: number | undefined): string {
-  if (!kind.hasPlaces) return '';
+function formatPosition(kind: CollectionKind, { id }: Element, at: number | undefined): string {
+  if (!kind.hasPositions) return '';
   // List positions count from 0, as in the Redis commands. Ranks in a sorted set count from 1.
   if (kind.title === 'List') return Number(id).toLocaleString('en');
   return at === undefined ? '' : (at + 1).toLocaleString('en');
 }
 
-function changeOf(name: string, kind: CollectionKind, { before, after }: Edit): Change {
+function describeEdit(name: string, kind: CollectionKind, { before, after }: Edit): Change {
   // Show no command for a removed list item, since Redis has no command that removes by index.
   const [call] =
     kind.title === 'List' && after === undefined ? [] : kind.planner.plan([{ before, after }]).calls;
   // Show only the changed cell, not the whole row.
   const at = after?.findIndex((cell, index) => cell !== before?.cells[index]) ?? 0;
   return {
-    what:
+    label:
       kind.title === 'List' && before !== undefined
         ? `Item ${before.id}`
         : (before?.id ?? `New ${kind.element}`),
@@ -342,35 +345,35 @@ function changeOf(name: string, kind: CollectionKind, { before, after }: Edit): 
         : before === undefined
           ? after.join(' ').trimEnd() || '…'
           : after[at] || '(empty)',
-    command: call === undefined ? '' : commandText(name, call),
+    command: call === undefined ? '' : formatCommand(name, call),
   };
 }
 
-function problemOf(kind: CollectionKind, edits: ReadonlyMap<string, Edit>): string {
+function validateEdits(kind: CollectionKind, edits: ReadonlyMap<string, Edit>): string {
   const changed = [...edits.values()].flatMap(({ after }) => (after === undefined ? [] : [after]));
   if (
     kind.title === 'Sorted set' &&
     changed.some(([score = '']) => !/^[+-]?(?:inf|\d*\.?\d+(?:e[+-]?\d+)?)$/i.test(score))
   )
     return 'A score must be a number.';
-  const isWrongExpiry = ({ before, after }: Edit): boolean =>
-    after?.[2] !== undefined && after[2] !== before?.cells[2] && msOfDuration(after[2]) === undefined;
-  if ([...edits.values()].some(isWrongExpiry))
+  const isInvalidExpiry = ({ before, after }: Edit): boolean =>
+    after?.[2] !== undefined && after[2] !== before?.cells[2] && parseDurationMs(after[2]) === undefined;
+  if ([...edits.values()].some(isInvalidExpiry))
     return 'An expiry must be a duration such as “10 min” or “4 d”, or “never”.';
-  const duplicate = duplicateName(kind.planner, [...edits.values()]);
+  const duplicate = findDuplicateName(kind.planner, [...edits.values()]);
   return duplicate === undefined ? '' : `The ${kind.element} “${duplicate}” appears twice.`;
 }
 
 function ElementRow({
   kind,
-  place,
+  position,
   cells,
   state,
   onEdit,
   onRemove,
 }: {
   readonly kind: CollectionKind;
-  readonly place: string;
+  readonly position: string;
   readonly cells: readonly string[];
   readonly state: '' | 'added' | 'changed' | 'removed';
   readonly onEdit: ((cells: readonly string[]) => void) | undefined;
@@ -379,15 +382,15 @@ function ElementRow({
   const label = cells[1] ?? cells[0] ?? '';
   return (
     <tr class={state}>
-      {kind.hasPlaces && (
+      {kind.hasPositions && (
         <th scope="row" class="place">
-          {place}
+          {position}
         </th>
       )}
       {cells.map((cell, at) => (
-        <td key={at} class={classOf(kind.columns[at])}>
+        <td key={at} class={columnClass(kind.columns[at])}>
           <Cell
-            label={`${kind.columns[at]} ${kind.hasPlaces ? `at position ${place}` : `of ${cells[0] ?? ''}`}`}
+            label={`${kind.columns[at]} ${kind.hasPositions ? `at position ${position}` : `of ${cells[0] ?? ''}`}`}
             text={cell}
             placeholder={kind.columns[at] === 'Expires' ? 'never' : ''}
             onEdit={
@@ -425,7 +428,7 @@ function Cell({
   readonly onEdit: ((text: string) => void) | undefined;
 }): JSX.Element {
   // Keep the textarea even after its last line break is deleted. Switching to an input would lose the focus.
-  const [hadLines] = useState(text.includes('\n'));
+  const [wasMultiline] = useState(text.includes('\n'));
   // Input fields strip carriage returns, so text that contains them is read-only.
   if (onEdit === undefined || text.includes('\r')) return <span class="cell">{text || placeholder}</span>;
   const field = {
@@ -436,12 +439,12 @@ function Cell({
     onInput: ({ currentTarget }: { readonly currentTarget: { readonly value: string } }) =>
       onEdit(currentTarget.value),
   };
-  if (!hadLines && !text.includes('\n')) return <input {...field} autocomplete="off" />;
-  return <textarea {...field} rows={Math.min(text.split('\n').length, linesShownMax)} />;
+  if (!wasMultiline && !text.includes('\n')) return <input {...field} autocomplete="off" />;
+  return <textarea {...field} rows={Math.min(text.split('\n').length, visibleLinesMax)} />;
 }
 
 /** Handles the up and down arrow keys by moving the focus to the same column of the adjacent row. */
-function walkRows(event: KeyboardEvent): void {
+function moveRowFocus(event: KeyboardEvent): void {
   const step = { ArrowDown: 1, ArrowUp: -1 }[event.key];
   const { target } = event;
   if (step === undefined || !(target instanceof HTMLElement) || target.matches('textarea')) return;

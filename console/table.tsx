@@ -5,9 +5,9 @@ import type { ComponentChild, ComponentChildren, JSX } from 'preact';
 export interface Column<Row> {
   readonly title: ComponentChild;
   /** CSS classes: `n` for numbers, `wide` to hide the column on narrow screens, `grow` to fill the remaining width. */
-  readonly kind?: string;
+  readonly className?: string;
   /** Whether the column's cells are row headers. */
-  readonly isName?: boolean;
+  readonly isRowHeader?: boolean;
   readonly cell: (row: Row) => ComponentChildren;
 }
 
@@ -16,16 +16,16 @@ interface TableProps<Row> {
   readonly rows: readonly Row[];
   readonly keyOf: (row: Row) => string;
   /** The key of the highlighted row. */
-  readonly chosen?: string;
+  readonly selected?: string;
 }
 
-export function Table<Row>({ columns, rows, keyOf, chosen }: TableProps<Row>): JSX.Element {
+export function Table<Row>({ columns, rows, keyOf, selected }: TableProps<Row>): JSX.Element {
   return (
     <table>
       <thead>
         <tr>
-          {columns.map(({ title, kind }, at) => (
-            <th key={at} scope="col" class={kind}>
+          {columns.map(({ title, className }, at) => (
+            <th key={at} scope="col" class={className}>
               {title}
             </th>
           ))}
@@ -33,11 +33,11 @@ export function Table<Row>({ columns, rows, keyOf, chosen }: TableProps<Row>): J
       </thead>
       <tbody>
         {rows.map((row) => (
-          <tr key={keyOf(row)} class={keyOf(row) === chosen ? 'chosen' : ''}>
-            {columns.map(({ kind, isName = false, cell }, at) => {
-              const Cell = isName ? 'th' : 'td';
+          <tr key={keyOf(row)} class={keyOf(row) === selected ? 'chosen' : ''}>
+            {columns.map(({ className, isRowHeader = false, cell }, at) => {
+              const Cell = isRowHeader ? 'th' : 'td';
               return (
-                <Cell key={at} class={kind} {...(isName && { scope: 'row' })}>
+                <Cell key={at} class={className} {...(isRowHeader && { scope: 'row' })}>
                   {cell(row)}
                 </Cell>
               );

@@ -3,22 +3,22 @@
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
 import type { EditorProps } from './editor.ts';
-import { isJson, lineStyleOf, oneLineJson, prettyJson, type LineStyle } from './json-text.ts';
-import { base64Of, bytesOf, pathOf } from './key-names.ts';
-import { aligned } from './merging.ts';
-import { Refusal, run, send, textOf, wordOf } from './node.ts';
-import { useReading } from './reading.ts';
+import { isJson, detectLineStyle, toOneLineJson, prettyJson, type LineStyle } from './json-text.ts';
+import { toBase64, toKeyBytes, toKeyPath } from './key-names.ts';
+import { diffLines } from './diff-merge.ts';
+import { ApiError, run, send, toText, toArg } from './api-client.ts';
+import { usePolling } from './use-polling.ts';
 import { Outcome, SaveBar, type Change } from './save-bar.tsx';
-import { Sides } from './siblings.tsx';
-import { sizeOf } from './text.ts';
+import { SideBySide } from './siblings.tsx';
+import { formatSize } from './format.ts';
 
-/** The size limit for showing a whole value. Larger values would slow the page down, so only their first `beginningBytes` are shown. */
-const wholeBytesMax = 256 * 1024;
-const beginningBytes = 16 * 1024;
+/** The size limit for showing a whole value. Larger values would slow the page down, so only their first `previewBytes` are shown. */
+const editableBytesMax = 256 * 1024;
+const previewBytes = 16 * 1024;
 
 /** A version of the value as read from the node. Saving replaces only this version, and keeps the value's content type and expiry. */
-interface Stored {
-  readonly shown: string;
+interface StoredVersion {
+  readonly text: string;
   readonly etag: string;
   /** The causal context; null unless the key is configured to keep siblings. */
   readonly context: string | null;
@@ -29,73 +29,75 @@ interface Stored {
   /** If single-line JSON is shown pretty-printed, its original style (compact or spaced). Saving restores this style. */
   readonly lineStyle: LineStyle | undefined;
   readonly canEdit: boolean;
-  readonly about: string;
+  readonly summary: string;
 }
 
 /** The edited text, and the version that was shown when editing began. A save succeeds only if that version is still current. */
 interface Draft {
   readonly text: string;
-  readonly over: Stored | undefined;
+  readonly base: StoredVersion | undefined;
 }
 
 const utf8 = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
 
-export function TextValue({ name, about, version, mayWrite, onSaved }: EditorProps): JSX.Element {
+export function TextValue({ name, metadata, version, canWrite, onSaved }: EditorProps): JSX.Element {
   const [draft, setDraft] = useState<Draft>();
   /** The version that another client saved during the edit. */
-  const [other, setOther] = useState<Stored>();
+  const [conflicting, setConflicting] = useState<StoredVersion>();
   const [isSaved, setSaved] = useState(false);
-  const isNew = about.type === null;
-  const readStored = async (): Promise<Stored | undefined> =>
-    isNew ? undefined : await read(name, about.bytes ?? 0);
-  const { value: stored, problem, show } = useReading(readStored, [version]);
+  const isNew = metadata.type === null;
+  const readStored = async (): Promise<StoredVersion | undefined> =>
+    isNew ? undefined : await read(name, metadata.bytes ?? 0);
+  const { value: stored, errorText, setValue } = usePolling(readStored, [version]);
 
   const save = async (): Promise<void> => {
     if (draft === undefined) return;
     try {
-      await write(name, draft.text, isNew ? undefined : (other ?? draft.over), about.newType);
+      await write(name, draft.text, isNew ? undefined : (conflicting ?? draft.base), metadata.newType);
     } catch (error) {
-      if (!(error instanceof Refusal) || error.status !== 412) throw error;
-      setOther(await read(name, 0));
+      if (!(error instanceof ApiError) || error.status !== 412) throw error;
+      setConflicting(await read(name, 0));
       return;
     }
     const written = await read(name, 0);
-    show(written);
+    setValue(written);
     // Keep any text that the user typed while the save was in flight.
-    setDraft((now) => (now === undefined || now === draft ? undefined : { text: now.text, over: written }));
-    setOther(undefined);
+    setDraft((current) =>
+      current === undefined || current === draft ? undefined : { text: current.text, base: written },
+    );
+    setConflicting(undefined);
     setSaved(true);
     onSaved();
   };
   const discard = (): void => {
-    if (other !== undefined) show(other);
-    setOther(undefined);
+    if (conflicting !== undefined) setValue(conflicting);
+    setConflicting(undefined);
     setDraft(undefined);
   };
-  const type = (text: string): void => {
-    const { over } = draft ?? { over: stored };
-    setDraft(text === over?.shown && other === undefined ? undefined : { text, over });
+  const onEdit = (text: string): void => {
+    const { base } = draft ?? { base: stored };
+    setDraft(text === base?.text && conflicting === undefined ? undefined : { text, base });
     setSaved(false);
   };
-  const isOfJson = /json/.test(stored?.type ?? about.newType ?? '');
-  const text = draft?.text ?? stored?.shown ?? '';
-  const missing = mayWrite
+  const isJsonValue = /json/.test(stored?.type ?? metadata.newType ?? '');
+  const text = draft?.text ?? stored?.text ?? '';
+  const missing = canWrite
     ? 'This key does not exist yet. Saving will create it.'
     : 'This key does not exist.';
-  const unread = isNew ? missing : 'Reading…';
-  const outcome = problem || (isSaved ? 'Saved.' : stored === undefined ? unread : '');
-  const isReadOnly = !mayWrite || !(isNew || stored?.canEdit === true);
+  const emptyStatus = isNew ? missing : 'Reading…';
+  const outcome = errorText || (isSaved ? 'Saved.' : stored === undefined ? emptyStatus : '');
+  const isReadOnly = !canWrite || !(isNew || stored?.canEdit === true);
   return (
     <>
       <p class="facts">
-        {stored?.about ?? (isNew && mayWrite ? 'A new key.' : '')}
-        {!mayWrite && <strong>You have read-only access to this key.</strong>}
+        {stored?.summary ?? (isNew && canWrite ? 'A new key.' : '')}
+        {!canWrite && <strong>You have read-only access to this key.</strong>}
       </p>
       <div class="body">
-        {other !== undefined && (
-          <Sides
+        {conflicting !== undefined && (
+          <SideBySide
             sides={[
-              { title: 'Saved by another client', text: other.shown },
+              { title: 'Saved by another client', text: conflicting.text },
               { title: 'Yours', text },
             ]}
           />
@@ -106,21 +108,21 @@ export function TextValue({ name, about, version, mayWrite, onSaved }: EditorPro
           spellcheck={false}
           readOnly={isReadOnly}
           value={text}
-          onInput={({ currentTarget }) => type(currentTarget.value)}
+          onInput={({ currentTarget }) => onEdit(currentTarget.value)}
         />
       </div>
-      {mayWrite && (
+      {canWrite && (
         <SaveBar
-          changes={draft === undefined ? [] : changesOf(name, draft.over?.shown ?? '', text)}
+          changes={draft === undefined ? [] : summarizeEdit(name, draft.base?.text ?? '', text)}
           isReady={isNew || stored !== undefined}
-          problem={draft !== undefined && isOfJson && !isJson(text) ? 'This is not valid JSON.' : ''}
+          errorText={draft !== undefined && isJsonValue && !isJson(text) ? 'This is not valid JSON.' : ''}
           outcome={outcome}
-          saveLabel={other === undefined ? 'Save' : 'Save yours'}
-          discardLabel={other === undefined ? 'Discard' : 'Discard yours'}
+          saveLabel={conflicting === undefined ? 'Save' : 'Save yours'}
+          discardLabel={conflicting === undefined ? 'Discard' : 'Discard yours'}
           onSave={save}
           onDiscard={discard}
         >
-          {other !== undefined && (
+          {conflicting !== undefined && (
             <p class="trouble">
               <i class="mark down" />
               Another client saved a different value while you were editing. Choose which to keep.
@@ -128,17 +130,17 @@ export function TextValue({ name, about, version, mayWrite, onSaved }: EditorPro
           )}
         </SaveBar>
       )}
-      {!mayWrite && <Outcome text={outcome} />}
+      {!canWrite && <Outcome text={outcome} />}
     </>
   );
 }
 
-async function read(name: string, bytes: number): Promise<Stored> {
-  if (bytes > wholeBytesMax) {
-    const beginning = beginningOf(textOf(await run('GETRANGE', wordOf(name), 0, beginningBytes - 1)));
-    const about = `${sizeOf(bytes)}: too large to edit here. Only the beginning is shown.`;
+async function read(name: string, bytes: number): Promise<StoredVersion> {
+  if (bytes > editableBytesMax) {
+    const preview = decodePreview(toText(await run('GETRANGE', toArg(name), 0, previewBytes - 1)));
+    const summary = `${formatSize(bytes)}: too large to edit here. Only the beginning is shown.`;
     return {
-      shown: beginning,
+      text: preview,
       etag: '',
       context: null,
       type: undefined,
@@ -146,45 +148,45 @@ async function read(name: string, bytes: number): Promise<Stored> {
       lineEnd: '\n',
       lineStyle: undefined,
       canEdit: false,
-      about,
+      summary,
     };
   }
-  const reply = await send(pathOf(name));
+  const reply = await send(toKeyPath(name));
   const { headers } = reply;
   const value = new Uint8Array(await reply.arrayBuffer());
   const type = headers.get('content-type') ?? '';
-  const text = decoded(value);
+  const text = tryDecodeUtf8(value);
   // Also inspect the text itself, because Redis clients store JSON without a content type.
-  const isOfJson = text !== undefined && (/json/.test(type) || (/^\s*[{[]/.test(text) && isJson(text)));
-  const pretty = isOfJson ? prettyJson(text) : undefined;
+  const isJsonValue = text !== undefined && (/json/.test(type) || (/^\s*[{[]/.test(text) && isJson(text)));
+  const pretty = isJsonValue ? prettyJson(text) : undefined;
   // A textarea normalises line endings, so remember the original line ending and restore it on save.
   const lineEnd = text?.includes('\r\n') === true ? '\r\n' : '\n';
   const canEdit = text !== undefined && !/[\r\n]/.test(text.replaceAll(lineEnd, ''));
   const hasType = headers.get('x-stored-type') !== 'none';
-  const kind = isOfJson ? 'JSON' : text === undefined ? 'Binary data, as base64' : 'Text';
+  const kind = isJsonValue ? 'JSON' : text === undefined ? 'Binary data, as base64' : 'Text';
   return {
-    shown: pretty ?? text?.replaceAll(lineEnd, '\n') ?? base64Of(value),
+    text: pretty ?? text?.replaceAll(lineEnd, '\n') ?? toBase64(value),
     etag: headers.get('etag') ?? '',
     context: headers.get('x-causal-context'),
     type: hasType ? type : undefined,
     expiresAt: headers.get('x-expires-at'),
     lineEnd,
-    lineStyle: isOfJson && pretty !== text ? lineStyleOf(text) : undefined,
+    lineStyle: isJsonValue && pretty !== text ? detectLineStyle(text) : undefined,
     canEdit,
-    about: `${kind}, ${sizeOf(value.length)}${hasType && !/json|text\/plain/.test(type) ? `, ${type}` : ''}`,
+    summary: `${kind}, ${formatSize(value.length)}${hasType && !/json|text\/plain/.test(type) ? `, ${type}` : ''}`,
   };
 }
 
 /** Decodes a value's first bytes as text, dropping an incomplete last character. Binary data stays in base64. */
-function beginningOf(shown: string): string {
+function decodePreview(text: string): string {
   try {
-    return new TextDecoder('utf-8', { fatal: true }).decode(bytesOf(shown), { stream: true });
+    return new TextDecoder('utf-8', { fatal: true }).decode(toKeyBytes(text), { stream: true });
   } catch {
-    return shown;
+    return text;
   }
 }
 
-function decoded(value: Uint8Array): string | undefined {
+function tryDecodeUtf8(value: Uint8Array): string | undefined {
   try {
     return utf8.decode(value);
   } catch {
@@ -192,47 +194,47 @@ function decoded(value: Uint8Array): string | undefined {
   }
 }
 
-/** Replaces the version that was read, or creates a new key. Throws a `Refusal` with status 412 if the key has changed since the read. */
+/** Replaces the version that was read, or creates a new key. Throws a `ApiError` with status 412 if the key has changed since the read. */
 async function write(
   name: string,
   text: string,
-  over: Stored | undefined,
+  base: StoredVersion | undefined,
   newType: string | undefined,
 ): Promise<void> {
-  const whole =
-    over?.lineStyle !== undefined && isJson(text)
-      ? oneLineJson(text, over.lineStyle)
-      : text.replaceAll('\n', over?.lineEnd ?? '\n');
-  const type = over === undefined ? newType : over.type;
-  const body = new TextEncoder().encode(whole);
-  const query = typeof over?.expiresAt === 'string' ? `?expires_at=${over.expiresAt}` : '';
+  const serialized =
+    base?.lineStyle !== undefined && isJson(text)
+      ? toOneLineJson(text, base.lineStyle)
+      : text.replaceAll('\n', base?.lineEnd ?? '\n');
+  const type = base === undefined ? newType : base.type;
+  const body = new TextEncoder().encode(serialized);
+  const query = typeof base?.expiresAt === 'string' ? `?expires_at=${base.expiresAt}` : '';
   const put = async (condition: Readonly<Record<string, string>>): Promise<void> => {
     const headers = {
       Accept: 'application/json',
       ...(type === undefined ? {} : { 'Content-Type': type }),
       ...condition,
     };
-    await send(pathOf(name) + query, { method: 'PUT', headers, body });
+    await send(toKeyPath(name) + query, { method: 'PUT', headers, body });
   };
-  if (typeof over?.context === 'string') return await put({ 'X-Causal-Context': over.context });
+  if (typeof base?.context === 'string') return await put({ 'X-Causal-Context': base.context });
   try {
-    await put(over === undefined ? { 'If-None-Match': '*' } : { 'If-Match': over.etag });
+    await put(base === undefined ? { 'If-None-Match': '*' } : { 'If-Match': base.etag });
   } catch (error) {
     // Active-active keys and keys with siblings reject conditional writes. Fall back to a causal context, which also replaces only the
     // version that was read.
-    if (!(error instanceof Refusal) || error.status !== 400) throw error;
-    await put(over === undefined ? {} : { 'X-Causal-Context': over.etag });
+    if (!(error instanceof ApiError) || error.status !== 400) throw error;
+    await put(base === undefined ? {} : { 'X-Causal-Context': base.etag });
   }
 }
 
 /** Summarises an edit for the save bar by its first removed line and first added line. */
-function changesOf(name: string, from: string, to: string): readonly Change[] {
-  const pairs = aligned(from, to).filter(({ left, right }) => left !== right);
+function summarizeEdit(name: string, from: string, to: string): readonly Change[] {
+  const pairs = diffLines(from, to).filter(({ left, right }) => left !== right);
   const removed = pairs.flatMap(({ left }) => left ?? []);
   const added = pairs.flatMap(({ right }) => right ?? []);
   return [
     {
-      what: name,
+      label: name,
       from: removed[0]?.trim() ?? '',
       to: added[0]?.trim() || (to === '' ? '(empty)' : '…'),
       command: '',

@@ -17,8 +17,8 @@ export const answerMs = 5_000;
  * @returns {Type}
  */
 export function byId(id, type) {
-  const found = document.getElementById(id);
-  if (found instanceof type) return found;
+  const element = document.getElementById(id);
+  if (element instanceof type) return element;
   throw new TypeError(`the page has no ${type.name} #${id}`);
 }
 
@@ -29,7 +29,7 @@ export function byId(id, type) {
  * @returns {HTMLElement}
  */
 export function html(name, attributes = {}, ...children) {
-  return filled(document.createElement(name), attributes, children);
+  return populate(document.createElement(name), attributes, children);
 }
 
 /**
@@ -39,14 +39,14 @@ export function html(name, attributes = {}, ...children) {
  * @returns {SVGElement}
  */
 export function svg(name, attributes = {}, ...children) {
-  return filled(document.createElementNS('http://www.w3.org/2000/svg', name), attributes, children);
+  return populate(document.createElementNS('http://www.w3.org/2000/svg', name), attributes, children);
 }
 
 /**
  * The CSS class for the colour of a member.
  * @param {number} index
  */
-export function colourOf(index) {
+export function colourClass(index) {
   return `node-${index % 8}`;
 }
 
@@ -66,7 +66,7 @@ export function setText(element, text) {
  * @param {readonly (Node | string)[]} children
  * @returns {Type}
  */
-function filled(element, attributes, children) {
+function populate(element, attributes, children) {
   for (const [name, value] of Object.entries(attributes)) element.setAttribute(name, value);
   element.append(...children);
   return element;

@@ -3,33 +3,33 @@
  * the listeners. Keyboard users have buttons for both actions.
  */
 
-import { byId, colourOf, setText, svg } from './page.js';
+import { byId, colourClass, setText, svg } from './page.js';
 import { drawRing } from './ring.js';
 
 /** @import { Flight, NodeView, RunReport, Scene } from '../../src/playground/run-report.ts' */
 /** @typedef {{ x: number, y: number }} Point */
 
 const picture = byId('ring', SVGSVGElement);
-const isCalm = matchMedia('(prefers-reduced-motion: reduce)');
+const reducedMotion = matchMedia('(prefers-reduced-motion: reduce)');
 /** Nodes stand on a circle of this radius. */
 const distance = 44;
 /** Half the width of one ring's picture, and the distance between the centres of two rings. */
 const halfWidth = 87;
-const ringsApart = 222;
+const ringSpacing = 222;
 const valueLengthMax = 8;
 /** A shorter drag counts as a click. */
 const clickDistanceMax = 5;
 
 /** @type {Map<string, Point>} */
-let places = new Map();
+let positions = new Map();
 /** @type {string | undefined} */
-let shownKey;
+let currentKey;
 
 /** @param {RunReport} report the nodes show their copies of `report.key` */
 export function drawCluster({ nodes, cuts, rings, far, partition, key }) {
-  shownKey = key;
-  const centres = rings.map((_, ring) => ring * ringsApart);
-  places = new Map(
+  currentKey = key;
+  const centres = rings.map((_, ring) => ring * ringSpacing);
+  positions = new Map(
     rings.flatMap(({ nodes: ids }, ring) =>
       ids.map((id, index) => {
         const { x, y } = pointAt(index / ids.length);
@@ -46,14 +46,17 @@ export function drawCluster({ nodes, cuts, rings, far, partition, key }) {
     ids.flatMap((id, index) =>
       ids
         .slice(index + 1)
-        .map((other) => lineOf(placeOf(id), placeOf(other), isCut.has(`${id},${other}`) ? 'cut' : 'link')),
+        .map((other) =>
+          createLine(positionOf(id), positionOf(other), isCut.has(`${id},${other}`) ? 'cut' : 'link'),
+        ),
     ),
   );
-  if (far !== undefined) drawWay(far, rings[0]?.nodes.length === cuts.length / (rings[1]?.nodes.length ?? 1));
-  const most = Math.max(2, ...rings.map(({ nodes: ids }) => ids.length));
+  if (far !== undefined)
+    drawRegionLink(far, rings[0]?.nodes.length === cuts.length / (rings[1]?.nodes.length ?? 1));
+  const nodeCountMax = Math.max(2, ...rings.map(({ nodes: ids }) => ids.length));
   // With two rings each is drawn at half the size, so the nodes need a larger radius.
   picture.classList.toggle('two', rings.length > 1);
-  const radius = Math.min(rings.length > 1 ? 27 : 20, 0.42 * 2 * distance * Math.sin(Math.PI / most));
+  const radius = Math.min(rings.length > 1 ? 27 : 20, 0.42 * 2 * distance * Math.sin(Math.PI / nodeCountMax));
   picture.append(...links, ...nodes.map((node, index) => drawNode(node, index, radius)));
 }
 
@@ -62,17 +65,17 @@ export function drawCluster({ nodes, cuts, rings, far, partition, key }) {
  * @param {NonNullable<RunReport['far']>} far
  * @param {boolean} isCut
  */
-function drawWay({ distanceMs, behindMs }, isCut) {
-  const [from, to] = [halfWidth, ringsApart - halfWidth];
-  const behind = behindMs === 0 ? 'in sync' : `${(behindMs / 1_000).toFixed(1)} s behind`;
+function drawRegionLink({ distanceMs, behindMs }, isCut) {
+  const [from, to] = [halfWidth, ringSpacing - halfWidth];
+  const lagText = behindMs === 0 ? 'in sync' : `${(behindMs / 1_000).toFixed(1)} s behind`;
   const middle = (from + to) / 2;
-  const way = svg('g', { class: 'far' });
-  way.append(
-    lineOf({ x: from, y: 0 }, { x: to, y: 0 }, isCut ? 'cut' : 'link'),
-    textAt(middle, -8, 'kept', isCut ? 'cut' : `${distanceMs} ms`),
-    textAt(middle, 10, behindMs === 0 ? 'kept' : 'kept behind', behind),
+  const link = svg('g', { class: 'far' });
+  link.append(
+    createLine({ x: from, y: 0 }, { x: to, y: 0 }, isCut ? 'cut' : 'link'),
+    createText(middle, -8, 'kept', isCut ? 'cut' : `${distanceMs} ms`),
+    createText(middle, 10, behindMs === 0 ? 'kept' : 'kept behind', lagText),
   );
-  picture.append(way);
+  picture.append(link);
 }
 
 /**
@@ -81,20 +84,26 @@ function drawWay({ distanceMs, behindMs }, isCut) {
  * @param {number} radius
  */
 function drawNode({ id, state, copies, hints }, index, radius) {
-  const { x, y } = placeOf(id);
-  const copy = copies.find((one) => one.key === shownKey);
+  const { x, y } = positionOf(id);
+  const copy = copies.find((candidate) => candidate.key === currentKey);
   const value = copy === undefined ? '' : (copy.value ?? 'deleted');
-  const kept = hints.map(({ target, count }) => `${count} for ${target}`).join(', ');
+  const hintSummary = hints.map(({ target, count }) => `${count} for ${target}`).join(', ');
   const hintCount = hints.reduce((sum, { count }) => sum + count, 0);
   const hintsText = hintCount === 0 ? '' : `${hintCount} hint${hintCount === 1 ? '' : 's'}`;
   return svg(
     'g',
-    { class: `node ${state === 'up' ? colourOf(index) : 'down'}`, 'data-node': id },
-    svg('title', {}, [id, state, value, kept && `keeps ${kept}`].filter((part) => part !== '').join(', ')),
+    { class: `node ${state === 'up' ? colourClass(index) : 'down'}`, 'data-node': id },
+    svg(
+      'title',
+      {},
+      [id, state, value, hintSummary && `keeps ${hintSummary}`]
+        .filter((fraction) => fraction !== '')
+        .join(', '),
+    ),
     svg('circle', { cx: x.toFixed(1), cy: y.toFixed(1), r: radius.toFixed(1) }),
-    textAt(x, y - 4, 'name', id),
-    textAt(x, y + 4.5, copy?.isNewest === false ? 'copy older' : 'copy', shortened(value)),
-    textAt(x, y + 12, 'kept', state === 'up' ? hintsText : state),
+    createText(x, y - 4, 'name', id),
+    createText(x, y + 4.5, copy?.isNewest === false ? 'copy older' : 'copy', truncate(value)),
+    createText(x, y + 12, 'kept', state === 'up' ? hintsText : state),
   );
 }
 
@@ -105,9 +114,9 @@ function drawNode({ id, state, copies, hints }, index, radius) {
 export function drawStored(stored) {
   for (const copy of stored) {
     const text = picture.querySelector(`[data-node="${copy.node}"] .copy`);
-    if (copy.key !== shownKey || text === null) continue;
+    if (copy.key !== currentKey || text === null) continue;
     text.classList.remove('older');
-    setText(text, shortened(copy.value ?? 'deleted'));
+    setText(text, truncate(copy.value ?? 'deleted'));
   }
 }
 
@@ -116,7 +125,7 @@ export function drawStored(stored) {
  * @param {readonly Flight[]} flights
  * @param {number} durationMs
  */
-export function fly(flights, durationMs) {
+export function animateMessages(flights, durationMs) {
   const dots = flights.map(({ from, to, purpose, isLost }) => {
     const isLight = ['read', 'claim', 'answer'].includes(purpose);
     const name = `flight ${isLost ? 'lost' : isLight ? 'light' : ''}`;
@@ -126,12 +135,12 @@ export function fly(flights, durationMs) {
         ? svg('circle', { class: name, r: isLight ? '3' : '4' })
         : svg('text', { class: `ballot ${purpose}` }, vote);
     picture.append(dot);
-    const [start, end] = [placeOf(from), placeOf(to)];
-    const positionAt = (/** @type {number} */ part) =>
-      `translate(${start.x + (end.x - start.x) * part}px, ${start.y + (end.y - start.y) * part}px)`;
+    const [start, end] = [positionOf(from), positionOf(to)];
+    const positionAt = (/** @type {number} */ fraction) =>
+      `translate(${start.x + (end.x - start.x) * fraction}px, ${start.y + (end.y - start.y) * fraction}px)`;
     const last = positionAt(isLost ? 0.5 : 0.75);
     dot.animate(
-      { transform: isCalm.matches ? [last, last] : [positionAt(0.25), last] },
+      { transform: reducedMotion.matches ? [last, last] : [positionAt(0.25), last] },
       { duration: durationMs, easing: 'ease-in-out', fill: 'forwards' },
     );
     return dot;
@@ -144,19 +153,19 @@ export function fly(flights, durationMs) {
 /**
  * @param {{ onNode: (id: string) => void, onSplit: (left: string[], right: string[]) => void }} listeners
  */
-export function listenToPicture({ onNode, onSplit }) {
+export function addPointerHandlers({ onNode, onSplit }) {
   /** @type {{ from: Point, line: SVGElement, node: string | undefined } | undefined} */
   let drag;
   picture.addEventListener('pointerdown', (event) => {
-    const from = pointOf(event);
+    const from = toSvgPoint(event);
     const node =
       event.target instanceof Element ? event.target.closest('.node')?.getAttribute('data-node') : null;
-    drag = { from, line: lineOf(from, from, 'knife'), node: node ?? undefined };
+    drag = { from, line: createLine(from, from, 'knife'), node: node ?? undefined };
     picture.append(drag.line);
     picture.setPointerCapture(event.pointerId);
   });
   picture.addEventListener('pointermove', (event) => {
-    const { x, y } = pointOf(event);
+    const { x, y } = toSvgPoint(event);
     drag?.line.setAttribute('x2', String(x));
     drag?.line.setAttribute('y2', String(y));
   });
@@ -167,7 +176,7 @@ export function listenToPicture({ onNode, onSplit }) {
   picture.addEventListener('pointerup', (event) => {
     if (drag === undefined) return;
     const { from, line, node } = drag;
-    const to = pointOf(event);
+    const to = toSvgPoint(event);
     line.remove();
     drag = undefined;
     if (Math.hypot(to.x - from.x, to.y - from.y) < clickDistanceMax) {
@@ -175,32 +184,32 @@ export function listenToPicture({ onNode, onSplit }) {
       return;
     }
     const sideOf = (/** @type {string} */ id) => {
-      const place = placeOf(id);
-      return (to.x - from.x) * (place.y - from.y) > (to.y - from.y) * (place.x - from.x);
+      const position = positionOf(id);
+      return (to.x - from.x) * (position.y - from.y) > (to.y - from.y) * (position.x - from.x);
     };
-    const [first = '', ...others] = places.keys();
-    const apart = others.filter((id) => sideOf(id) !== sideOf(first));
-    const together = others.filter((id) => !apart.includes(id));
-    if (apart.length > 0) onSplit([first, ...together], apart);
+    const [first = '', ...others] = positions.keys();
+    const otherSide = others.filter((id) => sideOf(id) !== sideOf(first));
+    const sameSide = others.filter((id) => !otherSide.includes(id));
+    if (otherSide.length > 0) onSplit([first, ...sameSide], otherSide);
   });
 }
 
 /** @param {PointerEvent} event */
-function pointOf(event) {
+function toSvgPoint(event) {
   return new DOMPoint(event.clientX, event.clientY).matrixTransform(picture.getScreenCTM()?.inverse());
 }
 
 /** @param {string} id */
-function placeOf(id) {
-  return places.get(id) ?? { x: 0, y: 0 };
+function positionOf(id) {
+  return positions.get(id) ?? { x: 0, y: 0 };
 }
 
 /**
  * The position at a fraction of the circle, clockwise from the top.
- * @param {number} part
+ * @param {number} fraction
  */
-function pointAt(part) {
-  const angle = 2 * Math.PI * part;
+function pointAt(fraction) {
+  const angle = 2 * Math.PI * fraction;
   return { x: distance * Math.sin(angle), y: -distance * Math.cos(angle) };
 }
 
@@ -209,7 +218,7 @@ function pointAt(part) {
  * @param {Point} to
  * @param {string} name
  */
-function lineOf(from, to, name) {
+function createLine(from, to, name) {
   const [x1, y1, x2, y2] = [from.x, from.y, to.x, to.y].map((number) => number.toFixed(1));
   return svg('line', { class: name, x1: `${x1}`, y1: `${y1}`, x2: `${x2}`, y2: `${y2}` });
 }
@@ -220,12 +229,12 @@ function lineOf(from, to, name) {
  * @param {string} name
  * @param {string} text
  */
-function textAt(x, y, name, text) {
+function createText(x, y, name, text) {
   return svg('text', { class: name, x: x.toFixed(1), y: y.toFixed(1) }, text);
 }
 
 /** @param {string} text */
-function shortened(text) {
+function truncate(text) {
   const characters = Array.from(new Intl.Segmenter().segment(text), ({ segment }) => segment);
   return characters.length > valueLengthMax ? `${characters.slice(0, valueLengthMax - 1).join('')}…` : text;
 }

@@ -4,7 +4,7 @@ import { explainAnswer, explainStep } from '../../src/playground/explain-step.ts
 import { commandOf } from '../../src/sim/stories/story-script.ts';
 import { byId, setText } from './page.js';
 import { showNodes } from './nodes.js';
-import { drawCluster, drawStored, fly } from './picture.js';
+import { drawCluster, drawStored, animateMessages } from './picture.js';
 import { Script } from './script.js';
 import { Simulator } from './simulator.js';
 
@@ -20,7 +20,7 @@ const quietMsMax = 30_000;
 
 const speed = byId('speed', HTMLSelectElement);
 const play = byId('play', HTMLButtonElement);
-const remarks = byId('remarks', HTMLElement);
+const caption = byId('remarks', HTMLElement);
 
 /** One run, from its seed to its end. */
 export class Player {
@@ -32,12 +32,12 @@ export class Player {
   /** @readonly */
   #listeners;
   /** Number of steps still to play; infinite after Play was pressed. */
-  #wanted = 0;
+  #remainingSteps = 0;
   #isBusy = false;
-  #isEnded = false;
+  #isStopped = false;
   /** Whether the user is waiting for the next step, so that the current step skips its pauses. */
-  #isHurried = false;
-  #endRest = () => {};
+  #isSkipping = false;
+  #cancelDelay = () => {};
 
   /**
    * @param {number} seed
@@ -48,9 +48,9 @@ export class Player {
     this.script = new Script(steps);
     this.#listeners = listeners;
     this.#simulator = new Simulator(seed, (message) => {
-      if (this.#isEnded) return;
-      this.end();
-      tell('The simulator has stopped.', `${message}. Start over to continue.`, true);
+      if (this.#isStopped) return;
+      this.stop();
+      showCaption('The simulator has stopped.', `${message}. Start over to continue.`, true);
     });
     showPlaying(false);
   }
@@ -62,66 +62,69 @@ export class Player {
     while (!isStarted && this.script.next !== undefined) {
       const step = this.script.next;
       isStarted = step.kind === 'command';
-      this.script.take();
-      if (isStarted) await this.#carryOut(step);
+      this.script.advance();
+      if (isStarted) await this.#execute(step);
     }
     this.#isBusy = false;
     // A button may have been pressed meanwhile.
-    if (this.#wanted > 0) await this.#go(this.#wanted);
+    if (this.#remainingSteps > 0) await this.#run(this.#remainingSteps);
   }
 
   /** Stops this run, because another run replaces it. */
-  end() {
-    this.#isEnded = true;
-    this.#endRest();
-    this.#simulator.end();
+  stop() {
+    this.#isStopped = true;
+    this.#cancelDelay();
+    this.#simulator.terminate();
   }
 
   toggle() {
-    if (this.#wanted === Infinity) this.#want(0);
-    else void this.#go(Infinity);
+    if (this.#remainingSteps === Infinity) this.#setRemainingSteps(0);
+    else void this.#run(Infinity);
   }
 
   step() {
-    this.#hurry();
-    void this.#go(1);
+    this.#skipAnimation();
+    void this.#run(1);
   }
 
   /**
    * Carries out an action of the user as the next step.
-   * @param {string[]} words
+   * @param {string[]} args
    */
-  act(...words) {
+  runCommand(...args) {
     const isLast = this.script.next === undefined;
-    this.script.insert(commandOf(...words));
-    this.#hurry();
+    this.script.insert(commandOf(...args));
+    this.#skipAnimation();
     // After the last step time must keep running, so that messages arrive.
-    void this.#go(isLast ? Infinity : Math.max(this.#wanted, 1));
+    void this.#run(isLast ? Infinity : Math.max(this.#remainingSteps, 1));
   }
 
   /** @param {string} id */
   killOrStart(id) {
-    this.act(this.#last?.nodes.find((node) => node.id === id)?.state === 'down' ? 'start' : 'kill', id);
+    this.runCommand(
+      this.#last?.nodes.find((node) => node.id === id)?.state === 'down' ? 'start' : 'kill',
+      id,
+    );
   }
 
-  /** @param {number} wanted */
-  async #go(wanted) {
-    this.#want(wanted);
+  /** @param {number} steps */
+  async #run(steps) {
+    this.#setRemainingSteps(steps);
     if (this.#isBusy) return;
     this.#isBusy = true;
     let quietMs = 0;
-    while (this.#wanted > 0 && !this.#isEnded) {
-      this.#want(this.#wanted - 1);
-      this.#isHurried = false;
+    while (this.#remainingSteps > 0 && !this.#isStopped) {
+      this.#setRemainingSteps(this.#remainingSteps - 1);
+      this.#isSkipping = false;
       const step = this.script.next;
       if (step === undefined) {
-        const isQuiet = await this.#letTimePass();
+        const isQuiet = await this.#advanceIdle();
         quietMs = isQuiet ? quietMs + idleMs : 0;
-        if (quietMs >= quietMsMax) this.#want(0);
+        if (quietMs >= quietMsMax) this.#setRemainingSteps(0);
       } else {
-        await this.#take(step);
-        if (this.script.next === undefined && !this.script.isChanged && !this.#isEnded) {
-          this.#want(0);
+        await this.#playStep(step);
+        if (this.script.next === undefined && !this.script.isChanged && !this.#isStopped) {
+          this.#setRemainingSteps(0);
           this.#listeners.onEnd();
         }
       }
@@ -130,66 +133,67 @@ export class Player {
   }
 
   /** @param {Step} step */
-  async #take(step) {
-    this.script.take();
+  async #playStep(step) {
+    this.script.advance();
     if (step.kind === 'prose') {
-      tell('', step.text);
-      return await this.#rest(readingTimeOf(step.text));
+      showCaption('', step.text);
+      return await this.#delay(readingTimeMs(step.text));
     }
     const sentence = explainStep(step.text);
-    tell(sentence);
-    const report = await this.#carryOut(step);
+    showCaption(sentence);
+    const report = await this.#execute(step);
     if (report.problem !== undefined) return;
     const { answer } = report;
-    if (answer.length > 0) tell(sentence, `→ ${answer.join(' · ')}\n${explainAnswer(step.text, answer)}`);
-    if (this.#wanted > 0) await this.#rest(readingTimeOf(sentence + answer.join(' ')));
+    if (answer.length > 0)
+      showCaption(sentence, `→ ${answer.join(' · ')}\n${explainAnswer(step.text, answer)}`);
+    if (this.#remainingSteps > 0) await this.#delay(readingTimeMs(sentence + answer.join(' ')));
   }
 
   /** @param {Step} step */
-  async #carryOut(step) {
+  async #execute(step) {
     const report = await this.#simulator.step(step.text);
     if (this.#last !== undefined) drawCluster({ ...this.#last, key: report.key });
     await this.#showScenes(report);
     this.script.finish(step, report);
     this.#show(report);
-    if (report.problem !== undefined && !this.#isEnded) {
-      this.#want(0);
-      tell('This step is not possible.', report.problem, true);
+    if (report.problem !== undefined && !this.#isStopped) {
+      this.#setRemainingSteps(0);
+      showCaption('This step is not possible.', report.problem, true);
     }
     return report;
   }
 
   /** Advances virtual time. Resolves to true if nothing worth showing happened. */
-  async #letTimePass() {
+  async #advanceIdle() {
     const report = await this.#simulator.step(`sleep ${idleMs}ms`);
     if (report.problem !== undefined) {
-      this.#want(0);
-      tell('This run is over.', report.problem, true);
+      this.#setRemainingSteps(0);
+      showCaption('This run is over.', report.problem, true);
       return true;
     }
     this.script.addIdle(idleMs, report);
     await this.#showScenes(report);
     this.#show(report);
-    await this.#rest(idleMs);
+    await this.#delay(idleMs);
     return report.scenes.length === 0;
   }
 
   /** @param {RunReport} report */
   async #showScenes({ scenes }) {
     for (const { micros, sentence, flights, stored } of scenes) {
-      if (this.#isHurried || this.#isEnded || Number(speed.value) === Infinity) return;
+      if (this.#isSkipping || this.#isStopped || Number(speed.value) === Infinity) return;
       setText(byId('detail', HTMLElement), sentence);
       showClock(micros);
       drawStored(stored);
-      const land = fly(flights, readingMs / Number(speed.value));
-      await this.#rest(readingTimeOf(sentence));
-      land();
+      const removeDots = animateMessages(flights, readingMs / Number(speed.value));
+      await this.#delay(readingTimeMs(sentence));
+      removeDots();
     }
   }
 
   /** @param {RunReport} report */
   #show(report) {
-    if (this.#isEnded) return;
+    if (this.#isStopped) return;
     this.#last = report;
     showClock(report.micros);
     drawCluster(report);
@@ -197,9 +201,9 @@ export class Player {
     this.#listeners.onStep();
   }
 
-  #hurry() {
-    this.#isHurried = true;
-    this.#endRest();
+  #skipAnimation() {
+    this.#isSkipping = true;
+    this.#cancelDelay();
   }
 
   /**
@@ -207,21 +211,21 @@ export class Player {
    * @param {number} durationMs
    * @returns {Promise<void>}
    */
-  #rest(durationMs) {
-    if (this.#isHurried || this.#isEnded) return Promise.resolve();
+  #delay(durationMs) {
+    if (this.#isSkipping || this.#isStopped) return Promise.resolve();
     return new Promise((resolve) => {
       const timer = setTimeout(resolve, durationMs / Number(speed.value));
-      this.#endRest = () => {
+      this.#cancelDelay = () => {
         clearTimeout(timer);
         resolve();
       };
     });
   }
 
-  /** @param {number} wanted */
-  #want(wanted) {
-    this.#wanted = wanted;
-    if (!this.#isEnded) showPlaying(wanted === Infinity);
+  /** @param {number} steps */
+  #setRemainingSteps(steps) {
+    this.#remainingSteps = steps;
+    if (!this.#isStopped) showPlaying(steps === Infinity);
   }
 }
 
@@ -230,8 +234,8 @@ export class Player {
  * @param {string} [detail]
  * @param {boolean} [isAlarm]
  */
-export function tell(sentence, detail = '', isAlarm = false) {
-  remarks.classList.toggle('alarm', isAlarm);
+export function showCaption(sentence, detail = '', isAlarm = false) {
+  caption.classList.toggle('alarm', isAlarm);
   setText(byId('sentence', HTMLElement), sentence);
   setText(byId('detail', HTMLElement), detail);
 }
@@ -247,6 +251,6 @@ function showClock(micros) {
 }
 
 /** @param {string} text */
-function readingTimeOf(text) {
+function readingTimeMs(text) {
   return readingMs + readingMsPerLetter * text.length;
 }

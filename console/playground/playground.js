@@ -4,15 +4,15 @@ import { firstLesson, lessons } from '../../src/playground/lessons.ts';
 import { formatRunLink, linkLengthMax, parseRunLink } from '../../src/playground/run-link.ts';
 import { storySeed, wordsOf } from '../../src/sim/stories/story-script.ts';
 import { byId, html, setText } from './page.js';
-import { chosenNodes } from './nodes.js';
-import { listenToPicture } from './picture.js';
-import { Player, tell } from './player.js';
+import { getSelection } from './nodes.js';
+import { addPointerHandlers } from './picture.js';
+import { Player, showCaption } from './player.js';
 import { readStory } from './script.js';
 
 /** @import { SharedRun } from '../../src/playground/run-link.ts' */
 
 /** Clusters without a lesson, by their names in the list of lessons. */
-const free = new Map([
+const sandboxes = new Map([
   [
     'three-nodes',
     {
@@ -28,7 +28,7 @@ const free = new Map([
 
 const lesson = byId('lesson', HTMLSelectElement);
 const seed = byId('seed', HTMLInputElement);
-const through = byId('through', HTMLSelectElement);
+const nodeSelect = byId('through', HTMLSelectElement);
 const key = byId('key', HTMLInputElement);
 
 /** @type {SharedRun} */
@@ -39,65 +39,73 @@ let player;
 for (const [story, name] of lessons) {
   lesson.append(html('option', { value: story }, `${lesson.length}. ${name}`));
 }
-for (const [story, { name }] of free) lesson.append(html('option', { value: story }, name));
+for (const [story, { name }] of sandboxes) lesson.append(html('option', { value: story }, name));
 byId('console', HTMLAnchorElement).hidden = !location.pathname.endsWith('/ui/playground/');
 
-lesson.addEventListener('change', () => void begin({ seed: run.seed, story: lesson.value }));
+lesson.addEventListener('change', () => void startRun({ seed: run.seed, story: lesson.value }));
 seed.addEventListener('change', () => {
-  if (seed.reportValidity()) void begin({ ...run, seed: Number(seed.value) });
+  if (seed.reportValidity()) void startRun({ ...run, seed: Number(seed.value) });
 });
 byId('choice', HTMLFormElement).addEventListener('submit', (event) => event.preventDefault());
 onClick('play', () => player?.toggle());
 onClick('step', () => player?.step());
-onClick('restart', () => void begin(run));
+onClick('restart', () => void startRun(run));
 onClick('split', () => {
-  const { chosen, others } = chosenNodes();
-  if (chosen.length > 0 && others.length > 0) split(chosen, others);
-  else tell('Which nodes?', 'In the table, tick the nodes to split off from the others.', true);
+  const { selected, others } = getSelection();
+  if (selected.length > 0 && others.length > 0) split(selected, others);
+  else showCaption('Which nodes?', 'In the table, tick the nodes to split off from the others.', true);
 });
-onClick('mend', () => player?.act('heal'));
-onClick('read', () => player?.act('get', through.value, key.value));
-onClick('delete', () => player?.act('delete', through.value, key.value));
+onClick('mend', () => player?.runCommand('heal'));
+onClick('read', () => player?.runCommand('get', nodeSelect.value, key.value));
+onClick('delete', () => player?.runCommand('delete', nodeSelect.value, key.value));
 onClick('share', () => void share());
 onSubmit('request', () =>
-  player?.act('put', through.value, key.value, byId('value', HTMLInputElement).value),
+  player?.runCommand('put', nodeSelect.value, key.value, byId('value', HTMLInputElement).value),
 );
-onSubmit('other', () => player?.act(...wordsOf(byId('command', HTMLInputElement).value)));
-listenToPicture({ onNode: (id) => player?.killOrStart(id), onSplit: split });
+onSubmit('other', () => player?.runCommand(...wordsOf(byId('command', HTMLInputElement).value)));
+addPointerHandlers({ onNode: (id) => player?.killOrStart(id), onSplit: split });
 addEventListener('hashchange', () => void open());
 await open();
 
 /** Starts the run that the URL describes, or the first lesson. */
 async function open() {
   try {
-    await begin(parseRunLink(location.hash) ?? run);
+    await startRun(parseRunLink(location.hash) ?? run);
   } catch (error) {
-    await begin({ seed: storySeed, story: firstLesson });
-    tell(error instanceof Error ? error.message : String(error), 'Here is the first lesson instead.', true);
+    await startRun({ seed: storySeed, story: firstLesson });
+    showCaption(
+      error instanceof Error ? error.message : String(error),
+      'Here is the first lesson instead.',
+      true,
+    );
   }
 }
 
-/** @param {SharedRun} wanted */
-async function begin(wanted) {
-  const { story = '', steps } = wanted;
-  const { name, text } = steps === undefined ? (free.get(story) ?? (await lessonOf(story))) : shared(steps);
-  run = wanted;
-  const { idea, steps: read } = readStory(text);
-  player?.end();
-  const started = new Player(run.seed, read, { onStep: () => showLink(started), onEnd: praise });
+/** @param {SharedRun} target */
+async function startRun(target) {
+  const { story = '', steps } = target;
+  const { name, text } =
+    steps === undefined ? (sandboxes.get(story) ?? (await loadLesson(story))) : createSharedStory(steps);
+  run = target;
+  const { summary, steps: storySteps } = readStory(text);
+  player?.stop();
+  const started = new Player(run.seed, storySteps, {
+    onStep: () => showLink(started),
+    onEnd: showEndCaption,
+  });
   player = started;
   seed.value = String(run.seed);
   lesson.value = story;
   setText(byId('title', HTMLElement), name);
-  setText(byId('idea', HTMLElement), idea);
+  setText(byId('idea', HTMLElement), summary);
   setText(byId('shared', HTMLElement), '');
-  const [first] = read;
-  tell('Press Play, or take one step at a time.', first?.kind === 'prose' ? first.text : '');
+  const [first] = storySteps;
+  showCaption('Press Play, or take one step at a time.', first?.kind === 'prose' ? first.text : '');
   await started.start();
 }
 
 /** @param {readonly string[]} steps */
-function shared(steps) {
+function createSharedStory(steps) {
   return { name: 'A shared run', text: [`# it has ${steps.length} steps`, '', ...steps].join('\n') };
 }
 
@@ -106,25 +114,29 @@ function shared(steps) {
  * @param {string[]} right
  */
 function split(left, right) {
-  player?.act('partition', ...left, '|', ...right);
+  player?.runCommand('partition', ...left, '|', ...right);
 }
 
 /** @param {Player} shown */
 function showLink({ script }) {
   const traceHash = script.done.at(-1)?.report.traceHash ?? '';
   setText(byId('hash', HTMLElement), traceHash);
-  setText(byId('terminal', HTMLElement), `npx mini-dynamo simulate --story '${linkOf(script)}'`);
+  setText(byId('terminal', HTMLElement), `npx mini-dynamo simulate --story '${buildLink(script)}'`);
 }
 
 /** Shows the closing message of a run that the user has not changed. */
-function praise() {
+function showEndCaption() {
   const traceHash = player?.script.done.at(-1)?.report.traceHash;
   if (run.traceHash === undefined) {
-    tell('That was the lesson.', 'Keep experimenting, or choose the next lesson.');
+    showCaption('That was the lesson.', 'Keep experimenting, or choose the next lesson.');
   } else if (run.traceHash === traceHash) {
-    tell('This was the run that was shared.', `Its trace hash is the same: ${traceHash}.`);
+    showCaption('This was the run that was shared.', `Its trace hash is the same: ${traceHash}.`);
   } else {
-    tell('This is not the run that was shared.', 'It was made with another version of mini-dynamo.', true);
+    showCaption(
+      'This is not the run that was shared.',
+      'It was made with another version of mini-dynamo.',
+      true,
+    );
   }
 }
 
@@ -132,9 +144,9 @@ function praise() {
  * The link of the run so far; the link of the lesson while that is unchanged.
  * @param {Player['script']} script
  */
-function linkOf({ done, isChanged }) {
+function buildLink({ done, isChanged }) {
   const { seed, story } = run;
-  if (!isChanged && story !== undefined && !free.has(story)) return formatRunLink({ seed, story });
+  if (!isChanged && story !== undefined && !sandboxes.has(story)) return formatRunLink({ seed, story });
   const traceHash = done.at(-1)?.report.traceHash ?? '';
   return formatRunLink({ seed, steps: done.map(({ text }) => text), traceHash });
 }
@@ -142,7 +154,7 @@ function linkOf({ done, isChanged }) {
 async function share() {
   if (player === undefined) return;
   const status = byId('shared', HTMLElement);
-  const link = linkOf(player.script);
+  const link = buildLink(player.script);
   if (link.length > linkLengthMax) {
     setText(status, 'This run is too long for a link. Start over and use fewer steps.');
     return;
@@ -159,7 +171,7 @@ async function share() {
 }
 
 /** @param {string} story */
-async function lessonOf(story) {
+async function loadLesson(story) {
   const name = lessons.get(story);
   if (name === undefined) throw new Error(`There is no lesson ${story}.`);
   /** @type {{ default: string }} */

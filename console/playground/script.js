@@ -43,7 +43,7 @@ export class Script {
   }
 
   /** Takes the next step. Later actions of the user come after it. */
-  take() {
+  advance() {
     this.#next += 1;
     this.#draw();
   }
@@ -84,7 +84,7 @@ export class Script {
 
   #draw() {
     const items = this.#steps.map((step, index) => {
-      const item = itemOf(step);
+      const item = renderStep(step);
       if (index === this.#next - 1) item.classList.add('now');
       if (index >= this.#next) item.classList.add('later');
       return item;
@@ -97,7 +97,7 @@ export class Script {
 }
 
 /** @param {Step} step */
-function itemOf({ kind, text, report }) {
+function renderStep({ kind, text, report }) {
   if (kind === 'prose') return html('li', { class: 'prose' }, text);
   const code = html('code', {}, text);
   // The step was rejected, so do not describe its effect.
@@ -118,16 +118,16 @@ function itemOf({ kind, text, report }) {
 export function readStory(story) {
   /** @type {Step[]} */
   const steps = [];
-  let isOpen = false;
+  let isInParagraph = false;
   for (const { kind, text } of parseStory(story)) {
-    const words = text.replace(/^#\s*/, '');
+    const content = text.replace(/^#\s*/, '');
     const last = steps.at(-1);
     if (kind === 'command') steps.push({ kind, text });
-    else if (words !== '' && isOpen && last !== undefined) last.text += ` ${words}`;
-    else if (words !== '') steps.push({ kind, text: words });
-    isOpen = kind === 'prose' && words !== '';
+    else if (content !== '' && isInParagraph && last !== undefined) last.text += ` ${content}`;
+    else if (content !== '') steps.push({ kind, text: content });
+    isInParagraph = kind === 'prose' && content !== '';
   }
   const [first, ...others] = steps;
-  const idea = first?.text ?? '';
-  return { idea: `${idea.charAt(0).toUpperCase()}${idea.slice(1)}.`, steps: others };
+  const summary = first?.text ?? '';
+  return { summary: `${summary.charAt(0).toUpperCase()}${summary.slice(1)}.`, steps: others };
 }

@@ -25,7 +25,7 @@ export class Simulator {
   }
 
   /**
-   * Never resolves after `end`.
+   * Never resolves after `terminate`.
    * @param {string} command
    * @returns {Promise<RunReport>}
    */
@@ -37,7 +37,7 @@ export class Simulator {
     });
   }
 
-  end() {
+  terminate() {
     this.#worker.terminate();
   }
 }

@@ -10,7 +10,7 @@ import { limits } from '../core/limits.ts';
 import { FileDisk } from '../platform/disk/file-disk.ts';
 import { ClusterFile } from '../storage/node-files/cluster-file.ts';
 import { generateToken, hashToken } from '../frontends/access/password-hash.ts';
-import type { JoinTerms } from '../frontends/http/admin/members-routes.ts';
+import type { JoinConfig } from '../frontends/http/admin/members-routes.ts';
 import { serveSettings, type ServeOptions, type ServeSettings } from './serve-settings.ts';
 import { keepJoined, readJoined } from './joined-node.ts';
 
@@ -24,11 +24,11 @@ interface Stage {
 }
 
 /** A running member, and an empty data directory for n4. */
-async function stage(t: TestContext, needs: Partial<JoinTerms> = {}): Promise<Stage> {
+async function stage(t: TestContext, needs: Partial<JoinConfig> = {}): Promise<Stage> {
   const folder = await mkdtemp(join(tmpdir(), 'joined-node-'));
   t.after(() => rm(folder, { recursive: true }));
-  const joinTerms = { settings: shared, needsCertificate: false, needsNodesFile: false, ...needs };
-  const member = await startHarness(t, { joinTerms });
+  const joinConfig = { settings: shared, needsCertificate: false, needsNodesFile: false, ...needs };
+  const member = await startHarness(t, { joinConfig });
   const none = (): never => assert.fail('a node that joins is told where it listens');
   const through = { host: '127.0.0.1', port: member.port };
   return {

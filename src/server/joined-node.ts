@@ -16,7 +16,7 @@ import { StoreError } from '../core/errors.ts';
 import { latestLevel } from '../core/ring/cluster-level.ts';
 import type { ClusterRecord } from '../core/ring/cluster-record.ts';
 import { parseClusterRecord, serializeClusterRecord } from '../core/ring/cluster-record-json.ts';
-import { clusterIdHeader, spokenLevelHeader } from '../frontends/http/admin/joining-members.ts';
+import { clusterIdHeader, supportedLevelHeader } from '../frontends/http/admin/joining-members.ts';
 import { FileDisk } from '../platform/disk/file-disk.ts';
 import { ClusterFile, clusterFilePath, clusterIdIn } from '../storage/node-files/cluster-file.ts';
 import { nodeStatePath } from '../storage/node-files/node-state.ts';
@@ -98,7 +98,10 @@ export async function joinCluster(
   const name = workers[0]?.id ?? '';
   const clusterId = await clusterIdOfFolder(dataDirectory);
   const said = await tryToAsk(through, 'POST /cluster/members', {
-    headers: { [spokenLevelHeader]: String(latestLevel), ...(clusterId && { [clusterIdHeader]: clusterId }) },
+    headers: {
+      [supportedLevelHeader]: String(latestLevel),
+      ...(clusterId && { [clusterIdHeader]: clusterId }),
+    },
     body: { members, has_certificate: certificate !== undefined, has_nodes_file: hasNodesFile },
   });
   if (said.kind !== 'told') {

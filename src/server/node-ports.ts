@@ -18,7 +18,7 @@ import { createHttpFrontend } from '../frontends/http/http-server.ts';
 import type { ProcessStats } from '../frontends/http/monitoring/metric-table.ts';
 import { isLoopbackName } from '../frontends/http/access/cross-origin-guard.ts';
 import type { PeerTlsStatus } from '../frontends/http/monitoring/status-routes.ts';
-import type { JoinTerms } from '../frontends/http/admin/members-routes.ts';
+import type { JoinConfig } from '../frontends/http/admin/members-routes.ts';
 import { createRequestHistory } from '../frontends/recent/request-history.ts';
 import { prepareScripts } from '../frontends/redis/command/command-table.ts';
 import { createRedisFrontend, type RedisFrontendConfig } from '../frontends/redis/redis-server.ts';
@@ -224,10 +224,10 @@ export class NodePorts {
         processStats: () => figuresOf({ meter, copies: this.#options.copies }, version, openPorts),
         loopbackNames: loopbackNamesOf(settings),
         access,
-        others: otherMembers(nodes, dataDirectory),
+        peerClient: otherMembers(nodes, dataDirectory),
         tracing: this.#options.tracing,
         copies: this.#options.copies,
-        joinTerms: joinTermsOf(settings),
+        joinConfig: joinTermsOf(settings),
         memory: history,
         redis: redis.gateway,
       },
@@ -360,7 +360,7 @@ function machineHostOf({ rewritesAddresses }: ServeSettings): string | undefined
 }
 
 /** The settings to send to a new node that joins through this node, and the files that the new node must have. */
-function joinTermsOf({ shared, peerTls, users, tls }: ServeSettings): JoinTerms {
+function joinTermsOf({ shared, peerTls, users, tls }: ServeSettings): JoinConfig {
   return {
     settings: shared,
     needsCertificate: peerTls?.mode === 'required',

@@ -2,7 +2,7 @@
 
 import { crc32 } from '../core/bytes/crc32.ts';
 import type { StoredRecord } from '../core/record/record.ts';
-import { writeFormer } from '../frontends/http/kv/unless-newer.ts';
+import { writeUnlessNewer } from '../frontends/http/kv/unless-newer.ts';
 import { BackupRecords } from '../replica/backup/backup-records.ts';
 import { History } from './clients/history.ts';
 import { SimClient } from './clients/sim-client.ts';
@@ -64,9 +64,9 @@ export async function mergeBackup(
   const random = world.random.fork('merge');
   const client = new SimClient({ world, history: new History(), random });
   for (const { key, version } of records.filter(({ isTree }) => !isTree)) {
-    const { dot: writtenAs, tombstone: isDelete, value, contentType, expiresAtMs } = version;
+    const { dot: originalVersion, tombstone: isDelete, value, contentType, expiresAtMs } = version;
     await client.call(random.pick(cluster.nodes.filter(({ isServing }) => isServing)), (api) =>
-      writeFormer(api, { key, value, contentType, expiresAtMs }, { writtenAs, isDelete }),
+      writeUnlessNewer(api, { key, value, contentType, expiresAtMs }, { originalVersion, isDelete }),
     );
   }
 }

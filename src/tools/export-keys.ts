@@ -5,7 +5,7 @@ import type * as z from 'zod';
 import { StoreError } from '../core/errors.ts';
 import { formatDot } from '../core/record/dot.ts';
 import { siblingsType } from '../core/siblings/sibling-bytes.ts';
-import { dotsOfEntityTags } from '../frontends/http/kv/entity-tag.ts';
+import { parseEntityTags } from '../frontends/http/kv/entity-tag.ts';
 import { keyOfFields } from '../frontends/values/json-key.ts';
 import { kinds } from '../frontends/values/collection-codec.ts';
 import { clusterSettingsSchema, keysSchema } from '../frontends/http/openapi/response-schemas.ts';
@@ -171,7 +171,7 @@ async function readPart(
 
 function partOf(key: Uint8Array, { headers, body }: Answer): KeyVersion & { readonly value: Uint8Array } {
   const contentType = headers['content-type'] ?? unnamedType;
-  const [version] = dotsOfEntityTags(headers.etag ?? '') ?? [];
+  const [version] = parseEntityTags(headers.etag ?? '') ?? [];
   return {
     key,
     value: body,

@@ -14,7 +14,7 @@
 import { StoreError } from '../core/errors.ts';
 import { wallMsMax } from '../core/clock/hybrid-logical-clock.ts';
 import { formatDot } from '../core/record/dot.ts';
-import { dotsOfEntityTags } from '../frontends/http/kv/entity-tag.ts';
+import { parseEntityTags } from '../frontends/http/kv/entity-tag.ts';
 import { decodeBase64, keyFieldsOf, keyOfFields } from '../frontends/values/json-key.ts';
 import {
   collectionOf,
@@ -73,7 +73,7 @@ export function keyOfLine(line: Uint8Array): KeyVersion {
     ...(keyBase64 === undefined ? {} : { key_base64: keyBase64 }),
   });
   const versionText = text('version');
-  const [dot, ...others] = dotsOfEntityTags(versionText ?? '') ?? [];
+  const [dot, ...others] = parseEntityTags(versionText ?? '') ?? [];
   if (versionText !== undefined && (dot === undefined || others.length > 0))
     throw invalid('version must be a single version id (ETag)');
   const version = dot && formatDot(dot);

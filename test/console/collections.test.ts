@@ -3,9 +3,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 
-import { applyEdits, collections, Overtaken } from '../../console/collections.ts';
-import { duplicateName, setPlanner, type Edit } from '../../console/element-changes.ts';
-import { run } from '../../console/node.ts';
+import { applyEdits, collections, ConflictError } from '../../console/collections.ts';
+import { findDuplicateName, setPlanner, type Edit } from '../../console/element-changes.ts';
+import { run } from '../../console/api-client.ts';
 import { startConsoleHarness } from '../support/frontends/command-harness.ts';
 
 type Rows = readonly (string | undefined)[];
@@ -66,14 +66,14 @@ test('a row that has the same name as another element is refused, and nothing is
     assert.deepEqual(await save(type, []), before);
   }
   const added = { before: undefined, after: ['a'] };
-  assert.equal(duplicateName(setPlanner, [added, added]), 'a');
+  assert.equal(findDuplicateName(setPlanner, [added, added]), 'a');
 });
 
 test('a member that somebody has removed meanwhile is reported as gone', async (t) => {
   await startConsoleHarness(t);
   await run('SADD', 'k', 'a');
   const saving = save('set', ['b'], () => run('SREM', 'k', 'a'));
-  await assert.rejects(saving, new Overtaken(0, undefined));
+  await assert.rejects(saving, new ConflictError(0, undefined));
 });
 
 test('a field keeps its expiry when its value or name is edited, and gets the one that is typed', async (t) => {

@@ -30,7 +30,7 @@ test('the key count matches the store, whether the listing has one page, several
   assert.equal(await refresh(0), '10 keys');
   [keys, pages] = [25_000, 5];
   assert.equal(await refresh(1), 'About 25 thousand keys');
-  tree.more('');
+  tree.loadMore('');
   assert.equal(await refresh(0), '25,000 keys');
   keys = 20_000;
   assert.equal(await refresh(5), '20,000 keys');
@@ -58,7 +58,7 @@ test('branches beyond the listed pages are shown with their counts, and with a s
   const tree = new KeyTree(() => undefined);
   await new Promise(setImmediate);
   assert.deepEqual(
-    tree.rows.map((row) => (row.kind === 'branch' ? `${row.name} ${row.about}` : row.label)),
+    tree.rows.map((row) => (row.kind === 'branch' ? `${row.name} ${row.keyCount}` : row.label)),
     ['cart/ 10', 'session: 1000000', 'more branches may exist: scan more (1 % scanned)'],
   );
 });

@@ -5,9 +5,9 @@ import { test, type TestContext } from 'node:test';
 import * as bullmq6 from 'bullmq';
 import * as bullmq5 from 'bullmq5';
 
-import { fieldsOf, listOf, run, runAll, textOf, type Word } from '../../console/node.ts';
-import { rulesOf } from '../../console/queue-actions.ts';
-import { countsOf, jobsOf, pauseQueue, retryJobs } from '../../console/queues.ts';
+import { toFields, toList, run, runAll, toText, type Arg } from '../../console/api-client.ts';
+import { rulesForVersion } from '../../console/queue-actions.ts';
+import { fetchQueueCounts, fetchJobs, pauseQueue, retryJobs } from '../../console/queues.ts';
 import { startConsoleHarness } from '../support/frontends/command-harness.ts';
 
 type Library = typeof bullmq6;
@@ -15,11 +15,11 @@ type Actor = 'library' | 'console';
 
 /** All keys of the queues of one actor (console or library), without the actor's name and without timestamps. */
 async function keysOf(actor: Actor): Promise<unknown> {
-  const keys = listOf(await run('KEYS', `${actor}:*`))
-    .map(textOf)
+  const keys = toList(await run('KEYS', `${actor}:*`))
+    .map(toText)
     .sort();
   const types = await runAll(keys.map((key) => ['TYPE', key]));
-  const reads: Readonly<Record<string, readonly Word[]>> = {
+  const reads: Readonly<Record<string, readonly Arg[]>> = {
     string: ['GET'],
     hash: ['HGETALL'],
     list: ['LRANGE', 0, -1],
@@ -29,7 +29,7 @@ async function keysOf(actor: Actor): Promise<unknown> {
   };
   const values = await runAll(
     keys.map((key, at) => {
-      const [command = '', ...words] = reads[textOf(types[at])] ?? [];
+      const [command = '', ...words] = reads[toText(types[at])] ?? [];
       return [command, key, ...words];
     }),
   );
@@ -37,8 +37,8 @@ async function keysOf(actor: Actor): Promise<unknown> {
     const value = values[at];
     // Jobs that failed in one millisecond are sorted by name, so only scores are compared.
     if (types[at] === 'hash' || types[at] === 'zset')
-      return [key, { ...fieldsOf(value), stacktrace: undefined }];
-    return [key, types[at] === 'stream' ? listOf(value).map((entry) => listOf(entry)[1]) : value];
+      return [key, { ...toFields(value), stacktrace: undefined }];
+    return [key, types[at] === 'stream' ? toList(value).map((entry) => toList(entry)[1]) : value];
   });
   const text = JSON.stringify(Object.fromEntries(entries));
   return JSON.parse(
@@ -141,10 +141,10 @@ for (const [version, library] of [
 test('a queue of an unknown library is left alone, and so is a flow of a version that can not retry it', async (t) => {
   await startConsoleHarness(t);
   for (const version of ['', 'bullmq:4.18.3', 'bullmq:7.0.0', 'bullmq-pro:7.1.0'])
-    assert.equal(rulesOf(version), undefined);
+    assert.equal(rulesForVersion(version), undefined);
   assert.deepEqual(
     ['5.81.6', '6.3.13', '6.3.15', '6.10.0'].map(
-      (version) => rulesOf(`bullmq:${version}`)?.retriesByPriority,
+      (version) => rulesForVersion(`bullmq:${version}`)?.retriesByPriority,
     ),
     [false, false, true, true],
   );
@@ -163,7 +163,7 @@ test('jobs in both lists of a paused queue are shown, and all wait after it is r
   await run('LPUSH', 'bull:q:wait', 3);
   await run('LPUSH', 'bull:q:paused', 1, 2);
   assert.deepEqual(
-    (await jobsOf('bull:q')).waiting.map(({ id }) => id),
+    (await fetchJobs('bull:q')).waiting.map(({ id }) => id),
     ['1', '2', '3'],
   );
   await pauseQueue('bull:q', 'resumed');
@@ -180,7 +180,7 @@ test('any number of queues is counted', async (t) => {
     ]),
   );
   assert.deepEqual(
-    (await countsOf(names)).map(({ name, waiting }) => [name, waiting]),
+    (await fetchQueueCounts(names)).map(({ name, waiting }) => [name, waiting]),
     names.map((name) => [name, 1]),
   );
 });

@@ -4,11 +4,11 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
 
-import { wordsOf } from '../../console/command-words.ts';
-import { countText, failedCount, slowCount } from '../../console/failure-counts.ts';
-import { lineStyleOf, oneLineJson, prettyJson } from '../../console/json-text.ts';
-import { mergedText } from '../../console/merging.ts';
-import { msOfDuration } from '../../console/text.ts';
+import { parseArgs } from '../../console/parse-args.ts';
+import { formatRequestCount, countFailed, countSlow } from '../../console/failure-counts.ts';
+import { detectLineStyle, toOneLineJson, prettyJson } from '../../console/json-text.ts';
+import { mergeTexts } from '../../console/diff-merge.ts';
+import { parseDurationMs } from '../../console/format.ts';
 import type { RequestsPage } from '../../src/frontends/http/console/console-schemas.ts';
 
 const seeded = { seed: 68, numRuns: 300 };
@@ -28,13 +28,13 @@ test('a time is understood by its whole unit, or refused', () => {
     '5 milliseconds': 5,
     Never: Infinity,
   };
-  for (const [text, ms] of Object.entries(times)) assert.equal(msOfDuration(text), ms, text);
+  for (const [text, ms] of Object.entries(times)) assert.equal(parseDurationMs(text), ms, text);
   const unclear = '1M|5|0 s|0.1 ms|-1 h|1.000 s|1,5 h|2 decades|3 semesters|1 microsecond|1 h or so|1e3 s';
-  for (const text of unclear.split('|')) assert.equal(msOfDuration(text), undefined, text);
+  for (const text of unclear.split('|')) assert.equal(parseDurationMs(text), undefined, text);
 });
 
 test('a command line is split as redis-cli splits it', () => {
-  assert.deepEqual(wordsOf(String.raw` SET  "a b\n\"" 'c\'\x41' "" \x41 k"\xc3\xa9"`), [
+  assert.deepEqual(parseArgs(String.raw` SET  "a b\n\"" 'c\'\x41' "" \x41 k"\xc3\xa9"`), [
     'SET',
     'a b\n"',
     String.raw`c'\x41`,
@@ -42,14 +42,14 @@ test('a command line is split as redis-cli splits it', () => {
     String.raw`\x41`,
     'ké',
   ]);
-  assert.deepEqual(wordsOf(String.raw`"\xff\x00é"`), [{ base64: '/wDDqQ==' }]);
+  assert.deepEqual(parseArgs(String.raw`"\xff\x00é"`), [{ base64: '/wDDqQ==' }]);
   for (const line of ['SET a "b', "SET a it's", 'SET "a"b c', String.raw`SET a 'b\'`])
-    assert.throws(() => wordsOf(line), /Invalid argument/, line);
+    assert.throws(() => parseArgs(line), /Invalid argument/, line);
 });
 
 test('any bytes can be typed with escapes', () => {
   const property = fc.property(fc.uint8Array(), (bytes) => {
-    const [word] = wordsOf(`"${Buffer.from(bytes).toString('hex').replaceAll(/../g, '\\x$&')}"`);
+    const [word] = parseArgs(`"${Buffer.from(bytes).toString('hex').replaceAll(/../g, '\\x$&')}"`);
     const sent = typeof word === 'object' ? Buffer.from(word.base64, 'base64') : Buffer.from(String(word));
     assert.deepEqual(sent, Buffer.from(bytes));
   });
@@ -60,32 +60,32 @@ test('any JSON is formatted as JSON.stringify does, and restored to the same tex
   const property = fc.property(fc.jsonValue(), (value) => {
     const [text, pretty] = [JSON.stringify(value), JSON.stringify(value, null, 2)];
     assert.equal(prettyJson(text), pretty);
-    assert.equal(oneLineJson(pretty, 'compact'), text);
-    assert.deepEqual(JSON.parse(mergedText([text, text])), JSON.parse(text));
+    assert.equal(toOneLineJson(pretty, 'compact'), text);
+    assert.deepEqual(JSON.parse(mergeTexts([text, text])), JSON.parse(text));
   });
   fc.assert(property, seeded);
 });
 
 test('formatting keeps digits, escapes, the order of fields and the spacing of Python', () => {
   const text = String.raw`{"b": 1234567890123456789, "1": [1.0, "\u00e9, \/"]}`;
-  assert.equal(lineStyleOf(text), 'spaced');
-  assert.equal(oneLineJson(prettyJson(text) ?? '', 'spaced'), text);
+  assert.equal(detectLineStyle(text), 'spaced');
+  assert.equal(toOneLineJson(prettyJson(text) ?? '', 'spaced'), text);
   for (const other of ['{ "a": 1 }', '{"a":', '']) assert.equal(prettyJson(other), undefined);
 });
 
 test('a merge keeps the digits of numbers, and takes the latest of single values', () => {
-  const merged = mergedText([
+  const merged = mergeTexts([
     String.raw`{"id":1234567890123456789,"ids":[1234567890123456789,"\u00e9"],"state":"old"}`,
     '{"ids":[1234567890123456788,"é"],"state":"new","price":1.50}',
   ]);
   assert.equal(
-    oneLineJson(merged, 'compact'),
+    toOneLineJson(merged, 'compact'),
     String.raw`{"id":1234567890123456789,"ids":[1234567890123456789,"\u00e9",1234567890123456788],"state":"new","price":1.50}`,
   );
-  assert.equal(mergedText(['oldest', 'older', 'latest']), 'latest');
-  assert.equal(mergedText(['a\nold\nz\nkept', 'a\nnew\nz']), 'a\nnew\nz\nkept');
+  assert.equal(mergeTexts(['oldest', 'older', 'latest']), 'latest');
+  assert.equal(mergeTexts(['a\nold\nz\nkept', 'a\nnew\nz']), 'a\nnew\nz\nkept');
   const deep = '['.repeat(50_000) + ']'.repeat(50_000);
-  assert.equal(mergedText([deep, deep]), deep);
+  assert.equal(mergeTexts([deep, deep]), deep);
 });
 
 test('the length of a list that may be truncated is shown as a lower bound', () => {
@@ -94,6 +94,6 @@ test('the length of a list that may be truncated is shown as a lower bound', () 
     return { failed: requests, slow: requests, failed_last_minute: lastMinute };
   };
   const pages = [pageOf(0, 0), pageOf(12, 3), pageOf(200, 0), pageOf(50, 1_300)];
-  assert.deepEqual(pages.map(failedCount).map(countText), ['0', '12', '200+', '1,300+']);
-  assert.deepEqual(pages.map(slowCount).map(countText), ['0', '12', '200+', '50']);
+  assert.deepEqual(pages.map(countFailed).map(formatRequestCount), ['0', '12', '200+', '1,300+']);
+  assert.deepEqual(pages.map(countSlow).map(formatRequestCount), ['0', '12', '200+', '50']);
 });

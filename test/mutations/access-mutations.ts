@@ -45,8 +45,8 @@ export const accessMutations: readonly Mutation[] = [
     name: 'access-made-up-token',
     guarantee: 'a token in a URL lets a browser write by GET only if it was checked',
     file: 'src/frontends/http/access/request-admission.ts',
-    find: '(user !== undefined && authorizationIn(target) !== undefined)',
-    replace: 'authorizationIn(target) !== undefined',
+    find: '(user !== undefined && queryAuthorization(target) !== undefined)',
+    replace: 'queryAuthorization(target) !== undefined',
     tests: ['src/frontends/http/commands/redis-routes.test.ts'],
   },
   {

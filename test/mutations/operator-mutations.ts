@@ -65,7 +65,7 @@ export const operatorMutations: readonly Mutation[] = [
     file: 'src/frontends/http/admin/maintenance-job.ts',
     find: `if (this.#state === 'running') {`,
     replace: 'if (this.#number < 0) {',
-    tests: ['src/frontends/http/operator-routes.test.ts'],
+    tests: ['src/frontends/http/router.test.ts'],
   },
   {
     name: 'arrival-of-what-changed',

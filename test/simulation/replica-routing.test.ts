@@ -8,7 +8,7 @@ import type { ClientEnvironment } from '../../src/client/failover.ts';
 import { recordOf } from '../../src/client/ring.ts';
 import { NamedGroups } from '../../src/core/groups/named-groups.ts';
 import { keyBytes } from '../../src/core/record/key-bytes.ts';
-import { ringForClients } from '../../src/frontends/http/admin/ring-route.ts';
+import { buildClientRing } from '../../src/frontends/http/admin/ring-route.ts';
 import { apiOf, bytes, kill, second } from '../support/replica/stage-harness-contract.ts';
 import { playCounted, type CountedCluster } from '../support/sim/counted-cluster.ts';
 import { answer, lostConnection } from '../support/sim/simulated-fetch.ts';
@@ -49,7 +49,7 @@ class Clients {
       const { partitioner } = apiOf(node);
       const members = record.members.map((member) => ({ ...member, clients: `${member.id}:80` }));
       return json(
-        ringForClients({ id: node.id, partitioner, members: { record: { ...record, members }, settings } }),
+        buildClientRing({ id: node.id, partitioner, members: { record: { ...record, members }, settings } }),
       );
     }
     const { commands } = JSON.parse(body) as { commands: string[][] };

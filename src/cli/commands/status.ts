@@ -5,16 +5,16 @@ import { CommandFailure } from '../../program/command-failure.ts';
 import { withExamples } from '../options/command-options.ts';
 import {
   floorCell,
-  equalCell,
-  nothing,
+  inSyncCell,
+  emptyCell,
   peersCell,
-  vouchesCell,
-  certificateRemarks,
-  healingRemarks,
-  hintRemarks,
-  loadRemarks,
+  authoritativeCell,
+  certificateWarnings,
+  repairWarnings,
+  hintWarnings,
+  loadWarnings,
 } from '../../frontends/http/monitoring/status-summary.ts';
-import { requestRemarks } from '../../frontends/http/monitoring/recent-json.ts';
+import { requestWarnings } from '../../frontends/http/monitoring/recent-json.ts';
 import { statusAdvice, type MemberState } from '../output/status-advice.ts';
 import { sameCluster } from '../options/client-command.ts';
 import { chooseNodes, inspectCommand, type InspectOptions } from '../options/inspect-command.ts';
@@ -113,24 +113,24 @@ async function rowOf(node: InspectedNode): Promise<Row> {
       formatAddress(node.address),
       up ? 'yes' : 'no',
       readiness.kind === 'yes' ? 'yes' : 'no',
-      String(persist?.keys ?? nothing),
-      persist === undefined ? nothing : formatBytes(persist.wal_bytes),
-      String(hints?.count ?? nothing),
-      String(partitions ?? nothing),
+      String(persist?.keys ?? emptyCell),
+      persist === undefined ? emptyCell : formatBytes(persist.wal_bytes),
+      String(hints?.count ?? emptyCell),
+      String(partitions ?? emptyCell),
       peersCell(peers),
-      equalCell(ae),
+      inSyncCell(ae),
       floorCell(floor, Date.now()),
-      vouchesCell(ae),
-      spare === undefined || spare === 'unknown' ? nothing : spare.spare ? 'yes' : 'no',
+      authoritativeCell(ae),
+      spare === undefined || spare === 'unknown' ? emptyCell : spare.spare ? 'yes' : 'no',
     ],
     remarks: [
       ...remarksOf(node, health),
       ...(up ? remarksOf(node, readiness) : []),
-      ...loadRemarks(peers?.id ?? node.name, load),
-      ...certificateRemarks(peers?.id ?? node.name, peers, Date.now()),
-      ...healingRemarks(peers?.id ?? node.name, ae, floor),
-      ...hintRemarks(peers?.id ?? node.name, hints),
-      ...requestRemarks(peers?.id ?? node.name, requests),
+      ...loadWarnings(peers?.id ?? node.name, load),
+      ...certificateWarnings(peers?.id ?? node.name, peers, Date.now()),
+      ...repairWarnings(peers?.id ?? node.name, ae, floor),
+      ...hintWarnings(peers?.id ?? node.name, hints),
+      ...requestWarnings(peers?.id ?? node.name, requests),
     ],
     awaited: spare === undefined || spare === 'unknown' ? [] : spare.waiting_for,
     state: {

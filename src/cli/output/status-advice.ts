@@ -4,8 +4,8 @@
  */
 
 import {
-  blockingKeyText,
-  certificateRemarks,
+  formatBlockingKey,
+  certificateWarnings,
   type AntiEntropyPage,
 } from '../../frontends/http/monitoring/status-summary.ts';
 import type { AnswerTo } from '../../program/api-client/routes.ts';
@@ -117,7 +117,7 @@ function upkeepAdvice(
           'Every restart makes requests fail, because the quorums need all nodes: add nodes, or lower r or w in the nodes file.',
         ]
       : []),
-    ...(certificateRemarks(id, peers, nowMs).length > 0
+    ...(certificateWarnings(id, peers, nowMs).length > 0
       ? ['Renew the certificates: docs/operations/runbooks.md#rotate-certificates.']
       : []),
     ...((load?.queued ?? 0) > 0
@@ -130,7 +130,7 @@ function blockingKeyAdvice({ id, floor }: MemberState, command: Command): readon
   const [first] = floor?.blocking_keys ?? [];
   if (first === undefined) return [];
   const { kind, peer, code, key } = first;
-  const [refuser, name] = [kind === 'repair' ? id : peer, blockingKeyText(first)];
+  const [refuser, name] = [kind === 'repair' ? id : peer, formatBlockingKey(first)];
   if (code.startsWith('DISK_'))
     return [`Add disk space on ${refuser}, or repair its disk, so that it can store ${name}.`];
   if (code.startsWith('CLOCK_'))

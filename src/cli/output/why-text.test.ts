@@ -3,7 +3,7 @@ import { test } from 'node:test';
 
 import type * as z from 'zod';
 
-import { verdictOf } from '../../frontends/http/monitoring/why-sentences.ts';
+import { summarizeWhy } from '../../frontends/http/monitoring/why-summary.ts';
 import type { whySchema } from '../../frontends/http/openapi/response-schemas.ts';
 import { whyText } from './why-text.ts';
 
@@ -87,20 +87,20 @@ test('an owner without the newest version shows how it will get it', () => {
   const holder = { id: 'n1', ...answered, copy };
   const hinted = why({ level: false, nodes: [holder, down], hints: [hint] });
   assert.match(whyText(hinted), /^hint: n1 keeps value for n2 \(1700000000000-0-n1\.abc\)$/m);
-  assert.equal(verdictOf(hinted), 'n2 is down (it cannot be reached); a hint is pending.');
-  assert.match(verdictOf({ ...hinted, hints: [] }), /no hint is stored for it\.$/);
+  assert.equal(summarizeWhy(hinted), 'n2 is down (it cannot be reached); a hint is pending.');
+  assert.match(summarizeWhy({ ...hinted, hints: [] }), /no hint is stored for it\.$/);
   const behind = { id: 'n2', ...answered, copy: { ...copy, newest: false } };
   const older = why({ level: false, nodes: [holder, behind] });
-  assert.equal(verdictOf(older), 'n2 has an older version; read repair or anti-entropy will update it.');
+  assert.equal(summarizeWhy(older), 'n2 has an older version; read repair or anti-entropy will update it.');
   const lacks = why({ level: false, nodes: [holder, { ...behind, copy: null, witness: false }] });
   assert.match(whyText(lacks), /n2 +owner +nothing \(may have lost writes\)/);
-  assert.match(verdictOf(lacks), /^n2 has no copy; /);
+  assert.match(summarizeWhy(lacks), /^n2 has no copy; /);
   const corrupt = why({
     level: false,
     nodes: [holder, { ...behind, copy: null, failure: 'RECORD_CORRUPT' }],
   });
   assert.match(
-    verdictOf(corrupt),
+    summarizeWhy(corrupt),
     /^n2 can't read its copy \(RECORD_CORRUPT\); the other replicas will repair it\.$/,
   );
 });
@@ -113,7 +113,7 @@ test('no repair is announced for a key that is corrupt on every replica', () => 
     { id: 'n3', ...answered, copy: null },
   ];
   const sentences = (changed: Partial<Why>): readonly string[] =>
-    verdictOf(why({ level: false, newest: null, nodes, ...changed })).split('\n');
+    summarizeWhy(why({ level: false, newest: null, nodes, ...changed })).split('\n');
   assert.deepEqual(sentences({}), [
     "n1 can't read its copy (RECORD_CORRUPT).",
     "n2 can't read its copy (RECORD_CORRUPT).",
@@ -134,12 +134,12 @@ test('a collection shows its kind and length', () => {
 
 test('an expired value is shown as expired', () => {
   const newest = { ...digest, expires_at_ms: 1_700_000_001_000, expired: true };
-  assert.equal(verdictOf(why({ newest })), 'All replicas hold the newest version, which has expired.');
+  assert.equal(summarizeWhy(why({ newest })), 'All replicas hold the newest version, which has expired.');
 });
 
 test('a key without copies is reported as such', () => {
   const nodes = [{ id: 'n1', ...answered, copy: null }];
-  assert.equal(verdictOf(why({ newest: null, nodes })), 'No node holds anything under this key.');
-  const grouped = verdictOf({ ...why({ newest: null, nodes }), group: '{shop}' });
+  assert.equal(summarizeWhy(why({ newest: null, nodes })), 'No node holds anything under this key.');
+  const grouped = summarizeWhy({ ...why({ newest: null, nodes }), group: '{shop}' });
   assert.match(grouped, /^The key is in the group \{shop\}, .*\nNo node holds anything/);
 });

@@ -4,7 +4,7 @@ import type * as z from 'zod';
 
 import { joinedActor } from '../../core/siblings/sibling-record.ts';
 import type { whySchema } from '../../frontends/http/openapi/response-schemas.ts';
-import { cameOf, verdictOf } from '../../frontends/http/monitoring/why-sentences.ts';
+import { describeArrival, summarizeWhy } from '../../frontends/http/monitoring/why-summary.ts';
 import { formatBytes, formatTable } from '../../program/terminal.ts';
 
 type Why = z.infer<typeof whySchema>;
@@ -35,7 +35,7 @@ export function whyText(why: Why): string {
   for (const hint of hints) {
     lines.push(`hint: ${hint.holder} keeps ${describe(hint)} for ${hint.target} (${dotOf(hint)})`);
   }
-  lines.push(...siblingLines(why), '', verdictOf(why));
+  lines.push(...siblingLines(why), '', summarizeWhy(why));
   return lines.join('\n');
 }
 
@@ -75,7 +75,7 @@ function rowOf(node: Node): readonly string[] {
     dotOf(copy),
     formatBytes(copy.bytes),
     copy.checksum,
-    cameOf(id, copy),
+    describeArrival(id, copy),
   ];
 }
 

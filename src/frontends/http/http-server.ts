@@ -20,34 +20,34 @@ import type { Observer } from '../../ports/observer.ts';
 import type { Tracing } from '../../ports/tracing.ts';
 import type { NodeApi } from '../../replica/node-api.ts';
 import { corsHeadersFor, preflightHeadersFor } from './access/cors.ts';
-import type { CopiesOfStore } from './admin/backup-routes.ts';
+import type { BackupSnapshotStore } from './admin/backup-routes.ts';
 import type { PeerHttpClient } from './monitoring/cluster-routes.ts';
 import type { PipelineLimits } from './connection/client-connection.ts';
 import type { ClientReply } from './connection/client-reply.ts';
 import {
   createGuardedServer,
   defaultHttpTimeouts,
-  unknownMethod,
+  unknownMethodError,
   type HttpTimeouts,
 } from './connection/guarded-server.ts';
 import { consoleRedirect, isConsolePath } from './console/console-routes.ts';
-import { errorReplyOf, refuseUndone } from './connection/error-reply.ts';
-import { heapBudgetsFor } from './connection/heap-budget.ts';
+import { toErrorReply, refuseNotApplied } from './connection/error-reply.ts';
+import { createHeapBudgets } from './connection/heap-budget.ts';
 import { isKeyPath, parseTarget, type RequestTarget } from './kv/key-path.ts';
 import type { KeyExchange, FrontendLoad } from './kv/key-exchange.ts';
 import { KeyHandler } from './kv/kv-handler.ts';
 import type { ProcessStats } from './monitoring/metric-table.ts';
-import { NotedReplies } from './kv/recorded-replies.ts';
-import { OperatorRoutes, type OperatorOptions } from './operator-routes.ts';
-import type { JoinTerms } from './admin/members-routes.ts';
-import { foreignPageFault } from './access/cross-origin-guard.ts';
+import { RecordedReplies } from './kv/recorded-replies.ts';
+import { Router, type RouterOptions } from './router.ts';
+import type { JoinConfig } from './admin/members-routes.ts';
+import { checkCrossOrigin } from './access/cross-origin-guard.ts';
 import { admitRequest } from './access/request-admission.ts';
 import { serveForwardedRequests } from './kv/home-exchange.ts';
-import { framingFault } from './connection/request-framing.ts';
+import { checkFraming } from './connection/request-framing.ts';
 import type { Route } from './route.ts';
-import { answerTogether } from './keys/transaction-route.ts';
+import { serveForwardedTransaction } from './keys/transaction-route.ts';
 import type { ClientTlsStatus, PeerTlsStatus, PersistencePaths } from './monitoring/status-routes.ts';
-import { judgedWhenAnswered } from './kv/long-poll-exchange.ts';
+import { withPermissionRecheck } from './kv/long-poll-exchange.ts';
 
 export interface HttpFrontendConfig {
   readonly valueBytesMax: number;
@@ -68,17 +68,17 @@ export interface HttpFrontendConfig {
   /** Authentication and permissions; open to all clients by default. */
   readonly access?: Access;
   /** A client for the HTTP routes of the other cluster members; by default they are unreachable. */
-  readonly others?: PeerHttpClient;
+  readonly peerClient?: PeerHttpClient;
   /** Collects trace spans for key requests; tracing is off by default. */
   readonly tracing?: Tracing | undefined;
   /** Manages the node's backup copies. Without this option there are no backup routes. */
-  readonly copies?: CopiesOfStore;
+  readonly copies?: BackupSnapshotStore;
   /** The history of recent requests, shared with the other frontends. */
   readonly memory?: RequestHistory;
   /** Runs Redis commands; without this option there are no Redis routes. */
   readonly redis?: RedisGateway;
   /** The settings and requirements reported to nodes that join the cluster through this node; none by default. */
-  readonly joinTerms?: JoinTerms;
+  readonly joinConfig?: JoinConfig;
   /** The memory budget for replies; by default the budget of the process. */
   readonly replyBudget?: ReplyBudget;
   readonly timeouts?: Partial<HttpTimeouts>;
@@ -125,46 +125,48 @@ export function createHttpFrontend(options: {
   const store = createNodeAccess(node, wallNow);
   const keys = new KeyHandler({ ...store, load, bodyLimits, tracing: config.tracing });
   answerForwardedRequests(store, keys, replyBudget);
-  const operator = new OperatorRoutes({ ...settings, node, store, load, observer, bodyBytesInFlightMax });
+  const router = new Router({ ...settings, node, store, load, observer, bodyBytesInFlightMax });
 
   function serve(reply: ClientReply): void {
-    const broken = framingFault(reply.req);
-    if (broken !== undefined) return reply.refuseAndClose(broken);
-    if (reply.expectsUnknown) {
+    const framingError = checkFraming(reply.req);
+    if (framingError !== undefined) return reply.refuseAndClose(framingError);
+    if (reply.hasUnsupportedExpect) {
       return reply.refuse({
         code: 'EXPECTATION_FAILED',
         message: 'unsupported Expect header: only 100-continue is supported',
       });
     }
     const { method = '' } = reply.req;
-    if (!knownMethods.has(method)) return reply.refuse(unknownMethod(method));
+    if (!knownMethods.has(method)) return reply.refuse(unknownMethodError(method));
     // `OPTIONS *` asks for the capabilities of the server as a whole (RFC 9110, §9.3.7).
     if (method === 'OPTIONS' && reply.req.url === '*')
       return reply.send(204, ['Allow', serverMethods.join(', ')]);
-    const target = targetOf(reply, reply.req.url ?? '');
+    const target = parseTargetOrRefuse(reply, reply.req.url ?? '');
     if (target === undefined) return;
     if (!admitBrowser(reply, target, config)) return;
-    const isForKey = isKeyPath(target.path);
+    const isKeyRequest = isKeyPath(target.path);
     const serveAs = (user?: User): void => {
       reply.user = user;
-      if (isForKey) keys.handle(judgedWhenAnswered(reply, target, access), target);
-      else operator.handle(reply, target);
+      if (isKeyRequest) keys.handle(withPermissionRecheck(reply, target, access), target);
+      else router.handle(reply, target);
     };
     const { users } = access;
     if (users === undefined) return serveAs();
-    const permission = isForKey ? permissionForKey(method) : operator.permissionOf(method, target.path);
+    const permission = isKeyRequest
+      ? permissionForKey(method)
+      : router.requiredPermission(method, target.path);
     admitRequest(access, users, { exchange: reply, target, permission, serve: serveAs });
   }
 
-  function servePlain(exchange: KeyExchange, url: string): void {
-    const target = targetOf(exchange, url);
+  function serveFastPath(exchange: KeyExchange, url: string): void {
+    const target = parseTargetOrRefuse(exchange, url);
     if (target === undefined) return;
     const { users } = access;
     if (users === undefined) return keys.handle(exchange, target);
     const permission = permissionForKey(exchange.method);
     const serveKey = (user?: User): void => {
       exchange.user = user;
-      keys.handle(judgedWhenAnswered(exchange, target, access), target);
+      keys.handle(withPermissionRecheck(exchange, target, access), target);
     };
     admitRequest(access, users, { exchange, target, permission, serve: serveKey });
   }
@@ -181,21 +183,21 @@ export function createHttpFrontend(options: {
       load,
       replyBudget,
       observer,
-      notes: new NotedReplies(memory, node.partitioner),
-      isCrowded: () => node.isSaturated,
+      recordedReplies: new RecordedReplies(memory, node.partitioner),
+      isSaturated: () => node.isSaturated,
       serve,
     },
     timeouts,
-    { serve: servePlain, ...bodyLimits },
+    { serve: serveFastPath, ...bodyLimits },
   );
 
   async function stop(): Promise<void> {
     load.stopping = true;
-    operator.stop();
+    router.stop();
     await close(config.limits?.stopGraceMs ?? clientLimits.httpStopGraceMs);
   }
 
-  return { server, accept, closeIdle, load, routes: operator.routes, stop };
+  return { server, accept, closeIdle, load, routes: router.routes, stop };
 }
 
 /**
@@ -216,52 +218,52 @@ function admitBrowser(reply: ClientReply, { path }: RequestTarget, config: HttpF
     if (preflight !== undefined) reply.send(204, preflight);
     return preflight === undefined;
   }
-  const fault = foreignPageFault(headers, config.loopbackNames);
-  if (fault !== undefined) refuseUndone(reply, fault);
-  return fault === undefined;
+  const error = checkCrossOrigin(headers, config.loopbackNames);
+  if (error !== undefined) refuseNotApplied(reply, error);
+  return error === undefined;
 }
 
 /** Fills in the defaults of the configuration. */
 function withDefaults(
   { node, config, observer }: Pick<Parameters<typeof createHttpFrontend>[0], 'node' | 'config' | 'observer'>,
   wallNow: () => number,
-): Omit<OperatorOptions, 'node' | 'store' | 'load' | 'observer' | 'bodyBytesInFlightMax'> {
+): Omit<RouterOptions, 'node' | 'store' | 'load' | 'observer' | 'bodyBytesInFlightMax'> {
   return {
     peerTls: undefined,
     clientTls: undefined,
     processStats: undefined,
     copies: undefined,
     redis: undefined,
-    heap: heapBudgetsFor(config.limits?.heapBytes),
+    heap: createHeapBudgets(config.limits?.heapBytes),
     replyBudget: getProcessReplyBudget(),
     componentCounters: () => ({}),
     paths: { log: '', snapshot: '', hints: '' },
-    others: unreachable,
+    peerClient: unreachablePeers,
     access: new Access({ observer }),
     memory: createRequestHistory(node, wallNow),
-    joinTerms: { settings: {}, needsCertificate: false, needsNodesFile: false },
+    joinConfig: { settings: {}, needsCertificate: false, needsNodesFile: false },
     ...config,
   };
 }
 
 function answerForwardedRequests(store: NodeAccess, keys: KeyHandler, budget: ReplyBudget): void {
   serveForwardedRequests(store.node, budget, (exchange, target) => {
-    if (isKeyPath(target.path)) keys.handleHere(exchange, target);
-    else void answerTogether(store, exchange);
+    if (isKeyPath(target.path)) keys.handleLocally(exchange, target);
+    else void serveForwardedTransaction(store, exchange);
   });
 }
 
 /** Parses a request's path and query. If they are invalid, sends an error reply and returns undefined. */
-function targetOf(exchange: Pick<KeyExchange, 'refuse'>, url: string): RequestTarget | undefined {
+function parseTargetOrRefuse(exchange: Pick<KeyExchange, 'refuse'>, url: string): RequestTarget | undefined {
   try {
     return parseTarget(url);
   } catch (error) {
-    exchange.refuse(errorReplyOf(error));
+    exchange.refuse(toErrorReply(error));
     return undefined;
   }
 }
 
-const unreachable: PeerHttpClient = {
+const unreachablePeers: PeerHttpClient = {
   urlOf: () => undefined,
   getStats: () => Promise.resolve(undefined),
   fetchJson: () => Promise.resolve(undefined),
@@ -272,7 +274,7 @@ const knownMethods: ReadonlySet<string> = new Set([...serverMethods, 'PATCH', 'T
 
 const defaultPipelineLimits: Omit<PipelineLimits, 'replyBytesMax'> = {
   pipelineMax: clientLimits.clientPipelineMax,
-  heldMax: clientLimits.clientQueuedRequestsMax,
+  queuedMax: clientLimits.clientQueuedRequestsMax,
   outputBytesMax: clientLimits.clientOutputBytesMax,
   requestsMax: clientLimits.requestsInFlightMax,
   stallMs: clientLimits.clientStallMs,

@@ -23,7 +23,7 @@ export const jsonLimits = {
   depthMax: 32,
 } as const;
 
-export interface JsonSurvey {
+export interface JsonScanResult {
   /** The number of values and field names. An empty array or object counts twice. */
   readonly values: number;
   /** The byte offsets of the numbers that would lose precision as doubles, as a flat list: start, end, start, end, … */
@@ -31,7 +31,7 @@ export interface JsonSurvey {
 }
 
 /** Scans a JSON body without parsing it. Throws `LIMIT_EXCEEDED` as soon as the number of values or the nesting depth exceeds its limit. */
-export async function surveyJson(bytes: Uint8Array, valuesMax: number): Promise<JsonSurvey> {
+export async function scanJson(bytes: Uint8Array, valuesMax: number): Promise<JsonScanResult> {
   const scanner = new JsonScanner(bytes);
   const slices = new TimeSlices();
   while (!scanner.isDone) {
@@ -47,12 +47,12 @@ export async function surveyJson(bytes: Uint8Array, valuesMax: number): Promise<
 }
 
 /**
- * Parses a JSON body; an empty body parses as null. The numbers at the offsets in `asText` are returned as strings, exactly as sent. The
+ * Parses a JSON body; an empty body parses as null. The numbers at the offsets in `quoteOffsets` are returned as strings, exactly as sent. The
  * Content-Type is ignored, since `curl -d` labels JSON as form data. Throws `BAD_REQUEST`.
  */
-export function parseJson(bytes: Uint8Array, asText: JsonSurvey['inexact'] = []): unknown {
+export function parseJson(bytes: Uint8Array, quoteOffsets: JsonScanResult['inexact'] = []): unknown {
   try {
-    const text = utf8.decode(asText.length === 0 ? bytes : withQuotesAt(bytes, asText));
+    const text = utf8.decode(quoteOffsets.length === 0 ? bytes : withQuotesAt(bytes, quoteOffsets));
     return text === '' ? null : JSON.parse(text);
   } catch (cause) {
     // Invalid UTF-8 is rejected too, because replacing the invalid bytes could turn one key into another.
@@ -66,11 +66,11 @@ const [openArray, closeArray, openObject, closeObject] = Buffer.from('[]{}');
 /** A double preserves any decimal number of up to fifteen significant digits. */
 const exactDigits = 15;
 
-class JsonScanner implements JsonSurvey {
+class JsonScanner implements JsonScanResult {
   values = 1;
   readonly inexact: number[] = [];
   readonly #bytes: Buffer;
-  #at = 0;
+  #offset = 0;
   #depth = 0;
   #isInString = false;
 
@@ -79,24 +79,24 @@ class JsonScanner implements JsonSurvey {
   }
 
   get isDone(): boolean {
-    return this.#at >= this.#bytes.length;
+    return this.#offset >= this.#bytes.length;
   }
 
   /** Scans approximately the next `length` bytes. */
   advance(length: number): void {
     const bytes = this.#bytes;
-    const end = Math.min(this.#at + length, bytes.length);
-    let at = this.#at;
-    while (at < end) {
-      const byte = bytes[at++];
+    const end = Math.min(this.#offset + length, bytes.length);
+    let offset = this.#offset;
+    while (offset < end) {
+      const byte = bytes[offset++];
       if (byte === quote) this.#isInString = !this.#isInString;
-      else if (this.#isInString) at += byte === backslash ? 1 : 0;
+      else if (this.#isInString) offset += byte === backslash ? 1 : 0;
       else if (byte === comma || byte === colon) this.values++;
       else if (byte === openArray || byte === openObject) this.#open();
       else if (byte === closeArray || byte === closeObject) this.#depth--;
-      else if (byte === minus || isDigit(byte)) at = this.#skipNumber(at - 1);
+      else if (byte === minus || isDigit(byte)) offset = this.#skipNumber(offset - 1);
     }
-    this.#at = at;
+    this.#offset = offset;
   }
 
   #open(): void {
@@ -115,10 +115,10 @@ class JsonScanner implements JsonSurvey {
       if (byte === 0x45 || byte === 0x65) hasExponent = true;
       else if (!isDigit(byte) && byte !== minus && byte !== plus && byte !== dot) break;
     }
-    const mayChange = hasExponent || end - start > exactDigits;
+    const mayLosePrecision = hasExponent || end - start > exactDigits;
     // Bound the list's size for malformed input. In valid JSON, the count of numbers never exceeds `values`.
-    const hasRoom = this.inexact.length < 2 * this.values;
-    if (mayChange && hasRoom && isInexact(bytes.toString('latin1', start, end)))
+    const hasCapacity = this.inexact.length < 2 * this.values;
+    if (mayLosePrecision && hasCapacity && isInexact(bytes.toString('latin1', start, end)))
       this.inexact.push(start, end);
     return end;
   }

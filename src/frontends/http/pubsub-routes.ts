@@ -20,7 +20,7 @@ import { json, route, routeWithBytes, type Route } from './route.ts';
 
 const forbidden = new StoreError('PERMISSION_DENIED', 'this user may not use this channel');
 
-interface MessageRoutesOptions {
+interface PubSubRoutesOptions {
   readonly messages: MessagesApi;
   readonly streams: EventStreams;
   readonly access: Access;
@@ -28,18 +28,18 @@ interface MessageRoutesOptions {
 }
 
 /** The channels and patterns in a query string. Their names may contain arbitrary bytes. */
-interface Names {
+interface Subscriptions {
   readonly channels: readonly Uint8Array[];
   readonly patterns: readonly Uint8Array[];
 }
 
-export function messageRoutes(
-  streams: MessageStreams,
-  { messages, valueBytesMax }: MessageRoutesOptions,
+export function pubsubRoutes(
+  streams: PubSubStreams,
+  { messages, valueBytesMax }: PubSubRoutesOptions,
 ): readonly Route[] {
   return [
     routeWithBytes('POST /messages', 'user', valueBytesMax, async ({ query, body, reply: { user } }) => {
-      const { channels, patterns } = namesIn(query);
+      const { channels, patterns } = parseSubscriptions(query);
       const [channel, ...others] = channels;
       if (channel === undefined || others.length > 0 || patterns.length > 0) {
         throw badRequest('specify exactly one channel to publish to, such as ?channel=news');
@@ -48,7 +48,7 @@ export function messageRoutes(
       return json({ delivered: await messages.publish({ channel, content: body, isSharded: false }) });
     }),
     route('GET /messages', 'user', ({ query, reply }) => {
-      const names = namesIn(query);
+      const names = parseSubscriptions(query);
       if (names.channels.length + names.patterns.length === 0) {
         throw badRequest(
           'specify a channel or pattern to subscribe to, such as ?channel=news or ?pattern=chat/*',
@@ -61,38 +61,43 @@ export function messageRoutes(
 }
 
 /** How an event stream formats pub/sub messages. */
-export interface StreamForm {
+export interface StreamFormat {
   /** The first bytes of the stream, sent once its subscriptions are active. */
-  readonly beginning: string;
+  readonly preamble: string;
   /** Encodes a message as an event. Streams that use the same function share the encoded bytes. */
-  readonly eventOf: (message: ChannelMessage, pattern: Uint8Array | undefined) => Uint8Array;
+  readonly encodeEvent: (message: ChannelMessage, pattern: Uint8Array | undefined) => Uint8Array;
 }
 
-const asJson: StreamForm = { beginning: ': subscribed\n\n', eventOf };
+const jsonFormat: StreamFormat = { preamble: ': subscribed\n\n', encodeEvent: encodeJsonEvent };
 
 interface EncodedEvent {
-  readonly form: StreamForm['eventOf'];
+  readonly encoder: StreamFormat['encodeEvent'];
   readonly pattern: Uint8Array | undefined;
   readonly bytes: Uint8Array;
 }
 
-export class MessageStreams {
-  readonly #options: MessageRoutesOptions;
+export class PubSubStreams {
+  readonly #options: PubSubRoutesOptions;
   /** Caches the encoded events of messages being delivered, so that each message is encoded once for all its subscribers. */
   readonly #events = new WeakMap<ChannelMessage, EncodedEvent[]>();
 
-  constructor(options: MessageRoutesOptions) {
+  constructor(options: PubSubRoutesOptions) {
     this.#options = options;
   }
 
   /** Opens an event stream subscribed to the given channels and patterns. Throws `PERMISSION_DENIED` or `OVERLOADED`. */
-  open(reply: ClientReply, names: Names, { beginning, eventOf: shown }: StreamForm = asJson): void {
-    if (!this.#areAllowed(reply, names)) throw forbidden;
+  open(
+    reply: ClientReply,
+    names: Subscriptions,
+    { preamble, encodeEvent: encoder }: StreamFormat = jsonFormat,
+  ): void {
+    if (!this.#isPermitted(reply, names)) throw forbidden;
     const { messages, streams } = this.#options;
     const { channels, patterns } = names;
     const subscriber: Subscriber = {
       receive: (message, pattern) => {
-        if (this.#areAllowed(reply, names)) streams.send(reply, this.#eventOf(shown, message, pattern));
+        if (this.#isPermitted(reply, names))
+          streams.send(reply, this.#encodeCached(encoder, message, pattern));
         else reply.destroy();
       },
     };
@@ -100,7 +105,7 @@ export class MessageStreams {
       for (const channel of channels) messages.unsubscribe('channels', channel, subscriber);
       for (const pattern of patterns) messages.unsubscribe('patterns', pattern, subscriber);
     };
-    streams.open(reply, { names: channels, patterns }, beginning, () => {
+    streams.open(reply, { names: channels, patterns }, preamble, () => {
       try {
         for (const channel of channels) messages.subscribe('channels', channel, subscriber);
         for (const pattern of patterns) messages.subscribe('patterns', pattern, subscriber);
@@ -116,21 +121,21 @@ export class MessageStreams {
     });
   }
 
-  #eventOf(
-    form: StreamForm['eventOf'],
+  #encodeCached(
+    encoder: StreamFormat['encodeEvent'],
     message: ChannelMessage,
     pattern: Uint8Array | undefined,
   ): Uint8Array {
     // All subscribers of one pattern receive the message before those of the next, so cache only the current pattern's events.
     const events = this.#events.get(message)?.filter((event) => event.pattern === pattern) ?? [];
-    const known = events.find((event) => event.form === form);
-    const bytes = known?.bytes ?? form(message, pattern);
-    if (known === undefined) this.#events.set(message, [...events, { form, pattern, bytes }]);
+    const cached = events.find((event) => event.encoder === encoder);
+    const bytes = cached?.bytes ?? encoder(message, pattern);
+    if (cached === undefined) this.#events.set(message, [...events, { encoder, pattern, bytes }]);
     return bytes;
   }
 
   /** Whether the client's current permissions allow it to subscribe to these channels and patterns. */
-  #areAllowed(reply: ClientReply, { channels, patterns }: Names): boolean {
+  #isPermitted(reply: ClientReply, { channels, patterns }: Subscriptions): boolean {
     const { users } = this.#options.access;
     if (users === undefined) return true;
     const user = reply.user && users.findCurrent(reply.user);
@@ -142,23 +147,23 @@ export class MessageStreams {
   }
 }
 
-function eventOf({ channel, content }: ChannelMessage, pattern: Uint8Array | undefined): Uint8Array {
+function encodeJsonEvent({ channel, content }: ChannelMessage, pattern: Uint8Array | undefined): Uint8Array {
   const fields = {
-    ...fieldOf('channel', channel),
-    ...(pattern === undefined ? {} : fieldOf('pattern', pattern)),
-    ...fieldOf('message', content),
+    ...bytesField('channel', channel),
+    ...(pattern === undefined ? {} : bytesField('pattern', pattern)),
+    ...bytesField('message', content),
   };
   return Buffer.from(`data: ${JSON.stringify(fields)}\n\n`);
 }
 
 /** Returns the JSON field `name` with the bytes as text, or `<name>_base64` if they are not valid UTF-8. */
-function fieldOf(name: string, bytes: Uint8Array): Record<string, string> {
+function bytesField(name: string, bytes: Uint8Array): Record<string, string> {
   const text = utf8TextOf(bytes);
   return text === undefined ? { [`${name}_base64`]: encodeBase64(bytes) } : { [name]: text };
 }
 
 /** Parses the `channel` and `pattern` parameters of a query string. Throws `BAD_REQUEST`. */
-function namesIn(query: string): Names {
+function parseSubscriptions(query: string): Subscriptions {
   const channels: Uint8Array[] = [];
   const patterns: Uint8Array[] = [];
   for (const part of query.split('&')) {

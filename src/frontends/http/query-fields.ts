@@ -4,7 +4,7 @@ import { badRequest } from '../../core/errors.ts';
 import { percentDecode } from './kv/key-path.ts';
 
 /** Returns the parameters by name. Throws `BAD_REQUEST` if a parameter is repeated or is not in `names`. */
-export function queryFields<Name extends string>(
+export function parseQueryFields<Name extends string>(
   query: string,
   names: readonly Name[],
 ): Partial<Readonly<Record<Name, Uint8Array>>> {
@@ -12,7 +12,7 @@ export function queryFields<Name extends string>(
   for (const part of query.split('&')) {
     if (part === '') continue;
     const equals = part.indexOf('=');
-    const name = names.find((known) => known === part.slice(0, Math.max(equals, 0)));
+    const name = names.find((candidate) => candidate === part.slice(0, Math.max(equals, 0)));
     if (name === undefined || fields[name] !== undefined)
       throw badRequest(
         `invalid or repeated query parameter "${part.slice(0, 64)}"; the valid parameters are ${names.join(', ')}`,

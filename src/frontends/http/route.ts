@@ -1,7 +1,7 @@
 /**
  * One route outside `/kv`: its method and path, its required permission, its body schema, and its handler.
  *
- * `operator-routes.ts` lists all routes. A handler returns data or throws `StoreError` instead of writing the reply, so that limits,
+ * `router.ts` lists all routes. A handler returns data or throws `StoreError` instead of writing the reply, so that limits,
  * headers and the error format are the same everywhere.
  */
 
@@ -21,7 +21,7 @@ interface RouteRequest<Body = undefined> {
   readonly reply: ClientReply;
 }
 
-export interface Answer {
+export interface RouteResponse {
   /** The HTTP status; 200 by default. */
   readonly status?: number;
   /** The media type of the body; plain text by default. */
@@ -32,8 +32,8 @@ export interface Answer {
 }
 
 /** A handler's result; undefined if the handler has sent the reply itself. */
-type Answered = Answer | undefined;
-type Handler<Body> = (request: RouteRequest<Body>) => Answered | Promise<Answered>;
+type HandlerResult = RouteResponse | undefined;
+type Handler<Body> = (request: RouteRequest<Body>) => HandlerResult | Promise<HandlerResult>;
 
 /**
  * The permissions that a route can require. They do not cover individual keys, so a route that accesses keys must check each key in its
@@ -99,6 +99,6 @@ export function routeWithBytes(
 
 export const jsonType = 'application/json; charset=utf-8';
 
-export function json(value: object, status = 200): Answer {
+export function json(value: object, status = 200): RouteResponse {
   return { status, type: jsonType, body: JSON.stringify(value) };
 }

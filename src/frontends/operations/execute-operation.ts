@@ -278,10 +278,10 @@ function createPlainWrite(
   const version = read?.kind === 'found' ? read.version : undefined;
   const content = version ?? mutation;
   assert('value' in content && mutation.kind !== 'keep', 'expected an inline value in a plain write');
-  const [{ value, contentType }, { expiresAtMs }, writtenAs] = [content, mutation, version?.dot];
+  const [{ value, contentType }, { expiresAtMs }, originalVersion] = [content, mutation, version?.dot];
   return createWrite(
     partitioner,
-    { key, client, context, value, contentType, expiresAtMs, writtenAs },
+    { key, client, context, value, contentType, expiresAtMs, writtenAs: originalVersion },
     onOutcome,
   );
 }

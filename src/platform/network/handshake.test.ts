@@ -45,7 +45,7 @@ function context(own: Hello, changes: Partial<HandshakeContext> = {}): Handshake
   };
 }
 
-/** One end of a handshake over a wire that delivers `pieceBytes` at a time. */
+/** One end of a handshake over a wire that delivers `chunkBytes` at a time. */
 class End {
   readonly handshake: Handshake;
   readonly sent: number[] = [];

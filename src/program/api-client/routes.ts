@@ -5,14 +5,14 @@ import * as z from 'zod';
 import { isNodeId } from '../../core/config.ts';
 import type { ClusterRecord } from '../../core/ring/cluster-record.ts';
 import { parseClusterRecord } from '../../core/ring/cluster-record-json.ts';
-import { answerTable } from '../../frontends/http/openapi/response-table.ts';
+import { responseTable } from '../../frontends/http/openapi/response-table.ts';
 import { clusterStatsSchema } from '../../frontends/http/console/console-schemas.ts';
 import { checkDiskPath } from '../../ports/disk-path.ts';
 
 const { id, quorum, members } = clusterStatsSchema.shape;
 
 const answers = {
-  ...answerTable,
+  ...responseTable,
   // Validate only the fields that commands need, which nodes of earlier releases also report.
   'GET /debug/cluster': z.object({
     id,

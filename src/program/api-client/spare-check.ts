@@ -2,7 +2,7 @@
 
 import type * as z from 'zod';
 
-import { spareSchema } from '../../frontends/http/openapi/response-schemas.ts';
+import { safeToStopSchema } from '../../frontends/http/openapi/response-schemas.ts';
 import type { Address } from '../address.ts';
 import { requestNode } from './node-client.ts';
 import { parseReply } from './reply-fields.ts';
@@ -10,7 +10,7 @@ import { parseReply } from './reply-fields.ts';
 /** The timeout for the reply. Before it replies, the node queries all other nodes, which can take as long as its request timeout. */
 const answerTimeoutMs = 5_000;
 
-export type SpareAnswer = z.infer<typeof spareSchema>;
+export type SpareAnswer = z.infer<typeof safeToStopSchema>;
 
 /**
  * Queries `/spare`. Resolves to undefined if the node does not answer. compat(0.1.0): that release lacks the endpoint, so the result is
@@ -20,5 +20,5 @@ export async function spareAnswer(address: Address): Promise<SpareAnswer | 'unkn
   const reply = await requestNode(address, { method: 'GET', path: '/spare', timeoutMs: answerTimeoutMs });
   if (reply.kind !== 'answered') return undefined;
   // A node that is not safe to stop answers 503.
-  return reply.status === 200 || reply.status === 503 ? parseReply(reply.body, spareSchema) : 'unknown';
+  return reply.status === 200 || reply.status === 503 ? parseReply(reply.body, safeToStopSchema) : 'unknown';
 }

@@ -14,7 +14,7 @@ import {
 } from '../../../test/support/replica/stage-harness-contract.ts';
 import { statusAdvice } from '../../cli/output/status-advice.ts';
 import { floorJson } from '../../frontends/http/monitoring/status-routes.ts';
-import { floorSchema, healingRemarks } from '../../frontends/http/monitoring/status-summary.ts';
+import { floorSchema, repairWarnings } from '../../frontends/http/monitoring/status-summary.ts';
 import type { Store } from '../../storage/store.ts';
 import { blockingAfterMs } from './blocking-keys.ts';
 
@@ -85,7 +85,7 @@ test('status names the key of a hint that its target keeps refusing, and a remed
     await stage.world.sleep(3 * blockingAfterMs * 1_000);
     const floor = floorSchema.parse(floorJson(stage.node(1).floor()));
     assert.match(
-      healingRemarks('n1', undefined, floor).join('\n'),
+      repairWarnings('n1', undefined, floor).join('\n'),
       /n1: a hint of key "cart\/7" could not be delivered to n3 for \d+s \(DISK_FULL\), which holds back the tombstone floor/,
     );
     const advice = statusAdvice(

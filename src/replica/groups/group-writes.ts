@@ -168,10 +168,10 @@ function findSupersedingDot(write: WriteRequest, getValue: KeyValues): Dot | und
   const { options } = write;
   if (options?.writtenAs === undefined) return undefined;
   const currentDot = getValue(keyOf(write))?.dot;
-  const { context, writtenAs } = options;
+  const { context, writtenAs: originalVersion } = options;
   if (currentDot === undefined) return context;
   const isInContext = context !== undefined && compareDots(currentDot, context) <= 0;
-  return isInContext || compareWritten(currentDot, writtenAs) < 0 ? undefined : currentDot;
+  return isInContext || compareWritten(currentDot, originalVersion) < 0 ? undefined : currentDot;
 }
 
 function toWriteOutcome(outcome: UpdateOutcome<Dots>, index: number): WriteOutcome {

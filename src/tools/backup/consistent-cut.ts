@@ -10,7 +10,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 
 import { clientLimits } from '../../frontends/client-limits.ts';
-import type { MomentRequest } from '../../frontends/http/admin/consistent-cut.ts';
+import type { CutRequest } from '../../frontends/http/admin/consistent-cut.ts';
 import { toldBy, tryToAsk } from '../../program/api-client/typed-request.ts';
 import type { InspectedNode } from '../../program/api-client/health-check.ts';
 import { keepAliveAgent } from '../../program/api-client/node-client.ts';
@@ -73,12 +73,12 @@ export class CommonMoment implements Disposable {
    * Sends a step to all nodes, and returns whether all confirmed it. Throws if a node does not respond, because the unanswered request
    * could still arrive after `release` and change the end point of that node's copy.
    */
-  async #ask(to: MomentRequest, holdMs?: number): Promise<boolean> {
+  async #ask(to: CutRequest, holdMs?: number): Promise<boolean> {
     const replies = await this.#send(to, holdMs);
     return replies.map(({ node, said }) => toldBy(node, said).is).every(Boolean);
   }
 
-  #send(to: MomentRequest, holdMs?: number) {
+  #send(to: CutRequest, holdMs?: number) {
     const query = holdMs === undefined ? {} : { hold_ms: String(holdMs) };
     return Promise.all(
       this.#nodes.map(async (node) => ({

@@ -8,7 +8,7 @@ import * as z from 'zod';
 
 import { compareDots, type Dot } from '../../core/record/dot.ts';
 import { internalPrefix } from '../../frontends/redis/databases/database.ts';
-import { latestOfEntityTags } from '../../frontends/http/kv/entity-tag.ts';
+import { parseLatestEntityTag } from '../../frontends/http/kv/entity-tag.ts';
 import { formatAddress, type Address } from '../../program/address.ts';
 import { keyPath } from '../../program/api-client/node-client.ts';
 import { parseReply } from '../../program/api-client/reply-fields.ts';
@@ -61,7 +61,7 @@ export class SavedPlace {
     const request = { method: 'GET', path: keyPath(this.#key) };
     const { status, headers, body } = await this.#node.ask(({ client }) => client.send(request));
     if (status !== 200) return undefined;
-    this.#version = latestOfEntityTags(headers.etag ?? '');
+    this.#version = parseLatestEntityTag(headers.etag ?? '');
     return parseReply(body, placeSchema);
   }
 
@@ -95,7 +95,7 @@ export class SavedPlace {
     await forEachAtOnce(storable, async (key) => {
       const request = { method: 'HEAD', path: keyPath(storeKeyOf(key)) };
       const { status, headers } = await this.#node.ask(({ client }) => client.send(request));
-      const version = latestOfEntityTags(headers.etag ?? '');
+      const version = parseLatestEntityTag(headers.etag ?? '');
       if (status === 404) missing.push(key);
       else if (version !== undefined && compareDots(version, last) > 0) written.push(key);
     });

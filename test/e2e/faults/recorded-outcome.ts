@@ -2,7 +2,7 @@
 
 import type { Dot } from '../../../src/core/record/dot.ts';
 import { errorCodes, type ErrorCode } from '../../../src/core/errors.ts';
-import { latestOfEntityTags } from '../../../src/frontends/http/kv/entity-tag.ts';
+import { parseLatestEntityTag } from '../../../src/frontends/http/kv/entity-tag.ts';
 import { replyFields, replyMessage } from '../../../src/program/api-client/reply-fields.ts';
 import type { NodeReply } from '../../../src/program/api-client/node-client.ts';
 import type { ReadOutcome, WriteOutcome } from '../../../src/replica/requests/api/request-outcomes.ts';
@@ -51,7 +51,7 @@ function noAnswerOf(reply: Exclude<NodeReply, Answer>): NoAnswer {
 
 function dotOf(reply: Answer): Dot | undefined {
   const { etag } = reply.headers;
-  return etag === undefined ? undefined : latestOfEntityTags(etag);
+  return etag === undefined ? undefined : parseLatestEntityTag(etag);
 }
 
 function codeOf(reply: Answer): ErrorCode {

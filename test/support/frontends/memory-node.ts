@@ -553,9 +553,9 @@ export class MemoryNode implements NodeApi {
     return { 'puts.acknowledged': this.puts.length };
   }
 
-  #mintDot({ writtenAs, context: held }: RequestOptions = {}): Dot {
-    if (writtenAs !== undefined && writtenAs.wallMs <= this.wallMs) {
-      return formerDot(writtenAs, { held, beforeMs: this.wallMs - 4_500, actor: 'n1.test' });
+  #mintDot({ writtenAs: originalVersion, context: held }: RequestOptions = {}): Dot {
+    if (originalVersion !== undefined && originalVersion.wallMs <= this.wallMs) {
+      return formerDot(originalVersion, { held, beforeMs: this.wallMs - 4_500, actor: 'n1.test' });
     }
     return { wallMs: this.wallMs, counter: this.#counter++, actor: 'n1.test' };
   }

@@ -3,8 +3,8 @@ import { describe, test } from 'node:test';
 import { requestText, startHarness } from '../../../../test/support/frontends/test-harness.ts';
 import { accessWith } from '../../../../test/support/access/known-users.ts';
 import { parseOrigin } from './cors.ts';
-import { foreignPageFault, isLoopbackName } from './cross-origin-guard.ts';
-import { PlainRequestReader } from '../connection/fast-path-request.ts';
+import { checkCrossOrigin, isLoopbackName } from './cross-origin-guard.ts';
+import { FastPathRequestReader } from '../connection/fast-path-request.ts';
 
 type Headers = Readonly<Record<string, string>>;
 
@@ -33,7 +33,7 @@ describe('who may use a node on the loopback', () => {
     ['a browser that uses its configured name', { host: 'KV1.example.org:9001', ...browser }],
   ];
   for (const [who, headers] of allowed) {
-    test(`${who} may`, () => assert.equal(foreignPageFault(headers, ['kv1.example.org']), undefined));
+    test(`${who} may`, () => assert.equal(checkCrossOrigin(headers, ['kv1.example.org']), undefined));
   }
 
   const refused: readonly (readonly [string, Headers])[] = [
@@ -54,13 +54,13 @@ describe('who may use a node on the loopback', () => {
   ];
   for (const [who, headers] of refused) {
     test(`${who} may not`, () => {
-      assert.equal(foreignPageFault(headers, ['kv1.example.org'])?.code, 'FOREIGN_PAGE');
+      assert.equal(checkCrossOrigin(headers, ['kv1.example.org'])?.code, 'FOREIGN_PAGE');
     });
   }
 
   test('a node that listens beyond loopback accepts any host name, and still refuses cross-origin pages', () => {
-    assert.equal(foreignPageFault({ host: 'kv.example.org', ...browser }, undefined), undefined);
-    assert.ok(foreignPageFault({ host: 'kv.example.org', origin: 'http://evil.example' }, undefined));
+    assert.equal(checkCrossOrigin({ host: 'kv.example.org', ...browser }, undefined), undefined);
+    assert.ok(checkCrossOrigin({ host: 'kv.example.org', origin: 'http://evil.example' }, undefined));
   });
 
   test('loopback addresses are known in all their forms', () => {
@@ -75,7 +75,7 @@ describe('who may use a node on the loopback', () => {
 
 test('a request that may come from a browser never takes the fast path', () => {
   const reads = (headers: string): boolean =>
-    new PlainRequestReader().read(Buffer.from(`GET /kv/a HTTP/1.1\r\nHost: h\r\n${headers}\r\n`)) !==
+    new FastPathRequestReader().read(Buffer.from(`GET /kv/a HTTP/1.1\r\nHost: h\r\n${headers}\r\n`)) !==
     undefined;
   assert.ok(reads('Accept-Language: *\r\nSec-Fetch-Mode: cors\r\n'), 'fetch of Node');
   for (const headers of [

@@ -18,7 +18,7 @@ import type { ErrorReply } from '../connection/error-reply.ts';
  * Returns the error for a refused cross-origin request; undefined for non-browser clients, URLs typed by the user, and the node's own
  * pages.
  */
-export function foreignPageFault(
+export function checkCrossOrigin(
   headers: IncomingHttpHeaders,
   /** The node's configured host names if it listens only on loopback; otherwise undefined. */
   loopbackNames: readonly string[] | undefined,
@@ -27,19 +27,19 @@ export function foreignPageFault(
   if (site !== undefined) {
     // `none` means that the user typed the URL. Browsers also send `none` for prefetches, which any page can trigger: see `mayBeForged`.
     if (site === 'same-origin' || site === 'none') return undefined;
-    return refused(
+    return crossOriginError(
       `cross-origin request refused: to allow it, add the page's origin to "allowedOrigins" in nodes.json`,
     );
   }
-  if (origin !== undefined && !isOriginOf(origin, host)) {
-    return refused(
+  if (origin !== undefined && !originMatchesHost(origin, host)) {
+    return crossOriginError(
       `the Origin ${quoted(origin)} does not match the Host ${quoted(host)}, and is not listed under "allowedOrigins" in nodes.json`,
     );
   }
   if (loopbackNames === undefined || !mayBeBrowser(headers)) return undefined;
-  const name = hostNameOf(`http://${host}`);
+  const name = parseHostName(`http://${host}`);
   if (name === undefined || isLoopbackName(name) || loopbackNames.includes(name)) return undefined;
-  return refused(
+  return crossOriginError(
     `this node listens only on loopback, and does not recognise the host name ${quoted(host)}; use localhost`,
   );
 }
@@ -76,23 +76,23 @@ export function isLoopbackName(name: string): boolean {
 }
 
 /** Whether `origin` matches the `Host` header. The scheme is ignored, because a proxy may have terminated TLS. */
-function isOriginOf(origin: string, host: string): boolean {
-  const url = parsed(origin);
+function originMatchesHost(origin: string, host: string): boolean {
+  const url = tryParseUrl(origin);
   if (url === undefined || url.host === '') return false;
-  return url.host === parsed(`${url.protocol}//${host}`)?.host;
+  return url.host === tryParseUrl(`${url.protocol}//${host}`)?.host;
 }
 
 /** The URL's host name in canonical form, in lower case and without brackets; undefined if the URL is invalid. */
-function hostNameOf(url: string): string | undefined {
-  return parsed(url)?.hostname.replace(/^\[|\]$|\.$/g, '');
+function parseHostName(url: string): string | undefined {
+  return tryParseUrl(url)?.hostname.replace(/^\[|\]$|\.$/g, '');
 }
 
 /** A substitute for `URL.parse`, which requires Node 20.18. */
-function parsed(url: string): URL | undefined {
+function tryParseUrl(url: string): URL | undefined {
   return URL.canParse(url) ? new URL(url) : undefined;
 }
 
-function refused(message: string): ErrorReply {
+function crossOriginError(message: string): ErrorReply {
   return { code: 'FOREIGN_PAGE', message };
 }
 

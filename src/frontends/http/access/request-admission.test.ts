@@ -7,7 +7,7 @@ import { accessWith, usersWith } from '../../../../test/support/access/known-use
 import { startHarness, type Harness, type Reply } from '../../../../test/support/frontends/test-harness.ts';
 import { murmurHash, textOfToken } from '../../../core/ring/token.ts';
 import { permissionForKey } from '../../access/permission.ts';
-import type { CopiesOfStore } from '../admin/backup-routes.ts';
+import type { BackupSnapshotStore } from '../admin/backup-routes.ts';
 
 const rights = {
   alice: { read: ['shared/'], write: ['cart/', 'Ä'] },
@@ -20,7 +20,7 @@ function basic(name: string, secret = `${name}-token`): string {
 
 type Ask = (method: string, target: string, authorization?: string) => Promise<Reply>;
 
-const noCopies: CopiesOfStore = {
+const noCopies: BackupSnapshotStore = {
   make: () => Promise.resolve({ name: '', folder: '', files: [] }),
   read: () => Promise.resolve(new Uint8Array(0)),
   remove: () => Promise.resolve(),
@@ -191,7 +191,7 @@ test('a page of another origin is refused although its browser knows the passwor
 test("statistics are fetched from the other members with the client's credentials", async (context) => {
   const { access } = accessWith(rights);
   const asked: (string | undefined)[] = [];
-  const others = {
+  const peerClient = {
     urlOf: () => undefined,
     getStats: (_: string, authorization?: string) => {
       asked.push(authorization);
@@ -199,7 +199,7 @@ test("statistics are fetched from the other members with the client's credential
     },
     fetchJson: () => Promise.resolve(undefined),
   };
-  const { request } = await startHarness(context, { access, others });
+  const { request } = await startHarness(context, { access, peerClient });
   await request('GET', '/debug/cluster', { headers: { Authorization: 'Bearer ops-token' } });
   assert.ok(asked.length > 0 && asked.every((authorization) => authorization === 'Bearer ops-token'));
 });

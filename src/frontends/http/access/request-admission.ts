@@ -13,9 +13,9 @@ import { isAllowed, type Access } from '../../access/access.ts';
 import { decodeSecret, type Credentials, type LoginResult } from '../../access/password-checker.ts';
 import type { Permission } from '../../access/permission.ts';
 import type { User, Users } from '../../access/users.ts';
-import { isRedisPath, refuseUndone, type ErrorReply } from '../connection/error-reply.ts';
+import { isRedisPath, refuseNotApplied, type ErrorReply } from '../connection/error-reply.ts';
 import type { KeyExchange } from '../kv/key-exchange.ts';
-import { isKeyPath, keyOfPath, type RequestTarget } from '../kv/key-path.ts';
+import { isKeyPath, parseKeyPath, type RequestTarget } from '../kv/key-path.ts';
 import { mayBeForged } from './cross-origin-guard.ts';
 
 /** The query parameter for a token. */
@@ -31,7 +31,7 @@ export function admitRequest(
   {
     exchange,
     target,
-    permission: needed,
+    permission: required,
     serve,
   }: {
     readonly exchange: KeyExchange;
@@ -43,35 +43,35 @@ export function admitRequest(
 ): void {
   const { method = '', remoteAddress } = exchange;
   // For an unknown route, any user may receive the 404 or 405.
-  const permission = needed ?? 'user';
+  const permission = required ?? 'user';
   if (permission === 'none') return serve(undefined);
 
-  function judge(user: User | undefined): void {
-    if (user !== undefined && isAllowed(user, permission, keysOf(target))) return serve(user);
+  function authorize(user: User | undefined): void {
+    if (user !== undefined && isAllowed(user, permission, parseKeys(target))) return serve(user);
     // These paths contain keys and values, so only their prefix is logged.
     const path = isKeyPath(target.path) ? '/kv/' : isRedisPath(target.path) ? '/redis' : target.path;
-    const reason = `${method} ${needed === undefined ? '(unknown route)' : path} without permission`;
+    const reason = `${method} ${required === undefined ? '(unknown route)' : path} without permission`;
     access.recordRefusal({ user: user?.name, address: remoteAddress, reason });
     // Send 401 rather than 403 to an unauthenticated client, since logging in may give it the permission.
-    if (user === undefined || user === users.anonymous) return refuseUndone(exchange, loginWanted);
-    refuseUndone(exchange, {
+    if (user === undefined || user === users.anonymous) return refuseNotApplied(exchange, loginRequired);
+    refuseNotApplied(exchange, {
       code: 'PERMISSION_DENIED',
-      message: `${user.name} ${lacks[permission]}`,
+      message: `${user.name} ${deniedMessages[permission]}`,
     });
   }
-  function receive(login: LoginResult): void {
-    if (login.kind === 'authenticated') judge(login.user);
-    else refuseUndone(exchange, refusalOf(login));
+  function onLogin(login: LoginResult): void {
+    if (login.kind === 'authenticated') authorize(login.user);
+    else refuseNotApplied(exchange, toLoginError(login));
   }
 
-  const authorization = authorizationOf(exchange, target);
-  if (authorization === undefined) return judge(users.anonymous);
-  const credentials = credentialsOf(authorization);
-  if (credentials === undefined) return judge(undefined);
+  const authorization = resolveAuthorization(exchange, target);
+  if (authorization === undefined) return authorize(users.anonymous);
+  const credentials = parseCredentials(authorization);
+  if (credentials === undefined) return authorize(undefined);
   const login = access.login(users, credentials, remoteAddress);
-  if (!(login instanceof Promise)) return receive(login);
-  login.then(receive, () =>
-    refuseUndone(exchange, { code: 'INTERNAL', message: 'the password could not be checked' }),
+  if (!(login instanceof Promise)) return onLogin(login);
+  login.then(onLogin, () =>
+    refuseNotApplied(exchange, { code: 'INTERNAL', message: 'the password could not be checked' }),
   );
 }
 
@@ -85,22 +85,25 @@ export function hasExplicitToken(
   { requestHeaders, user }: Pick<KeyExchange, 'requestHeaders' | 'user'>,
   target: RequestTarget,
 ): boolean {
-  return hasBearer(requestHeaders) || (user !== undefined && authorizationIn(target) !== undefined);
+  return hasBearer(requestHeaders) || (user !== undefined && queryAuthorization(target) !== undefined);
 }
 
 function hasBearer({ authorization = '' }: IncomingHttpHeaders): boolean {
   return /^bearer /i.test(authorization);
 }
 
-function authorizationOf({ method, requestHeaders }: KeyExchange, target: RequestTarget): string | undefined {
-  const inQuery = authorizationIn(target);
+function resolveAuthorization(
+  { method, requestHeaders }: KeyExchange,
+  target: RequestTarget,
+): string | undefined {
+  const inQuery = queryAuthorization(target);
   // Prefer the URL's token. Otherwise a forged request with any `_token` would be authenticated by the browser's cached login.
   if (inQuery !== undefined && !hasBearer(requestHeaders) && mayBeForged(method, requestHeaders))
     return inQuery;
   return requestHeaders.authorization ?? inQuery;
 }
 
-const lacks: Readonly<Record<Permission, string>> = {
+const deniedMessages: Readonly<Record<Permission, string>> = {
   none: 'may not make this request',
   user: 'may not make this request',
   read: 'may not read this key',
@@ -110,12 +113,12 @@ const lacks: Readonly<Record<Permission, string>> = {
   admin: 'needs the admin permission for this request',
 };
 
-const loginWanted: ErrorReply = {
+const loginRequired: ErrorReply = {
   code: 'LOGIN_REQUIRED',
   message: 'authentication required: send a name and password (Basic), or a token (Bearer)',
 };
 
-function refusalOf(login: Exclude<LoginResult, { readonly kind: 'authenticated' }>): ErrorReply {
+function toLoginError(login: Exclude<LoginResult, { readonly kind: 'authenticated' }>): ErrorReply {
   switch (login.kind) {
     case 'wrong':
       return { code: 'LOGIN_REQUIRED', message: 'the name, password or token is wrong' };
@@ -135,23 +138,23 @@ function refusalOf(login: Exclude<LoginResult, { readonly kind: 'authenticated' 
  * The key of a `/kv` request, as a list of one. The list is empty for other paths. It is also empty if the key is invalid; the handler
  * refuses such a request later.
  */
-function keysOf({ path }: RequestTarget): readonly Uint8Array[] {
+function parseKeys({ path }: RequestTarget): readonly Uint8Array[] {
   if (!isKeyPath(path)) return [];
   try {
-    return [keyOfPath(path)];
+    return [parseKeyPath(path)];
   } catch {
     return [];
   }
 }
 
-function authorizationIn({ path, query }: RequestTarget): string | undefined {
+function queryAuthorization({ path, query }: RequestTarget): string | undefined {
   if (!isRedisPath(path) || !query.includes(tokenParameter)) return undefined;
   const token = new URLSearchParams(query).get(tokenParameter);
   return token === null ? undefined : `Bearer ${token}`;
 }
 
 /** Parses an `Authorization` header; undefined if it is neither Basic nor Bearer. */
-function credentialsOf(authorization: string): Credentials | undefined {
+function parseCredentials(authorization: string): Credentials | undefined {
   const [, scheme = '', value = ''] = /^([A-Za-z]+) +(\S+) *$/.exec(authorization) ?? [];
   if (scheme.toLowerCase() === 'bearer') return { name: undefined, secret: value };
   if (scheme.toLowerCase() !== 'basic') return undefined;

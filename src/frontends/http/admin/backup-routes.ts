@@ -15,28 +15,28 @@ import * as z from 'zod';
 import { toCliRecord } from '../../../core/ring/cluster-record-json.ts';
 import type { NodeApi } from '../../../replica/node-api.ts';
 import { supportsCoordinatedBackup } from '../../../replica/transactions/ledger-freeze.ts';
-import { checkedInput, nothing } from '../checked-input.ts';
-import { CommonMoment, momentRequests } from './consistent-cut.ts';
+import { validateInput, emptyBody } from '../validate-input.ts';
+import { ConsistentCut, cutRequests } from './consistent-cut.ts';
 import { MaintenanceJob } from './maintenance-job.ts';
 import { jobJson } from './maintenance-routes.ts';
 import { json, route, routeWithBody, type Route } from '../route.ts';
 
-interface CopyOfStore {
+interface BackupSnapshot {
   readonly name: string;
   readonly folder: string;
   readonly files: readonly { readonly path: string; readonly bytes: number }[];
 }
 
 /** Manages the backup copies in the node's data directory. */
-export interface CopiesOfStore {
-  make(copyTo: (path: string) => Promise<void>): Promise<CopyOfStore>;
+export interface BackupSnapshotStore {
+  make(copyTo: (path: string) => Promise<void>): Promise<BackupSnapshot>;
   read(name: string, path: string, from: number): Promise<Uint8Array>;
   remove(name: string): Promise<void>;
   noteBackup(wallMs: number): Promise<void>;
 }
 
-const momentBody = z.strictObject({ to: z.enum(momentRequests) });
-const momentQuery = z.object({
+const cutBody = z.strictObject({ to: z.enum(cutRequests) });
+const cutQuery = z.object({
   hold_ms: z
     .string()
     .regex(/^[0-9]{1,9}$/)
@@ -50,11 +50,11 @@ const fileQuery = z.strictObject({
   from: z.string().regex(/^[0-9]{1,15}$/),
 });
 
-export function backupRoutes(node: NodeApi, copies: CopiesOfStore): readonly Route[] {
-  const job = new MaintenanceJob<CopyOfStore>('backup copy');
+export function backupRoutes(node: NodeApi, copies: BackupSnapshotStore): readonly Route[] {
+  const job = new MaintenanceJob<BackupSnapshot>('backup copy');
   const { operator } = node;
-  const moment = supportsCoordinatedBackup(operator) ? new CommonMoment(operator) : undefined;
-  const copyJson = ({ name, folder, files }: CopyOfStore): Record<string, unknown> => ({
+  const consistentCut = supportsCoordinatedBackup(operator) ? new ConsistentCut(operator) : undefined;
+  const copyJson = ({ name, folder, files }: BackupSnapshot): Record<string, unknown> => ({
     copy: name,
     folder,
     files,
@@ -65,30 +65,30 @@ export function backupRoutes(node: NodeApi, copies: CopiesOfStore): readonly Rou
   });
   return [
     route('GET /debug/backup', 'admin', () => json(jobJson(job, copyJson))),
-    routeWithBody('POST /debug/backup', 'admin', nothing, ({ query }) => {
-      const common = fieldsOf(query)['moment'] === 'common' ? moment : undefined;
-      job.begin(() => copies.make((path) => common?.copyTo(path) ?? operator.backup(path)));
+    routeWithBody('POST /debug/backup', 'admin', emptyBody, ({ query }) => {
+      const activeCut = parseQuery(query)['moment'] === 'common' ? consistentCut : undefined;
+      job.start(() => copies.make((path) => activeCut?.copyTo(path) ?? operator.backup(path)));
       return json(jobJson(job, copyJson), 202);
     }),
-    routeWithBody('POST /debug/backup/moment', 'admin', momentBody, async ({ body: { to }, query }) => {
-      const { hold_ms: holdMs } = checkedInput(momentQuery, fieldsOf(query));
-      return json({ is: (await moment?.take(to, holdMs)) === true });
+    routeWithBody('POST /debug/backup/moment', 'admin', cutBody, async ({ body: { to }, query }) => {
+      const { hold_ms: holdMs } = validateInput(cutQuery, parseQuery(query));
+      return json({ is: (await consistentCut?.handle(to, holdMs)) === true });
     }),
-    routeWithBody('POST /debug/backup/done', 'admin', nothing, async () => {
+    routeWithBody('POST /debug/backup/done', 'admin', emptyBody, async () => {
       await copies.noteBackup(Date.now());
       return { status: 204 };
     }),
     route('DELETE /debug/backup', 'admin', async ({ query }) => {
-      await copies.remove(checkedInput(copyQuery, fieldsOf(query)).copy);
+      await copies.remove(validateInput(copyQuery, parseQuery(query)).copy);
       return { status: 204 };
     }),
     route('GET /debug/backup/file', 'admin', async ({ query }) => {
-      const { copy, path, from } = checkedInput(fileQuery, fieldsOf(query));
+      const { copy, path, from } = validateInput(fileQuery, parseQuery(query));
       return { type: 'application/octet-stream', body: await copies.read(copy, path, Number(from)) };
     }),
   ];
 }
 
-function fieldsOf(query: string): Readonly<Record<string, string>> {
+function parseQuery(query: string): Readonly<Record<string, string>> {
   return Object.fromEntries(new URLSearchParams(query));
 }

@@ -5,7 +5,7 @@ import { badRequest } from '../../../core/errors.ts';
 import type { NodeApi } from '../../../replica/node-api.ts';
 
 /** Sets the cache limits, and returns the new status in the format of `cachesJson`. */
-export async function changeCaches(node: NodeApi, limits: readonly CacheLimit[]): Promise<object> {
+export async function setCacheLimits(node: NodeApi, limits: readonly CacheLimit[]): Promise<object> {
   const caches = node.caches;
   if (caches === undefined) throw badRequest('this node does not support cache limits');
   await caches.set(limits);

@@ -16,18 +16,18 @@ import { StoreError } from '../../../core/errors.ts';
 import type { CoordinatedBackup } from '../../../replica/transactions/ledger-freeze.ts';
 import { clientLimits } from '../../client-limits.ts';
 
-export const momentRequests = ['meet', 'hold', 'mark', 'release', 'finish'] as const;
-export type MomentRequest = (typeof momentRequests)[number];
+export const cutRequests = ['meet', 'hold', 'mark', 'release', 'finish'] as const;
+export type CutRequest = (typeof cutRequests)[number];
 
-export class CommonMoment {
+export class ConsistentCut {
   readonly #operator: CoordinatedBackup;
   #mark: (() => void) | undefined;
   #finish: () => void = () => undefined;
   /** Whether the `finish` request has arrived. If it arrives before this node's copy is ready, the copy completes without waiting. */
-  #isOver = false;
+  #isFinished = false;
   #release: () => boolean = () => false;
   /** A timer that aborts the copy if the backup command stops sending requests. */
-  #silence: NodeJS.Timeout | undefined;
+  #idleTimer: NodeJS.Timeout | undefined;
 
   constructor(operator: CoordinatedBackup) {
     this.#operator = operator;
@@ -35,32 +35,32 @@ export class CommonMoment {
 
   /** Copies the store, and then waits for the other nodes. */
   async copyTo(path: string): Promise<void> {
-    this.#isOver = false;
-    await this.#operator.backup(path, (mark) => this.#meet(mark));
+    this.#isFinished = false;
+    await this.#operator.backup(path, (mark) => this.#waitForFinish(mark));
   }
 
   /** Waits for `finish`. Rejects if the backup command stops sending requests. */
-  async #meet(mark: () => void): Promise<void> {
-    if (this.#isOver) return;
+  async #waitForFinish(mark: () => void): Promise<void> {
+    if (this.#isFinished) return;
     this.#mark = mark;
     try {
       await new Promise<void>((resolve, reject) => {
-        const gone = new StoreError(
+        const timeoutError = new StoreError(
           'REQUEST_TIMEOUT',
           'the backup command stopped responding before the copy was finished',
         );
-        this.#silence = setTimeout(() => reject(gone), clientLimits.consistentCutMsMax).unref();
+        this.#idleTimer = setTimeout(() => reject(timeoutError), clientLimits.consistentCutMsMax).unref();
         this.#finish = resolve;
       });
     } finally {
-      clearTimeout(this.#silence);
-      this.#silence = undefined;
+      clearTimeout(this.#idleTimer);
+      this.#idleTimer = undefined;
       this.#mark = undefined;
     }
   }
 
-  async take(request: MomentRequest, holdMs: number = clientLimits.commitPauseMsDefault): Promise<boolean> {
-    this.#silence?.refresh();
+  async handle(request: CutRequest, holdMs: number = clientLimits.commitPauseMsDefault): Promise<boolean> {
+    this.#idleTimer?.refresh();
     switch (request) {
       case 'meet':
         return this.#mark !== undefined;
@@ -73,7 +73,7 @@ export class CommonMoment {
       case 'release':
         return this.#release();
       case 'finish':
-        this.#isOver = true;
+        this.#isFinished = true;
         this.#finish();
         return true;
     }

@@ -9,7 +9,7 @@ import { encodeBase64, keyFieldsOf } from '../../values/json-key.ts';
 import { shapeOf } from '../../values/collection-summary.ts';
 
 /** A version's metadata as JSON, without its value. */
-export function digestJsonOf(digest: VersionDigest): Record<string, unknown> {
+export function versionMetadataJson(digest: VersionDigest): Record<string, unknown> {
   const { dot, tombstone, expiresAtMs, checksum } = digest;
   return {
     ts: dot.wallMs,
@@ -23,12 +23,12 @@ export function digestJsonOf(digest: VersionDigest): Record<string, unknown> {
 }
 
 /** A record as JSON, with its key, value and metadata. */
-export function recordJsonOf(record: StoredRecord): Record<string, unknown> {
+export function recordJson(record: StoredRecord): Record<string, unknown> {
   const { contentType, value, isTree } = record.version;
   return {
     ...keyFieldsOf(record.key),
     value: encodeBase64(value),
-    ...digestJsonOf(record.version),
+    ...versionMetadataJson(record.version),
     ...(contentType === '' ? {} : { content_type: contentType }),
     // A large collection is stored as a B+tree. `value` is then only the root, and the other pages are stored separately.
     ...(isTree === true ? { is_tree: true, collection: shapeOf(record.version) } : {}),

@@ -11,18 +11,18 @@ import { badRequest, StoreError } from '../../../core/errors.ts';
 import { clientLimits } from '../../client-limits.ts';
 import type { InspectionRecord, LocalInspection } from '../../../replica/node-api.ts';
 import type { ScanCursor } from '../../../storage/store.ts';
-import { wholeNumber } from '../checked-input.ts';
-import { digestJsonOf, recordJsonOf } from './inspection-json.ts';
+import { integerSchema } from '../validate-input.ts';
+import { versionMetadataJson, recordJson } from './inspection-json.ts';
 import { decodeBase64, keyFields, keyNameOf, keyOfFields } from '../../values/json-key.ts';
 import { json, routeWithBody, type Route } from '../route.ts';
 
-const wallMs = wholeNumber(0, 2 ** 48 - 1);
+const wallMs = integerSchema(0, 2 ** 48 - 1);
 const recordBody = z.strictObject({
   ...keyFields,
   // Clients of the original Go demo send null as the value of a deleted key.
   value: z.string().nullable().exactOptional(),
   ts: wallMs,
-  counter: wholeNumber(0, 0xffff).exactOptional(),
+  counter: integerSchema(0, 0xffff).exactOptional(),
   writer_id: z.string(),
   deleted: z.boolean().exactOptional(),
   content_type: z
@@ -36,7 +36,7 @@ const putBody = z.strictObject({ record: recordBody, hint_for: z.string().exactO
 const keysBody = z
   .strictObject({
     after: z.string().exactOptional(),
-    limit: wholeNumber(1, clientLimits.keysPageMax).exactOptional(),
+    limit: integerSchema(1, clientLimits.keysPageMax).exactOptional(),
   })
   .nullable();
 
@@ -51,30 +51,30 @@ export function inspectionRoutes({ local, valueBytesMax }: InspectionOptions): r
   return [
     routeWithBody('POST /internal/get', 'admin', z.strictObject(keyFields), async ({ body }) => {
       const record = await local.get(keyOfFields(body));
-      return json(record === undefined ? { found: false } : { found: true, record: recordJsonOf(record) });
+      return json(record === undefined ? { found: false } : { found: true, record: recordJson(record) });
     }),
     routeWithBody(
       'POST /internal/put',
       'admin',
       putBody,
       async ({ body }) => {
-        const { changed } = await local.put(inspectionRecordOf(body.record, valueBytesMax), body.hint_for);
+        const { changed } = await local.put(toInspectionRecord(body.record, valueBytesMax), body.hint_for);
         return json({ ok: true, changed });
       },
       putBytesMax,
     ),
     routeWithBody('POST /internal/keys', 'admin', keysBody, async ({ body }) => {
       const { after, limit = clientLimits.keysPageMax } = body ?? {};
-      const page = await local.keys({ after: after === undefined ? undefined : cursorOf(after), limit });
+      const page = await local.keys({ after: after === undefined ? undefined : toCursor(after), limit });
       // An object without a prototype treats `__proto__` as a key like any other.
       const keys = Object.create(null) as Record<string, unknown>;
-      for (const entry of page.entries) keys[keyNameOf(entry.key)] = digestJsonOf(entry.digest);
+      for (const entry of page.entries) keys[keyNameOf(entry.key)] = versionMetadataJson(entry.digest);
       return json({ keys, next: page.next ?? null });
     }),
   ];
 }
 
-function inspectionRecordOf(fields: z.infer<typeof recordBody>, valueBytesMax: number): InspectionRecord {
+function toInspectionRecord(fields: z.infer<typeof recordBody>, valueBytesMax: number): InspectionRecord {
   const { ts, counter = 0, writer_id, deleted = false, content_type, expires_at_ms } = fields;
   const value = decodeBase64(fields.value ?? '', 'record.value');
   if (value.length > valueBytesMax) {
@@ -99,6 +99,6 @@ function inspectionRecordOf(fields: z.infer<typeof recordBody>, valueBytesMax: n
 }
 
 /** The opaque cursor of the previous page; the store validates it. */
-function cursorOf(text: string): ScanCursor {
+function toCursor(text: string): ScanCursor {
   return text as ScanCursor;
 }

@@ -5,17 +5,20 @@ import { badRequest } from '../../../core/errors.ts';
 import type { ClusterMember, ClusterRecord } from '../../../core/ring/cluster-record.ts';
 
 /** The header that carries the highest compatibility level that a joining node supports. */
-export const spokenLevelHeader = 'x-mini-dynamo-level';
+export const supportedLevelHeader = 'x-mini-dynamo-level';
 
 /** The header that carries the cluster id. A member sends it when rejoining to announce a new address. */
 export const clusterIdHeader = 'x-mini-dynamo-cluster';
 
 /** Throws `BAD_REQUEST` if the joining node belongs to another cluster. */
-export function checkCluster({ id }: ClusterRecord, claimed: string | readonly string[] | undefined): void {
-  if (claimed === undefined || claimed === id) return;
-  const here = id === undefined ? 'a cluster that has no id yet' : `cluster ${id}`;
+export function checkCluster(
+  { id }: ClusterRecord,
+  joinerClusterId: string | readonly string[] | undefined,
+): void {
+  if (joinerClusterId === undefined || joinerClusterId === id) return;
+  const localCluster = id === undefined ? 'a cluster that has no id yet' : `cluster ${id}`;
   throw badRequest(
-    `the joining node's data directory belongs to cluster ${String(claimed)}, but this is ${here}: check the address after --join, or join ` +
+    `the joining node's data directory belongs to cluster ${String(joinerClusterId)}, but this is ${localCluster}: check the address after --join, or join ` +
       'with an empty data directory',
   );
 }
@@ -32,32 +35,32 @@ export interface JoiningMember {
 }
 
 /** Validates the joining members and fills in their defaults. Throws `BAD_REQUEST`. */
-export function joiningMembers(
+export function resolveJoiningMembers(
   record: ClusterRecord,
   joining: readonly JoiningMember[],
   isDown: (id: NodeId) => boolean,
 ): readonly ClusterMember[] {
   return joining.map((member) => {
     const { id, address, clients = address, weight = 1, node } = member;
-    for (const text of [address, clients]) refuseAddress(record, member, text, isDown);
+    for (const text of [address, clients]) validateAddress(record, member, text, isDown);
     return {
-      id: nodeIdOf(id),
+      id: parseNodeId(id),
       address,
       clients,
       weight,
       disk: '',
-      zone: member.zone ?? zoneFor(record, joining, member),
-      ...(node === undefined ? {} : { node: nodeIdOf(node) }),
+      zone: member.zone ?? chooseZone(record, joining, member),
+      ...(node === undefined ? {} : { node: parseNodeId(node) }),
     };
   });
 }
 
-function nodeIdOf(id: string): NodeId {
+function parseNodeId(id: string): NodeId {
   if (isNodeId(id)) return id;
   throw badRequest(`${JSON.stringify(id)} is not a valid node id: use 1 to 64 letters, digits, "_" or "-"`);
 }
 
-function refuseAddress(
+function validateAddress(
   { members }: ClusterRecord,
   { id, node }: JoiningMember,
   address: string,
@@ -65,11 +68,11 @@ function refuseAddress(
 ): void {
   const port = Number(address.slice(address.lastIndexOf(':') + 1));
   if (port < 1 || port > 65_535) throw badRequest(`${address} must have a port from 1 to 65535`);
-  const holder = members.find((member) => member.address === address || member.clients === address);
-  if (holder === undefined || holder.id === id || (node !== undefined && holder.node === node)) return;
+  const existing = members.find((member) => member.address === address || member.clients === address);
+  if (existing === undefined || existing.id === id || (node !== undefined && existing.node === node)) return;
   // An existing member may take over the address of a member that is down, since restarts can reassign addresses.
-  if (isDown(holder.id) && members.some((member) => member.id === id)) return;
-  throw badRequest(`${address} is the address of ${holder.id}: give ${id} another address`);
+  if (isDown(existing.id) && members.some((member) => member.id === id)) return;
+  throw badRequest(`${address} is the address of ${existing.id}: give ${id} another address`);
 }
 
 /**
@@ -77,7 +80,7 @@ function refuseAddress(
  * uses its node id as its zone, the new member does the same. If the operator has named the zones, the new member must specify one too, so
  * this function throws `BAD_REQUEST`.
  */
-function zoneFor(
+function chooseZone(
   { members }: ClusterRecord,
   joining: readonly JoiningMember[],
   { id, node = id }: JoiningMember,

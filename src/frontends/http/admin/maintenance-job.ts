@@ -38,7 +38,7 @@ export class MaintenanceJob<Report> {
   }
 
   /** Starts the task; throws `OVERLOADED` while another one is running. */
-  begin(work: (onProgress: (report: Report) => void) => Promise<Report>): void {
+  start(work: (onProgress: (report: Report) => void) => Promise<Report>): void {
     if (this.#state === 'running') {
       throw new StoreError('OVERLOADED', `a ${this.#name} is already running`, { retryable: true });
     }

@@ -12,13 +12,13 @@ import { badRequest } from '../../../core/errors.ts';
 import type { RepairReport } from '../../../replica/repair/anti-entropy-status.ts';
 import type { NodeApi } from '../../../replica/node-api.ts';
 import type { ScrubReport } from '../../../storage/store.ts';
-import { nothing, wholeNumber } from '../checked-input.ts';
+import { emptyBody, integerSchema } from '../validate-input.ts';
 import { keyOfFields, keyFields } from '../../values/json-key.ts';
 import { MaintenanceJob } from './maintenance-job.ts';
 import { json, route, routeWithBody, type Route } from '../route.ts';
 import type { ScrubStatus } from '../../../replica/repair/scrub-loop.ts';
 
-const repairBody = z.strictObject({ partition: wholeNumber(0).exactOptional(), ...keyFields }).nullable();
+const repairBody = z.strictObject({ partition: integerSchema(0).exactOptional(), ...keyFields }).nullable();
 type RepairFields = NonNullable<z.infer<typeof repairBody>>;
 
 export function maintenanceRoutes(node: NodeApi): readonly Route[] {
@@ -29,19 +29,19 @@ export function maintenanceRoutes(node: NodeApi): readonly Route[] {
   return [
     route('GET /debug/repair', 'admin', () => json(jobJson(repair, repairJson))),
     routeWithBody('POST /debug/repair', 'admin', repairBody, ({ body }) => {
-      const partition = partitionOf(node, body ?? {});
+      const partition = resolvePartition(node, body ?? {});
       const partitions = partition === undefined ? undefined : [partition];
-      repair.begin((onProgress) => node.operator.repair({ partitions, onProgress }));
+      repair.start((onProgress) => node.operator.repair({ partitions, onProgress }));
       return json(jobJson(repair, repairJson), 202);
     }),
     route('GET /debug/scrub', 'admin', () => json(jobJson(scrub, scrubReportJson))),
-    routeWithBody('POST /debug/scrub', 'admin', nothing, () => {
-      scrub.begin((onProgress) => node.operator.scrub(onProgress));
+    routeWithBody('POST /debug/scrub', 'admin', emptyBody, () => {
+      scrub.start((onProgress) => node.operator.scrub(onProgress));
       return json(jobJson(scrub, scrubReportJson), 202);
     }),
     route('GET /debug/compact', 'admin', () => json(jobJson(compact, logBytes))),
-    routeWithBody('POST /debug/compact', 'admin', nothing, () => {
-      compact.begin(async () => {
+    routeWithBody('POST /debug/compact', 'admin', emptyBody, () => {
+      compact.start(async () => {
         await node.operator.compact();
         return { logBytes: node.storage().logBytes };
       });
@@ -50,13 +50,13 @@ export function maintenanceRoutes(node: NodeApi): readonly Route[] {
   ];
 }
 
-function partitionOf(node: NodeApi, fields: RepairFields): number | undefined {
+function resolvePartition(node: NodeApi, fields: RepairFields): number | undefined {
   const { partition, ...key } = fields;
-  const namesKey = key.key !== undefined || key.key_base64 !== undefined;
-  if (namesKey && partition !== undefined) {
+  const hasKey = key.key !== undefined || key.key_base64 !== undefined;
+  if (hasKey && partition !== undefined) {
     throw badRequest('give a partition or a key, not both');
   }
-  if (namesKey) return node.placementOf(keyOfFields(key)).partition;
+  if (hasKey) return node.placementOf(keyOfFields(key)).partition;
   const { partitions } = node.ring();
   if (partition !== undefined && partition >= partitions) {
     throw badRequest(`partition must be below ${partitions}`);

@@ -4,7 +4,7 @@ import type { NodeId } from '../../../core/config.ts';
 import { latestLevel } from '../../../core/ring/cluster-level.ts';
 import { parseClusterRecord, serializeClusterRecord } from '../../../core/ring/cluster-record-json.ts';
 import { StoreError } from '../../../core/errors.ts';
-import { spokenLevelHeader } from './joining-members.ts';
+import { supportedLevelHeader } from './joining-members.ts';
 import { startHarness, type Harness } from '../../../../test/support/frontends/test-harness.ts';
 
 interface Answer {
@@ -26,7 +26,7 @@ const n4 = { id: 'n4', address: '127.0.0.1:9004' };
 
 test('a member joins, the plan says what moves, and only this plan is applied', async (t) => {
   const harness = await startHarness(t, {
-    joinTerms: { settings: { clusterName: 'shop', n: 3 }, needsCertificate: false, needsNodesFile: false },
+    joinConfig: { settings: { clusterName: 'shop', n: 3 }, needsCertificate: false, needsNodesFile: false },
   });
   const joined = await ask(harness, 'POST', '/cluster/members', { members: [n4] });
   assert.deepEqual([joined.status, joined.body.version], [202, 2]);
@@ -96,7 +96,7 @@ test('an operator raises the compatibility level, and a node that does not suppo
 
 test('settings of all nodes change by one request, and a node that joins gets them', async (t) => {
   const harness = await startHarness(t, {
-    joinTerms: { settings: { n: 3, siblings: ['old/'] }, needsCertificate: false, needsNodesFile: false },
+    joinConfig: { settings: { n: 3, siblings: ['old/'] }, needsCertificate: false, needsNodesFile: false },
   });
   const siblings = ['cart/', { prefix: 'profile/', redis: 'newest' }];
   const early = await ask(harness, 'POST', '/cluster/settings', { siblings });
@@ -119,7 +119,7 @@ test('settings of all nodes change by one request, and a node that joins gets th
   const joined = { ...members.record, settings: { siblings: [] } };
   assert.deepEqual(parseClusterRecord(serializeClusterRecord(joined)), joined);
   const join = async (id: string): Promise<unknown> => {
-    const headers = { [spokenLevelHeader]: String(latestLevel) };
+    const headers = { [supportedLevelHeader]: String(latestLevel) };
     const body = JSON.stringify({ members: [{ id, address: `${id}:9001` }] });
     const reply = await harness.request('POST', '/cluster/members', { headers, body });
     return (JSON.parse(reply.body.toString()) as { readonly settings: unknown }).settings;
@@ -256,7 +256,7 @@ test('the workers of a node join and leave with it, and are replaced by the same
 
 test('a node without a certificate does not join a cluster that needs one', async (t) => {
   const harness = await startHarness(t, {
-    joinTerms: { settings: {}, needsCertificate: true, needsNodesFile: false },
+    joinConfig: { settings: {}, needsCertificate: true, needsNodesFile: false },
   });
   assert.match(
     (await ask(harness, 'POST', '/cluster/members', { members: [n4] })).body.message,

@@ -28,15 +28,20 @@ import { toCliRecord, serializeClusterRecord } from '../../../core/ring/cluster-
 import type { MembersApi, MemberStatus, NodeApi, RemovedMember } from '../../../replica/node-api.ts';
 import { cachesSchema } from '../../schemas/caches-schema.ts';
 import { siblingListSchema, siblingsToJson } from '../../schemas/siblings-schema.ts';
-import { changeCaches } from './cache-settings.ts';
-import { nothing, wholeNumber } from '../checked-input.ts';
+import { setCacheLimits } from './cache-settings.ts';
+import { emptyBody, integerSchema } from '../validate-input.ts';
 import type { ClientReply } from '../connection/client-reply.ts';
-import { errorReplyOf, httpStatusOf } from '../connection/error-reply.ts';
-import { checkCluster, clusterIdHeader, joiningMembers, spokenLevelHeader } from './joining-members.ts';
-import { json, route, routeWithBody, type Answer, type Route } from '../route.ts';
+import { toErrorReply, httpStatusOf } from '../connection/error-reply.ts';
+import {
+  checkCluster,
+  clusterIdHeader,
+  resolveJoiningMembers,
+  supportedLevelHeader,
+} from './joining-members.ts';
+import { json, route, routeWithBody, type RouteResponse, type Route } from '../route.ts';
 
 /** The settings and requirements that a joining node receives in addition to the cluster record. */
-export interface JoinTerms {
+export interface JoinConfig {
   /** The settings shared by all nodes, in the format of nodes.json. */
   readonly settings: Readonly<Record<string, unknown>>;
   /** Whether internode connections require a TLS certificate. */
@@ -84,8 +89,8 @@ const wish = z
     zone,
   })
   .refine((fields) => Object.keys(fields).length > 1, 'must have a field besides id');
-const wishesBody = z.strictObject({ wishes: z.array(wish).min(1).max(limits.membersMax) });
-type WishFields = z.infer<typeof wish>;
+const plannedChangesBody = z.strictObject({ wishes: z.array(wish).min(1).max(limits.membersMax) });
+type PlannedChangeFields = z.infer<typeof wish>;
 
 const settingsBody = z
   .strictObject({
@@ -96,77 +101,77 @@ const settingsBody = z
     accept_loss: z.boolean().exactOptional(),
   })
   .refine((fields) => Object.keys(fields).length > 0, 'must contain at least one setting');
-const applyBody = z.strictObject({ version: wholeNumber(1), accept_loss: z.boolean().exactOptional() });
-const giveUpBody = z.strictObject({
+const applyBody = z.strictObject({ version: integerSchema(1), accept_loss: z.boolean().exactOptional() });
+const forceRemoveBody = z.strictObject({
   members: z.array(id).min(1).max(limits.membersMax),
   accept_loss: z.boolean().exactOptional(),
 });
 
 export function membersRoutes({
   node,
-  joinTerms,
+  joinConfig,
 }: {
   readonly node: NodeApi;
-  readonly joinTerms: JoinTerms;
+  readonly joinConfig: JoinConfig;
 }): readonly Route[] {
   const { members } = node;
   return [
     route('GET /cluster', 'monitor', async () => json(clusterJson(node.id, members, await members.status()))),
     route('GET /cluster/plan', 'admin', () => json(planJson(node))),
     routeWithBody('POST /cluster/members', 'admin', joinBody, ({ body, reply }) =>
-      answerChange(reply, async () => {
+      replyToChange(reply, async () => {
         checkCluster(members.record, reply.requestHeaders[clusterIdHeader]);
         checkLevel(members.record, reply);
-        checkTerms(joinTerms, body);
+        checkJoinRequirements(joinConfig, body);
         const isDown = (name: string): boolean => node.peers().some((peer) => peer.id === name && !peer.up);
-        const record = await members.join(joiningMembers(members.record, body.members, isDown));
+        const record = await members.join(resolveJoiningMembers(members.record, body.members, isDown));
         return {
           version: record.version,
-          settings: withAgreed(joinTerms.settings, record),
-          needs_nodes_file: joinTerms.needsNodesFile,
+          settings: withClusterSettings(joinConfig.settings, record),
+          needs_nodes_file: joinConfig.needsNodesFile,
           record: JSON.parse(serializeClusterRecord(record)) as unknown,
         };
       }),
     ),
-    routeWithBody('POST /cluster/wishes', 'admin', wishesBody, ({ body: { wishes }, reply }) =>
-      answerChange(reply, async () => {
-        const isGoing = wishes.some(
+    routeWithBody('POST /cluster/wishes', 'admin', plannedChangesBody, ({ body: { wishes }, reply }) =>
+      replyToChange(reply, async () => {
+        const hasDeparture = wishes.some(
           ({ go, replaced_by: successor }) => go !== undefined || successor !== undefined,
         );
-        const status = isGoing ? await members.status() : [];
-        return versionOf(await members.wish(wishesOf(members.record, wishes, status)));
+        const status = hasDeparture ? await members.status() : [];
+        return versionJson(await members.wish(expandPlannedChanges(members.record, wishes, status)));
       }),
     ),
     routeWithBody('POST /cluster/apply', 'admin', applyBody, ({ body, reply }) => {
       const { version, accept_loss: acceptLoss = false } = body;
-      return answerChange(reply, async () => versionOf(await members.apply({ version, acceptLoss })));
+      return replyToChange(reply, async () => versionJson(await members.apply({ version, acceptLoss })));
     }),
-    routeWithBody('POST /cluster/give-up', 'admin', giveUpBody, ({ body, reply }) =>
-      answerChange(reply, async () => {
-        const lost = body.members.flatMap((name) => workersOf(members.record, name));
-        if (body.accept_loss !== true) refuseLoss(members.record, lost, node.ring().quorum);
-        return versionOf(await members.forceRemove(lost));
+    routeWithBody('POST /cluster/give-up', 'admin', forceRemoveBody, ({ body, reply }) =>
+      replyToChange(reply, async () => {
+        const lost = body.members.flatMap((name) => findWorkers(members.record, name));
+        if (body.accept_loss !== true) checkNoDataLoss(members.record, lost, node.ring().quorum);
+        return versionJson(await members.forceRemove(lost));
       }),
     ),
-    routeWithBody('POST /cluster/cancel', 'admin', nothing, ({ reply }) =>
-      answerChange(reply, async () => versionOf(await members.cancel())),
+    routeWithBody('POST /cluster/cancel', 'admin', emptyBody, ({ reply }) =>
+      replyToChange(reply, async () => versionJson(await members.cancel())),
     ),
     routeWithBody(
       'POST /cluster/settings',
       'admin',
       settingsBody,
-      ({ body: { caches, homes, accept_loss: acceptLoss = false, ...agreed }, reply }) =>
-        answerChange(reply, async () => {
-          if (Object.keys(agreed).length > 0) await members.set(agreed);
+      ({ body: { caches, homes, accept_loss: acceptLoss = false, ...clusterSettings }, reply }) =>
+        replyToChange(reply, async () => {
+          if (Object.keys(clusterSettings).length > 0) await members.set(clusterSettings);
           if (homes !== undefined)
             await members.regions.moveKeys(new Map(Object.entries(homes)), { acceptLoss });
           const { record } = members;
-          const changed = caches === undefined ? {} : await changeCaches(node, caches);
-          return { ...versionOf(record), ...settingsJson(members), ...changed };
+          const changed = caches === undefined ? {} : await setCacheLimits(node, caches);
+          return { ...versionJson(record), ...settingsJson(members), ...changed };
         }),
     ),
-    routeWithBody('POST /cluster/upgrade', 'admin', nothing, ({ reply }) =>
-      answerChange(reply, async () => {
+    routeWithBody('POST /cluster/upgrade', 'admin', emptyBody, ({ reply }) =>
+      replyToChange(reply, async () => {
         const { version, level } = await members.upgrade();
         return { version, level };
       }),
@@ -180,23 +185,23 @@ export function membersRoutes({
  * `firstLevel`.
  */
 function checkLevel({ level }: ClusterRecord, reply: ClientReply): void {
-  const speaks = Number(reply.requestHeaders[spokenLevelHeader] ?? firstLevel);
-  if (speaks >= level) return;
+  const maxLevel = Number(reply.requestHeaders[supportedLevelHeader] ?? firstLevel);
+  if (maxLevel >= level) return;
   throw badRequest(
-    `the new node runs an earlier version, which supports up to compatibility level ${speaks}, but this cluster is at level ${level}: ` +
+    `the new node runs an earlier version, which supports up to compatibility level ${maxLevel}, but this cluster is at level ${level}: ` +
       'upgrade the new node to the version that the members run',
   );
 }
 
 /** Throws `BAD_REQUEST` if a new node lacks the certificate or nodes file that this cluster needs. */
-function checkTerms(terms: JoinTerms, fields: z.infer<typeof joinBody>): void {
-  if (terms.needsCertificate && fields.has_certificate !== true) {
+function checkJoinRequirements(config: JoinConfig, fields: z.infer<typeof joinBody>): void {
+  if (config.needsCertificate && fields.has_certificate !== true) {
     throw badRequest(
       'the nodes of this cluster use TLS with each other: give the new node its certificate first ' +
         '(--peer-ca, --peer-cert and --peer-key)',
     );
   }
-  if (terms.needsNodesFile && fields.has_nodes_file !== true) {
+  if (config.needsNodesFile && fields.has_nodes_file !== true) {
     throw badRequest(
       'this cluster uses authentication or client TLS: start the new node with the same nodes file as the ' +
         'members (--config), so that it enforces the same access rules',
@@ -207,17 +212,17 @@ function checkTerms(terms: JoinTerms, fields: z.infer<typeof joinBody>): void {
 /**
  * Runs a cluster change and replies with 202. Replies with 409 if the cluster was changed concurrently or another change is in progress.
  */
-export async function answerChange(
+export async function replyToChange(
   reply: ClientReply,
   change: () => Promise<object>,
-): Promise<Answer | undefined> {
+): Promise<RouteResponse | undefined> {
   try {
     return json(await change(), 202);
   } catch (error) {
     if (!(error instanceof StoreError)) throw error;
     const { status } = httpStatusOf(error.code);
-    const ownStatus = error.code === 'CONDITION_FAILED' ? 409 : error.code === 'ID_IN_USE' ? 400 : status;
-    reply.refuse({ ...errorReplyOf(error), status: ownStatus });
+    const replyStatus = error.code === 'CONDITION_FAILED' ? 409 : error.code === 'ID_IN_USE' ? 400 : status;
+    reply.refuse({ ...toErrorReply(error), status: replyStatus });
     return undefined;
   }
 }
@@ -226,10 +231,10 @@ export async function answerChange(
  * Throws `BAD_REQUEST` if giving up the `lost` members could lose acknowledged writes, because some partition would have too few replicas
  * left.
  */
-function refuseLoss({ owners }: ClusterRecord, lost: readonly NodeId[], quorum: QuorumSettings): void {
-  const partitions = owners.flatMap((owning, partition) => {
-    const left = owning.filter((owner) => !lost.includes(owner)).length;
-    return left < sourcesNeeded(owning.length, quorum) ? [partition] : [];
+function checkNoDataLoss({ owners }: ClusterRecord, lost: readonly NodeId[], quorum: QuorumSettings): void {
+  const partitions = owners.flatMap((replicas, partition) => {
+    const remaining = replicas.filter((replica) => !lost.includes(replica)).length;
+    return remaining < sourcesNeeded(replicas.length, quorum) ? [partition] : [];
   });
   if (partitions.length === 0) return;
   throw badRequest(
@@ -237,7 +242,7 @@ function refuseLoss({ owners }: ClusterRecord, lost: readonly NodeId[], quorum: 
   );
 }
 
-function versionOf({ version }: ClusterRecord): { readonly version: number } {
+function versionJson({ version }: ClusterRecord): { readonly version: number } {
   return { version };
 }
 
@@ -245,17 +250,17 @@ function versionOf({ version }: ClusterRecord): { readonly version: number } {
  * Expands staged changes to all workers of the named nodes. Throws `BAD_REQUEST` for an invalid change. Unknown ids are passed through, for
  * `members.wish` to reject.
  */
-function wishesOf(
+function expandPlannedChanges(
   record: ClusterRecord,
-  wishes: readonly WishFields[],
+  wishes: readonly PlannedChangeFields[],
   status: readonly MemberStatus[],
 ): ReadonlyMap<NodeId, StagedChange> {
   const isAlive = (id: string): boolean =>
     status.some(({ member, isUp, reachableBy }) => member.id === id && (isUp || reachableBy.length > 0));
   return new Map(
     wishes.flatMap(({ id: name, replaced_by: successor, go, ...wish }) => {
-      const workers = workersOf(record, name);
-      const successors = successor === undefined ? [] : workersOf(record, successor);
+      const workers = findWorkers(record, name);
+      const successors = successor === undefined ? [] : findWorkers(record, successor);
       if (successor !== undefined && successors.length !== workers.length) {
         throw badRequest(
           `${name} has ${workers.length} workers and ${successor} has ${successors.length}: a replacement node must have the same number of workers`,
@@ -264,26 +269,34 @@ function wishesOf(
       return workers.map((worker, index): [NodeId, StagedChange] => {
         const replacedBy = successors[index];
         // A member that is being replaced leaves gracefully if it is up. Otherwise it cannot hand over its data, and is removed.
-        const going = go ?? (replacedBy === undefined ? undefined : isAlive(worker) ? 'leave' : 'remove');
-        if (going === 'leave' && !isAlive(worker) && record.members.some((member) => member.id === worker)) {
+        const departure = go ?? (replacedBy === undefined ? undefined : isAlive(worker) ? 'leave' : 'remove');
+        if (
+          departure === 'leave' &&
+          !isAlive(worker) &&
+          record.members.some((member) => member.id === worker)
+        ) {
           throw badRequest(
             `${worker} is down and can't hand over its data: start it, or remove it if it is permanently lost`,
           );
         }
         return [
           worker,
-          { ...wish, ...(going && { go: going }), ...(replacedBy === undefined ? {} : { replacedBy }) },
+          {
+            ...wish,
+            ...(departure && { go: departure }),
+            ...(replacedBy === undefined ? {} : { replacedBy }),
+          },
         ];
       });
     }),
   );
 }
 
-function workersOf({ members, removed = [] }: ClusterRecord, name: string): readonly NodeId[] {
-  const named = members.find((member) => member.id === name);
-  if (named?.node !== undefined && named.node !== named.id) {
+function findWorkers({ members, removed = [] }: ClusterRecord, name: string): readonly NodeId[] {
+  const match = members.find((member) => member.id === name);
+  if (match?.node !== undefined && match.node !== match.id) {
     throw badRequest(
-      `${name} is a worker of ${named.node}: specify ${named.node} instead, since its workers join and leave together`,
+      `${name} is a worker of ${match.node}: specify ${match.node} instead, since its workers join and leave together`,
     );
   }
   // Include removed members, since an operator can still declare them permanently lost (`/cluster/give-up`).
@@ -319,7 +332,7 @@ function clusterJson(
           (after, partition) => after.includes(member.id) && owners[partition]?.includes(member.id) !== true,
         );
         return {
-          ...placeJson(member),
+          ...memberJson(member),
           owns: partitionCount,
           will_own: next === undefined ? partitionCount : countOwnedPartitions(next.owners, member.id),
           up: isUp,
@@ -339,17 +352,18 @@ function clusterJson(
 }
 
 /** The current cluster-wide settings, in the format of nodes.json. Values in the cluster record override the configured ones. */
-function withAgreed(
-  { siblings, groups, ...others }: JoinTerms['settings'],
+function withClusterSettings(
+  { siblings, groups, ...others }: JoinConfig['settings'],
   { settings }: ClusterRecord,
-): JoinTerms['settings'] {
-  const presentGroups = settings?.groups ?? groups;
-  const present = settings?.siblings === undefined ? siblings : siblingsToJson(settings.siblings);
-  const isNone = present === undefined || (Array.isArray(present) && present.length === 0);
+): JoinConfig['settings'] {
+  const currentGroups = settings?.groups ?? groups;
+  const currentSiblings = settings?.siblings === undefined ? siblings : siblingsToJson(settings.siblings);
+  const hasNoSiblings =
+    currentSiblings === undefined || (Array.isArray(currentSiblings) && currentSiblings.length === 0);
   return {
     ...others,
-    ...(isNone ? {} : { siblings: present }),
-    ...(presentGroups === undefined ? {} : { groups: presentGroups }),
+    ...(hasNoSiblings ? {} : { siblings: currentSiblings }),
+    ...(currentGroups === undefined ? {} : { groups: currentGroups }),
   };
 }
 
@@ -372,20 +386,28 @@ function settingsJson({ record, settings }: Pick<MembersApi, 'record' | 'setting
   };
 }
 
-function placeJson(member: ClusterMember): object {
-  const { id: name, node = name, address: peers, clients, zone: where, weight: share, wish } = member;
+function memberJson(member: ClusterMember): object {
+  const {
+    id: name,
+    node = name,
+    address: peers,
+    clients,
+    zone: memberZone,
+    weight: memberWeight,
+    wish,
+  } = member;
   return {
     id: name,
     node,
     address: peers,
     clients,
-    zone: where,
-    weight: share,
-    wish: wish === undefined ? null : wishJson(wish),
+    zone: memberZone,
+    weight: memberWeight,
+    wish: wish === undefined ? null : plannedChangeJson(wish),
   };
 }
 
-function wishJson({ replacedBy, ...wish }: StagedChange): object {
+function plannedChangeJson({ replacedBy, ...wish }: StagedChange): object {
   return { ...wish, ...(replacedBy === undefined ? {} : { replaced_by: replacedBy }) };
 }
 
@@ -401,26 +423,27 @@ function planJson(node: NodeApi): object {
     bytes: bytesPerCopy === undefined ? null : Math.round(bytesPerCopy * plan.moving),
     members: plan.members.map(({ id: name, owns, willOwn }) => {
       const { wish, node: machine = name } = record.members.find((member) => member.id === name) ?? {};
-      const wished = wish === undefined ? null : wishJson(wish);
-      return { id: name, node: machine, owns, will_own: willOwn, wish: wished };
+      const plannedChange = wish === undefined ? null : plannedChangeJson(wish);
+      return { id: name, node: machine, owns, will_own: willOwn, wish: plannedChange };
     }),
     endangered: plan.endangered,
-    crowded: crowdedIn(record, plan),
+    crowded: countMultiMovePartitions(record, plan),
   };
 }
 
 /** The average size in bytes of a partition on this node's disk; undefined if the node owns no partition. */
 function partitionBytes(node: NodeApi): number | undefined {
-  const own = node.ring().partitionsPerNode.find((owner) => owner.id === node.id)?.partitions ?? 0;
-  return own === 0 ? undefined : node.storage().liveBytes / own;
+  const ownedPartitions =
+    node.ring().partitionsPerNode.find((replica) => replica.id === node.id)?.partitions ?? 0;
+  return ownedPartitions === 0 ? undefined : node.storage().liveBytes / ownedPartitions;
 }
 
 /**
  * Counts the partitions that gain more than one new owner under the plan. Requests for those partitions may have to wait until the data has
  * been transferred.
  */
-function crowdedIn({ owners }: ClusterRecord, plan: RebalancePlan): number {
+function countMultiMovePartitions({ owners }: ClusterRecord, plan: RebalancePlan): number {
   return plan.owners.filter(
-    (after, partition) => after.filter((owner) => owners[partition]?.includes(owner) !== true).length > 1,
+    (after, partition) => after.filter((replica) => owners[partition]?.includes(replica) !== true).length > 1,
   ).length;
 }

@@ -9,12 +9,12 @@ import type { RegionOffer } from '../../../core/ring/regions.ts';
 import { partitionerNames } from '../../../core/ring/partitioner.ts';
 import type { NodeApi } from '../../../replica/node-api.ts';
 import type { RegionReport } from '../../../replica/regions/regions-api.ts';
-import { wholeNumber } from '../checked-input.ts';
-import { answerChange } from './members-routes.ts';
+import { integerSchema } from '../validate-input.ts';
+import { replyToChange } from './members-routes.ts';
 import { json, route, routeWithBody, type Route } from '../route.ts';
 
 const name = z.string().refine(isNodeId, 'must consist of 1 to 64 letters, digits, _ or -');
-const texts = z.array(z.string());
+const stringList = z.array(z.string());
 const nodes = z
   .array(
     z.strictObject({
@@ -30,34 +30,34 @@ const nodes = z
  */
 export const offerFields = {
   id: z.string().refine(isClusterId, 'must have 32 hexadecimal digits').exactOptional(),
-  founding: wholeNumber(0),
-  version: wholeNumber(0),
-  level: wholeNumber(1),
-  partitions: wholeNumber(1),
+  founding: integerSchema(0),
+  version: integerSchema(0),
+  level: integerSchema(1),
+  partitions: integerSchema(1),
   partitioner: z.enum(partitionerNames).exactOptional(),
-  quorum: z.object({ n: wholeNumber(1), r: wholeNumber(1), w: wholeNumber(1) }),
+  quorum: z.object({ n: integerSchema(1), r: integerSchema(1), w: integerSchema(1) }),
   nodes,
   settings: z.strictObject({
     siblings: z.array(
       z.strictObject({
         prefix: z.string(),
         redis: z.enum(['refuse', 'newest']),
-        sinceMs: wholeNumber(0).exactOptional(),
-        groups: texts.exactOptional(),
+        sinceMs: integerSchema(0).exactOptional(),
+        groups: stringList.exactOptional(),
       }),
     ),
-    groups: texts,
-    wholeGroups: texts,
+    groups: stringList,
+    wholeGroups: stringList,
   }),
 } as const;
 
-const meetBody = z.strictObject({
+const addRegionBody = z.strictObject({
   here: name,
   home: name,
   is_empty: z.boolean(),
   other: z.strictObject({ name, ...offerFields }),
 });
-const partBody = z.strictObject({ name, accept_loss: z.boolean().exactOptional() });
+const removeRegionBody = z.strictObject({ name, accept_loss: z.boolean().exactOptional() });
 
 export function regionsRoutes(node: NodeApi): readonly Route[] {
   const { regions } = node.members;
@@ -65,22 +65,22 @@ export function regionsRoutes(node: NodeApi): readonly Route[] {
     route('GET /cluster/regions', 'monitor', () => {
       const { here = null, home = null } = regions.regions ?? {};
       const offer: RegionOffer = regions.offer();
-      return json({ here, home, others: regions.status().map(otherJson), offer });
+      return json({ here, home, others: regions.status().map(remoteRegionJson), offer });
     }),
-    routeWithBody('POST /cluster/regions', 'admin', meetBody, ({ body, reply }) =>
-      answerChange(reply, async () => {
-        const { is_empty: isEmpty, ...meeting } = body;
+    routeWithBody('POST /cluster/regions', 'admin', addRegionBody, ({ body, reply }) =>
+      replyToChange(reply, async () => {
+        const { is_empty: isEmpty, ...link } = body;
         if ((node.caches?.settings.caches.length ?? 0) > 0) {
           throw badRequest(
-            `${meeting.here} has cache limits, and evictions are not replicated between regions: remove the cache limits first`,
+            `${link.here} has cache limits, and evictions are not replicated between regions: remove the cache limits first`,
           );
         }
-        const { version } = await regions.connect({ ...meeting, isEmpty });
+        const { version } = await regions.connect({ ...link, isEmpty });
         return { version };
       }),
     ),
-    routeWithBody('POST /cluster/regions/remove', 'admin', partBody, ({ body, reply }) =>
-      answerChange(reply, async () => {
+    routeWithBody('POST /cluster/regions/remove', 'admin', removeRegionBody, ({ body, reply }) =>
+      replyToChange(reply, async () => {
         const { version } = await regions.remove({ name: body.name, acceptLoss: body.accept_loss === true });
         return { version };
       }),
@@ -88,25 +88,25 @@ export function regionsRoutes(node: NodeApi): readonly Route[] {
   ];
 }
 
-function otherJson(region: RegionReport): object {
-  const { nodes: all, up, silentMs, problem, isAuthoritative, localLag, lag, clockAheadMs } = region;
+function remoteRegionJson(region: RegionReport): object {
+  const { nodes: remoteNodes, up, silentMs, problem, isAuthoritative, localLag, lag, clockAheadMs } = region;
   return {
     name: region.name,
-    nodes: all.map(({ id }) => id),
+    nodes: remoteNodes.map(({ id }) => id),
     up,
     silent_ms: silentMs === undefined ? null : Math.round(silentMs),
     problem,
     has_all: isAuthoritative,
-    behind_ms: ageJson(localLag?.ms),
+    behind_ms: lagJson(localLag?.ms),
     behind_partitions: localLag?.partitions ?? null,
-    lag_ms: ageJson(lag?.ms),
+    lag_ms: lagJson(lag?.ms),
     lag_partitions: lag?.partitions ?? null,
     clock_ahead_ms: Math.round(clockAheadMs),
   };
 }
 
 /** A replication lag in milliseconds, as JSON. It is -1 if the region has never caught up, and null if no node has reported the lag. */
-function ageJson(ms: number | undefined): number | null {
+function lagJson(ms: number | undefined): number | null {
   if (ms === undefined) return null;
   return ms === Infinity ? -1 : Math.round(ms);
 }

@@ -9,21 +9,25 @@ type RingSource = Pick<NodeApi, 'id' | 'partitioner'> & {
 };
 
 export function ringRoute(node: RingSource): Route {
-  return route('GET /ring', 'user', () => json(ringForClients(node)));
+  return route('GET /ring', 'user', () => json(buildClientRing(node)));
 }
 
 /**
  * Builds the body of `GET /ring`. Each worker process of a node is a cluster member, but they share one address and so appear as one entry.
  */
-export function ringForClients({ id, partitioner, members }: RingSource): Ring {
+export function buildClientRing({ id, partitioner, members }: RingSource): Ring {
   const { record, settings } = members;
   const addresses = [...new Set(record.members.map(({ clients }) => clients))];
-  const places = new Map(record.members.map((member) => [member.id, addresses.indexOf(member.clients)]));
+  const addressIndexes = new Map(
+    record.members.map((member) => [member.id, addresses.indexOf(member.clients)]),
+  );
   return {
     cluster_id: record.id ?? null,
-    self: places.get(id) ?? -1,
+    self: addressIndexes.get(id) ?? -1,
     addresses,
-    replicas: record.owners.map((owners) => [...new Set(owners.flatMap((owner) => places.get(owner) ?? []))]),
+    replicas: record.owners.map((replicaIds) => [
+      ...new Set(replicaIds.flatMap((replicaId) => addressIndexes.get(replicaId) ?? [])),
+    ]),
     groups: [...settings.groups],
     partitioner: partitioner.name,
   };

@@ -7,50 +7,51 @@ import { TimeSlices } from '../../operations/time-slices.ts';
 export type ParsedCommand = readonly Buffer[] | string;
 
 /** The argument types that a route accepts. */
-export interface ArgumentForm {
+export interface ArgumentCodec {
   /** Describes the accepted types. In error messages it follows "it must be". */
   readonly allowed: string;
   /** Converts a value that is neither a string nor a number to bytes; undefined if its type is not accepted. */
-  readonly otherBytes: (value: unknown) => Buffer | undefined;
+  readonly encodeOther: (value: unknown) => Buffer | undefined;
 }
 
 /** Parses each command independently. An invalid command produces an error string, and costs no more to process than a valid one. */
 export async function parseCommands(
   commands: readonly unknown[],
-  form: ArgumentForm,
+  codec: ArgumentCodec,
 ): Promise<readonly ParsedCommand[]> {
   const slices = new TimeSlices();
   const parsed: ParsedCommand[] = [];
   for (const command of commands) {
     if (!Array.isArray(command) || command.length === 0)
       parsed.push('a command must be an array with its name and arguments');
-    else if (command.length > clientLimits.redisArgumentsMax) parsed.push(tooMany);
-    else parsed.push(await parseArguments(command, form, slices));
+    else if (command.length > clientLimits.redisArgumentsMax) parsed.push(tooManyArguments);
+    else parsed.push(await parseArguments(command, codec, slices));
     if (slices.isExpired) await slices.next();
   }
   return parsed;
 }
 
-const tooMany = `a command may have at most ${clientLimits.redisArgumentsMax} arguments`;
+const tooManyArguments = `a command may have at most ${clientLimits.redisArgumentsMax} arguments`;
 
 async function parseArguments(
   command: readonly unknown[],
-  form: ArgumentForm,
+  codec: ArgumentCodec,
   slices: TimeSlices,
 ): Promise<ParsedCommand> {
-  const words: Buffer[] = [];
+  const args: Buffer[] = [];
   for (const value of command) {
-    const word =
+    const arg =
       typeof value === 'string' || typeof value === 'number'
         ? Buffer.from(String(value))
-        : form.otherBytes(value);
-    if (word === undefined) return `argument ${words.length} is ${kindOf(value)}; it must be ${form.allowed}`;
-    if (words.push(word) % 1_024 === 0 && slices.isExpired) await slices.next();
+        : codec.encodeOther(value);
+    if (arg === undefined)
+      return `argument ${args.length} is ${describeType(value)}; it must be ${codec.allowed}`;
+    if (args.push(arg) % 1_024 === 0 && slices.isExpired) await slices.next();
   }
-  return words;
+  return args;
 }
 
-function kindOf(value: unknown): string {
+function describeType(value: unknown): string {
   if (Array.isArray(value)) return 'an array';
   return typeof value === 'object' && value !== null ? 'an object' : JSON.stringify(value);
 }

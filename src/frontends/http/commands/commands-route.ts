@@ -9,19 +9,19 @@ import { badRequest, StoreError } from '../../../core/errors.ts';
 import { deadlineRefusal } from '../../../replica/requests/api/write-validation.ts';
 import type { RedisGateway } from '../../operations/redis-gateway.ts';
 import { decodeBase64 } from '../../values/json-key.ts';
-import { checkedInput } from '../checked-input.ts';
-import { parseCommands, type ArgumentForm } from './command-arguments.ts';
+import { validateInput } from '../validate-input.ts';
+import { parseCommands, type ArgumentCodec } from './command-arguments.ts';
 import {
   arrayJson,
-  bytesOfJson,
+  jsonToBuffer,
   fieldJson,
-  losslessForm,
+  losslessEncoding,
   ReplyReader,
-  type JsonPieces,
+  type JsonChunks,
 } from './redis-reply-json.ts';
 import { json, jsonType, route, routeWithCommands, type Route } from '../route.ts';
 
-function bodyOf<Command extends z.ZodType>(command: Command) {
+function bodySchema<Command extends z.ZodType>(command: Command) {
   return z.strictObject({
     commands: z.array(command).min(1).max(1_000),
     /** Whether to run the commands as one transaction, like `MULTI` … `EXEC`. */
@@ -29,14 +29,14 @@ function bodyOf<Command extends z.ZodType>(command: Command) {
   });
 }
 
-const described = bodyOf(
+const documentedSchema = bodySchema(
   z.array(z.union([z.string(), z.number(), z.strictObject({ base64: z.string() })])).min(1),
 );
-const checked = bodyOf(z.unknown());
+const validationSchema = bodySchema(z.unknown());
 
-const argumentForm: ArgumentForm = {
+const argumentCodec: ArgumentCodec = {
   allowed: 'a string, a number or {"base64":"…"}',
-  otherBytes: (value) => {
+  encodeOther: (value) => {
     if (typeof value !== 'object' || value === null || !('base64' in value)) return undefined;
     if (typeof value.base64 !== 'string' || Object.keys(value).length > 1) return undefined;
     return Buffer.from(decodeBase64(value.base64, 'base64'));
@@ -48,22 +48,30 @@ export function commandsRoutes(
   bodyBytesMax: number,
   wallNow: () => number,
 ): readonly Route[] {
-  const running = routeWithCommands('POST /commands', described, bodyBytesMax, async ({ body, reply }) => {
-    const { commands, together: areTogether = false } = checkedInput(checked, body);
-    const calls = (await parseCommands(commands, argumentForm)).map((command, at) => {
-      if (typeof command === 'string') throw badRequest(`commands.${at}: ${command}`);
-      return command;
-    });
-    // Do not run the commands after the client's deadline, since it may already have retried through another node.
-    if (wallNow() > (reply.clientDeadlineMs ?? Infinity))
-      throw new StoreError(deadlineRefusal.code, deadlineRefusal.message);
-    const { user, remoteAddress: address, reservation } = reply;
-    const replies = await redis.run({ calls, isTransaction: areTogether, user, address, reservation });
-    return { type: jsonType, body: await bytesOfJson(fieldJson('replies', arrayJson(eachReply(replies)))) };
-  });
-  return [running, route('GET /commands', 'user', () => json({ commands: redis.commands }))];
+  const runRoute = routeWithCommands(
+    'POST /commands',
+    documentedSchema,
+    bodyBytesMax,
+    async ({ body, reply }) => {
+      const { commands, together: isTransaction = false } = validateInput(validationSchema, body);
+      const calls = (await parseCommands(commands, argumentCodec)).map((command, index) => {
+        if (typeof command === 'string') throw badRequest(`commands.${index}: ${command}`);
+        return command;
+      });
+      // Do not run the commands after the client's deadline, since it may already have retried through another node.
+      if (wallNow() > (reply.clientDeadlineMs ?? Infinity))
+        throw new StoreError(deadlineRefusal.code, deadlineRefusal.message);
+      const { user, remoteAddress: address, reservation } = reply;
+      const replies = await redis.run({ calls, isTransaction, user, address, reservation });
+      return {
+        type: jsonType,
+        body: await jsonToBuffer(fieldJson('replies', arrayJson(eachReply(replies)))),
+      };
+    },
+  );
+  return [runRoute, route('GET /commands', 'user', () => json({ commands: redis.commands }))];
 }
 
-function* eachReply(replies: Buffer): Iterable<JsonPieces> {
-  for (const reader = new ReplyReader(replies); !reader.isDone;) yield reader.json(losslessForm);
+function* eachReply(replies: Buffer): Iterable<JsonChunks> {
+  for (const reader = new ReplyReader(replies); !reader.isDone;) yield reader.readJson(losslessEncoding);
 }

@@ -3,7 +3,7 @@ import { isUtf8 } from 'node:buffer';
 import { test } from 'node:test';
 import fc from 'fast-check';
 
-import { bytesOfJson, losslessForm, ReplyReader } from './redis-reply-json.ts';
+import { jsonToBuffer, losslessEncoding, ReplyReader } from './redis-reply-json.ts';
 
 type Value = Buffer | bigint | null | readonly Value[];
 
@@ -23,7 +23,10 @@ function expected(value: Value): unknown {
 
 async function check(value: Value): Promise<void> {
   const reader = new ReplyReader(encoded(value));
-  assert.deepEqual(JSON.parse(String(await bytesOfJson(reader.json(losslessForm)))), expected(value));
+  assert.deepEqual(
+    JSON.parse(String(await jsonToBuffer(reader.readJson(losslessEncoding)))),
+    expected(value),
+  );
   assert.ok(reader.isDone);
 }
 

@@ -10,124 +10,128 @@ import { StringDecoder } from 'node:string_decoder';
 import { TimeSlices } from '../../operations/time-slices.ts';
 
 /** Pieces of JSON text. */
-export type JsonPieces = Iterable<string>;
+export type JsonChunks = Iterable<string>;
 
 /** How a route encodes Redis strings and errors as JSON. */
-export interface ReplyForm {
-  readonly string: (bytes: Buffer) => JsonPieces;
-  readonly error: (text: Buffer) => JsonPieces;
+export interface ReplyEncoding {
+  readonly string: (bytes: Buffer) => JsonChunks;
+  readonly error: (text: Buffer) => JsonChunks;
 }
 
 /** The chunk size for encoding large strings. It is a multiple of three, so that base64 chunks can be concatenated without padding. */
-const pieceBytes = 48 * 1024;
+const chunkBytes = 48 * 1024;
 const carriageReturn = 0x0d;
 
 /** Reads RESP2 replies sequentially from a buffer. */
 export class ReplyReader {
   readonly #bytes: Buffer;
-  #at = 0;
+  #offset = 0;
 
   constructor(bytes: Buffer) {
     this.#bytes = bytes;
   }
 
   get isDone(): boolean {
-    return this.#at >= this.#bytes.length;
+    return this.#offset >= this.#bytes.length;
   }
 
   /** The type marker of the next reply, such as `-` for an error. */
   get nextType(): string {
-    return String.fromCharCode(this.#bytes[this.#at] ?? 0);
+    return String.fromCharCode(this.#bytes[this.#offset] ?? 0);
   }
 
   /**
    * Reads the first line of the next reply, without its type marker. For an array this consumes only the header, so its elements are read
    * next.
    */
-  line(): Buffer {
-    const [start, end] = [this.#at + 1, this.#bytes.indexOf(carriageReturn, this.#at)];
-    this.#at = end < 0 ? this.#bytes.length : end + 2;
+  readLine(): Buffer {
+    const [start, end] = [this.#offset + 1, this.#bytes.indexOf(carriageReturn, this.#offset)];
+    this.#offset = end < 0 ? this.#bytes.length : end + 2;
     return this.#bytes.subarray(start, end);
   }
 
   /** Reads the next reply as JSON. Avoids recursion, because a script can return deeply nested arrays. */
-  *json(form: ReplyForm): JsonPieces {
+  *readJson(encoding: ReplyEncoding): JsonChunks {
     /** The number of items still to be read in each open array. */
-    const lacking: number[] = [];
+    const remainingCounts: number[] = [];
     do {
       const type = this.nextType;
-      const line = this.line();
+      const line = this.readLine();
       const number = type === '+' || type === '-' ? 0 : Number(line.toString('latin1'));
       if (type === '*' && number > 0) {
-        lacking.push(number);
+        remainingCounts.push(number);
         yield '[';
         continue;
       }
-      yield* this.#scalar(type, line, number, form);
-      for (let left = lacking.pop(); left !== undefined; left = lacking.pop()) {
-        yield left > 1 ? ',' : ']';
-        if (left === 1) continue;
-        lacking.push(left - 1);
+      yield* this.#readScalar(type, line, number, encoding);
+      for (
+        let remaining = remainingCounts.pop();
+        remaining !== undefined;
+        remaining = remainingCounts.pop()
+      ) {
+        yield remaining > 1 ? ',' : ']';
+        if (remaining === 1) continue;
+        remainingCounts.push(remaining - 1);
         break;
       }
-    } while (lacking.length > 0);
+    } while (remainingCounts.length > 0);
   }
 
-  #scalar(type: string, line: Buffer, number: number, form: ReplyForm): JsonPieces {
-    if (type === '-') return form.error(line);
+  #readScalar(type: string, line: Buffer, number: number, encoding: ReplyEncoding): JsonChunks {
+    if (type === '-') return encoding.error(line);
     if (type === ':' && Number.isSafeInteger(number)) return [String(number)];
-    if (type === ':' || type === '+') return form.string(line);
+    if (type === ':' || type === '+') return encoding.string(line);
     if (number < 0) return ['null'];
     if (type === '*') return ['[]'];
-    const start = this.#at;
-    this.#at += number + 2;
-    return form.string(this.#bytes.subarray(start, start + number));
+    const start = this.#offset;
+    this.#offset += number + 2;
+    return encoding.string(this.#bytes.subarray(start, start + number));
   }
 }
 
 /** Encodes bytes as a JSON string. Invalid UTF-8 sequences become U+FFFD. */
-export function textJson(bytes: Buffer): JsonPieces {
-  if (bytes.length <= pieceBytes) return [JSON.stringify(bytes.toString())];
+export function textJson(bytes: Buffer): JsonChunks {
+  if (bytes.length <= chunkBytes) return [JSON.stringify(bytes.toString())];
   const decoder = new StringDecoder();
-  return stringInPieces(bytes, (piece, isLast) =>
-    JSON.stringify(isLast ? decoder.end(piece) : decoder.write(piece)).slice(1, -1),
+  return encodeStringInChunks(bytes, (chunk, isLast) =>
+    JSON.stringify(isLast ? decoder.end(chunk) : decoder.write(chunk)).slice(1, -1),
   );
 }
 
-export function base64Json(bytes: Buffer): JsonPieces {
-  return stringInPieces(bytes, (piece) => piece.toString('base64'));
+export function base64Json(bytes: Buffer): JsonChunks {
+  return encodeStringInChunks(bytes, (chunk) => chunk.toString('base64'));
 }
 
 /** Encodes a JSON object with a single field. */
-export function* fieldJson(name: string, value: JsonPieces): JsonPieces {
+export function* fieldJson(name: string, value: JsonChunks): JsonChunks {
   yield `{"${name}":`;
   yield* value;
   yield '}';
 }
 
-export function* arrayJson(items: Iterable<JsonPieces>): JsonPieces {
-  let before = '[';
+export function* arrayJson(items: Iterable<JsonChunks>): JsonChunks {
+  let separator = '[';
   for (const item of items) {
-    yield before;
+    yield separator;
     yield* item;
-    before = ',';
+    separator = ',';
   }
-  yield before === '[' ? '[]' : ']';
+  yield separator === '[' ? '[]' : ']';
 }
 
 /** The encoding used by `/commands`: a string that is not valid UTF-8 becomes `{"base64":"…"}`, and an error becomes `{"error":"…"}`. */
-export const losslessForm: ReplyForm = {
+export const losslessEncoding: ReplyEncoding = {
   string: (bytes) => (isUtf8(bytes) ? textJson(bytes) : fieldJson('base64', base64Json(bytes))),
   error: (text) => fieldJson('error', textJson(text)),
 };
 
 /** Concatenates the pieces into an off-heap buffer, yielding to the event loop periodically. */
-export async function bytesOfJson(pieces: JsonPieces): Promise<Buffer> {
+export async function jsonToBuffer(jsonChunks: JsonChunks): Promise<Buffer> {
   const slices = new TimeSlices();
   const chunks: Buffer[] = [];
   let text = '';
-  for (const piece of pieces) {
-    text += piece;
+  for (const chunk of jsonChunks) {
+    text += chunk;
     if (text.length < 16_384) continue;
     chunks.push(Buffer.from(text));
     text = '';
@@ -136,9 +140,12 @@ export async function bytesOfJson(pieces: JsonPieces): Promise<Buffer> {
   return Buffer.concat([...chunks, Buffer.from(text)]);
 }
 
-function* stringInPieces(bytes: Buffer, encode: (piece: Buffer, isLast: boolean) => string): JsonPieces {
+function* encodeStringInChunks(
+  bytes: Buffer,
+  encode: (chunk: Buffer, isLast: boolean) => string,
+): JsonChunks {
   yield '"';
-  for (let at = 0; at < bytes.length; at += pieceBytes)
-    yield encode(bytes.subarray(at, at + pieceBytes), at + pieceBytes >= bytes.length);
+  for (let offset = 0; offset < bytes.length; offset += chunkBytes)
+    yield encode(bytes.subarray(offset, offset + chunkBytes), offset + chunkBytes >= bytes.length);
   yield '"';
 }

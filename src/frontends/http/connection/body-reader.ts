@@ -31,14 +31,14 @@ export interface BodyReply {
   awaitsContinue: boolean;
   writeContinue(): void;
   /** The request's connection; undefined until the connection has accepted the request. */
-  readonly clientConnection: { receiving(body: PendingBody | undefined): void } | undefined;
+  readonly clientConnection: { setPendingBody(body: PendingBody | undefined): void } | undefined;
 }
 
 /**
  * The buffer's growth factor when the length is declared. It is large because growing the buffer (copying, and zeroing new memory)
  * dominates the cost of receiving a large body.
  */
-const announcedGrowthFactor = 8;
+const declaredGrowthFactor = 8;
 const noBytes = new Uint8Array(0);
 
 /**
@@ -59,7 +59,7 @@ export class BodyReader implements PendingBody {
   readonly #load: FrontendLoad;
   readonly #limits: BodyLimits;
   /** The length declared in `Content-Length`; NaN for a chunked body. */
-  readonly #announcedBytes: number;
+  readonly #declaredBytes: number;
   #buffer: Uint8Array = noBytes;
   /** Whether this reader allocated the buffer. False while the buffer is still the parser's first chunk. */
   #isOwnBuffer = false;
@@ -73,7 +73,7 @@ export class BodyReader implements PendingBody {
     this.#reply = reply;
     this.#load = load;
     this.#limits = limits;
-    this.#announcedBytes = Number(request.headers['content-length'] ?? Number.NaN);
+    this.#declaredBytes = Number(request.headers['content-length'] ?? Number.NaN);
   }
 
   get complete(): boolean {
@@ -89,7 +89,7 @@ export class BodyReader implements PendingBody {
       this.#resolve = resolve;
       this.#reject = reject;
       this.#request.on('data', this.#onData).on('end', this.#onEnd).on('close', this.#onClose);
-      this.#reply.clientConnection?.receiving(this);
+      this.#reply.clientConnection?.setPendingBody(this);
     });
   }
 
@@ -122,8 +122,8 @@ export class BodyReader implements PendingBody {
   readonly #onEnd = (): void => {
     if (this.#settled) return;
     this.#settle();
-    const whole = this.#length === this.#buffer.length;
-    this.#resolve(whole ? this.#buffer : this.#buffer.subarray(0, this.#length));
+    const isFull = this.#length === this.#buffer.length;
+    this.#resolve(isFull ? this.#buffer : this.#buffer.subarray(0, this.#length));
   };
 
   readonly #onClose = (): void => {
@@ -135,14 +135,14 @@ export class BodyReader implements PendingBody {
   /** Marks the read as finished. The listeners stay attached: removing them is slower than letting them fire and return early. */
   #settle(): void {
     this.#settled = true;
-    this.#reply.clientConnection?.receiving(undefined);
+    this.#reply.clientConnection?.setPendingBody(undefined);
   }
 
   /** Grows the buffer to at least `length` bytes. Returns false if the budget is exhausted. */
   #grow(length: number): boolean {
-    const isAnnounced = !Number.isNaN(this.#announcedBytes);
-    const end = isAnnounced ? this.#announcedBytes : this.#limits.bodyBytesMax;
-    const factor = isAnnounced ? announcedGrowthFactor : 2;
+    const isDeclared = !Number.isNaN(this.#declaredBytes);
+    const end = isDeclared ? this.#declaredBytes : this.#limits.bodyBytesMax;
+    const factor = isDeclared ? declaredGrowthFactor : 2;
     const capacity = Math.max(length, Math.min(factor * this.#buffer.length, end));
     if (!this.#charge(capacity - this.#buffer.length)) return false;
     const buffer = Buffer.allocUnsafeSlow(capacity);

@@ -131,7 +131,7 @@ test('nothing more is read from a connection while its requests wait', async (t)
 });
 
 test('a connection that exceeds the limit of held requests is closed', async (t) => {
-  const harness = await startHarness(t, { limits: { heldMax: 10 } });
+  const harness = await startHarness(t, { limits: { queuedMax: 10 } });
   const reads = holdReads(harness.node);
   const client = await harness.connect();
   client.send(

@@ -19,16 +19,16 @@ import type { ReplyBudget } from '../../memory/reply-budget.ts';
 import { ReplyAccount } from '../../memory/reservation.ts';
 import type { PendingBody } from './body-reader.ts';
 import type { ClientReply, ReplyConnection } from './client-reply.ts';
-import { refuseUndone, renderError, type ErrorReply } from './error-reply.ts';
+import { refuseNotApplied, renderError, type ErrorReply } from './error-reply.ts';
 import type { FrontendLoad } from '../kv/key-exchange.ts';
 import { STATUS_CODES } from './node-http.ts';
-import type { NotedReplies } from '../kv/recorded-replies.ts';
+import type { RecordedReplies } from '../kv/recorded-replies.ts';
 
 export interface PipelineLimits {
   /** Maximum unfinished requests per connection. A request counts from when it starts until its reply is flushed. */
   readonly pipelineMax: number;
   /** Maximum held (queued) requests per connection. */
-  readonly heldMax: number;
+  readonly queuedMax: number;
   readonly outputBytesMax: number;
   /** Maximum running and held requests across all connections. */
   readonly requestsMax: number;
@@ -45,9 +45,9 @@ export interface ConnectionContext {
   readonly load: FrontendLoad;
   readonly replyBudget: ReplyBudget;
   readonly observer: Observer;
-  readonly notes: NotedReplies;
+  readonly recordedReplies: RecordedReplies;
   /** Whether the node's admission queue is so long that a connection should run only one request at a time. */
-  readonly isCrowded: () => boolean;
+  readonly isSaturated: () => boolean;
   /** Handles a request once it is allowed to start. The reply may be sent asynchronously. */
   readonly serve: (reply: ClientReply) => void;
 }
@@ -61,7 +61,7 @@ const { replyUncountedBytesMax, replySmallBytesMax } = clientLimits;
  * Times a client that holds reply memory and reads nothing. It has `stallMs`, like any client, but only `readStallMs` while other requests
  * are waiting for memory.
  */
-export class ReadStall {
+export class ReadStallTimer {
   readonly #socket: Socket;
   readonly #context: Pick<ConnectionContext, 'limits' | 'replyBudget'>;
   #stalledMs = 0;
@@ -72,7 +72,7 @@ export class ReadStall {
   }
 
   /** Starts timing, when a large reply is written. */
-  watch(): void {
+  start(): void {
     this.#stalledMs = 0;
     this.#socket.setTimeout(this.#periodMs);
   }
@@ -82,7 +82,7 @@ export class ReadStall {
   }
 
   /** Called when the socket times out. Restarts the timeout if the client has time left. */
-  isTooLong(): boolean {
+  hasExpired(): boolean {
     const { limits, replyBudget } = this.#context;
     this.#stalledMs += this.#socket.timeout ?? 0;
     if (replyBudget.waiterCount > 0 || this.#stalledMs >= limits.stallMs) return true;
@@ -93,14 +93,14 @@ export class ReadStall {
 
 export class ClientConnection implements ReplyConnection {
   readonly account: ReplyAccount;
-  readonly #stall: ReadStall;
+  readonly #stall: ReadStallTimer;
   readonly #socket: Socket;
   readonly #context: ConnectionContext;
-  #held: ClientReply[] = [];
+  #queue: ClientReply[] = [];
   #running = 0;
   /** Whether a request other than GET or HEAD is running. If so, no other request may start. */
   #writing = false;
-  #answered = 0;
+  #unflushed = 0;
   #queuedBytes = 0;
   #body: PendingBody | undefined;
   #failure: ErrorReply | undefined;
@@ -108,19 +108,19 @@ export class ClientConnection implements ReplyConnection {
   #paused = false;
   #stalled = false;
   #abandoned = false;
-  #gone = false;
+  #isClosed = false;
   #usedAtMs = Date.now();
 
   constructor(socket: Socket, context: ConnectionContext) {
     this.#socket = socket;
     this.#context = context;
     this.account = new ReplyAccount(context.replyBudget);
-    this.#stall = new ReadStall(socket, context);
+    this.#stall = new ReadStallTimer(socket, context);
     // The parser resumes the socket when a message ends or the output drains. Pause it again while requests are held.
     socket.on('resume', () => {
       if (this.#paused) socket.pause();
     });
-    socket.on('close', () => this.#settle());
+    socket.on('close', () => this.#onSocketClosed());
   }
 
   /** Whether the connection has failed, so that no further request can be read from it. */
@@ -129,7 +129,7 @@ export class ClientConnection implements ReplyConnection {
   }
 
   get idleSinceMs(): number | undefined {
-    return this.#running + this.#answered + this.#held.length === 0 ? this.#usedAtMs : undefined;
+    return this.#running + this.#unflushed + this.#queue.length === 0 ? this.#usedAtMs : undefined;
   }
 
   get lingerMs(): number {
@@ -146,40 +146,40 @@ export class ClientConnection implements ReplyConnection {
     if (this.#abandoned || this.#failure !== undefined || this.#socket.destroyed) return;
     const { limits, load } = this.#context;
     reply.clientConnection = this;
-    reply.on('close', replyClosed);
+    reply.on('close', onReplyClose);
     load.requests++;
-    if (this.#held.length === 0 && this.#mayStart(reply)) return this.#begin(reply);
-    this.#held.push(reply);
-    if (this.#held.length > limits.heldMax || load.requests > limits.requestsMax) {
+    if (this.#queue.length === 0 && this.#canStart(reply)) return this.#start(reply);
+    this.#queue.push(reply);
+    if (this.#queue.length > limits.queuedMax || load.requests > limits.requestsMax) {
       return this.#disconnect('pipelined_too_many');
     }
     this.#updateReading();
   }
 
   /** Called just before a handler writes a reply with a body of `bodyBytes` bytes to the socket. */
-  answering(reply: ClientReply, bodyBytes: number): void {
-    if (this.#gone || reply.phase !== 'running') return;
+  onReplying(reply: ClientReply, bodyBytes: number): void {
+    if (this.#isClosed || reply.phase !== 'running') return;
     reply.phase = 'answered';
-    this.#context.notes.note(reply, performance.now() - reply.beganAtMs, reply.failure);
+    this.#context.recordedReplies.record(reply, performance.now() - reply.startedAtMs, reply.failure);
     reply.queuedBytes = bodyBytes + replyOverheadBytes;
-    if (bodyBytes > replyUncountedBytesMax || reply.reserved !== undefined)
+    if (bodyBytes > replyUncountedBytesMax || reply.activeReservation !== undefined)
       reply.reservation.resize(bodyBytes);
-    if (bodyBytes > replySmallBytesMax) this.#stall.watch();
+    if (bodyBytes > replySmallBytesMax) this.#stall.start();
     this.#running--;
     this.#writing = false;
-    this.#answered++;
+    this.#unflushed++;
     this.#queuedBytes += reply.queuedBytes;
     this.#context.load.requests--;
     this.#context.load.outputBytes += reply.queuedBytes;
   }
 
   /** Called when a reply has been flushed or discarded. */
-  closed(reply: ClientReply): void {
-    if (this.#gone) return;
+  onReplyClosed(reply: ClientReply): void {
+    if (this.#isClosed) return;
     const { load } = this.#context;
-    reply.reserved?.release();
+    reply.activeReservation?.release();
     if (reply.phase === 'answered') {
-      this.#answered--;
+      this.#unflushed--;
       this.#queuedBytes -= reply.queuedBytes;
       load.outputBytes -= reply.queuedBytes;
     } else if (reply.phase !== 'closed') {
@@ -201,18 +201,18 @@ export class ClientConnection implements ReplyConnection {
     if (this.#pumping) return;
     this.#pumping = true;
     for (;;) {
-      const next = this.#held[0];
-      if (next === undefined || !this.#mayStart(next)) break;
-      this.#held.shift();
-      this.#begin(next);
+      const next = this.#queue[0];
+      if (next === undefined || !this.#canStart(next)) break;
+      this.#queue.shift();
+      this.#start(next);
     }
     this.#pumping = false;
     this.#updateReading();
-    if (this.#running + this.#answered + this.#held.length === 0) this.#idle();
+    if (this.#running + this.#unflushed + this.#queue.length === 0) this.#onIdle();
   }
 
   /** Registers the body being received, so that it can be aborted if the client sends invalid data or stalls. */
-  receiving(body: PendingBody | undefined): void {
+  setPendingBody(body: PendingBody | undefined): void {
     this.#body = body;
     if (body !== undefined && this.#failure !== undefined) failIncomplete(body, this.#failure);
   }
@@ -223,27 +223,27 @@ export class ClientConnection implements ReplyConnection {
     this.#failure = error;
     if (this.#body !== undefined) failIncomplete(this.#body, error);
     this.#updateReading();
-    if (this.#running + this.#answered + this.#held.length === 0) this.#idle();
+    if (this.#running + this.#unflushed + this.#queue.length === 0) this.#onIdle();
   }
 
   /** Drops the held requests and ignores later ones. Called before a reply with `Connection: close` is sent. */
   abandon(): void {
     this.#abandoned = true;
-    this.#context.load.requests -= this.#held.length;
-    this.#held = [];
+    this.#context.load.requests -= this.#queue.length;
+    this.#queue = [];
     this.#updateReading();
   }
 
   /** Called when the socket's idle timeout expires. */
-  timedOut(): void {
+  onTimeout(): void {
     if (this.#body?.complete === false) {
       this.fail({ code: 'REQUEST_TIMEOUT', message: 'the body did not arrive in time' });
-    } else if (this.#answered > 0 && this.account.bytes > 0 && this.#socket.writableLength > 0) {
-      if (this.#stalled || this.#stall.isTooLong()) this.#disconnect('not_reading');
+    } else if (this.#unflushed > 0 && this.account.bytes > 0 && this.#socket.writableLength > 0) {
+      if (this.#stalled || this.#stall.hasExpired()) this.#disconnect('not_reading');
     } else if (this.#running > 0) {
       // The client is waiting for this node's reply, so restart the timeout.
       this.#socket.setTimeout(this.#context.limits.stallMs);
-    } else if (this.#answered > 0) {
+    } else if (this.#unflushed > 0) {
       this.#disconnect('not_reading');
     } else {
       this.#socket.destroy();
@@ -252,31 +252,31 @@ export class ClientConnection implements ReplyConnection {
 
   /** Called on node shutdown. Closes the connection now if it is idle; otherwise it closes after the last reply. */
   stop(): void {
-    if (this.#running + this.#answered + this.#held.length === 0) this.#socket.destroySoon();
+    if (this.#running + this.#unflushed + this.#queue.length === 0) this.#socket.destroySoon();
   }
 
   destroy(): void {
     this.#socket.destroy();
   }
 
-  #mayStart(reply: ClientReply): boolean {
+  #canStart(reply: ClientReply): boolean {
     const { limits } = this.#context;
-    if (this.#writing || this.#running + this.#answered >= limits.pipelineMax) return false;
-    if (this.#running > 0 && (!isRead(reply) || this.#context.isCrowded())) return false;
+    if (this.#writing || this.#running + this.#unflushed >= limits.pipelineMax) return false;
+    if (this.#running > 0 && (!isRead(reply) || this.#context.isSaturated())) return false;
     const reserved = (this.#running + 1) * limits.replyBytesMax;
-    return this.#queuedBytes + reserved <= limits.outputBytesMax || this.#running + this.#answered === 0;
+    return this.#queuedBytes + reserved <= limits.outputBytesMax || this.#running + this.#unflushed === 0;
   }
 
-  #begin(reply: ClientReply): void {
+  #start(reply: ClientReply): void {
     const { limits, load, serve } = this.#context;
     reply.phase = 'running';
-    reply.beganAtMs = performance.now();
+    reply.startedAtMs = performance.now();
     this.#running++;
     this.#writing = !isRead(reply);
     if (load.stopping) {
-      refuseUndone(reply, { code: 'STOPPING', message: 'this node is stopping; use another node' });
+      refuseNotApplied(reply, { code: 'STOPPING', message: 'this node is stopping; use another node' });
     } else if (load.requests > limits.requestsMax) {
-      refuseUndone(reply, { code: 'OVERLOADED', message: 'this node has too many requests in flight' });
+      refuseNotApplied(reply, { code: 'OVERLOADED', message: 'this node has too many requests in flight' });
     } else {
       serve(reply);
     }
@@ -284,14 +284,14 @@ export class ClientConnection implements ReplyConnection {
 
   #updateReading(): void {
     if (this.#socket.destroyed) return;
-    const mustPause = this.#held.length > 0 || this.#failure !== undefined;
+    const mustPause = this.#queue.length > 0 || this.#failure !== undefined;
     if (mustPause !== this.#paused) {
       this.#paused = mustPause;
       if (mustPause) this.#socket.pause();
       else this.#socket.resume();
     }
     // If requests are held but none is running, they are waiting for the client to read its replies.
-    const stalled = this.#held.length > 0 && this.#running === 0;
+    const stalled = this.#queue.length > 0 && this.#running === 0;
     if (stalled !== this.#stalled) {
       this.#stalled = stalled;
       const { limits } = this.#context;
@@ -300,16 +300,16 @@ export class ClientConnection implements ReplyConnection {
   }
 
   /** Subtracts this connection from the shared load counters once its socket has closed. */
-  #settle(): void {
+  #onSocketClosed(): void {
     const { load } = this.#context;
-    this.#gone = true;
+    this.#isClosed = true;
     this.account.close();
-    load.requests -= this.#running + this.#held.length;
+    load.requests -= this.#running + this.#queue.length;
     load.outputBytes -= this.#queuedBytes;
-    this.#held = [];
+    this.#queue = [];
   }
 
-  #idle(): void {
+  #onIdle(): void {
     this.#usedAtMs = Date.now();
     if (this.#socket.destroyed) return;
     if (this.#failure !== undefined) {
@@ -326,8 +326,8 @@ export class ClientConnection implements ReplyConnection {
   }
 }
 
-function replyClosed(this: ClientReply): void {
-  this.clientConnection?.closed(this);
+function onReplyClose(this: ClientReply): void {
+  this.clientConnection?.onReplyClosed(this);
 }
 
 function isRead(reply: ClientReply): boolean {
@@ -352,10 +352,10 @@ export function lingeringClose(socket: Socket, error: ErrorReply | string, linge
   const timer = setTimeout(() => socket.destroy(), lingerMs);
   socket.once('close', () => clearTimeout(timer));
   socket.resume();
-  socket.end(typeof error === 'string' ? error : wholeReply(error));
+  socket.end(typeof error === 'string' ? error : renderRawResponse(error));
 }
 
-function wholeReply(error: ErrorReply): string {
+function renderRawResponse(error: ErrorReply): string {
   const { status, headers, body } = renderError(error, undefined);
   let reply = `HTTP/1.1 ${status} ${STATUS_CODES[status] ?? 'Error'}\r\n`;
   for (let index = 0; index < headers.length; index += 2) {

@@ -14,12 +14,12 @@ import { Reservation, type ReplyAccount, type ReplyOrder } from '../../memory/re
 import { admitBody, BodyReader, type PendingBody } from './body-reader.ts';
 import { renderError, type ErrorReply } from './error-reply.ts';
 import type { IncomingBody, KeyExchange, FrontendLoad, BodyLimits } from '../kv/key-exchange.ts';
-import { waitsUntilMsOf } from '../kv/key-headers.ts';
+import { parseDeadlineMs } from '../kv/key-headers.ts';
 import { ServerResponse } from './node-http.ts';
 
 /**
  * The phase of a request and its reply. `held`: waiting to start. `running`: a handler is working on it. `answered`: written to the socket,
- * but not flushed. `closed`: flushed, or the connection has closed.
+ * but not flushed. `onReplyClosed`: flushed, or the connection has closed.
  */
 export type ReplyPhase = 'held' | 'running' | 'answered' | 'closed';
 
@@ -31,11 +31,11 @@ export interface ReplyConnection {
   readonly lingerMs: number;
   readonly account: ReplyAccount;
   /** Registers the body being received, so that it can be aborted if the client sends invalid data or stalls. */
-  receiving(body: PendingBody | undefined): void;
+  setPendingBody(body: PendingBody | undefined): void;
   /** Called just before a reply with a body of `bodyBytes` bytes is written to the socket. */
-  answering(reply: ClientReply, bodyBytes: number): void;
+  onReplying(reply: ClientReply, bodyBytes: number): void;
   /** Called when a reply has been flushed or discarded. */
-  closed(reply: ClientReply): void;
+  onReplyClosed(reply: ClientReply): void;
   /** Starts the queued requests that are now allowed to run. */
   pump(): void;
   /** Drops the queued requests and ignores later ones. Called before a reply with `Connection: close` is sent. */
@@ -48,16 +48,16 @@ export class ClientReply extends ServerResponse<IncomingMessage> implements KeyE
   /** The bytes charged to the connection's output limit while this reply is in the `answered` phase. */
   queuedBytes = 0;
   /** The reply's reservation, once it has needed one. */
-  reserved: Reservation | undefined = undefined;
+  activeReservation: Reservation | undefined = undefined;
   /** Whether the client is waiting for `100 Continue` before it sends the body. */
   awaitsContinue = false;
   /** Whether the request has an unsupported `Expect` header. */
-  expectsUnknown = false;
+  hasUnsupportedExpect = false;
   /** The authenticated user; undefined if authentication is disabled. */
   user: User | undefined = undefined;
   token: Token | undefined = undefined;
   /** When the request started running, on the monotonic clock. */
-  beganAtMs = 0;
+  startedAtMs = 0;
   /** The error that was sent, if any. */
   failure: ErrorReply | undefined = undefined;
 
@@ -81,7 +81,7 @@ export class ClientReply extends ServerResponse<IncomingMessage> implements KeyE
   }
 
   /** Always undefined, because `node:http` streams the body after the headers. */
-  get wholeBody(): undefined {
+  get bufferedBody(): undefined {
     return undefined;
   }
 
@@ -90,7 +90,7 @@ export class ClientReply extends ServerResponse<IncomingMessage> implements KeyE
   }
 
   get clientDeadlineMs(): number | undefined {
-    return waitsUntilMsOf(this.req.headers);
+    return parseDeadlineMs(this.req.headers);
   }
 
   receiveBody(load: FrontendLoad, bodyLimits: BodyLimits): IncomingBody {
@@ -101,7 +101,7 @@ export class ClientReply extends ServerResponse<IncomingMessage> implements KeyE
   get reservation(): Reservation {
     const account = this.clientConnection?.account;
     assert(account !== undefined, 'expected a connection before a request runs');
-    return (this.reserved ??= new Reservation(account, this));
+    return (this.activeReservation ??= new Reservation(account, this));
   }
 
   /** `node:http` assigns the socket to a pipelined reply once the earlier replies have been flushed. */
@@ -121,11 +121,11 @@ export class ClientReply extends ServerResponse<IncomingMessage> implements KeyE
   send(status: number, headers: OutgoingHttpHeader[], body?: Uint8Array | string): void {
     const connection = this.clientConnection;
     if (this.destroyed || this.headersSent || connection === undefined) return;
-    if (connection.stopping || hasLongBody(this.req)) headers.push('Connection', 'close');
-    connection.answering(this, body === undefined ? 0 : body.length);
+    if (connection.stopping || hasLargeBody(this.req)) headers.push('Connection', 'close');
+    connection.onReplying(this, body === undefined ? 0 : body.length);
     this.sendHead(status, headers);
     if (body instanceof Uint8Array && body.length <= clientLimits.httpInlineBodyBytesMax) {
-      this.end(latin1Of(body), 'latin1');
+      this.end(toLatin1(body), 'latin1');
     } else {
       this.end(body);
     }
@@ -137,11 +137,11 @@ export class ClientReply extends ServerResponse<IncomingMessage> implements KeyE
     this.writeHead(status, this.corsHeaders === undefined ? headers : [...headers, ...this.corsHeaders]);
   }
 
-  /** Sends an error in the format that the client prefers. `further` lists additional headers. */
-  sendError(error: ErrorReply, further?: readonly OutgoingHttpHeader[]): void {
+  /** Sends an error in the format that the client prefers. `extraHeaders` lists additional headers. */
+  sendError(error: ErrorReply, extraHeaders?: readonly OutgoingHttpHeader[]): void {
     const { status, headers, body } = renderError(error, this.req.headers.accept, this.url);
     this.failure = error;
-    if (further !== undefined) headers.push(...further);
+    if (extraHeaders !== undefined) headers.push(...extraHeaders);
     this.send(status, headers, body);
   }
 
@@ -150,36 +150,36 @@ export class ClientReply extends ServerResponse<IncomingMessage> implements KeyE
    * Otherwise the reply is sent immediately, and input is discarded for a limited time before the connection closes. Closing without that
    * delay would reset the connection before the client reads the reply.
    */
-  refuse(error: ErrorReply, further?: readonly OutgoingHttpHeader[]): void {
-    const broken = this.clientConnection?.failed === true || hasLongBody(this.req);
-    if (broken && !this.awaitsContinue) return this.refuseAndClose(error, further);
-    this.sendError(error, further);
+  refuse(error: ErrorReply, extraHeaders?: readonly OutgoingHttpHeader[]): void {
+    const mustClose = this.clientConnection?.failed === true || hasLargeBody(this.req);
+    if (mustClose && !this.awaitsContinue) return this.refuseAndClose(error, extraHeaders);
+    this.sendError(error, extraHeaders);
   }
 
   /** Refuses a request and closes the connection. Used when no further request can be read from the connection. */
-  refuseAndClose(error: ErrorReply, further: readonly OutgoingHttpHeader[] = []): void {
+  refuseAndClose(error: ErrorReply, extraHeaders: readonly OutgoingHttpHeader[] = []): void {
     const connection = this.clientConnection;
     if (this.destroyed || this.headersSent || connection === undefined) return;
     connection.abandon();
     const { status, headers, body } = renderError(error, this.req.headers.accept, this.url);
     this.failure = error;
-    this.sendHead(status, [...headers, ...further, 'Connection', 'close']);
+    this.sendHead(status, [...headers, ...extraHeaders, 'Connection', 'close']);
     this.write(body);
     discardBody(this.req, connection.lingerMs, () => {
       if (this.destroyed) return;
-      connection.answering(this, 0);
+      connection.onReplying(this, 0);
       this.end();
     });
   }
 }
 
 /** A string that encodes to the same bytes in `latin1`. */
-function latin1Of(bytes: Uint8Array): string {
+function toLatin1(bytes: Uint8Array): string {
   return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).toString('latin1');
 }
 
 /** Whether the rest of the body may be too large to skip. */
-function hasLongBody(request: IncomingMessage): boolean {
+function hasLargeBody(request: IncomingMessage): boolean {
   if (request.complete) return false;
   if (request.headers['transfer-encoding'] !== undefined) return true;
   return Number(request.headers['content-length'] ?? 0) > clientLimits.httpSkippedBodyBytesMax;

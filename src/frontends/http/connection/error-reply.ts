@@ -35,7 +35,7 @@ export interface ErrorReply {
 export interface RefusableRequest {
   readonly method: string | undefined;
   readonly requestHeaders: IncomingHttpHeaders;
-  refuse(error: ErrorReply, further?: readonly OutgoingHttpHeader[]): void;
+  refuse(error: ErrorReply, extraHeaders?: readonly OutgoingHttpHeader[]): void;
 }
 
 export interface RenderedReply {
@@ -58,8 +58,8 @@ export function isRedisPath(path: string): boolean {
 
 /** Renders an error. The format depends on the request's `Accept` header and path. */
 export function renderError(error: ErrorReply, accept: string | undefined, path = ''): RenderedReply {
-  const { status: usualStatus, retryAfterSeconds } = httpStatusOf(error.code);
-  const { status = usualStatus } = error;
+  const { status: defaultStatus, retryAfterSeconds } = httpStatusOf(error.code);
+  const { status = defaultStatus } = error;
   const isForRedis = isRedisPath(path);
   const json = isForRedis || prefersJson(accept, status === 503 || status === 507);
   const fields = isForRedis
@@ -91,12 +91,12 @@ export function httpStatusOf(code: ErrorCode): HttpStatus {
 }
 
 /** The details that explain why a write missed its quorum. */
-export function silenceDetails(silence: QuorumFailure | undefined): ErrorDetails {
+export function quorumFailureDetails(silence: QuorumFailure | undefined): ErrorDetails {
   return silence === undefined ? {} : { timed_out: silence.isTimeout, silent: silence.replicas };
 }
 
 /** The error reply for any thrown value. */
-export function errorReplyOf(error: unknown): ErrorReply {
+export function toErrorReply(error: unknown): ErrorReply {
   return { code: errorCodeOf(error), message: errorMessageOf(error) };
 }
 
@@ -104,7 +104,7 @@ export function errorReplyOf(error: unknown): ErrorReply {
  * Refuses a request that has not started executing. For a write, the reported outcome is `not-applied`. If the write lists earlier attempts
  * in `X-Retry-Of`, the outcome is `unknown` instead, since those attempts may have taken effect.
  */
-export function refuseUndone(reply: RefusableRequest, error: ErrorReply): void {
+export function refuseNotApplied(reply: RefusableRequest, error: ErrorReply): void {
   const { method, requestHeaders } = reply;
   if (method === 'GET' || method === 'HEAD') return reply.refuse(error);
   const retryOf = requestHeaders['x-retry-of'];
@@ -112,26 +112,26 @@ export function refuseUndone(reply: RefusableRequest, error: ErrorReply): void {
   reply.refuse({ ...error, details: { outcome: 'unknown' } }, ['X-Retry-Of', String(retryOf)]);
 }
 
-/** Whether the `Accept` header prefers JSON to plain text. Returns `otherwise` if the header names neither. */
-export function prefersJson(accept: string | undefined, otherwise: boolean): boolean {
-  if (accept === undefined || accept === '*/*') return otherwise;
-  const json = qualityOf(accept, ['application/json', 'application/*', '*/json']);
-  const text = qualityOf(accept, ['text/plain', 'text/*']);
-  if (json === 0 && text === 0) return otherwise;
+/** Whether the `Accept` header prefers JSON to plain text. Returns `fallback` if the header names neither. */
+export function prefersJson(accept: string | undefined, fallback: boolean): boolean {
+  if (accept === undefined || accept === '*/*') return fallback;
+  const json = acceptQuality(accept, ['application/json', 'application/*', '*/json']);
+  const text = acceptQuality(accept, ['text/plain', 'text/*']);
+  if (json === 0 && text === 0) return fallback;
   return json >= text;
 }
 
 /** The highest quality value that an `Accept` header gives to any of these types, 0 to 1. */
-export function qualityOf(accept: string, names: readonly string[]): number {
+export function acceptQuality(accept: string, names: readonly string[]): number {
   let quality = 0;
   for (const range of accept.toLowerCase().split(',')) {
     const [type = '', ...parameters] = range.split(';');
-    if (names.includes(type.trim())) quality = Math.max(quality, weightOf(parameters));
+    if (names.includes(type.trim())) quality = Math.max(quality, parseQuality(parameters));
   }
   return quality;
 }
 
-function weightOf(parameters: readonly string[]): number {
+function parseQuality(parameters: readonly string[]): number {
   for (const parameter of parameters) {
     const [name, value] = parameter.split('=');
     if (name?.trim() !== 'q') continue;
@@ -142,12 +142,12 @@ function weightOf(parameters: readonly string[]): number {
 }
 
 /** The short retry delay, in seconds: long enough to route around a dead node, and short enough for a waiting user. */
-const soon = 1;
+const shortRetrySeconds = 1;
 /**
  * The long retry delay, in seconds, for conditions that clear slowly. For example, a full disk has to wait for compaction or for an
  * operator.
  */
-const later = 10;
+const longRetrySeconds = 10;
 
 /**
  * Maps each error code to its HTTP status.
@@ -163,7 +163,7 @@ const statuses: Readonly<Record<ErrorCode, HttpStatus>> = {
   METHOD_NOT_ALLOWED: { status: 405 },
   FOREIGN_PAGE: { status: 403 },
   LOGIN_REQUIRED: { status: 401 },
-  LOGIN_BLOCKED: { status: 429, retryAfterSeconds: later },
+  LOGIN_BLOCKED: { status: 429, retryAfterSeconds: longRetrySeconds },
   PERMISSION_DENIED: { status: 403 },
   TLS_REQUIRED: { status: 400 },
   CERTIFICATE_REFUSED: { status: 403 },
@@ -177,20 +177,20 @@ const statuses: Readonly<Record<ErrorCode, HttpStatus>> = {
   HEADERS_TOO_LARGE: { status: 431 },
   EXPECTATION_FAILED: { status: 417 },
   HTTP_VERSION_NOT_SUPPORTED: { status: 505 },
-  QUORUM_NOT_MET: { status: 503, retryAfterSeconds: soon },
-  NO_MAJORITY: { status: 503, retryAfterSeconds: soon },
-  HOME_AWAY: { status: 503, retryAfterSeconds: soon },
+  QUORUM_NOT_MET: { status: 503, retryAfterSeconds: shortRetrySeconds },
+  NO_MAJORITY: { status: 503, retryAfterSeconds: shortRetrySeconds },
+  HOME_AWAY: { status: 503, retryAfterSeconds: shortRetrySeconds },
   NO_HOME: { status: 400 },
   CLOCK_SKEW: { status: 400 },
-  CLOCK_AHEAD: { status: 503, retryAfterSeconds: soon },
-  CLOCK_BEHIND: { status: 503, retryAfterSeconds: soon },
+  CLOCK_AHEAD: { status: 503, retryAfterSeconds: shortRetrySeconds },
+  CLOCK_BEHIND: { status: 503, retryAfterSeconds: shortRetrySeconds },
   STALE_VERSION: { status: 503 },
-  CLAIMED: { status: 503, retryAfterSeconds: soon },
-  AGREED: { status: 503, retryAfterSeconds: soon },
-  NOT_READY: { status: 503, retryAfterSeconds: soon },
-  OVERLOADED: { status: 503, retryAfterSeconds: soon },
-  STOPPING: { status: 503, retryAfterSeconds: soon },
-  NOT_OWNER: { status: 503, retryAfterSeconds: soon },
+  CLAIMED: { status: 503, retryAfterSeconds: shortRetrySeconds },
+  AGREED: { status: 503, retryAfterSeconds: shortRetrySeconds },
+  NOT_READY: { status: 503, retryAfterSeconds: shortRetrySeconds },
+  OVERLOADED: { status: 503, retryAfterSeconds: shortRetrySeconds },
+  STOPPING: { status: 503, retryAfterSeconds: shortRetrySeconds },
+  NOT_OWNER: { status: 503, retryAfterSeconds: shortRetrySeconds },
   UNKNOWN_NODE: { status: 400 },
   RECORD_INVALID: { status: 400 },
   RECORD_CORRUPT: { status: 503 },
@@ -198,18 +198,18 @@ const statuses: Readonly<Record<ErrorCode, HttpStatus>> = {
   FRAME_INVALID: { status: 500 },
   FRAME_TOO_LARGE: { status: 413 },
   LIMIT_EXCEEDED: { status: 400 },
-  DISK_FULL: { status: 507, retryAfterSeconds: later },
+  DISK_FULL: { status: 507, retryAfterSeconds: longRetrySeconds },
   DISK_READ_FAILED: { status: 503 },
   DISK_WRITE_FAILED: { status: 503 },
   DISK_SYNC_FAILED: { status: 503 },
   DISK_NOT_FOUND: { status: 503 },
   LOG_CORRUPT: { status: 503 },
   DIRECTORY_LOCKED: { status: 500 },
-  STORE_CLOSED: { status: 503, retryAfterSeconds: soon },
-  HINTS_FULL: { status: 503, retryAfterSeconds: later },
+  STORE_CLOSED: { status: 503, retryAfterSeconds: shortRetrySeconds },
+  HINTS_FULL: { status: 503, retryAfterSeconds: longRetrySeconds },
   CONFIG_INVALID: { status: 500 },
-  PLACEMENT_MISMATCH: { status: 503, retryAfterSeconds: soon },
-  ROLLED_BACK: { status: 503, retryAfterSeconds: soon },
+  PLACEMENT_MISMATCH: { status: 503, retryAfterSeconds: shortRetrySeconds },
+  ROLLED_BACK: { status: 503, retryAfterSeconds: shortRetrySeconds },
   ID_IN_USE: { status: 500 },
   INTERNAL: { status: 500 },
 };

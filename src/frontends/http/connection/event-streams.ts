@@ -14,13 +14,13 @@ import type { ClientReply } from './client-reply.ts';
 import { heapCosts, type HeapBudget } from './heap-budget.ts';
 
 /** The maximum time between writes. Proxies and clients may close a stream that has been idle for 30 seconds. */
-const silenceMsMax = 15_000;
+const keepAliveMsMax = 15_000;
 
 /** While the reply budget is overdrawn, any stream with more than this many unsent bytes is disconnected. */
-const modestBytes = 64 * 1024;
+const overdrawnBacklogBytesMax = 64 * 1024;
 
 /** The subscriptions of a stream. */
-export interface StreamSubjects {
+export interface StreamSubscriptions {
   /** The exact keys or channels subscribed to. */
   readonly names: readonly Uint8Array[];
   /** The key prefixes or channel patterns subscribed to. */
@@ -50,13 +50,18 @@ export class EventStreams {
   }
 
   /**
-   * Reserves memory for a stream, calls `subscribe`, and sends `beginning` as the first bytes. `subscribe` returns an unsubscribe function,
+   * Reserves memory for a stream, calls `subscribe`, and sends `preamble` as the first bytes. `subscribe` returns an unsubscribe function,
    * which is called when the stream closes. Throws `OVERLOADED`, or any error thrown by `subscribe`.
    */
-  open(reply: ClientReply, subjects: StreamSubjects, beginning: string, subscribe: () => () => void): void {
+  open(
+    reply: ClientReply,
+    subscriptions: StreamSubscriptions,
+    preamble: string,
+    subscribe: () => () => void,
+  ): void {
     const { socket } = reply.req;
     if (reply.destroyed || socket.destroyed) throw badRequest('the client disconnected');
-    const release = this.#budget.charge(heapBytesOf(subjects));
+    const release = this.#budget.charge(estimateHeapBytes(subscriptions));
     let unsubscribe: () => void;
     try {
       unsubscribe = subscribe();
@@ -66,32 +71,32 @@ export class EventStreams {
     }
     // End the stream as soon as the client half-closes the connection. The client may hold a lock (`/keys/turn`) that other clients are
     // waiting for.
-    const leave = (): void => void reply.destroy();
+    const destroyReply = (): void => void reply.destroy();
     const close = (): void => {
-      if (!this.#forget(reply)) return;
-      socket.off('end', leave).off('close', close);
+      if (!this.#unregister(reply)) return;
+      socket.off('end', destroyReply).off('close', close);
       unsubscribe();
       release();
     };
     this.#open.set(reply, { sentAtMs: 0, unsentBytes: 0 });
     // Listen on the socket too. A pipelined reply emits no `close` event if it is still waiting for its turn on the socket.
-    socket.once('end', leave).once('close', close);
+    socket.once('end', destroyReply).once('close', close);
     reply.once('close', close).on('drain', () => this.#countUnsent(reply));
     // Mark the request as answered, so that the open stream does not block other requests.
-    reply.clientConnection?.answering(reply, 0);
+    reply.clientConnection?.onReplying(reply, 0);
     const type = 'text/event-stream; charset=utf-8';
     // `X-Accel-Buffering` turns off proxy buffering, which would delay events.
     reply.sendHead(200, ['Content-Type', type, 'Cache-Control', 'no-store', 'X-Accel-Buffering', 'no']);
     if (reply.method === 'HEAD') return void reply.end();
-    this.send(reply, beginning);
-    this.#timer ??= setInterval(() => this.#keepOpen(), silenceMsMax / 3);
+    this.send(reply, preamble);
+    this.#timer ??= setInterval(() => this.#sendKeepAlives(), keepAliveMsMax / 3);
   }
 
   send(reply: ClientReply, events: string | Uint8Array): void {
     const stream = this.#open.get(reply);
     if (stream === undefined || reply.destroyed || reply.writableEnded) return;
     const isFull = this.#account.budget.isOverdrawn;
-    if (reply.writableLength > (isFull ? modestBytes : clientLimits.clientOutputBytesMax)) {
+    if (reply.writableLength > (isFull ? overdrawnBacklogBytesMax : clientLimits.clientOutputBytesMax)) {
       this.#observer.count('http.disconnected.messages_not_read');
       reply.req.socket.destroy();
       return;
@@ -110,12 +115,12 @@ export class EventStreams {
   }
 
   /** Closes all streams when the node stops. */
-  end(): void {
+  closeAll(): void {
     for (const reply of this.#open.keys()) reply.end();
   }
 
   /** Unregisters a stream. Returns false if it was already unregistered. */
-  #forget(reply: ClientReply): boolean {
+  #unregister(reply: ClientReply): boolean {
     this.#account.add(0, -(this.#open.get(reply)?.unsentBytes ?? 0));
     if (!this.#open.delete(reply)) return false;
     if (this.#open.size === 0) {
@@ -126,16 +131,16 @@ export class EventStreams {
   }
 
   /** Sends a keep-alive comment on idle streams. */
-  #keepOpen(): void {
-    const silentSinceMs = Date.now() - (2 * silenceMsMax) / 3;
+  #sendKeepAlives(): void {
+    const idleSinceMs = Date.now() - (2 * keepAliveMsMax) / 3;
     for (const [reply, { sentAtMs }] of this.#open) {
-      if (sentAtMs <= silentSinceMs) this.send(reply, ':\n\n');
+      if (sentAtMs <= idleSinceMs) this.send(reply, ':\n\n');
     }
   }
 }
 
-function heapBytesOf({ names, patterns = [] }: StreamSubjects): number {
-  const sum = (all: readonly Uint8Array[], each: number): number =>
-    all.reduce((bytes, { length }) => bytes + each + 2 * length, 0);
+function estimateHeapBytes({ names, patterns = [] }: StreamSubscriptions): number {
+  const sum = (items: readonly Uint8Array[], overhead: number): number =>
+    items.reduce((bytes, { length }) => bytes + overhead + 2 * length, 0);
   return heapCosts.stream + sum(names, heapCosts.streamName) + sum(patterns, heapCosts.streamPattern);
 }

@@ -15,7 +15,7 @@ import { clientLimits } from '../../client-limits.ts';
 import { mayBeBrowser } from '../access/cross-origin-guard.ts';
 import { isHost } from './request-framing.ts';
 
-export interface PlainRequest {
+export interface FastPathRequest {
   readonly method: 'GET' | 'PUT' | 'POST' | 'DELETE';
   /** The request target from the request line; it starts with `/kv/`. */
   readonly target: string;
@@ -26,15 +26,15 @@ export interface PlainRequest {
 
 const headEnd = Buffer.from('\r\n\r\n', 'latin1');
 const versionSuffix = ' HTTP/1.1';
-const plainTarget = /^[\x21-\x7e]+$/;
-const plainLine = /^([A-Za-z0-9-]+):[ \t]*([\x20-\x7e]*?)[ \t]*$/;
-const plainLength = /^\d{1,9}$/;
+const targetPattern = /^[\x21-\x7e]+$/;
+const headerLinePattern = /^([A-Za-z0-9-]+):[ \t]*([\x20-\x7e]*?)[ \t]*$/;
+const lengthPattern = /^\d{1,9}$/;
 
 /**
  * The headers allowed on the fast path. They affect neither framing nor connection lifetime, except for `connection`, `content-length` and
  * `host`, whose values are checked separately.
  */
-const plainNames: ReadonlySet<string> = new Set([
+const allowedHeaders: ReadonlySet<string> = new Set([
   'accept',
   'accept-encoding',
   'accept-language',
@@ -70,25 +70,25 @@ const methods = [
 ] as const;
 
 /** Parses fast-path requests. Each connection needs its own reader, because the reader caches the last header block. */
-export class PlainRequestReader {
+export class FastPathRequestReader {
   #block = '';
   #headers: IncomingHttpHeaders = {};
   #bodyBytes = 0;
-  #known = false;
+  #isCached = false;
 
   /** Parses the packet as exactly one fast-path request. Returns undefined if the packet contains anything else. */
-  read(packet: Buffer): PlainRequest | undefined {
+  read(packet: Buffer): FastPathRequest | undefined {
     const end = packet.indexOf(headEnd);
     if (end < 0 || end > clientLimits.httpHeaderBytesMax) return undefined;
     const head = packet.toString('latin1', 0, end + 2);
     const lineEnd = head.indexOf('\r\n');
-    const method = methodOf(head);
+    const method = parseMethod(head);
     if (method === undefined || !head.startsWith(versionSuffix, lineEnd - versionSuffix.length))
       return undefined;
     const target = head.slice(method.length + 1, lineEnd - versionSuffix.length);
-    if (!plainTarget.test(target)) return undefined;
+    if (!targetPattern.test(target)) return undefined;
     const block = head.slice(lineEnd + 2);
-    if (!(this.#known && block === this.#block) && !this.#learn(block)) return undefined;
+    if (!(this.#isCached && block === this.#block) && !this.#parseHeaders(block)) return undefined;
     const bodyStart = end + headEnd.length;
     if (packet.length - bodyStart !== this.#bodyBytes) return undefined;
     if (method !== 'PUT' && this.#bodyBytes > 0) return undefined;
@@ -98,29 +98,29 @@ export class PlainRequestReader {
   /**
    * Parses and caches a header block. Returns false, and caches nothing, if any line is unusual.
    */
-  #learn(block: string): boolean {
-    this.#known = false;
+  #parseHeaders(block: string): boolean {
+    this.#isCached = false;
     const headers: Record<string, string> = {};
     for (const line of block.slice(0, -2).split('\r\n')) {
-      const match = plainLine.exec(line);
+      const match = headerLinePattern.exec(line);
       const name = match?.[1]?.toLowerCase();
-      if (name === undefined || !plainNames.has(name) || Object.hasOwn(headers, name)) return false;
+      if (name === undefined || !allowedHeaders.has(name) || Object.hasOwn(headers, name)) return false;
       headers[name] = match?.[2] ?? '';
     }
     // Browser requests need the origin check in `http-server.ts`.
     if (mayBeBrowser(headers)) return false;
     const { host, connection, 'content-length': length = '0' } = headers;
-    if (host === undefined || !isHost(host) || !plainLength.test(length)) return false;
+    if (host === undefined || !isHost(host) || !lengthPattern.test(length)) return false;
     if (connection !== undefined && connection.toLowerCase() !== 'keep-alive') return false;
     this.#block = block;
     this.#headers = headers;
     this.#bodyBytes = Number(length);
-    this.#known = true;
+    this.#isCached = true;
     return true;
   }
 }
 
-function methodOf(head: string): PlainRequest['method'] | undefined {
+function parseMethod(head: string): FastPathRequest['method'] | undefined {
   for (const [start, method] of methods) if (head.startsWith(start)) return method;
   return undefined;
 }

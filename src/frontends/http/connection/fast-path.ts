@@ -17,35 +17,38 @@ import type { Token } from '../../../core/ring/token.ts';
 import type { User } from '../../access/users.ts';
 import { clientLimits } from '../../client-limits.ts';
 import { alwaysNext, ReplyAccount, Reservation } from '../../memory/reservation.ts';
-import { ReadStall, replyOverheadBytes, type ConnectionContext } from './client-connection.ts';
-import { refuseUndone, renderError, type ErrorReply } from './error-reply.ts';
+import { ReadStallTimer, replyOverheadBytes, type ConnectionContext } from './client-connection.ts';
+import { refuseNotApplied, renderError, type ErrorReply } from './error-reply.ts';
 import type { IncomingBody, KeyExchange } from '../kv/key-exchange.ts';
-import { waitsUntilMsOf } from '../kv/key-headers.ts';
+import { parseDeadlineMs } from '../kv/key-headers.ts';
 import { STATUS_CODES } from './node-http.ts';
-import { PlainRequestReader, type PlainRequest } from './fast-path-request.ts';
+import { FastPathRequestReader, type FastPathRequest } from './fast-path-request.ts';
 
-export interface PlainLaneOptions {
-  readonly context: Pick<ConnectionContext, 'limits' | 'load' | 'observer' | 'notes' | 'replyBudget'>;
+export interface FastPathOptions {
+  readonly context: Pick<
+    ConnectionContext,
+    'limits' | 'load' | 'observer' | 'recordedReplies' | 'replyBudget'
+  >;
   readonly bodyBytesMax: number;
   readonly bodyBytesInFlightMax: number;
   readonly keepAliveMs: number;
   /** Handles one request, and replies through `exchange`, possibly asynchronously. */
   readonly serve: (exchange: KeyExchange, target: string) => void;
   /** Hands the connection over to `node:http`. All unparsed bytes have been put back in the socket's buffer. */
-  readonly onLeave: (socket: Socket) => void;
+  readonly onHandOver: (socket: Socket) => void;
 }
 
-export class PlainLane {
+export class FastPathConnection {
   readonly account: ReplyAccount;
-  readonly #stall: ReadStall;
+  readonly #stall: ReadStallTimer;
   readonly #socket: Socket;
-  readonly #options: PlainLaneOptions;
-  readonly #reader = new PlainRequestReader();
-  #exchange: PlainExchange | undefined;
+  readonly #options: FastPathOptions;
+  readonly #reader = new FastPathRequestReader();
+  #exchange: FastPathExchange | undefined;
   /** When the current request began, on the monotonic clock. */
-  #beganAtMs = 0;
+  #startedAtMs = 0;
   /** Whether a packet has arrived that needs `node:http`. The connection is handed over once the current reply is flushed. */
-  #leaving = false;
+  #needsHandOver = false;
   /** Whether a reply has been written but not flushed yet. */
   #flushing = false;
   #bodyBytes = 0;
@@ -54,11 +57,11 @@ export class PlainLane {
   #usedAtMs = Date.now();
   readonly #keepAlive: string;
 
-  constructor(socket: Socket, options: PlainLaneOptions) {
+  constructor(socket: Socket, options: FastPathOptions) {
     this.#socket = socket;
     this.#options = options;
     this.account = new ReplyAccount(options.context.replyBudget);
-    this.#stall = new ReadStall(socket, options.context);
+    this.#stall = new ReadStallTimer(socket, options.context);
     const keepAliveSeconds = Math.floor(options.keepAliveMs / 1_000);
     this.#keepAlive = `Connection: keep-alive\r\nKeep-Alive: timeout=${keepAliveSeconds}\r\n`;
     socket.setNoDelay(true);
@@ -77,7 +80,7 @@ export class PlainLane {
   }
 
   get idleSinceMs(): number | undefined {
-    const isIdle = this.#exchange === undefined && !this.#flushing && !this.#leaving;
+    const isIdle = this.#exchange === undefined && !this.#flushing && !this.#needsHandOver;
     return isIdle ? this.#usedAtMs : undefined;
   }
 
@@ -86,33 +89,33 @@ export class PlainLane {
   }
 
   /** Whether this request is still running and its client still connected. */
-  serves(exchange: PlainExchange): boolean {
+  isServing(exchange: FastPathExchange): boolean {
     return this.#exchange === exchange && !this.#ended;
   }
 
   /** Sends the reply, which may be an error. Does nothing unless `exchange` is the running request. */
-  answer(
-    exchange: PlainExchange,
-    { status, headers, body }: RenderedAnswer,
+  sendReply(
+    exchange: FastPathExchange,
+    { status, headers, body }: RenderedResponse,
     failure: ErrorReply | undefined,
   ): void {
     if (this.#exchange !== exchange) return;
     this.#settle();
-    const { load, notes } = this.#options.context;
-    notes.note(exchange, performance.now() - this.#beganAtMs, failure);
-    const closes = load.stopping || this.#ended;
-    this.#write(headOf(status, headers, closes ? closing : this.#keepAlive), body);
+    const { load, recordedReplies } = this.#options.context;
+    recordedReplies.record(exchange, performance.now() - this.#startedAtMs, failure);
+    const shouldClose = load.stopping || this.#ended;
+    this.#write(formatHead(status, headers, shouldClose ? connectionCloseHeader : this.#keepAlive), body);
     this.#usedAtMs = dateSecond * 1_000;
     if (this.#socket.writableLength === 0) {
-      exchange.reserved?.release();
-      return this.#replied(closes);
+      exchange.activeReservation?.release();
+      return this.#onFlushed(shouldClose);
     }
     this.#flushing = true;
     exchange.reservation.resize(body.length);
     const queuedBytes = body.length + replyOverheadBytes;
     load.outputBytes += queuedBytes;
     this.#socket.pause();
-    this.#stall.watch();
+    this.#stall.start();
     // The callback of an empty write runs once all earlier writes are flushed. If they are never flushed, the callback may never run.
     this.#socket.write('', () => {
       load.outputBytes -= queuedBytes;
@@ -120,8 +123,8 @@ export class PlainLane {
       this.#flushing = false;
       if (this.#socket.destroyed) return;
       this.#socket.setTimeout(this.#options.keepAliveMs);
-      if (!this.#leaving) this.#socket.resume();
-      this.#replied(closes);
+      if (!this.#needsHandOver) this.#socket.resume();
+      this.#onFlushed(shouldClose);
     });
   }
 
@@ -142,29 +145,33 @@ export class PlainLane {
   }
 
   readonly #onData = (packet: Buffer): void => {
-    const request = this.#exchange === undefined && !this.#leaving ? this.#reader.read(packet) : undefined;
+    const request =
+      this.#exchange === undefined && !this.#needsHandOver ? this.#reader.read(packet) : undefined;
     if (request !== undefined && request.body.length <= this.#options.bodyBytesMax) return this.#run(request);
     this.#socket.pause();
     this.#socket.unshift(packet);
-    this.#leaving = true;
-    if (this.#exchange === undefined && !this.#flushing) this.#leave();
+    this.#needsHandOver = true;
+    if (this.#exchange === undefined && !this.#flushing) this.#handOver();
   };
 
-  #run(request: PlainRequest): void {
+  #run(request: FastPathRequest): void {
     const { context, bodyBytesInFlightMax, serve } = this.#options;
     const { load } = context;
-    const exchange = new PlainExchange(this, request);
+    const exchange = new FastPathExchange(this, request);
     this.#exchange = exchange;
-    this.#beganAtMs = performance.now();
+    this.#startedAtMs = performance.now();
     load.requests++;
     this.#bodyBytes = request.body.length;
     load.bodyBytes += this.#bodyBytes;
     if (load.stopping) {
-      refuseUndone(exchange, { code: 'STOPPING', message: 'this node is stopping; use another node' });
+      refuseNotApplied(exchange, { code: 'STOPPING', message: 'this node is stopping; use another node' });
     } else if (load.requests > context.limits.requestsMax) {
-      refuseUndone(exchange, { code: 'OVERLOADED', message: 'this node has too many requests in flight' });
+      refuseNotApplied(exchange, {
+        code: 'OVERLOADED',
+        message: 'this node has too many requests in flight',
+      });
     } else if (load.bodyBytes > bodyBytesInFlightMax) {
-      refuseUndone(exchange, {
+      refuseNotApplied(exchange, {
         code: 'OVERLOADED',
         message: 'this node has too much request data in flight',
       });
@@ -183,17 +190,17 @@ export class PlainLane {
   }
 
   /** Called once the whole reply has been flushed. */
-  #replied(closes: boolean): void {
-    if (closes || this.#options.context.load.stopping) this.#socket.destroySoon();
-    else if (this.#leaving) this.#leave();
+  #onFlushed(shouldClose: boolean): void {
+    if (shouldClose || this.#options.context.load.stopping) this.#socket.destroySoon();
+    else if (this.#needsHandOver) this.#handOver();
   }
 
-  #leave(): void {
+  #handOver(): void {
     const socket = this.#socket;
     socket.off('data', this.#onData).off('end', this.#onEnd).off('close', this.#onClose);
     socket.off('error', this.#onError).off('timeout', this.#onTimeout);
     socket.setTimeout(0);
-    this.#options.onLeave(socket);
+    this.#options.onHandOver(socket);
     socket.resume();
   }
 
@@ -208,7 +215,7 @@ export class PlainLane {
   };
 
   readonly #onTimeout = (): void => {
-    if (this.#exchange !== undefined || (this.#flushing && !this.#stall.isTooLong())) return;
+    if (this.#exchange !== undefined || (this.#flushing && !this.#stall.hasExpired())) return;
     if (this.#flushing) this.#options.context.observer.count('http.disconnected.not_reading');
     this.#socket.destroy();
   };
@@ -219,23 +226,23 @@ export class PlainLane {
   };
 }
 
-interface RenderedAnswer {
+interface RenderedResponse {
   readonly status: number;
   readonly headers: readonly OutgoingHttpHeader[];
   readonly body: Uint8Array | string;
 }
 
 /** One request and its reply. */
-class PlainExchange implements KeyExchange {
+class FastPathExchange implements KeyExchange {
   user: User | undefined = undefined;
   token: Token | undefined = undefined;
   /** The reply's reservation, once it has needed one. */
-  reserved: Reservation | undefined = undefined;
-  readonly #lane: PlainLane;
-  readonly #request: PlainRequest;
+  activeReservation: Reservation | undefined = undefined;
+  readonly #connection: FastPathConnection;
+  readonly #request: FastPathRequest;
 
-  constructor(lane: PlainLane, request: PlainRequest) {
-    this.#lane = lane;
+  constructor(connection: FastPathConnection, request: FastPathRequest) {
+    this.#connection = connection;
     this.#request = request;
   }
 
@@ -252,19 +259,19 @@ class PlainExchange implements KeyExchange {
   }
 
   get remoteAddress(): string {
-    return this.#lane.remoteAddress;
+    return this.#connection.remoteAddress;
   }
 
-  get wholeBody(): Uint8Array {
+  get bufferedBody(): Uint8Array {
     return this.#request.body;
   }
 
   get isDisconnected(): boolean {
-    return !this.#lane.serves(this);
+    return !this.#connection.isServing(this);
   }
 
   get clientDeadlineMs(): number | undefined {
-    return waitsUntilMsOf(this.#request.headers);
+    return parseDeadlineMs(this.#request.headers);
   }
 
   receiveBody(): IncomingBody {
@@ -272,29 +279,29 @@ class PlainExchange implements KeyExchange {
   }
 
   get reservation(): Reservation {
-    return (this.reserved ??= new Reservation(this.#lane.account, alwaysNext));
+    return (this.activeReservation ??= new Reservation(this.#connection.account, alwaysNext));
   }
 
   send(status: number, headers: OutgoingHttpHeader[], body: Uint8Array | string = ''): void {
-    this.#lane.answer(this, { status, headers, body }, undefined);
+    this.#connection.sendReply(this, { status, headers, body }, undefined);
   }
 
-  sendError(error: ErrorReply, further: readonly OutgoingHttpHeader[] = []): void {
+  sendError(error: ErrorReply, extraHeaders: readonly OutgoingHttpHeader[] = []): void {
     const rendered = renderError(error, this.#request.headers.accept);
-    rendered.headers.push(...further);
-    this.#lane.answer(this, rendered, error);
+    rendered.headers.push(...extraHeaders);
+    this.#connection.sendReply(this, rendered, error);
   }
 
-  refuse(error: ErrorReply, further: readonly OutgoingHttpHeader[] = []): void {
-    this.sendError(error, further);
+  refuse(error: ErrorReply, extraHeaders: readonly OutgoingHttpHeader[] = []): void {
+    this.sendError(error, extraHeaders);
   }
 }
 
-const closing = 'Connection: close\r\n';
+const connectionCloseHeader = 'Connection: close\r\n';
 
 const statusLines = new Map<number, string>();
 
-function statusLineOf(status: number): string {
+function getStatusLine(status: number): string {
   let line = statusLines.get(status);
   if (line === undefined) {
     line = `HTTP/1.1 ${status} ${STATUS_CODES[status] ?? 'Error'}\r\n`;
@@ -307,7 +314,7 @@ function statusLineOf(status: number): string {
 let dateSecond = 0;
 let dateLine = '';
 
-function dateLineNow(): string {
+function currentDateLine(): string {
   const second = Math.floor(Date.now() / 1_000);
   if (second !== dateSecond) {
     dateSecond = second;
@@ -316,10 +323,10 @@ function dateLineNow(): string {
   return dateLine;
 }
 
-function headOf(status: number, headers: readonly OutgoingHttpHeader[], connection: string): string {
-  let head = statusLineOf(status);
+function formatHead(status: number, headers: readonly OutgoingHttpHeader[], connection: string): string {
+  let head = getStatusLine(status);
   for (let index = 0; index < headers.length; index += 2) {
     head += `${String(headers[index])}: ${String(headers[index + 1])}\r\n`;
   }
-  return `${head}${dateLineNow()}${connection}\r\n`;
+  return `${head}${currentDateLine()}${connection}\r\n`;
 }

@@ -13,7 +13,7 @@ import { ClientConnection, type ConnectionContext } from './client-connection.ts
 import { ClientReply } from './client-reply.ts';
 import type { ErrorReply } from './error-reply.ts';
 import { createServer } from './node-http.ts';
-import { PlainLane, type PlainLaneOptions } from './fast-path.ts';
+import { FastPathConnection, type FastPathOptions } from './fast-path.ts';
 import { sizeText } from '../../../core/text/format-size.ts';
 
 export interface HttpTimeouts {
@@ -55,13 +55,13 @@ export interface GuardedServer {
 }
 
 /**
- * Creates a server that enforces the limits. Simple `/kv` requests take the fast path (fast-path.ts) to `plain.serve`. Any other request
+ * Creates a server that enforces the limits. Simple `/kv` requests take the fast path (fast-path.ts) to `fastPath.serve`. Any other request
  * moves its connection to `node:http` permanently. From then on, the connection's requests go to `context.serve`, in order.
  */
 export function createGuardedServer(
   context: ConnectionContext,
   timeouts: HttpTimeouts,
-  plain: Pick<PlainLaneOptions, 'serve' | 'bodyBytesMax' | 'bodyBytesInFlightMax'>,
+  fastPath: Pick<FastPathOptions, 'serve' | 'bodyBytesMax' | 'bodyBytesInFlightMax'>,
 ): GuardedServer {
   const server: Server = createServer({
     ServerResponse: ClientReply,
@@ -79,7 +79,7 @@ export function createGuardedServer(
   server.timeout = context.limits.stallMs;
   // Do not limit the number of headers, because `node:http` would silently drop the excess. Their total size is already limited.
   server.maxHeadersCount = 0;
-  const connections = new Set<ClientConnection | PlainLane>();
+  const connections = new Set<ClientConnection | FastPathConnection>();
   let onEmpty: (() => void) | undefined;
   let closed = false;
   const bySocket = new WeakMap<object, ClientConnection>();
@@ -90,9 +90,9 @@ export function createGuardedServer(
     bySocket.set(socket, connection);
     connections.add(connection);
     socket.setNoDelay(true);
-    socket.on('close', () => forget(connection));
+    socket.on('close', () => unregister(connection));
   });
-  function forget(connection: ClientConnection | PlainLane): void {
+  function unregister(connection: ClientConnection | FastPathConnection): void {
     connections.delete(connection);
     if (connections.size === 0) onEmpty?.();
   }
@@ -101,17 +101,17 @@ export function createGuardedServer(
       socket.destroy();
       return;
     }
-    const lane = new PlainLane(socket, {
-      ...plain,
+    const fastConnection = new FastPathConnection(socket, {
+      ...fastPath,
       context,
       keepAliveMs: timeouts.keepAliveMs,
-      onLeave: () => {
+      onHandOver: () => {
         server.emit('connection', socket);
-        forget(lane);
+        unregister(fastConnection);
       },
     });
-    connections.add(lane);
-    socket.on('close', () => forget(lane));
+    connections.add(fastConnection);
+    socket.on('close', () => unregister(fastConnection));
   }
   const accept = (request: IncomingMessage, reply: ClientReply): void => {
     bySocket.get(request.socket)?.accept(reply);
@@ -122,7 +122,7 @@ export function createGuardedServer(
     accept(request, reply);
   });
   server.on('checkExpectation', (request: IncomingMessage, reply: ClientReply) => {
-    reply.expectsUnknown = true;
+    reply.hasUnsupportedExpect = true;
     accept(request, reply);
   });
   server.on('connect', (request) => {
@@ -130,12 +130,12 @@ export function createGuardedServer(
       .get(request.socket)
       ?.fail({ code: 'NOT_SUPPORTED', message: 'CONNECT is not supported: this server is not a proxy' });
   });
-  server.on('timeout', (socket: Socket) => bySocket.get(socket)?.timedOut());
+  server.on('timeout', (socket: Socket) => bySocket.get(socket)?.onTimeout());
   server.on('clientError', (error: NodeJS.ErrnoException, socket) => {
-    const fault = parseFaultOf(error);
-    if (fault !== undefined) {
+    const errorReply = toParseErrorReply(error);
+    if (errorReply !== undefined) {
       context.observer.count('http.unreadable_requests');
-      bySocket.get(socket)?.fail(fault);
+      bySocket.get(socket)?.fail(errorReply);
     } else {
       context.observer.count('http.socket_errors');
       socket.destroy();
@@ -148,15 +148,15 @@ export function createGuardedServer(
   async function close(graceMs: number): Promise<void> {
     // A connection that looks idle may have a request in transit. A short wait gives the node time to answer it with `not-applied`. If the
     // connection simply closed, the client would not know the outcome.
-    const ending = setTimeout(() => {
+    const idleTimer = setTimeout(() => {
       for (const connection of connections) connection.stop();
     }, timeouts.lateRequestMs);
-    const bound = setTimeout(() => {
+    const graceTimer = setTimeout(() => {
       for (const connection of connections) connection.destroy();
     }, graceMs);
     if (connections.size > 0) await new Promise<void>((resolve) => (onEmpty = resolve));
-    clearTimeout(ending);
-    clearTimeout(bound);
+    clearTimeout(idleTimer);
+    clearTimeout(graceTimer);
     closed = true;
     // Stops the timeout check. The callback ignores the error that `close` reports for a server that never listened.
     server.close(() => {});
@@ -167,12 +167,12 @@ export function createGuardedServer(
   return { server, accept: acceptSocket, closeIdle, close };
 }
 
-export function unknownMethod(method: string): ErrorReply {
+export function unknownMethodError(method: string): ErrorReply {
   return { code: 'NOT_SUPPORTED', message: `the method ${method.slice(0, 64)} is not supported` };
 }
 
 /** The unknown method at which the parser stopped, if the request line is otherwise well-formed. */
-function methodOf(error: ParseError): string | undefined {
+function findUnknownMethod(error: ParseError): string | undefined {
   const { rawPacket, bytesParsed = 0 } = error;
   if (rawPacket === undefined) return undefined;
   const lineStart = rawPacket.lastIndexOf('\n', Math.max(bytesParsed - 1, 0)) + 1;
@@ -181,7 +181,7 @@ function methodOf(error: ParseError): string | undefined {
 }
 
 /** The error reply for a parser error or a request timeout; undefined for a socket error. */
-function parseFaultOf(error: ParseError): ErrorReply | undefined {
+function toParseErrorReply(error: ParseError): ErrorReply | undefined {
   const code = error.code ?? '';
   if (code === 'HPE_HEADER_OVERFLOW') {
     const message = `the request line and headers together exceed the limit of ${sizeText(clientLimits.httpHeaderBytesMax)}`;
@@ -193,8 +193,8 @@ function parseFaultOf(error: ParseError): ErrorReply | undefined {
   if (code === 'HPE_INVALID_VERSION' || code === 'HPE_PAUSED_H2_UPGRADE') {
     return { code: 'HTTP_VERSION_NOT_SUPPORTED', message: 'only HTTP/1.1 and HTTP/1.0 are supported' };
   }
-  const method = code === 'HPE_INVALID_METHOD' ? methodOf(error) : undefined;
-  if (method !== undefined) return unknownMethod(method);
+  const method = code === 'HPE_INVALID_METHOD' ? findUnknownMethod(error) : undefined;
+  if (method !== undefined) return unknownMethodError(method);
   if (code.startsWith('HPE_')) return { code: 'BAD_REQUEST', message: 'the request is not valid HTTP/1.1' };
   return undefined;
 }

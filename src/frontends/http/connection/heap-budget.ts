@@ -32,13 +32,13 @@ export const heapCosts = {
 
 export class HeapBudget {
   readonly #bytesMax: number;
-  readonly #holders: string;
+  readonly #label: string;
   #bytes = 0;
 
-  /** `holders` is a plural noun for error messages, such as "event streams". */
-  constructor(bytesMax: number, holders: string) {
+  /** `label` is a plural noun for error messages, such as "event streams". */
+  constructor(bytesMax: number, label: string) {
     this.#bytesMax = bytesMax;
-    this.#holders = holders;
+    this.#label = label;
   }
 
   /**
@@ -47,21 +47,21 @@ export class HeapBudget {
    */
   charge(bytes: number): () => void {
     if (bytes > this.#bytesMax) {
-      const [needed, all] = [bytes, this.#bytesMax].map((size) =>
+      const [needed, limit] = [bytes, this.#bytesMax].map((size) =>
         sizeText(Math.ceil(size / mebibyte) * mebibyte),
       );
-      const message = `this request needs about ${needed} of heap, but this node allows only ${all} for ${this.#holders}; split the request`;
+      const message = `this request needs about ${needed} of heap, but this node allows only ${limit} for ${this.#label}; split the request`;
       throw new StoreError('VALUE_TOO_LARGE', message);
     }
     if (this.#bytes + bytes > this.#bytesMax) {
-      const message = `this node has no memory for more ${this.#holders}; retry, or use another node`;
+      const message = `this node has no memory for more ${this.#label}; retry, or use another node`;
       throw new StoreError('OVERLOADED', message, { retryable: true });
     }
-    let held = bytes;
-    this.#bytes += held;
+    let reservedBytes = bytes;
+    this.#bytes += reservedBytes;
     return () => {
-      this.#bytes -= held;
-      held = 0;
+      this.#bytes -= reservedBytes;
+      reservedBytes = 0;
     };
   }
 }
@@ -74,7 +74,7 @@ export interface HeapBudgets {
 }
 
 /** Splits the heap limit into the individual budgets. */
-export function heapBudgetsFor(heapBytes: number = heapLimitBytes()): HeapBudgets {
+export function createHeapBudgets(heapBytes: number = heapLimitBytes()): HeapBudgets {
   return {
     json: new HeapBudget(heapBytes / 2, 'JSON requests'),
     streams: new HeapBudget(heapBytes / 8, 'event streams'),

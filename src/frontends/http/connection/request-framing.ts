@@ -19,15 +19,15 @@ export function isHost(text: string): boolean {
 }
 
 /** Returns the error for a request with invalid or ambiguous framing; undefined if the framing is valid. */
-export function framingFault(request: IncomingMessage): ErrorReply | undefined {
+export function checkFraming(request: IncomingMessage): ErrorReply | undefined {
   const hosts = countHosts(request.rawHeaders);
   if (hosts > 1) return { code: 'BAD_REQUEST', message: 'the request has more than one Host header' };
-  const modern = request.httpVersionMajor === 1 && request.httpVersionMinor === 1;
-  if (hosts === 0 && modern) return { code: 'BAD_REQUEST', message: 'missing Host header' };
+  const isHttp11 = request.httpVersionMajor === 1 && request.httpVersionMinor === 1;
+  if (hosts === 0 && isHttp11) return { code: 'BAD_REQUEST', message: 'missing Host header' };
   if (!isHost(request.headers.host ?? '')) return { code: 'BAD_REQUEST', message: 'invalid Host header' };
   const coding = request.headers['transfer-encoding'];
   if (coding === undefined) return undefined;
-  if (!modern) return { code: 'BAD_REQUEST', message: 'Transfer-Encoding requires HTTP/1.1' };
+  if (!isHttp11) return { code: 'BAD_REQUEST', message: 'Transfer-Encoding requires HTTP/1.1' };
   if (coding.toLowerCase() !== 'chunked') {
     return { code: 'NOT_SUPPORTED', message: 'unsupported Transfer-Encoding: only "chunked" is supported' };
   }

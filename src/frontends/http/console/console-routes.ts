@@ -6,22 +6,22 @@
  */
 
 import type { OutgoingHttpHeader } from 'node:http';
-import { pageFile, type Page } from './page-files.ts';
-import { route, type Answer, type Route } from '../route.ts';
+import { readPageFile, type Page } from './page-files.ts';
+import { route, type RouteResponse, type Route } from '../route.ts';
 
 const html = 'text/html; charset=utf-8';
 const script = 'text/javascript; charset=utf-8';
 const style = 'text/css; charset=utf-8';
-const picture = 'image/svg+xml';
+const svg = 'image/svg+xml';
 const text = 'text/plain; charset=utf-8';
 const files: readonly (readonly [path: `/${string}`, page: Page, file: string, type: string])[] = [
   ['/ui', 'console', 'index.html', html],
   ['/ui/console.css', 'console', 'console.css', style],
   ['/ui/console.js', 'console', 'console.js', script],
-  ['/ui/icon.svg', 'console', 'icon.svg', picture],
+  ['/ui/icon.svg', 'console', 'icon.svg', svg],
   ['/ui/playground/', 'playground', 'index.html', html],
   ['/ui/playground/playground.css', 'playground', 'playground.css', style],
-  ['/ui/playground/icon.svg', 'playground', 'icon.svg', picture],
+  ['/ui/playground/icon.svg', 'playground', 'icon.svg', svg],
   ['/ui/playground/playground.js', 'playground', 'playground.js', script],
   ['/ui/playground/worker.js', 'playground', 'worker.js', script],
   ['/ui/playground/README.txt', 'playground', 'README.txt', text],
@@ -36,7 +36,7 @@ const policy = [
 export function consoleRoutes(): readonly Route[] {
   return [
     ...files.map(([path, page, file, type]) =>
-      route(`GET ${path}`, 'user', async () => guarded(type, await pageFile(page, file))),
+      route(`GET ${path}`, 'user', async () => withSecurityHeaders(type, await readPageFile(page, file))),
     ),
     // The playground uses relative URLs, so its path needs the trailing slash. The URL fragment encodes the simulation run, and browsers
     // preserve it across the redirect.
@@ -44,7 +44,7 @@ export function consoleRoutes(): readonly Route[] {
   ];
 }
 
-function guarded(type: string, body: string | Uint8Array): Answer {
+function withSecurityHeaders(type: string, body: string | Uint8Array): RouteResponse {
   const headers = [
     ...['Content-Security-Policy', policy],
     ...['Referrer-Policy', 'no-referrer'],

@@ -9,8 +9,8 @@ import * as z from 'zod';
 const keyFields = { key: z.string().exactOptional(), key_base64: z.string().exactOptional() };
 
 /** The value types that the console displays. Strings are `text` or `json`, depending on their content type. */
-export const knownTypes = ['text', 'json', 'hash', 'list', 'set', 'zset', 'stream'] as const;
-export type ShownType = (typeof knownTypes)[number];
+export const displayTypes = ['text', 'json', 'hash', 'list', 'set', 'zset', 'stream'] as const;
+export type DisplayType = (typeof displayTypes)[number];
 
 export const treeSchema = z.object({
   keys: z.array(z.object(keyFields)),
@@ -29,16 +29,16 @@ export const treeSchema = z.object({
     ),
   share: z.number().describe('the fraction of all keys that this page scanned, from 0 to 1'),
   cursor: z.string().nullable(),
-  type: z.enum(knownTypes).optional(),
+  type: z.enum(displayTypes).optional(),
 });
 export type TreePage = z.infer<typeof treeSchema>;
 
-export const aboutSchema = z.object({
+export const keyInfoSchema = z.object({
   keys: z.array(
     z.object({
       ...keyFields,
       type: z
-        .enum(knownTypes)
+        .enum(displayTypes)
         .nullable()
         .describe(
           'null if the key does not exist or the user may not read it; the remaining fields are then omitted',
@@ -58,7 +58,7 @@ export const aboutSchema = z.object({
     }),
   ),
 });
-export type AboutPage = z.infer<typeof aboutSchema>;
+export type KeyInfoPage = z.infer<typeof keyInfoSchema>;
 
 const changeSchema = z.object({ node: z.string(), at: z.number(), client: z.string(), request: z.string() });
 export const activitySchema = z.object({

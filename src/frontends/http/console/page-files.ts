@@ -11,21 +11,21 @@ export type Page = 'console' | 'playground';
 type Files = ReadonlyMap<string, Uint8Array>;
 
 /** This folder exists only in `dist`, not in a checkout's sources. */
-const built = new URL('../../../static/', import.meta.url);
+const distFolder = new URL('../../../static/', import.meta.url);
 const bundler = new URL('../../../../scripts/pages-bundle.mjs', import.meta.url);
 
-const bundled = new Map<Page, Promise<Files>>();
+const bundleCache = new Map<Page, Promise<Files>>();
 
-export async function pageFile(page: Page, name: string): Promise<Uint8Array> {
-  if (existsSync(built)) return await readFile(new URL(`${page}/${name}`, built));
-  const files = bundled.get(page) ?? bundle(page);
-  bundled.set(page, files);
+export async function readPageFile(page: Page, name: string): Promise<Uint8Array> {
+  if (existsSync(distFolder)) return await readFile(new URL(`${page}/${name}`, distFolder));
+  const files = bundleCache.get(page) ?? bundle(page);
+  bundleCache.set(page, files);
   try {
     const file = (await files).get(name);
     if (file !== undefined) return file;
   } catch (error) {
     // Do not cache the failure: the next request may succeed once `npm ci` has been run.
-    bundled.delete(page);
+    bundleCache.delete(page);
     throw new StoreError('NOT_READY', `the ${page} could not be bundled: run "npm ci"`, { cause: error });
   }
   throw new StoreError('NOT_FOUND', `the ${page} has no file named ${name}`);

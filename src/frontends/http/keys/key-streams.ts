@@ -32,7 +32,7 @@ const keysMax = 1_000;
 /** The body size limit. It is enough for `keysMax` keys of typical length. */
 const bodyBytesMax = 1 << 20;
 /** Events are coalesced for this long, because several replicas report the same change. */
-const gatheringMs = 10;
+const coalesceMs = 10;
 
 const keys = z.array(z.strictObject(keyFields)).max(keysMax);
 const watchBody = z.strictObject({
@@ -78,8 +78,8 @@ export function keyStreamRoutes({ node, access, streams, heap }: KeyStreamsOptio
           if (mayRead()) streams.send(reply, events);
           else reply.destroy();
         });
-        streams.open(reply, { names, patterns: prefixes }, ': watching\n\n', () => () => watch.end());
-        await watch.begin(node, names, prefixes);
+        streams.open(reply, { names, patterns: prefixes }, ': watching\n\n', () => () => watch.stop());
+        await watch.start(node, names, prefixes);
         return undefined;
       },
       bodyBytesMax,
@@ -91,7 +91,7 @@ export function keyStreamRoutes({ node, access, streams, heap }: KeyStreamsOptio
       ({ body, reply }) => {
         const names = body.keys.map((fields, index) => keyOfFields(fields, `keys.${index}.`));
         checkMayWrite(reply.user, names);
-        takeLock(updateQueues, streams, { reply, names });
+        acquireLock(updateQueues, streams, { reply, names });
         return undefined;
       },
       bodyBytesMax,
@@ -109,7 +109,7 @@ function checkMayWrite(user: User | undefined, names: readonly Uint8Array[]): vo
   throw new StoreError('PERMISSION_DENIED', 'this user lacks write permission for one or more of these keys');
 }
 
-function takeLock(
+function acquireLock(
   updateQueues: UpdateQueues,
   streams: EventStreams,
   { reply, names }: { readonly reply: ClientReply; readonly names: readonly Uint8Array[] },
@@ -125,9 +125,9 @@ function takeLock(
 class WatchStream implements KeyChangeListener {
   readonly #isReadable: (key: Uint8Array) => boolean;
   readonly #send: (events: string) => void;
-  readonly #endings: (() => void)[] = [];
+  readonly #unsubscribers: (() => void)[] = [];
   #prefixes: readonly Uint8Array[] = [];
-  readonly #due = new Set<string>();
+  readonly #pendingEvents = new Set<string>();
   #timer: NodeJS.Timeout | undefined;
 
   constructor(isReadable: (key: Uint8Array) => boolean, send: (events: string) => void) {
@@ -135,39 +135,39 @@ class WatchStream implements KeyChangeListener {
     this.#send = send;
   }
 
-  async begin(node: NodeApi, names: readonly Uint8Array[], prefixes: readonly Uint8Array[]): Promise<void> {
+  async start(node: NodeApi, names: readonly Uint8Array[], prefixes: readonly Uint8Array[]): Promise<void> {
     for (const key of names)
-      this.#endings.push(node.watch(key, undefined, () => this.#tell(keyFieldsOf(key))));
+      this.#unsubscribers.push(node.watch(key, undefined, () => this.#enqueue(keyFieldsOf(key))));
     if (prefixes.length > 0) {
       this.#prefixes = prefixes;
       const { keyNotifications } = node.messages;
-      this.#endings.push(() => keyNotifications.end(this));
+      this.#unsubscribers.push(() => keyNotifications.end(this));
       await keyNotifications.listen(this);
     }
     this.onGap();
   }
 
-  end(): void {
+  stop(): void {
     clearTimeout(this.#timer);
-    for (const end of this.#endings) end();
+    for (const stop of this.#unsubscribers) stop();
   }
 
   onChange(key: Uint8Array): void {
-    const begins = (prefix: Uint8Array): boolean =>
+    const isPrefix = (prefix: Uint8Array): boolean =>
       prefix.length <= key.length && equalRanges(key, 0, prefix, 0, prefix.length);
-    if (this.#prefixes.some(begins) && this.#isReadable(key)) this.#tell(keyFieldsOf(key));
+    if (this.#prefixes.some(isPrefix) && this.#isReadable(key)) this.#enqueue(keyFieldsOf(key));
   }
 
   onGap(): void {
-    this.#tell({});
+    this.#enqueue({});
   }
 
-  #tell(fields: object): void {
-    this.#due.add(JSON.stringify(fields));
+  #enqueue(fields: object): void {
+    this.#pendingEvents.add(JSON.stringify(fields));
     this.#timer ??= setTimeout(() => {
       this.#timer = undefined;
-      this.#send([...this.#due].map((text) => `data: ${text}\n\n`).join(''));
-      this.#due.clear();
-    }, gatheringMs);
+      this.#send([...this.#pendingEvents].map((text) => `data: ${text}\n\n`).join(''));
+      this.#pendingEvents.clear();
+    }, coalesceMs);
   }
 }

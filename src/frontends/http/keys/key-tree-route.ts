@@ -27,102 +27,103 @@ import type {
 } from '../../../replica/requests/api/request-outcomes.ts';
 import { scanReadable } from '../../access/scan-readable.ts';
 import { keyFieldsOf, keyNameOf } from '../../values/json-key.ts';
-import { knownTypes, type ShownType, type TreePage } from '../console/console-schemas.ts';
+import { displayTypes, type DisplayType, type TreePage } from '../console/console-schemas.ts';
 import { readSummaries } from '../../memory/metered-read.ts';
-import { typeOfKey } from './key-about-route.ts';
-import { cursorOf, placeOfCursor } from './keys-route.ts';
-import { queryFields } from '../query-fields.ts';
+import { readKeyInfo } from './key-info-route.ts';
+import { formatCursor, parseCursor } from './keys-route.ts';
+import { parseQueryFields } from '../query-fields.ts';
 import { json, route, type Route } from '../route.ts';
 
-/** A page ends after scanning `lookedMax` keys, or after `pageMs` milliseconds. */
-const lookedMax = 5_000;
-const pageMs = 150;
+/** A page ends after scanning `scannedKeysMax` keys, or after `pageMsMax` milliseconds. */
+const scannedKeysMax = 5_000;
+const pageMsMax = 150;
 /** A page also ends once it lists this many keys, which is enough to fill a screen. */
-const namedMax = 200;
-const stepMax = 1_000;
-const readAtOnce = 50;
+const listedKeysMax = 200;
+const scanBatchSize = 1_000;
+const readBatchSize = 50;
 /** Maximum number of top-level branches that a page takes from the index, in addition to the sampled branches. */
 const branchesMax = 1_000;
-const spaceOfTokens = 2 ** 32;
+const tokenSpace = 2 ** 32;
 
 interface TreeQuery {
   readonly from: ScanPosition;
   readonly isFirst: boolean;
   readonly prefix: Uint8Array;
   readonly pattern: Uint8Array | undefined;
-  readonly type: ShownType | undefined;
+  readonly type: DisplayType | undefined;
 }
 
-interface FoundKeys {
+interface PageBuilder {
   readonly keys: Uint8Array[];
   /** The number of keys seen in each branch, indexed by `keyNameOf(branch)`. */
-  readonly branches: Map<string, { readonly branch: Uint8Array; seen: number; about?: number }>;
+  readonly branches: Map<string, { readonly branch: Uint8Array; seen: number; estimate?: number }>;
 }
 
-type ReadTypes = (
+type TypeReader = (
   keys: readonly Uint8Array[],
-) => Promise<readonly ({ readonly type: ShownType } | undefined)[]>;
+) => Promise<readonly ({ readonly type: DisplayType } | undefined)[]>;
 
 export function keyTreeRoute(node: NodeApi): Route {
   return route('GET /keys/tree', 'user', async ({ query, reply: { user, reservation } }) => {
-    const asked = treeQueryOf(query);
-    const { from, prefix, pattern, type } = asked;
-    const isShown = ({ key, digest }: KeyEntry): boolean =>
+    const treeQuery = parseTreeQuery(query);
+    const { from, prefix, pattern, type } = treeQuery;
+    const isVisible = ({ key, digest }: KeyEntry): boolean =>
       !readsAsDeleted(digest, node.wallNow()) &&
       equalBytes(key.subarray(0, prefix.length), prefix) &&
       (pattern === undefined || matchesGlob(pattern, key)) &&
       user?.mayRead(key) !== false;
-    const wanted = prefix.length > 0 || pattern === undefined ? prefix : literalStartOf(pattern);
-    const typesOf: ReadTypes = (keys) =>
-      readSummaries(reservation, keys, (key, memory) => typeOfKey(node, key, memory));
-    const page: FoundKeys = { keys: [], branches: new Map() };
-    const endMs = performance.now() + pageMs;
+    const scanPrefix = prefix.length > 0 || pattern === undefined ? prefix : literalStartOf(pattern);
+    const readTypes: TypeReader = (keys) =>
+      readSummaries(reservation, keys, (key, memory) => readKeyInfo(node, key, memory));
+    const page: PageBuilder = { keys: [], branches: new Map() };
+    const endMs = performance.now() + pageMsMax;
     let next: ScanPosition | undefined = from;
     for (
-      let looked = 0;
-      next !== undefined && looked < lookedMax && page.keys.length < namedMax;
-      looked += stepMax
+      let scanned = 0;
+      next !== undefined && scanned < scannedKeysMax && page.keys.length < listedKeysMax;
+      scanned += scanBatchSize
     ) {
-      const request: ScanRequest & { isVisible: typeof isShown } = {
+      const request: ScanRequest & { isVisible: typeof isVisible } = {
         from: next,
-        limit: stepMax,
-        prefix: wanted,
-        isVisible: isShown,
+        limit: scanBatchSize,
+        prefix: scanPrefix,
+        isVisible,
       };
-      const found: ScanOutcome =
+      const outcome: ScanOutcome =
         user?.mayReadAll === false
           ? await scanReadable(node, request)
-          : await node.scan({ from: next, limit: stepMax, prefix: wanted, splitsGroups: true });
-      if (found.kind !== 'page') throw new StoreError(found.code, found.message);
-      await addKeys(typesOf, page, found.entries.filter(isShown), asked);
-      next = found.next;
+          : await node.scan({ from: next, limit: scanBatchSize, prefix: scanPrefix, splitsGroups: true });
+      if (outcome.kind !== 'page') throw new StoreError(outcome.code, outcome.message);
+      await addKeys(readTypes, page, outcome.entries.filter(isVisible), treeQuery);
+      next = outcome.next;
       if (performance.now() > endMs) break;
       // A scan of local keys does no asynchronous I/O, so yield to other requests here.
       await nextTick();
     }
-    const share = ((next?.high ?? spaceOfTokens) - from.high) / spaceOfTokens;
-    const isFirstLevel = asked.isFirst && prefix.length === 0 && pattern === undefined && type === undefined;
+    const share = ((next?.high ?? tokenSpace) - from.high) / tokenSpace;
+    const isTopLevel =
+      treeQuery.isFirst && prefix.length === 0 && pattern === undefined && type === undefined;
     const mayRead = (name: Uint8Array): boolean => user?.mayRead(name) !== false;
     const more =
-      isFirstLevel && next !== undefined ? addFirstLevel(page, await node.branches(), mayRead) : {};
+      isTopLevel && next !== undefined ? addTopLevelBranches(page, await node.branches(), mayRead) : {};
     return json({
       keys: page.keys.map(keyFieldsOf),
-      branches: Array.from(page.branches.values(), ({ branch, seen, about }) => ({
+      branches: Array.from(page.branches.values(), ({ branch, seen, estimate }) => ({
         ...keyFieldsOf(branch),
         seen,
-        about: about ?? (share > 0 ? Math.round(seen / share) : seen),
+        about: estimate ?? (share > 0 ? Math.round(seen / share) : seen),
       })),
       ...more,
       share,
-      cursor: next === undefined ? null : cursorOf(next),
+      cursor: next === undefined ? null : formatCursor(next),
       ...(type === undefined ? {} : { type }),
     } satisfies TreePage);
   });
 }
 
 /** Adds the largest top-level branches from the index to the page, with their key counts. */
-function addFirstLevel(
-  page: FoundKeys,
+function addTopLevelBranches(
+  page: PageBuilder,
   { branches, isComplete }: BranchList,
   mayRead: (name: Uint8Array) => boolean,
 ): Pick<TreePage, 'more_branches'> {
@@ -138,59 +139,59 @@ function addFirstLevel(
     const seen = page.branches.get(keyNameOf(branch))?.seen ?? 0;
     // If the index's list is incomplete, its count may cover only part of a branch. The sample is then the better estimate.
     if (isComplete || seen === 0)
-      page.branches.set(keyNameOf(branch), { branch, seen, about: Math.max(keys, seen) });
+      page.branches.set(keyNameOf(branch), { branch, seen, estimate: Math.max(keys, seen) });
   }
   return { more_branches: !isComplete || all.length > branchesMax };
 }
 
 /** Groups keys into branches. A search by pattern or type lists all matching keys instead. */
 async function addKeys(
-  typesOf: ReadTypes,
-  { keys, branches }: FoundKeys,
+  readTypes: TypeReader,
+  { keys, branches }: PageBuilder,
   entries: readonly KeyEntry[],
   { prefix, pattern, type }: TreeQuery,
 ): Promise<void> {
   if (type !== undefined) {
-    for (let start = 0; start < entries.length; start += readAtOnce) {
-      const some = entries.slice(start, start + readAtOnce).map(({ key }) => key);
-      const types = await typesOf(some);
-      keys.push(...some.filter((_, index) => types[index]?.type === type));
+    for (let start = 0; start < entries.length; start += readBatchSize) {
+      const batch = entries.slice(start, start + readBatchSize).map(({ key }) => key);
+      const types = await readTypes(batch);
+      keys.push(...batch.filter((_, index) => types[index]?.type === type));
     }
     return;
   }
   for (const { key } of entries) {
-    const end = pattern === undefined ? branchEndOf(key, prefix.length) : undefined;
+    const end = pattern === undefined ? findBranchEnd(key, prefix.length) : undefined;
     if (end === undefined) {
       keys.push(key);
       continue;
     }
     const branch = key.subarray(0, end);
     const name = keyNameOf(branch);
-    const known = branches.get(name) ?? { branch, seen: 0 };
-    known.seen++;
-    branches.set(name, known);
+    const entry = branches.get(name) ?? { branch, seen: 0 };
+    entry.seen++;
+    branches.set(name, entry);
   }
 }
 
 /** The offset just past the first separator at or after `from`; undefined if there is no separator or it is the key's last byte. */
-function branchEndOf(key: Uint8Array, from: number): number | undefined {
+function findBranchEnd(key: Uint8Array, from: number): number | undefined {
   const end = segmentEnd(keyBytes(key), from);
   return end > 0 && end < key.length ? end : undefined;
 }
 
-function treeQueryOf(query: string): TreeQuery {
-  const { cursor, prefix, match, type } = queryFields(query, ['cursor', 'prefix', 'match', 'type']);
-  const from = cursor === undefined ? { high: 0, low: 0 } : placeOfCursor(Buffer.from(cursor).toString());
+function parseTreeQuery(query: string): TreeQuery {
+  const { cursor, prefix, match, type } = parseQueryFields(query, ['cursor', 'prefix', 'match', 'type']);
+  const from = cursor === undefined ? { high: 0, low: 0 } : parseCursor(Buffer.from(cursor).toString());
   if (from === undefined) throw badRequest('the cursor is invalid: pass the cursor of the previous page');
   const name = type && Buffer.from(type).toString();
-  const wanted = knownTypes.find((known) => known === name);
-  if (name !== undefined && wanted === undefined)
-    throw badRequest(`unknown type ${JSON.stringify(name)}; the types are ${knownTypes.join(', ')}`);
+  const displayType = displayTypes.find((known) => known === name);
+  if (name !== undefined && displayType === undefined)
+    throw badRequest(`unknown type ${JSON.stringify(name)}; the types are ${displayTypes.join(', ')}`);
   return {
     from,
     isFirst: cursor === undefined,
     prefix: prefix ?? new Uint8Array(0),
     pattern: match,
-    type: wanted,
+    type: displayType,
   };
 }

@@ -29,20 +29,20 @@ interface KeysQuery {
 
 export function keysRoute(node: NodeApi): Route {
   return route('GET /keys', 'user', async ({ query, reply: { user } }) => {
-    const { from, limit, prefix } = keysQueryOf(query);
+    const { from, limit, prefix } = parseKeysQuery(query);
     const nowMs = node.wallNow();
-    const isShown = ({ key, digest }: KeyEntry): boolean =>
+    const isVisible = ({ key, digest }: KeyEntry): boolean =>
       !readsAsDeleted(digest, nowMs) &&
       equalBytes(key.subarray(0, prefix.length), prefix) &&
       user?.mayRead(key) !== false;
     const page =
       user?.mayReadAll === false
-        ? await scanReadable(node, { from, limit, prefix, isVisible: isShown })
+        ? await scanReadable(node, { from, limit, prefix, isVisible })
         : await node.scan({ from, limit, prefix, splitsGroups: true });
     if (page.kind !== 'page') throw new StoreError(page.code, page.message);
     return json({
-      keys: page.entries.filter(isShown).map(({ key }) => keyFieldsOf(key)),
-      cursor: page.next === undefined ? null : cursorOf(page.next),
+      keys: page.entries.filter(isVisible).map(({ key }) => keyFieldsOf(key)),
+      cursor: page.next === undefined ? null : formatCursor(page.next),
       // `partial` warns that the user's permissions may hide some keys. Otherwise a tool that copies keys would assume that it had seen
       // them all.
       ...(user?.mayRead(prefix) === false ? { partial: true } : {}),
@@ -50,21 +50,21 @@ export function keysRoute(node: NodeApi): Route {
   });
 }
 
-export function cursorOf(place: ScanPosition): string {
-  const { afterKey } = place;
-  return textOfToken(place) + (afterKey === undefined ? '' : `.${Buffer.from(afterKey).toString('hex')}`);
+export function formatCursor(position: ScanPosition): string {
+  const { afterKey } = position;
+  return textOfToken(position) + (afterKey === undefined ? '' : `.${Buffer.from(afterKey).toString('hex')}`);
 }
 
 /** Parses a cursor into a scan position; undefined if the cursor is invalid. */
-export function placeOfCursor(cursor: string): ScanPosition | undefined {
+export function parseCursor(cursor: string): ScanPosition | undefined {
   if (!/^[0-9a-f]{16}(?:\.(?:[0-9a-f]{2})+)?$/i.test(cursor)) return undefined;
   const [token = '', key] = cursor.split('.');
-  const place = { high: Number.parseInt(token.slice(0, 8), 16), low: Number.parseInt(token.slice(8), 16) };
-  return key === undefined ? place : { ...place, afterKey: Buffer.from(key, 'hex') };
+  const position = { high: Number.parseInt(token.slice(0, 8), 16), low: Number.parseInt(token.slice(8), 16) };
+  return key === undefined ? position : { ...position, afterKey: Buffer.from(key, 'hex') };
 }
 
 /** Parses the raw query string, because a prefix may be binary. Throws `BAD_REQUEST` with the invalid parameter in the message. */
-function keysQueryOf(query: string): KeysQuery {
+function parseKeysQuery(query: string): KeysQuery {
   let from: ScanPosition = { high: 0, low: 0 };
   let limit: number = clientLimits.keysPageMax;
   let prefix: Uint8Array = new Uint8Array(0);
@@ -72,9 +72,9 @@ function keysQueryOf(query: string): KeysQuery {
     if (part === '') continue;
     const [name = '', ...rest] = part.split('=');
     const value = rest.join('=');
-    const place = name === 'cursor' ? placeOfCursor(value) : undefined;
-    if (place !== undefined) {
-      from = place;
+    const position = name === 'cursor' ? parseCursor(value) : undefined;
+    if (position !== undefined) {
+      from = position;
     } else if (
       name === 'limit' &&
       /^[1-9]\d{0,5}$/.test(value) &&

@@ -17,16 +17,16 @@ import type { Mutation, CurrentValue, KeyMutation } from '../../../replica/reque
 import type { User } from '../../access/users.ts';
 import type { NodeAccess } from '../../operations/execute-operation.ts';
 import { clientLimits } from '../../client-limits.ts';
-import { agree, attemptsIn, type Asker } from '../kv/atomic-writes.ts';
-import { checkedInput, wholeNumber } from '../checked-input.ts';
-import { dotsOfEntityTags, entityTagOf } from '../kv/entity-tag.ts';
-import { errorReplyOf } from '../connection/error-reply.ts';
+import { runAtomicUpdate, parseRetryOf, type UpdateClient } from '../kv/atomic-writes.ts';
+import { validateInput, integerSchema } from '../validate-input.ts';
+import { parseEntityTags, formatEntityTag } from '../kv/entity-tag.ts';
+import { toErrorReply } from '../connection/error-reply.ts';
 import { findRemoteHome } from '../../forwarding/forwarded-message.ts';
-import { sendHome } from '../kv/home-exchange.ts';
+import { forwardToHome } from '../kv/home-exchange.ts';
 import type { KeyExchange } from '../kv/key-exchange.ts';
 import { decodeBase64, keyOfFields } from '../../values/json-key.ts';
 import { checkWriteHeaders, versionHeaders } from '../kv/key-headers.ts';
-import { checkedExpiry } from '../kv/request-options.ts';
+import { validateExpiry } from '../kv/request-options.ts';
 import { findWorkerForKeys, sendToWorker } from '../kv/worker-exchange.ts';
 import { routeWithBody, type Route } from '../route.ts';
 
@@ -38,8 +38,8 @@ const change = z.strictObject({
   value: z.string().exactOptional(),
   value_base64: z.string().exactOptional(),
   content_type: z.string().exactOptional(),
-  ttl: wholeNumber(1, clientLimits.ttlMsMax).exactOptional(),
-  expires_at: wholeNumber(1, wallMsMax).exactOptional(),
+  ttl: integerSchema(1, clientLimits.ttlMsMax).exactOptional(),
+  expires_at: integerSchema(1, wallMsMax).exactOptional(),
   delete: z.literal(true).exactOptional(),
   if_match: z.string().exactOptional(),
   if_absent: z.literal(true).exactOptional(),
@@ -47,39 +47,43 @@ const change = z.strictObject({
 const body = z.strictObject({ changes: z.array(change).min(1).max(keysMax) });
 type ChangeFields = z.infer<typeof change>;
 
-type Exchange = Asker & Pick<KeyExchange, 'requestHeaders' | 'send'>;
+type Exchange = UpdateClient & Pick<KeyExchange, 'requestHeaders' | 'send'>;
 
 const target = { path: '/keys', query: '' };
 const noKey = new Uint8Array(0);
 
 interface KeyUpdate extends KeyMutation {
-  readonly isMet: (held: CurrentValue | undefined) => boolean;
+  readonly isMet: (current: CurrentValue | undefined) => boolean;
   readonly hasCondition: boolean;
   /** The TTL in milliseconds. It starts when the update is applied, not when the request arrives. */
   readonly ttlMs: number | undefined;
 }
 
-export function togetherRoute(store: NodeAccess, valueBytesMax: number): Route {
+export function transactionRoute(store: NodeAccess, valueBytesMax: number): Route {
   const { node } = store;
   return routeWithBody(
     'POST /keys',
     'user',
     body,
     async ({ body: { changes }, reply }) => {
-      const updates = updatesOf(node, reply, changes);
-      checkRights(reply.user, updates);
+      const updates = parseUpdates(node, reply, changes);
+      checkPermissions(reply.user, updates);
       const region = findRemoteHome(
         node,
         updates.map(({ key }) => key),
       );
       if (region === undefined) {
-        if (!(await tryOtherWorker(store, reply, updates, changes))) await changeAll(store, reply, updates);
+        if (!(await tryOtherWorker(store, reply, updates, changes)))
+          await runTransaction(store, reply, updates);
       } else {
-        const asked = updates.map(({ key, mutation: { kind } }) => ({ key, isDeleted: kind === 'delete' }));
-        await sendHome(store, reply, {
+        const changedKeys = updates.map(({ key, mutation: { kind } }) => ({
+          key,
+          isDeleted: kind === 'delete',
+        }));
+        await forwardToHome(store, reply, {
           region,
           target,
-          changes: asked,
+          changes: changedKeys,
           body: Buffer.from(JSON.stringify({ changes })),
         });
       }
@@ -107,39 +111,50 @@ async function tryOtherWorker(
 }
 
 /** Serves a `POST /keys` that another region or worker has forwarded. Never rejects. */
-export async function answerTogether(store: NodeAccess, exchange: KeyExchange): Promise<void> {
+export async function serveForwardedTransaction(store: NodeAccess, exchange: KeyExchange): Promise<void> {
   try {
-    const { changes } = checkedInput(body, JSON.parse(Buffer.from(exchange.wholeBody ?? noKey).toString()));
-    await changeAll(store, exchange, updatesOf(store.node, exchange, changes));
+    const { changes } = validateInput(
+      body,
+      JSON.parse(Buffer.from(exchange.bufferedBody ?? noKey).toString()),
+    );
+    await runTransaction(store, exchange, parseUpdates(store.node, exchange, changes));
   } catch (error) {
-    exchange.refuse(errorReplyOf(error));
+    exchange.refuse(toErrorReply(error));
   }
 }
 
 /** Validates the request and converts its changes to updates. Throws `BAD_REQUEST`, or the errors of `checkWriteHeaders`. */
-function updatesOf(node: NodeApi, reply: Exchange, changes: readonly ChangeFields[]): readonly KeyUpdate[] {
+function parseUpdates(
+  node: NodeApi,
+  reply: Exchange,
+  changes: readonly ChangeFields[],
+): readonly KeyUpdate[] {
   checkWriteHeaders(reply.requestHeaders);
-  const updates = changes.map((fields, index) => updateOf(fields, `changes.${index}.`, node.wallNow()));
+  const updates = changes.map((fields, index) => parseUpdate(fields, `changes.${index}.`, node.wallNow()));
   const names = new Set(updates.map(({ key }) => keyText(keyBytes(key))));
   if (names.size < updates.length) throw badRequest('a key appears twice in the transaction');
   return updates;
 }
 
-async function changeAll(store: NodeAccess, reply: Exchange, updates: readonly KeyUpdate[]): Promise<void> {
-  const outcome = await agree(store, reply, {
+async function runTransaction(
+  store: NodeAccess,
+  reply: Exchange,
+  updates: readonly KeyUpdate[],
+): Promise<void> {
+  const outcome = await runAtomicUpdate(store, reply, {
     key: updates[0]?.key ?? noKey,
     keys: updates.map(({ key }) => key),
-    retryOf: attemptsIn(reply.requestHeaders),
-    decide: (held, time) => {
-      const unmet = updates.find(({ key, isMet }) => !isMet(held(key)));
+    retryOf: parseRetryOf(reply.requestHeaders),
+    decide: (current, time) => {
+      const failed = updates.find(({ key, isMet }) => !isMet(current(key)));
       return {
-        mutations: unmet === undefined ? updates.map((update) => withExpiry(update, time)) : [],
-        result: unmet?.key,
+        mutations: failed === undefined ? updates.map((update) => withExpiry(update, time)) : [],
+        result: failed?.key,
       };
     },
   });
   if (outcome === undefined) return;
-  if (outcome.kind === 'repeated') return reply.send(204, ['ETag', entityTagOf(outcome.attempt)]);
+  if (outcome.kind === 'repeated') return reply.send(204, ['ETag', formatEntityTag(outcome.attempt)]);
   if (outcome.result === undefined) return reply.send(204, versionHeaders(outcome.dot, outcome));
   const name = JSON.stringify(Buffer.from(outcome.result).toString());
   const message = `the condition on key ${name} does not hold, so nothing was changed`;
@@ -151,11 +166,11 @@ function withExpiry({ key, mutation, ttlMs }: KeyUpdate, time: TimeBounds): KeyM
   return { key, mutation: { ...mutation, expiresAtMs: ttlStartMs(time) + ttlMs } };
 }
 
-function checkRights(user: User | undefined, updates: readonly KeyUpdate[]): void {
-  const mayDo = ({ key, mutation: { kind }, hasCondition }: KeyUpdate): boolean =>
+function checkPermissions(user: User | undefined, updates: readonly KeyUpdate[]): void {
+  const isPermitted = ({ key, mutation: { kind }, hasCondition }: KeyUpdate): boolean =>
     (kind === 'keep' || user?.mayWrite(key) !== false) &&
     ((kind !== 'keep' && !hasCondition) || user?.mayRead(key) !== false);
-  if (!updates.every(mayDo))
+  if (!updates.every(isPermitted))
     throw new StoreError(
       'PERMISSION_DENIED',
       'this user lacks read or write permission for one or more of these keys',
@@ -163,42 +178,42 @@ function checkRights(user: User | undefined, updates: readonly KeyUpdate[]): voi
 }
 
 /** Converts one change to an update. Throws `BAD_REQUEST` with the invalid field in the message. */
-function updateOf(fields: ChangeFields, within: string, nowMs: number): KeyUpdate {
-  const { if_match: wanted, if_absent: isNew = false } = fields;
-  const dots = wanted === undefined ? undefined : dotsOfEntityTags(wanted);
-  if (wanted !== undefined && dots === undefined)
-    throw badRequest(`${within}if_match must be an ETag returned for this key`);
+function parseUpdate(fields: ChangeFields, fieldPrefix: string, nowMs: number): KeyUpdate {
+  const { if_match: ifMatch, if_absent: mustBeAbsent = false } = fields;
+  const dots = ifMatch === undefined ? undefined : parseEntityTags(ifMatch);
+  if (ifMatch !== undefined && dots === undefined)
+    throw badRequest(`${fieldPrefix}if_match must be an ETag returned for this key`);
   return {
-    key: keyOfFields(fields, within),
-    mutation: changeOf(fields, within, nowMs),
+    key: keyOfFields(fields, fieldPrefix),
+    mutation: parseChange(fields, fieldPrefix, nowMs),
     ttlMs: fields.ttl,
-    hasCondition: isNew || dots !== undefined,
-    isMet: (held) =>
-      (!isNew || held === undefined) &&
-      (dots === undefined || (held !== undefined && dots.some(held.isVersion))),
+    hasCondition: mustBeAbsent || dots !== undefined,
+    isMet: (current) =>
+      (!mustBeAbsent || current === undefined) &&
+      (dots === undefined || (current !== undefined && dots.some(current.isVersion))),
   };
 }
 
-function changeOf(fields: ChangeFields, within: string, nowMs: number): Mutation {
+function parseChange(fields: ChangeFields, fieldPrefix: string, nowMs: number): Mutation {
   const { value, value_base64: encoded, delete: isDelete, content_type: contentType, ttl } = fields;
   const { expires_at: expiresAt } = fields;
   if ([value, encoded, isDelete].filter((field) => field !== undefined).length > 1)
-    throw badRequest(`${within}value: give only one of value, value_base64 and delete`);
+    throw badRequest(`${fieldPrefix}value: give only one of value, value_base64 and delete`);
   if (ttl !== undefined && expiresAt !== undefined)
-    throw badRequest(`${within}ttl: give either ttl or expires_at`);
+    throw badRequest(`${fieldPrefix}ttl: give either ttl or expires_at`);
   if (isDelete === true) return { kind: 'delete' };
-  const bytes = encoded === undefined ? value : decodeBase64(encoded, `${within}value_base64`);
+  const bytes = encoded === undefined ? value : decodeBase64(encoded, `${fieldPrefix}value_base64`);
   if (bytes === undefined) {
     const [name] = Object.entries({ content_type: contentType, ttl, expires_at: expiresAt }).flatMap(
-      ([field, given]) => (given === undefined ? [] : [field]),
+      ([field, fieldValue]) => (fieldValue === undefined ? [] : [field]),
     );
-    if (name !== undefined) throw badRequest(`${within}${name} requires value or value_base64`);
+    if (name !== undefined) throw badRequest(`${fieldPrefix}${name} requires value or value_base64`);
     return { kind: 'keep' };
   }
   return {
     kind: 'put',
     value: typeof bytes === 'string' ? Buffer.from(bytes) : bytes,
     contentType,
-    expiresAtMs: expiresAt && checkedExpiry(expiresAt, nowMs),
+    expiresAtMs: expiresAt && validateExpiry(expiresAt, nowMs),
   };
 }

@@ -13,22 +13,22 @@ import { ttlStartMs, type TimeBounds } from '../../../core/clock/time-bounds.ts'
 import type { PutRequest } from '../../../replica/requests/api/request-outcomes.ts';
 import type { UpdateOutcome, Decision, CurrentValue } from '../../../replica/requests/api/update-request.ts';
 import { executeOperation, type NodeAccess, type Operation } from '../../operations/execute-operation.ts';
-import { dotsOfEntityTags, entityTagOf } from './entity-tag.ts';
-import { silenceDetails } from '../connection/error-reply.ts';
+import { parseEntityTags, formatEntityTag } from './entity-tag.ts';
+import { quorumFailureDetails } from '../connection/error-reply.ts';
 import type { KeyExchange } from './key-exchange.ts';
-import { versionHeaders, type Replicas } from './key-headers.ts';
+import { versionHeaders, type ReplicaCounts } from './key-headers.ts';
 import type { KeyRequestOptions } from './request-options.ts';
 import { fits64Bits, integerIn, type WholeNumber } from '../../values/int64.ts';
 
 /** A request's condition on the current value. */
-interface Agreement {
-  readonly isMet: (held: CurrentValue | undefined) => boolean;
+interface Precondition {
+  readonly isMet: (current: CurrentValue | undefined) => boolean;
   /** The version ids of earlier attempts at this request. The outcome of each attempt is unknown. */
   readonly retryOf: readonly Dot[];
 }
 
 /** A write, and its condition if it has one. */
-export type AgreedWrite = Partial<Agreement> & {
+export type AtomicWrite = Partial<Precondition> & {
   readonly request: PutRequest & Pick<KeyRequestOptions, 'ttlMs'>;
 } & (
     | { readonly kind: 'put' | 'delete' }
@@ -36,9 +36,9 @@ export type AgreedWrite = Partial<Agreement> & {
     | { readonly kind: 'add'; readonly by: WholeNumber; readonly least: WholeNumber | undefined }
   );
 
-interface Answer {
+interface WriteResult {
   readonly isMet: boolean;
-  readonly isThere: boolean;
+  readonly exists: boolean;
   /** The result of an addition, as text. */
   readonly sum?: string;
   /** Why the condition failed, if the version alone does not explain it. */
@@ -49,50 +49,60 @@ const numberType = 'application/json';
 const encoder = new TextEncoder();
 
 /** Parses the conditional headers of a write. Returns undefined for an unconditional write. Throws `BAD_REQUEST`. */
-export function agreementOf(headers: IncomingHttpHeaders): Agreement | undefined {
+export function parsePrecondition(headers: IncomingHttpHeaders): Precondition | undefined {
   const { 'if-match': ifMatch, 'if-none-match': ifNoneMatch, 'x-retry-of': retryOf } = headers;
   if (ifMatch === undefined && ifNoneMatch === undefined && retryOf === undefined) return undefined;
-  const wanted = ifMatch === undefined ? undefined : matcherOf('If-Match', ifMatch);
-  const unwanted = ifNoneMatch === undefined ? undefined : matcherOf('If-None-Match', ifNoneMatch);
+  const matchesIfMatch = ifMatch === undefined ? undefined : createMatcher('If-Match', ifMatch);
+  const matchesIfNoneMatch =
+    ifNoneMatch === undefined ? undefined : createMatcher('If-None-Match', ifNoneMatch);
   return {
-    isMet: (held) => wanted?.(held) !== false && unwanted?.(held) !== true,
-    retryOf: attemptsIn(headers),
+    isMet: (current) => matchesIfMatch?.(current) !== false && matchesIfNoneMatch?.(current) !== true,
+    retryOf: parseRetryOf(headers),
   };
 }
 
 /** Parses the ids of the earlier attempts from `X-Retry-Of`. Throws `BAD_REQUEST`. */
-export function attemptsIn({ 'x-retry-of': header }: IncomingHttpHeaders): readonly Dot[] {
-  const dots = header === undefined ? [] : dotsOfEntityTags(String(header));
+export function parseRetryOf({ 'x-retry-of': header }: IncomingHttpHeaders): readonly Dot[] {
+  const dots = header === undefined ? [] : parseEntityTags(String(header));
   if (dots === undefined)
     throw badRequest('X-Retry-Of must be copied from the reply to an earlier attempt at this request');
   return dots;
 }
 
 /** Throws `BAD_REQUEST` if an atomic update has options that apply only to non-atomic writes. */
-export function checkAgreedOptions({ r, w, quorumMode, context, writtenAs }: PutRequest): void {
+export function checkAtomicOptions({
+  r,
+  w,
+  quorumMode,
+  context,
+  writtenAs: originalVersion,
+}: PutRequest): void {
   const isQuorum = r !== undefined || w !== undefined || quorumMode === 'sloppy';
-  if (!isQuorum && context === undefined && writtenAs === undefined) return;
+  if (!isQuorum && context === undefined && originalVersion === undefined) return;
   const header = context === undefined ? 'X-Unless-Newer-Than' : 'X-Causal-Context';
-  const what = isQuorum ? '?r=, ?w= and ?mode=sloppy are' : `${header} is`;
+  const subject = isQuorum ? '?r=, ?w= and ?mode=sloppy are' : `${header} is`;
   throw badRequest(
-    `${what} not allowed in an atomic update, which always uses a majority quorum and the key's latest version`,
+    `${subject} not allowed in an atomic update, which always uses a majority quorum and the key's latest version`,
   );
 }
 
 /** The client of an atomic update. */
-export type Asker = Pick<KeyExchange, 'isDisconnected' | 'clientDeadlineMs' | 'sendError'>;
+export type UpdateClient = Pick<KeyExchange, 'isDisconnected' | 'clientDeadlineMs' | 'sendError'>;
 
 /** Runs an atomic update under consensus. On failure, sends the error to the client and resolves to undefined. */
-export async function agree<Result>(
+export async function runAtomicUpdate<Result>(
   store: NodeAccess,
-  client: Asker,
-  work: Omit<Operation<Result>, 'mode' | 'client'>,
+  client: UpdateClient,
+  operation: Omit<Operation<Result>, 'mode' | 'client'>,
 ): Promise<Extract<UpdateOutcome<Result>, { readonly kind: 'done' | 'repeated' }> | undefined> {
-  const outcome = await executeOperation(store, { ...work, mode: 'update', client });
+  const outcome = await executeOperation(store, { ...operation, mode: 'update', client });
   if (outcome.kind === 'done' || outcome.kind === 'repeated') return outcome;
   const { kind, code, message, silence } = outcome;
-  const attempts = kind === 'unknown' ? outcome.attempts.map(entityTagOf) : [];
-  const details = { outcome: kind === 'unknown' ? kind : 'not-applied', ...silenceDetails(silence) } as const;
+  const attempts = kind === 'unknown' ? outcome.attempts.map(formatEntityTag) : [];
+  const details = {
+    outcome: kind === 'unknown' ? kind : 'not-applied',
+    ...quorumFailureDetails(silence),
+  } as const;
   client.sendError(
     { code, message, details },
     attempts.length === 0 ? [] : ['X-Retry-Of', attempts.join(', ')],
@@ -100,62 +110,71 @@ export async function agree<Result>(
   return undefined;
 }
 
-/** Builds the `Operation` that reads one key and lets `decideOn` choose how to change it. */
-export function workOnKey<Result>(
+/** Builds the `Operation` that reads one key and lets `decideForKey` choose how to change it. */
+export function singleKeyOperation<Result>(
   { key, timeoutMs }: PutRequest,
-  decideOn: (held: CurrentValue | undefined, time: TimeBounds) => Decision<Result>,
+  decideForKey: (current: CurrentValue | undefined, time: TimeBounds) => Decision<Result>,
 ): Omit<Operation<Result>, 'mode' | 'client'> {
-  const decide: Operation<Result>['decide'] = (held, time) => {
-    const { mutation, result } = decideOn(held(key), time);
+  const decide: Operation<Result>['decide'] = (current, time) => {
+    const { mutation, result } = decideForKey(current(key), time);
     return { mutations: [{ key, mutation }], result };
   };
   return { key, timeoutMs, decide };
 }
 
 /** Runs an atomic update and sends the reply. */
-export async function writeAgreed(store: NodeAccess, reply: KeyExchange, write: AgreedWrite): Promise<void> {
-  const work = workOnKey(write.request, (held, time) => decisionOf(write, held, time));
-  const outcome = await agree(store, reply, { ...work, retryOf: write.retryOf });
+export async function writeAtomically(
+  store: NodeAccess,
+  reply: KeyExchange,
+  write: AtomicWrite,
+): Promise<void> {
+  const operation = singleKeyOperation(write.request, (current, time) => decideWrite(write, current, time));
+  const outcome = await runAtomicUpdate(store, reply, { ...operation, retryOf: write.retryOf });
   if (outcome?.kind === 'done') {
     const { result, dot } = outcome;
-    if (!result.isMet) return sendConflict(reply, result.isThere ? dot : undefined, outcome, result.reason);
+    if (!result.isMet) return sendConflict(reply, result.exists ? dot : undefined, outcome, result.reason);
     const headers = versionHeaders(dot, outcome);
     return result.sum === undefined ? reply.send(204, headers) : sendNumber(reply, result.sum, headers);
   }
   if (outcome === undefined) return;
   const { attempt, stored } = outcome;
-  if (write.kind !== 'add') return reply.send(204, ['ETag', entityTagOf(versionOf(attempt, stored, write))]);
-  const version = stored === undefined ? [] : ['ETag', entityTagOf(stored.dot)];
+  if (write.kind !== 'add')
+    return reply.send(204, ['ETag', formatEntityTag(reportedVersion(attempt, stored, write))]);
+  const version = stored === undefined ? [] : ['ETag', formatEntityTag(stored.dot)];
   sendNumber(reply, String((stored && integerIn(stored.value)) ?? 0), version);
 }
 
-function decisionOf(write: AgreedWrite, held: CurrentValue | undefined, time: TimeBounds): Decision<Answer> {
-  const result = { isMet: write.isMet?.(held) ?? true, isThere: held !== undefined };
+function decideWrite(
+  write: AtomicWrite,
+  current: CurrentValue | undefined,
+  time: TimeBounds,
+): Decision<WriteResult> {
+  const result = { isMet: write.isMet?.(current) ?? true, exists: current !== undefined };
   if (!result.isMet) return { mutation: { kind: 'keep' }, result };
   if (write.kind === 'delete') return { mutation: { kind: 'delete' }, result };
   const { value, contentType, ttlMs } = write.request;
   const expiresAtMs = ttlMs === undefined ? (write.request.expiresAtMs ?? 0) : ttlStartMs(time) + ttlMs;
   if (write.kind !== 'add') return { mutation: { kind: 'put', value, contentType, expiresAtMs }, result };
-  const sum = sumOf(held, write.by);
+  const sum = computeSum(current, write.by);
   if (write.least !== undefined && BigInt(sum) < BigInt(write.least)) {
     const reason = `adding ${write.by} would leave ${sum}, which is below the minimum ${write.least}`;
     return { mutation: { kind: 'keep' }, result: { ...result, isMet: false, reason } };
   }
-  const kept = held ?? { contentType: numberType, expiresAtMs };
+  const metadata = current ?? { contentType: numberType, expiresAtMs };
   return {
     mutation: {
       kind: 'put',
       value: encoder.encode(sum),
-      contentType: kept.contentType,
-      expiresAtMs: kept.expiresAtMs,
+      contentType: metadata.contentType,
+      expiresAtMs: metadata.expiresAtMs,
     },
     result: { ...result, sum },
   };
 }
 
 /** Adds `by` to the stored integer; a missing key counts as 0. Throws `NOT_A_NUMBER` or `LIMIT_EXCEEDED`. */
-function sumOf(held: CurrentValue | undefined, by: WholeNumber): string {
-  const number = held === undefined ? 0 : integerIn(held.value);
+function computeSum(current: CurrentValue | undefined, by: WholeNumber): string {
+  const number = current === undefined ? 0 : integerIn(current.value);
   if (number === undefined) {
     throw new StoreError('NOT_A_NUMBER', 'cannot add to the value: it is not a 64-bit integer');
   }
@@ -169,21 +188,32 @@ function sumOf(held: CurrentValue | undefined, by: WholeNumber): string {
  * The version id to report for a write that an earlier attempt already applied. Updates of one key may be batched into one attempt, and
  * then share its version id. Only the last update's value is stored, so the other updates report a lower id, which matches no stored value.
  */
-function versionOf(attempt: Dot, held: CurrentValue | undefined, { kind, request }: AgreedWrite): Dot {
-  if (held === undefined || !held.isVersion(attempt)) return attempt;
-  const isOwn = kind === 'put' && Buffer.compare(held.value, request.value) === 0;
-  return isOwn ? attempt : { ...attempt, counter: attempt.counter - 1 };
+function reportedVersion(
+  attempt: Dot,
+  current: CurrentValue | undefined,
+  { kind, request }: AtomicWrite,
+): Dot {
+  if (current === undefined || !current.isVersion(attempt)) return attempt;
+  const isStoredValue = kind === 'put' && Buffer.compare(current.value, request.value) === 0;
+  return isStoredValue ? attempt : { ...attempt, counter: attempt.counter - 1 };
 }
 
 function sendNumber(reply: KeyExchange, text: string, headers: readonly OutgoingHttpHeader[]): void {
-  const ofBody = ['Content-Type', numberType, 'Content-Length', text.length, 'Cache-Control', 'no-store'];
-  reply.send(200, [...headers, ...ofBody], text);
+  const bodyHeaders = [
+    'Content-Type',
+    numberType,
+    'Content-Length',
+    text.length,
+    'Cache-Control',
+    'no-store',
+  ];
+  reply.send(200, [...headers, ...bodyHeaders], text);
 }
 
 export function sendConflict(
   reply: KeyExchange,
   dot: Dot | undefined,
-  replicas: Replicas,
+  replicas: ReplicaCounts,
   reason = `the key has ${dot === undefined ? 'no value' : `version ${formatDot(dot)}`}`,
 ): void {
   const message = `the condition does not hold: ${reason}`;
@@ -192,10 +222,10 @@ export function sendConflict(
 }
 
 /** Returns a predicate that tests whether a value matches one of the header's ETags. Throws `BAD_REQUEST`. */
-function matcherOf(name: string, header: string): (held: CurrentValue | undefined) => boolean {
-  if (header.trim() === '*') return (held) => held !== undefined;
-  const dots = dotsOfEntityTags(header);
+function createMatcher(name: string, header: string): (current: CurrentValue | undefined) => boolean {
+  if (header.trim() === '*') return (current) => current !== undefined;
+  const dots = parseEntityTags(header);
   // A malformed ETag can never match, so the condition would be always true or always false. Treat it as a client error.
   if (dots === undefined) throw badRequest(`${name} must be * or a list of ETags returned for this key`);
-  return (held) => held !== undefined && dots.some(held.isVersion);
+  return (current) => current !== undefined && dots.some(current.isVersion);
 }

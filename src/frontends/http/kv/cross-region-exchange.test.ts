@@ -4,7 +4,7 @@ import { test } from 'node:test';
 import type { Refusal } from '../../../replica/requests/api/write-validation.ts';
 import type { ErrorReply } from '../connection/error-reply.ts';
 import type { KeyExchange } from './key-exchange.ts';
-import { reachingExchange } from './cross-region-exchange.ts';
+import { withCrossRegionAck } from './cross-region-exchange.ts';
 
 /** The reply to a locally stored write, depending on whether it reaches the other region. */
 async function toldAfter(problem: Refusal | undefined, query = 'regions=2'): Promise<unknown> {
@@ -18,7 +18,7 @@ async function toldAfter(problem: Refusal | undefined, query = 'regions=2'): Pro
   } as Partial<KeyExchange> as KeyExchange;
   const regions = { here: 'eu', home: 'eu', others: [] };
   const node = { waitForRemoteRegion: () => Promise.resolve(problem), members: { regions: { regions } } };
-  const reply = reachingExchange(exchange, { path: '/kv/cart', query }, node as never);
+  const reply = withCrossRegionAck(exchange, { path: '/kv/cart', query }, node as never);
   reply?.send(200, ['ETag', '"7"', 'Content-Type', 'application/json', 'X-Replicas-Answered', 2], '5');
   return await told;
 }

@@ -3,28 +3,29 @@
 import type { OutgoingHttpHeader } from 'node:http';
 import type { NodeApi } from '../../../replica/node-api.ts';
 import { toRefusal } from '../../../replica/requests/api/write-validation.ts';
-import { refuseUndone } from '../connection/error-reply.ts';
+import { refuseNotApplied } from '../connection/error-reply.ts';
 import type { KeyExchange } from './key-exchange.ts';
-import { keyIn, type RequestTarget } from './key-path.ts';
-import { SameExchange } from './delegating-exchange.ts';
+import { tryParseKeyPath, type RequestTarget } from './key-path.ts';
+import { DelegatingExchange } from './delegating-exchange.ts';
 
 /** Wraps the exchange if the write has `?regions=2`. If there is no other region, refuses the write and returns undefined. */
-export function reachingExchange(
+export function withCrossRegionAck(
   exchange: KeyExchange,
   { path, query }: RequestTarget,
   node: Pick<NodeApi, 'waitForRemoteRegion' | 'members'>,
 ): KeyExchange | undefined {
   const { method } = exchange;
-  const key = method !== 'GET' && method !== 'HEAD' && /(?:^|&)regions=2(?:&|$)/.test(query) && keyIn(path);
+  const key =
+    method !== 'GET' && method !== 'HEAD' && /(?:^|&)regions=2(?:&|$)/.test(query) && tryParseKeyPath(path);
   if (key === undefined || key === false) return exchange;
   if (node.members.regions.regions === undefined) {
-    refuseUndone(exchange, {
+    refuseNotApplied(exchange, {
       code: 'BAD_REQUEST',
       message: '?regions=2 requires a second region, but this cluster has only one',
     });
     return undefined;
   }
-  const sendWhenReached = async (
+  const sendWhenReplicated = async (
     ...[status, headers, body]: Parameters<KeyExchange['send']>
   ): Promise<void> => {
     const problem = await node.waitForRemoteRegion({ key }).catch(toRefusal);
@@ -32,15 +33,15 @@ export function reachingExchange(
     const message = `the write is stored in this region, but may not have reached the other region: ${problem.message}`;
     exchange.sendError(
       { code: problem.code, message, details: { outcome: 'unknown' } },
-      aboutVersion(headers),
+      pickVersionHeaders(headers),
     );
   };
-  return new SameExchange(exchange, {
-    send: (...answer) => (answer[0] >= 300 ? exchange.send(...answer) : void sendWhenReached(...answer)),
+  return new DelegatingExchange(exchange, {
+    send: (...args) => (args[0] >= 300 ? exchange.send(...args) : void sendWhenReplicated(...args)),
   });
 }
 
 /** Keeps only the `ETag` and `X-Replicas-*` headers of a successful reply, for use in an error reply. */
-function aboutVersion(headers: readonly OutgoingHttpHeader[]): readonly OutgoingHttpHeader[] {
+function pickVersionHeaders(headers: readonly OutgoingHttpHeader[]): readonly OutgoingHttpHeader[] {
   return headers.filter((_, index) => /^(?:etag|x-replicas-)/i.test(String(headers[index - (index % 2)])));
 }

@@ -2,29 +2,29 @@
 
 import type { BodyLimits, FrontendLoad, IncomingBody, KeyExchange } from './key-exchange.ts';
 
-type OwnParts = Partial<Pick<KeyExchange, 'span' | 'wholeBody' | 'send' | 'sendError' | 'refuse'>>;
+type Overrides = Partial<Pick<KeyExchange, 'span' | 'bufferedBody' | 'send' | 'sendError' | 'refuse'>>;
 
-export class SameExchange implements KeyExchange {
+export class DelegatingExchange implements KeyExchange {
   readonly span: KeyExchange['span'];
   readonly method: KeyExchange['method'];
   readonly requestHeaders: KeyExchange['requestHeaders'];
-  readonly wholeBody: KeyExchange['wholeBody'];
+  readonly bufferedBody: KeyExchange['bufferedBody'];
   readonly remoteAddress: string;
   readonly send: KeyExchange['send'];
   readonly sendError: KeyExchange['sendError'];
   readonly refuse: KeyExchange['refuse'];
   readonly #exchange: KeyExchange;
 
-  constructor(exchange: KeyExchange, own: OwnParts) {
+  constructor(exchange: KeyExchange, overrides: Overrides) {
     this.#exchange = exchange;
-    this.span = own.span ?? exchange.span;
+    this.span = overrides.span ?? exchange.span;
     this.method = exchange.method;
     this.requestHeaders = exchange.requestHeaders;
-    this.wholeBody = own.wholeBody ?? exchange.wholeBody;
+    this.bufferedBody = overrides.bufferedBody ?? exchange.bufferedBody;
     this.remoteAddress = exchange.remoteAddress;
-    this.send = own.send ?? exchange.send.bind(exchange);
-    this.sendError = own.sendError ?? exchange.sendError.bind(exchange);
-    this.refuse = own.refuse ?? exchange.refuse.bind(exchange);
+    this.send = overrides.send ?? exchange.send.bind(exchange);
+    this.sendError = overrides.sendError ?? exchange.sendError.bind(exchange);
+    this.refuse = overrides.refuse ?? exchange.refuse.bind(exchange);
   }
 
   get isDisconnected(): boolean {

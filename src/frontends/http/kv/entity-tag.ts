@@ -15,14 +15,14 @@ const listMember = /[ \t]*(?:W\/)?(?:"([^"]*)"[ \t]*|([^ \t",][^",]*)?)(?:,|$)/i
 const codingSuffix = /--?(?:gzip|x-gzip|br|zstd|deflate|compress|bzip2)$/;
 
 /** Formats a version id as a quoted entity tag, e.g. `"1764000000000-0-n1.k3f9xa"`. */
-export function entityTagOf(dot: Dot): string {
+export function formatEntityTag(dot: Dot): string {
   return `"${formatDot(dot)}"`;
 }
 
 /** Parses a list of tags into version ids. Returns undefined if the list is empty or has an invalid tag. */
-export function dotsOfEntityTags(header: string): readonly Dot[] | undefined {
+export function parseEntityTags(header: string): readonly Dot[] | undefined {
   const dots: Dot[] = [];
-  for (const text of opaqueTagsOf(header) ?? []) {
+  for (const text of splitEntityTags(header) ?? []) {
     const dot = parseDot(text.replace(codingSuffix, ''));
     if (dot === undefined) return undefined;
     dots.push(dot);
@@ -31,23 +31,23 @@ export function dotsOfEntityTags(header: string): readonly Dot[] | undefined {
 }
 
 /** The latest version id in a list of tags; undefined if the list is empty or invalid. */
-export function latestOfEntityTags(header: string): Dot | undefined {
-  return dotsOfEntityTags(header)?.reduce((latest, dot) => (compareDots(dot, latest) > 0 ? dot : latest));
+export function parseLatestEntityTag(header: string): Dot | undefined {
+  return parseEntityTags(header)?.reduce((latest, dot) => (compareDots(dot, latest) > 0 ? dot : latest));
 }
 
 /**
  * Whether a read's conditional header matches the version. Weak tags match too, since proxies weaken strong tags.
  */
-export function namesVersion(header: string, dot: Dot): boolean {
+export function matchesVersion(header: string, dot: Dot): boolean {
   if (header.trim() === '*') return true;
   const tag = formatDot(dot);
   return (
-    opaqueTagsOf(header)?.some((text) => text === tag || text.replace(codingSuffix, '') === tag) ?? false
+    splitEntityTags(header)?.some((text) => text === tag || text.replace(codingSuffix, '') === tag) ?? false
   );
 }
 
 /** The text between the quotes of each tag in a list; undefined when the header is not a list of tags. */
-function opaqueTagsOf(header: string): readonly string[] | undefined {
+function splitEntityTags(header: string): readonly string[] | undefined {
   const tags: string[] = [];
   listMember.lastIndex = 0;
   while (listMember.lastIndex < header.length) {

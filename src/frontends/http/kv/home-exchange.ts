@@ -16,18 +16,18 @@ import { findRemoteHome, encodeForwarded, decodeForwarded } from '../../forwardi
 import type { ReplyBudget } from '../../memory/reply-budget.ts';
 import { alwaysNext, ReplyAccount, Reservation } from '../../memory/reservation.ts';
 import { waitUntilVisible, type ChangedKey } from '../../forwarding/read-your-writes.ts';
-import { latestOfEntityTags } from './entity-tag.ts';
-import { refuseUndone, renderError, type ErrorReply } from '../connection/error-reply.ts';
-import type { BodyRoom, IncomingBody, KeyExchange } from './key-exchange.ts';
-import { hasBody, waitsUntilMsOf } from './key-headers.ts';
-import { answerWrite } from './key-replies.ts';
-import { keyIn, keyOfPath, type RequestTarget } from './key-path.ts';
+import { parseLatestEntityTag } from './entity-tag.ts';
+import { refuseNotApplied, renderError, type ErrorReply } from '../connection/error-reply.ts';
+import type { BodyBudget, IncomingBody, KeyExchange } from './key-exchange.ts';
+import { hasBody, parseDeadlineMs } from './key-headers.ts';
+import { handleWrite } from './key-replies.ts';
+import { tryParseKeyPath, parseKeyPath, type RequestTarget } from './key-path.ts';
 
 export const httpService = 'http';
 const noBody = new Uint8Array(0);
 
 /** Headers that are not forwarded. They describe the client's connection, or carry credentials that this region has already checked. */
-const leftHere = new Set(
+const unforwardedHeaders = new Set(
   'authorization connection content-length cookie expect host keep-alive te transfer-encoding'.split(' '),
 );
 
@@ -52,27 +52,27 @@ interface Failure {
 export type RelayedExchange = Pick<KeyExchange, 'method' | 'requestHeaders' | 'send' | 'refuse'>;
 
 /** The region to forward a request to; undefined if the request is served locally. */
-export function homeOfRequest(
+export function findForwardRegion(
   node: NodeApi,
   { method }: Pick<KeyExchange, 'method'>,
   { path, query }: RequestTarget,
 ): string | undefined {
   if (!node.members.regions.home.isRemote) return undefined;
   const isRead = method === 'GET' || method === 'HEAD';
-  const isForHome = isRead ? /(?:^|&)read=home(?:&|$)/.test(query) : method !== 'OPTIONS';
-  const key = isForHome ? keyIn(path) : undefined;
+  const needsHomeRegion = isRead ? /(?:^|&)read=home(?:&|$)/.test(query) : method !== 'OPTIONS';
+  const key = needsHomeRegion ? tryParseKeyPath(path) : undefined;
   return key && findRemoteHome(node, [key]);
 }
 
 /** Forwards a `/kv` request to the home region. Never rejects. */
-export function sendKeyRequestHome(
-  store: NodeAccess & BodyRoom,
+export function forwardKeyRequest(
+  store: NodeAccess & BodyBudget,
   reply: KeyExchange,
   home: HomeTarget,
 ): Promise<void> {
-  return answerWrite(reply, hasBody(reply.requestHeaders) ? store : undefined, (body) => {
-    const change = { key: keyOfPath(home.target.path), isDeleted: reply.method === 'DELETE' };
-    return sendHome(store, reply, { ...home, changes: [change], body });
+  return handleWrite(reply, hasBody(reply.requestHeaders) ? store : undefined, (body) => {
+    const change = { key: parseKeyPath(home.target.path), isDeleted: reply.method === 'DELETE' };
+    return forwardToHome(store, reply, { ...home, changes: [change], body });
   });
 }
 
@@ -87,24 +87,24 @@ interface HomeRequest extends HomeTarget {
 }
 
 /** Forwards a request to the home region and relays the reply. Rejects if the reply is malformed. */
-export async function sendHome(
+export async function forwardToHome(
   { node, after }: NodeAccess,
   reply: RelayedExchange,
   { region, target, changes, body }: HomeRequest,
 ): Promise<void> {
   const { key } = changes[0] ?? { key: noBody };
-  const answer = await node.members.regions.home.send(region, {
+  const result = await node.members.regions.home.send(region, {
     service: httpService,
     key: node.groupOf(key) ?? key,
     content: encodeRequest(reply, target, body),
   });
-  if (answer.kind === 'answered' && reply.method !== 'GET' && reply.method !== 'HEAD') {
-    const { headers } = decodeForwarded<ReplyHead>(answer.content).header;
-    const dot = latestOfEntityTags(String(headers[headers.indexOf('ETag') + 1]));
+  if (result.kind === 'answered' && reply.method !== 'GET' && reply.method !== 'HEAD') {
+    const { headers } = decodeForwarded<ReplyHead>(result.content).header;
+    const dot = parseLatestEntityTag(String(headers[headers.indexOf('ETag') + 1]));
     const changed = dot === undefined ? [] : changes.map((change) => ({ ...change, dot }));
     await waitUntilVisible({ node, after }, changed);
   }
-  relayAnswer(reply, answer);
+  relayAnswer(reply, result);
 }
 
 export function encodeRequest(
@@ -112,28 +112,30 @@ export function encodeRequest(
   target: RequestTarget,
   body: Uint8Array,
 ): Uint8Array {
-  const headers = Object.fromEntries(Object.entries(requestHeaders).filter(([name]) => !leftHere.has(name)));
+  const headers = Object.fromEntries(
+    Object.entries(requestHeaders).filter(([name]) => !unforwardedHeaders.has(name)),
+  );
   if (body.length > 0) headers['content-length'] = String(body.length);
   return encodeForwarded<RequestHead>({ header: { method, target, headers }, parts: [body] });
 }
 
 /** Sends the client the reply to its forwarded request. Throws if the reply is malformed. */
-export function relayAnswer(reply: RelayedExchange, answer: ForwardAnswer): void {
-  switch (answer.kind) {
+export function relayAnswer(reply: RelayedExchange, result: ForwardAnswer): void {
+  switch (result.kind) {
     case 'answered': {
-      const { header: replied, parts } = decodeForwarded<ReplyHead>(answer.content);
-      const { failure } = replied;
+      const { header: replyHead, parts } = decodeForwarded<ReplyHead>(result.content);
+      const { failure } = replyHead;
       if (failure !== undefined && isErrorCode(failure.error.code))
         return reply.refuse(failure.error, failure.further);
-      return reply.send(replied.status, replied.headers, parts[0]);
+      return reply.send(replyHead.status, replyHead.headers, parts[0]);
     }
     case 'refused':
-      return refuseUndone(reply, answer);
+      return refuseNotApplied(reply, result);
     case 'unknown': {
       const { 'x-retry-of': retryOf } = reply.requestHeaders;
       const error: ErrorReply = {
         code: 'QUORUM_NOT_MET',
-        message: answer.message,
+        message: result.message,
         details: { outcome: 'unknown' },
       };
       return reply.refuse(error, retryOf === undefined ? [] : ['X-Retry-Of', String(retryOf)]);
@@ -151,7 +153,7 @@ export function serveForwardedRequests(
     const { header, parts } = decodeForwarded<RequestHead>(content);
     return new Promise((resolve) => {
       handle(
-        new DistantExchange({ ...header, body: parts[0] ?? noBody, client, budget, resolve }),
+        new ForwardedExchange({ ...header, body: parts[0] ?? noBody, client, budget, resolve }),
         header.target,
       );
     });
@@ -161,10 +163,10 @@ export function serveForwardedRequests(
 }
 
 /** A request forwarded from another region or worker. Neither its body nor its reply is streamed. */
-class DistantExchange implements KeyExchange {
+class ForwardedExchange implements KeyExchange {
   readonly method: string;
   readonly requestHeaders: IncomingHttpHeaders;
-  readonly wholeBody: Uint8Array;
+  readonly bufferedBody: Uint8Array;
   readonly remoteAddress = '';
   readonly reservation: Reservation;
   readonly #client: RemoteClient;
@@ -181,7 +183,7 @@ class DistantExchange implements KeyExchange {
   }) {
     this.method = request.method;
     this.requestHeaders = request.headers;
-    this.wholeBody = request.body;
+    this.bufferedBody = request.body;
     this.#client = request.client;
     this.reservation = new Reservation(new ReplyAccount(request.budget), alwaysNext);
     this.#resolve = request.resolve;
@@ -192,7 +194,7 @@ class DistantExchange implements KeyExchange {
   }
 
   get clientDeadlineMs(): number | undefined {
-    return waitsUntilMsOf(this.requestHeaders);
+    return parseDeadlineMs(this.requestHeaders);
   }
 
   receiveBody(): IncomingBody {
@@ -206,13 +208,13 @@ class DistantExchange implements KeyExchange {
     this.#resolve(encodeForwarded({ header, parts: [bytes] }));
   }
 
-  sendError(error: ErrorReply, further: readonly OutgoingHttpHeader[] = []): void {
+  sendError(error: ErrorReply, extraHeaders: readonly OutgoingHttpHeader[] = []): void {
     const { status, headers, body } = renderError(error, this.requestHeaders.accept);
-    this.#failure = { error, further };
-    this.send(status, [...headers, ...further], body);
+    this.#failure = { error, further: extraHeaders };
+    this.send(status, [...headers, ...extraHeaders], body);
   }
 
-  refuse(error: ErrorReply, further?: readonly OutgoingHttpHeader[]): void {
-    this.sendError(error, further);
+  refuse(error: ErrorReply, extraHeaders?: readonly OutgoingHttpHeader[]): void {
+    this.sendError(error, extraHeaders);
   }
 }

@@ -28,7 +28,7 @@ export interface BodyLimits {
 }
 
 /** The memory limits for request bodies, and their current use. */
-export interface BodyRoom {
+export interface BodyBudget {
   readonly load: FrontendLoad;
   readonly bodyLimits: BodyLimits;
 }
@@ -53,7 +53,7 @@ export interface KeyExchange {
   /** The client's address; empty after it has disconnected. */
   readonly remoteAddress: string;
   /** The body, if it arrived in the same packet as the headers. Such a body is already counted in the memory budget. */
-  readonly wholeBody: Uint8Array | undefined;
+  readonly bufferedBody: Uint8Array | undefined;
   /**
    * Whether the client has closed its side of the connection. This nearly always means that the client has given up, so the request need
    * not be started. A reply is sent anyway, in case the client is still reading (RFC 9112, §9.6).
@@ -70,8 +70,8 @@ export interface KeyExchange {
    * which the caller must not reuse.
    */
   send(status: number, headers: OutgoingHttpHeader[], body?: Uint8Array | string): void;
-  /** Sends an error in the format that the client prefers. `further` lists extra headers to append. */
-  sendError(error: ErrorReply, further?: readonly OutgoingHttpHeader[]): void;
+  /** Sends an error in the format that the client prefers. `extraHeaders` lists extra headers to append. */
+  sendError(error: ErrorReply, extraHeaders?: readonly OutgoingHttpHeader[]): void;
   /** Like `sendError`, but safe to call before the request body has been fully read. */
-  refuse(error: ErrorReply, further?: readonly OutgoingHttpHeader[]): void;
+  refuse(error: ErrorReply, extraHeaders?: readonly OutgoingHttpHeader[]): void;
 }

@@ -8,14 +8,14 @@
 import type { IncomingHttpHeaders, OutgoingHttpHeader } from 'node:http';
 import type { Dot } from '../../../core/record/dot.ts';
 import { badRequest, StoreError } from '../../../core/errors.ts';
-import { entityTagOf, latestOfEntityTags } from './entity-tag.ts';
+import { formatEntityTag, parseLatestEntityTag } from './entity-tag.ts';
 
 const contentTypeBytesMax = 255;
 const printable = /^[\x20-\x7e]*$/;
 
 /** Throws `UNSUPPORTED_MEDIA_TYPE` or `BAD_REQUEST` for headers that a write cannot honour. */
 export function checkWriteHeaders(headers: IncomingHttpHeaders): void {
-  if (Number.isNaN(waitsUntilMsOf(headers))) {
+  if (Number.isNaN(parseDeadlineMs(headers))) {
     throw badRequest('X-Counts-Until must be a time in milliseconds since 1970');
   }
   const coding = headers['content-encoding'];
@@ -36,14 +36,14 @@ export function hasBody(headers: IncomingHttpHeaders): boolean {
 }
 
 /** The deadline in `X-Counts-Until`; NaN if the header is not a valid time. */
-export function waitsUntilMsOf(headers: IncomingHttpHeaders): number | undefined {
+export function parseDeadlineMs(headers: IncomingHttpHeaders): number | undefined {
   const header = headers['x-counts-until'];
   if (header === undefined) return undefined;
   return typeof header === 'string' && /^\d{1,15}$/.test(header) ? Number(header) : Number.NaN;
 }
 
 /** The media type to store with a value; undefined when the client gave none. */
-export function contentTypeOf(headers: IncomingHttpHeaders): string | undefined {
+export function parseContentType(headers: IncomingHttpHeaders): string | undefined {
   const contentType = headers['content-type'];
   if (contentType === undefined || contentType === '') return undefined;
   if (contentType.length > contentTypeBytesMax || !printable.test(contentType)) {
@@ -53,10 +53,10 @@ export function contentTypeOf(headers: IncomingHttpHeaders): string | undefined 
 }
 
 /** Parses `X-Causal-Context`: the id of the latest version that the client has seen. Throws `BAD_REQUEST`. */
-export function causalContextOf(headers: IncomingHttpHeaders): Dot | undefined {
+export function parseCausalContext(headers: IncomingHttpHeaders): Dot | undefined {
   const header = headers['x-causal-context'];
   if (header === undefined) return undefined;
-  const dot = latestOfEntityTags(String(header));
+  const dot = parseLatestEntityTag(String(header));
   if (dot === undefined) {
     // Keep `X-Causal-Context` in this message: released clients search for it to report `NO_SIBLINGS`.
     throw badRequest(
@@ -68,17 +68,17 @@ export function causalContextOf(headers: IncomingHttpHeaders): Dot | undefined {
 }
 
 /** How many replicas had responded when the reply was sent, and how many were required. */
-export type Replicas =
+export type ReplicaCounts =
   | { readonly answered: number; readonly required: number }
   | { readonly acknowledged: number; readonly required: number };
 
-export function replicaHeaders(replicas: Replicas): OutgoingHttpHeader[] {
+export function replicaHeaders(replicas: ReplicaCounts): OutgoingHttpHeader[] {
   const answered = 'answered' in replicas ? replicas.answered : replicas.acknowledged;
   return ['X-Replicas-Answered', answered, 'X-Replicas-Required', replicas.required];
 }
 
 /** The `X-Replicas-*` headers, plus the `ETag` if a version id is given. */
-export function versionHeaders(dot: Dot | undefined, replicas: Replicas): OutgoingHttpHeader[] {
+export function versionHeaders(dot: Dot | undefined, replicas: ReplicaCounts): OutgoingHttpHeader[] {
   const headers = replicaHeaders(replicas);
-  return dot === undefined ? headers : [...headers, 'ETag', entityTagOf(dot)];
+  return dot === undefined ? headers : [...headers, 'ETag', formatEntityTag(dot)];
 }

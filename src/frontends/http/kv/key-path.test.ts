@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import fc from 'fast-check';
 import { errorCodeOf } from '../../../core/errors.ts';
 import { limits } from '../../../core/limits.ts';
-import { isKeyPath, keyOfPath, parseTarget, percentDecode } from './key-path.ts';
+import { isKeyPath, parseKeyPath, parseTarget, percentDecode } from './key-path.ts';
 
 function codeOf(action: () => unknown): string {
   try {
@@ -24,7 +24,7 @@ test('any bytes survive percent-encoding, whichever bytes are escaped', () => {
         const hex = byte.toString(16).padStart(2, '0');
         path += unreserved.test(character) ? character : `%${upperCase ? hex.toUpperCase() : hex}`;
       }
-      assert.deepEqual(Uint8Array.from(keyOfPath(path)), key);
+      assert.deepEqual(Uint8Array.from(parseKeyPath(path)), key);
     }),
   );
 });
@@ -40,12 +40,12 @@ test('decoding any text gives bytes or a refusal, nothing else', () => {
 });
 
 test('a plus sign is a plus sign and a slash belongs to the key', () => {
-  assert.equal(Buffer.from(keyOfPath('/kv/a+b//c/')).toString(), 'a+b//c/');
+  assert.equal(Buffer.from(parseKeyPath('/kv/a+b//c/')).toString(), 'a+b//c/');
 });
 
 test('the query is cut off before the key is decoded', () => {
   const { path, query } = parseTarget('/kv/a%3Fb?r=1?2');
-  assert.equal(Buffer.from(keyOfPath(path)).toString(), 'a?b');
+  assert.equal(Buffer.from(parseKeyPath(path)).toString(), 'a?b');
   assert.equal(query, 'r=1?2');
 });
 
@@ -57,7 +57,7 @@ test('dot segments are refused raw and are a key when encoded', () => {
       url,
     );
   }
-  assert.equal(Buffer.from(keyOfPath(parseTarget('/kv/%2e%2E/x').path)).toString(), '../x');
+  assert.equal(Buffer.from(parseKeyPath(parseTarget('/kv/%2e%2E/x').path)).toString(), '../x');
   for (const url of ['/kv/...', '/kv/a..b', '/kv/.hidden', '/kv/x?p=/../']) {
     assert.equal(
       codeOf(() => parseTarget(url)),
@@ -81,16 +81,16 @@ test('an absolute target is reduced to its path; other forms and fragments are r
 
 test('an empty key is missing, a key at the limit fits, one byte more does not', () => {
   assert.equal(
-    codeOf(() => keyOfPath('/kv')),
+    codeOf(() => parseKeyPath('/kv')),
     'MISSING_KEY',
   );
   assert.equal(
-    codeOf(() => keyOfPath('/kv/')),
+    codeOf(() => parseKeyPath('/kv/')),
     'MISSING_KEY',
   );
-  assert.equal(keyOfPath(`/kv/${'%41'.repeat(limits.keyBytesMax)}`).length, limits.keyBytesMax);
+  assert.equal(parseKeyPath(`/kv/${'%41'.repeat(limits.keyBytesMax)}`).length, limits.keyBytesMax);
   assert.equal(
-    codeOf(() => keyOfPath(`/kv/${'A'.repeat(limits.keyBytesMax + 1)}`)),
+    codeOf(() => parseKeyPath(`/kv/${'A'.repeat(limits.keyBytesMax + 1)}`)),
     'KEY_TOO_LARGE',
   );
 });

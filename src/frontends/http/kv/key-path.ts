@@ -30,14 +30,14 @@ export function parseTarget(url: string): RequestTarget {
   if (target.includes('#')) {
     throw badRequest('the request target contains a "#"; encode it as %23');
   }
-  const mark = target.indexOf('?');
-  const path = mark < 0 ? target : target.slice(0, mark);
+  const queryStart = target.indexOf('?');
+  const path = queryStart < 0 ? target : target.slice(0, queryStart);
   if (dotSegment.test(path)) {
     throw badRequest(
       'the path contains a "." or ".." segment; encode its dots as %2e if they belong to a key',
     );
   }
-  return { path, query: mark < 0 ? '' : target.slice(mark + 1) };
+  return { path, query: queryStart < 0 ? '' : target.slice(queryStart + 1) };
 }
 
 /** Whether a path is `/kv` or starts with `/kv/`. */
@@ -46,15 +46,15 @@ export function isKeyPath(path: string): boolean {
 }
 
 /** The key of a `/kv/` path. Throws `MISSING_KEY`, `KEY_TOO_LARGE` or `BAD_REQUEST`. */
-export function keyOfPath(path: string): Uint8Array {
+export function parseKeyPath(path: string): Uint8Array {
   if (path.length <= prefix.length) throw new StoreError('MISSING_KEY', 'missing key');
   return checkKeyLength(percentDecode(path.slice(prefix.length)));
 }
 
 /** The key of a path; undefined if the path has no valid key. */
-export function keyIn(path: string): Uint8Array | undefined {
+export function tryParseKeyPath(path: string): Uint8Array | undefined {
   try {
-    return keyOfPath(path);
+    return parseKeyPath(path);
   } catch {
     return undefined;
   }

@@ -32,35 +32,35 @@ import type {
   ReadOutcome,
   WriteOutcome,
 } from '../../../replica/requests/api/request-outcomes.ts';
-import { agreementOf, checkAgreedOptions, sendConflict, writeAgreed } from './atomic-writes.ts';
-import { dotsOfEntityTags, namesVersion } from './entity-tag.ts';
-import { SameExchange } from './delegating-exchange.ts';
-import { errorReplyOf } from '../connection/error-reply.ts';
-import { homeOfRequest, sendKeyRequestHome } from './home-exchange.ts';
-import { formerVersionOf, writeFormer } from './unless-newer.ts';
-import type { BodyRoom, KeyExchange } from './key-exchange.ts';
-import { keyOfPath, type RequestTarget } from './key-path.ts';
+import { parsePrecondition, checkAtomicOptions, sendConflict, writeAtomically } from './atomic-writes.ts';
+import { parseEntityTags, matchesVersion } from './entity-tag.ts';
+import { DelegatingExchange } from './delegating-exchange.ts';
+import { toErrorReply } from '../connection/error-reply.ts';
+import { findForwardRegion, forwardKeyRequest } from './home-exchange.ts';
+import { parseOriginalVersion, writeUnlessNewer } from './unless-newer.ts';
+import type { BodyBudget, KeyExchange } from './key-exchange.ts';
+import { parseKeyPath, type RequestTarget } from './key-path.ts';
 import {
-  causalContextOf,
+  parseCausalContext,
   checkWriteHeaders,
-  contentTypeOf,
+  parseContentType,
   hasBody,
   replicaHeaders,
   versionHeaders,
 } from './key-headers.ts';
-import { answerWrite, refuseWrite, sendNoValue, sendValue, sendWritten } from './key-replies.ts';
-import { firstItemOf, PartExchange } from './range-exchange.ts';
-import { keptWhileWaiting, readNews, waitMsOf, type Look } from './long-poll.ts';
-import { reachingExchange } from './cross-region-exchange.ts';
+import { handleWrite, refuseWrite, sendNoValue, sendValue, sendWriteOutcome } from './key-replies.ts';
+import { parseRangeStart, RangeExchange } from './range-exchange.ts';
+import { retainIfUnreserved, longPoll, parseWaitMs, type PollResult } from './long-poll.ts';
+import { withCrossRegionAck } from './cross-region-exchange.ts';
 import type { NodeAccess } from '../../operations/execute-operation.ts';
 import type { BatchedRead, BatchedWrite } from '../../operations/request-batcher.ts';
 import { parseRequestOptions, type KeyRequestOptions } from './request-options.ts';
 import { SiblingExchange } from './sibling-exchange.ts';
-import { isAboutStored, writerOfFormer } from './stored-siblings.ts';
-import { tracedExchange } from './traced-exchange.ts';
+import { isRawValueRequest, createRestoreWriter } from './stored-siblings.ts';
+import { withTracing } from './traced-exchange.ts';
 import { findWorkerForRequest, sendToWorker } from './worker-exchange.ts';
 
-export interface KeyHandlerOptions extends NodeAccess, BodyRoom {
+export interface KeyHandlerOptions extends NodeAccess, BodyBudget {
   /** Collects trace spans of requests. Tracing is off by default. */
   readonly tracing?: Tracing | undefined;
 }
@@ -78,35 +78,35 @@ export class KeyHandler {
   readonly #node: NodeApi;
   readonly #replicas: number;
   readonly #siblings: SiblingExchange;
-  readonly #parts: PartExchange;
+  readonly #ranges: RangeExchange;
 
   constructor(options: KeyHandlerOptions) {
     this.#options = options;
     this.#node = options.node;
     this.#replicas = options.node.ring().quorum.n;
-    this.#parts = new PartExchange(options);
-    const readPlain = (reply: KeyExchange, target: RequestTarget): void => this.#get(reply, target);
-    this.#siblings = new SiblingExchange({ ...options, readPlain, replicas: this.#replicas });
+    this.#ranges = new RangeExchange(options);
+    const readSingleValue = (reply: KeyExchange, target: RequestTarget): void => this.#get(reply, target);
+    this.#siblings = new SiblingExchange({ ...options, readSingleValue, replicas: this.#replicas });
   }
 
   /** Serves a `/kv` request, or forwards it to the key's home region or to another worker. Never throws or rejects. */
   handle(exchange: KeyExchange, target: RequestTarget): void {
-    const region = homeOfRequest(this.#node, exchange, target);
-    if (region !== undefined) return void sendKeyRequestHome(this.#options, exchange, { region, target });
+    const region = findForwardRegion(this.#node, exchange, target);
+    if (region !== undefined) return void forwardKeyRequest(this.#options, exchange, { region, target });
     const worker = findWorkerForRequest(this.#node, exchange, target);
-    if (worker === undefined) return this.handleHere(exchange, target);
-    void answerWrite(exchange, hasBody(exchange.requestHeaders) ? this.#options : undefined, async (body) => {
+    if (worker === undefined) return this.handleLocally(exchange, target);
+    void handleWrite(exchange, hasBody(exchange.requestHeaders) ? this.#options : undefined, async (body) => {
       if (!(await sendToWorker(this.#options, exchange, { worker, target, body })))
-        this.handleHere(new SameExchange(exchange, { wholeBody: body }), target);
+        this.handleLocally(new DelegatingExchange(exchange, { bufferedBody: body }), target);
     });
   }
 
   /** Serves a request on this worker. A forwarded request is never forwarded again. */
-  handleHere(exchange: KeyExchange, target: RequestTarget): void {
+  handleLocally(exchange: KeyExchange, target: RequestTarget): void {
     const { tracing } = this.#options;
-    const traced = tracing === undefined ? exchange : tracedExchange(exchange, tracing);
-    const reply = target.query === '' ? traced : reachingExchange(traced, target, this.#node);
-    if (reply === undefined || this.#siblings.takes(reply, target)) return;
+    const traced = tracing === undefined ? exchange : withTracing(exchange, tracing);
+    const reply = target.query === '' ? traced : withCrossRegionAck(traced, target, this.#node);
+    if (reply === undefined || this.#siblings.tryHandle(reply, target)) return;
     switch (reply.method) {
       case 'GET':
       case 'HEAD':
@@ -127,20 +127,20 @@ export class KeyHandler {
 
   #get(reply: KeyExchange, target: RequestTarget): void {
     try {
-      const request = this.#requestOf(reply, target);
-      const waitMs = waitMsOf(reply.requestHeaders);
-      if (waitMs > 0) return void this.#getNews(reply, request, waitMs);
-      const first = firstItemOf(reply.requestHeaders);
-      if (first !== undefined) return void this.#getPart(reply, request, first);
-      this.#options.batcher.read(new GatheredRequest(this.#options, reply, request));
+      const request = this.#parseRequest(reply, target);
+      const waitMs = parseWaitMs(reply.requestHeaders);
+      if (waitMs > 0) return void this.#longPoll(reply, request, waitMs);
+      const first = parseRangeStart(reply.requestHeaders);
+      if (first !== undefined) return void this.#getRange(reply, request, first);
+      this.#options.batcher.read(new BatchedKeyRequest(this.#options, reply, request));
     } catch (error) {
-      reply.refuse(errorReplyOf(error));
+      reply.refuse(toErrorReply(error));
     }
   }
 
-  async #getNews(reply: KeyExchange, request: PutRequest, waitMs: number): Promise<void> {
-    const { 'if-none-match': known } = reply.requestHeaders;
-    const look = async (): Promise<Look<ReadOutcome | undefined>> => {
+  async #longPoll(reply: KeyExchange, request: PutRequest, waitMs: number): Promise<void> {
+    const { 'if-none-match': ifNoneMatch } = reply.requestHeaders;
+    const poll = async (): Promise<PollResult<ReadOutcome | undefined>> => {
       const outcome = await runMeteredRead(
         reply.reservation,
         (memory) => read(this.#options, request, memory),
@@ -149,77 +149,80 @@ export class KeyHandler {
       switch (outcome.kind) {
         case 'found': {
           const { version } = outcome;
-          const isNews = known === undefined || !isNamed(outcome, known);
+          const hasChanged = ifNoneMatch === undefined || !matchesEntityTags(outcome, ifNoneMatch);
           const { dot, tombstone, expiresAtMs, checksum } = version;
-          const kept = isNews ? outcome : keptWhileWaiting(reply, outcome);
+          const retained = hasChanged ? outcome : retainIfUnreserved(reply, outcome);
           return {
-            outcome: kept,
-            isNews,
-            version: kept ? version : { dot, tombstone, expiresAtMs, checksum },
+            outcome: retained,
+            hasChanged,
+            version: retained ? version : { dot, tombstone, expiresAtMs, checksum },
             expiresAtMs,
           };
         }
         case 'missing':
-          return { outcome, isNews: known !== undefined, version: outcome.digest };
+          return { outcome, hasChanged: ifNoneMatch !== undefined, version: outcome.digest };
         case 'unavailable':
-          return { outcome, isNews: true };
+          return { outcome, hasChanged: true };
       }
     };
     try {
-      const news = await readNews(this.#node, request, { waitMs, load: this.#options.load, look });
-      await sendWhole(this.#options, reply, request, news);
+      const result = await longPoll(this.#node, request, { waitMs, load: this.#options.load, poll });
+      await sendFullValue(this.#options, reply, request, result);
     } catch (error) {
-      reply.refuse(errorReplyOf(error));
+      reply.refuse(toErrorReply(error));
     }
   }
 
   /** Replies with a range of a large collection, or with the whole value of any other key. */
-  async #getPart(reply: KeyExchange, request: PutRequest, first: number): Promise<void> {
+  async #getRange(reply: KeyExchange, request: PutRequest, first: number): Promise<void> {
     const { key } = request;
-    const { 'if-match': wanted, 'if-none-match': known } = reply.requestHeaders;
+    const { 'if-match': ifMatch, 'if-none-match': ifNoneMatch } = reply.requestHeaders;
     try {
-      const sendPart = async (meter: ReadMeter): Promise<ReadOutcome | undefined> => {
-        const found = this.#parts.copyOf(reply, key) ?? (await read(this.#options, request, meter));
-        const isPart = found.kind === 'found' && found.version.isTree === true;
-        if (!isPart || (wanted !== undefined && !isNamed(found, wanted))) return found;
-        if (known !== undefined && isNamed(found, known)) return found;
-        await this.#parts.send(reply, key, { found, first, meter });
+      const sendRange = async (meter: ReadMeter): Promise<ReadOutcome | undefined> => {
+        const found = this.#ranges.findCached(reply, key) ?? (await read(this.#options, request, meter));
+        const isRanged = found.kind === 'found' && found.version.isTree === true;
+        if (!isRanged || (ifMatch !== undefined && !matchesEntityTags(found, ifMatch))) return found;
+        if (ifNoneMatch !== undefined && matchesEntityTags(found, ifNoneMatch)) return found;
+        await this.#ranges.send(reply, key, { found, first, meter });
         return undefined;
       };
-      const whole = await runMeteredRead(reply.reservation, sendPart, request.timeoutMs);
-      if (whole !== undefined) sendRead(reply, whole);
+      const fullRead = await runMeteredRead(reply.reservation, sendRange, request.timeoutMs);
+      if (fullRead !== undefined) sendRead(reply, fullRead);
     } catch (error) {
-      reply.refuse(errorReplyOf(error));
+      reply.refuse(toErrorReply(error));
     }
   }
 
   #write(reply: KeyExchange, target: RequestTarget): void {
     try {
-      const request = this.#requestOf(reply, target);
+      const request = this.#parseRequest(reply, target);
       const { method, requestHeaders: headers } = reply;
       if (method === 'POST') return this.#add(reply, request);
       const kind = method === 'DELETE' ? 'delete' : 'put';
       checkWriteHeaders(headers);
-      const contentType = kind === 'put' ? contentTypeOf(headers) : undefined;
+      const contentType = kind === 'put' ? parseContentType(headers) : undefined;
       if (contentType !== undefined) request.contentType = contentType;
-      const agreement = agreementOf(headers);
-      if (agreement !== undefined) checkAgreedOptions(request);
-      const body = kind === 'put' ? reply.wholeBody : noValue;
-      if (body !== undefined && agreement === undefined && request.writtenAs === undefined) {
-        request.value = this.#checked(body, contentType);
-        return this.#options.batcher.write(new GatheredRequest(this.#options, reply, request));
+      const precondition = parsePrecondition(headers);
+      if (precondition !== undefined) checkAtomicOptions(request);
+      const body = kind === 'put' ? reply.bufferedBody : noValue;
+      if (body !== undefined && precondition === undefined && request.writtenAs === undefined) {
+        request.value = this.#validateValue(body, contentType);
+        return this.#options.batcher.write(new BatchedKeyRequest(this.#options, reply, request));
       }
-      void answerWrite(reply, kind === 'put' ? this.#options : undefined, async (value) => {
-        if (kind === 'put') request.value = this.#checked(value, contentType);
-        if (agreement !== undefined)
-          return await writeAgreed(this.#options, reply, { kind, request, ...agreement });
-        const { writtenAs } = request;
-        if (writtenAs === undefined) return sendWritten(reply, await this.#node.put(request));
-        const writer = writerOfFormer(this.#node, request);
-        const outcome = await writeFormer(writer, request, { writtenAs, isDelete: kind === 'delete' });
+      void handleWrite(reply, kind === 'put' ? this.#options : undefined, async (value) => {
+        if (kind === 'put') request.value = this.#validateValue(value, contentType);
+        if (precondition !== undefined)
+          return await writeAtomically(this.#options, reply, { kind, request, ...precondition });
+        const { writtenAs: originalVersion } = request;
+        if (originalVersion === undefined) return sendWriteOutcome(reply, await this.#node.put(request));
+        const writer = createRestoreWriter(this.#node, request);
+        const outcome = await writeUnlessNewer(writer, request, {
+          originalVersion,
+          isDelete: kind === 'delete',
+        });
         if (outcome.kind === 'same') reply.send(204, versionHeaders(outcome.dot, outcome));
         else if (outcome.kind === 'newer') sendConflict(reply, outcome.dot, outcome);
-        else sendWritten(reply, outcome);
+        else sendWriteOutcome(reply, outcome);
       });
     } catch (error) {
       refuseWrite(reply, error, false);
@@ -230,7 +233,7 @@ export class KeyHandler {
    * Returns the value unchanged. Throws `NOT_SUPPORTED` for a hash with expiring fields if nodes on an older release might be unable to
    * read it.
    */
-  #checked(value: Uint8Array, contentType = ''): Uint8Array {
+  #validateValue(value: Uint8Array, contentType = ''): Uint8Array {
     if (isExpiringHash({ value, contentType })) checkFieldExpiry(this.#node);
     return value;
   }
@@ -242,39 +245,43 @@ export class KeyHandler {
   ): void {
     const { requestHeaders: headers } = reply;
     if (headers['content-range'] !== undefined) {
-      const contentType = contentTypeOf(headers);
-      return void answerWrite(reply, this.#options, (value) =>
-        this.#parts.add(reply, { ...request, value: this.#checked(value, contentType), contentType }),
+      const contentType = parseContentType(headers);
+      return void handleWrite(reply, this.#options, (value) =>
+        this.#ranges.append(reply, {
+          ...request,
+          value: this.#validateValue(value, contentType),
+          contentType,
+        }),
       );
     }
     checkWriteHeaders(headers);
     if (add === undefined || hasBody(headers))
       throw badRequest('POST increments a number: pass the amount as ?add=5, without a body');
-    checkAgreedOptions(request);
-    const write = { kind: 'add', request, by: add, least, ...agreementOf(headers) } as const;
-    void answerWrite(reply, undefined, () => writeAgreed(this.#options, reply, write));
+    checkAtomicOptions(request);
+    const write = { kind: 'add', request, by: add, least, ...parsePrecondition(headers) } as const;
+    void handleWrite(reply, undefined, () => writeAtomically(this.#options, reply, write));
   }
 
   /** Parses the key and options of a request. `value` is left empty; only a PUT needs it, and sets it later. */
-  #requestOf(
+  #parseRequest(
     reply: KeyExchange,
     target: RequestTarget,
   ): Mutable<PutRequest> & Pick<KeyRequestOptions, 'add' | 'least' | 'ttlMs'> {
-    const request: Mutable<PutRequest> = { key: keyOfPath(target.path), value: noValue, client: reply };
+    const request: Mutable<PutRequest> = { key: parseKeyPath(target.path), value: noValue, client: reply };
     if (target.query !== '') {
       const rules = { replicas: this.#replicas, method: reply.method, wallNow: this.#options.wallNow };
       Object.assign(request, parseRequestOptions(target.query, rules));
     }
-    const context = causalContextOf(reply.requestHeaders);
+    const context = parseCausalContext(reply.requestHeaders);
     if (context !== undefined) request.context = context;
-    const writtenAs = formerVersionOf(reply.requestHeaders);
-    if (writtenAs !== undefined) request.writtenAs = writtenAs;
+    const originalVersion = parseOriginalVersion(reply.requestHeaders);
+    if (originalVersion !== undefined) request.writtenAs = originalVersion;
     return request;
   }
 }
 
 /** A quorum read or write (no consensus) that is passed to the node in a batch. */
-class GatheredRequest implements BatchedRead, BatchedWrite {
+class BatchedKeyRequest implements BatchedRead, BatchedWrite {
   readonly source: Uint8Array;
   readonly keyStart = 0;
   readonly keyLength: number;
@@ -312,17 +319,19 @@ class GatheredRequest implements BatchedRead, BatchedWrite {
     const { client } = this;
     this.#hasOutcome = true;
     try {
-      if (!('answered' in outcome)) sendWritten(client, outcome);
-      else if ((this.#meter?.neededBytes ?? 0) > 0) this.#sendWhole(undefined);
-      else if (outcome.kind !== 'found' || isSmallAsStored(outcome.version)) sendRead(client, outcome);
-      else this.#sendWhole(outcome);
+      if (!('answered' in outcome)) sendWriteOutcome(client, outcome);
+      else if ((this.#meter?.neededBytes ?? 0) > 0) this.#sendFullValue(undefined);
+      else if (outcome.kind !== 'found' || isSmallRawValue(outcome.version)) sendRead(client, outcome);
+      else this.#sendFullValue(outcome);
     } catch (error) {
       this.#refuse(error);
     }
   }
 
-  #sendWhole(outcome: ReadOutcome | undefined): void {
-    sendWhole(this.#store, this.client, this.options, outcome).catch((error: unknown) => this.#refuse(error));
+  #sendFullValue(outcome: ReadOutcome | undefined): void {
+    sendFullValue(this.#store, this.client, this.options, outcome).catch((error: unknown) =>
+      this.#refuse(error),
+    );
   }
 
   onThrown(error: unknown): void {
@@ -331,7 +340,7 @@ class GatheredRequest implements BatchedRead, BatchedWrite {
 
   #refuse(error: unknown): void {
     const { client } = this;
-    if (client.method === 'GET' || client.method === 'HEAD') client.refuse(errorReplyOf(error));
+    if (client.method === 'GET' || client.method === 'HEAD') client.refuse(toErrorReply(error));
     else refuseWrite(client, error, true);
   }
 }
@@ -348,24 +357,25 @@ async function read({ batcher }: NodeAccess, request: PutRequest, memory: ReadMe
  * Sends a value of any size. A large collection is loaded in full, unless the reply is 304. The key is read again if `first` is undefined,
  * and after each wait for memory.
  */
-async function sendWhole(
+async function sendFullValue(
   store: NodeAccess,
   reply: KeyExchange,
   request: PutRequest,
   first: ReadOutcome | undefined,
 ): Promise<void> {
-  const { accept, 'if-none-match': known } = reply.requestHeaders;
+  const { accept, 'if-none-match': ifNoneMatch } = reply.requestHeaders;
   const attempt = async (meter: ReadMeter): Promise<ShownRead> => {
     const outcome = first ?? (await read(store, request, meter));
     first = undefined;
-    if (outcome.kind === 'found' && known !== undefined && isNamed(outcome, known)) return outcome;
+    if (outcome.kind === 'found' && ifNoneMatch !== undefined && matchesEntityTags(outcome, ifNoneMatch))
+      return outcome;
     return await withWholeValue(store.node, outcome, { accept, nowMs: store.node.wallNow(), meter });
   };
   sendRead(reply, await runMeteredRead(reply.reservation, attempt, request.timeoutMs));
 }
 
 /** Whether a value is sent as it is stored, and needs no reservation. */
-function isSmallAsStored(version: Version): boolean {
+function isSmallRawValue(version: Version): boolean {
   return (
     version.value.length <= replyUncountedBytesMax && version.isTree !== true && !isExpiringHash(version)
   );
@@ -375,21 +385,24 @@ function sendRead(reply: KeyExchange, outcome: ShownRead): void {
   if (outcome.kind === 'unavailable') return sendNoValue(reply, outcome);
   if (outcome.kind === 'missing') return sendNoValue(reply, outcome, outcome.digest?.dot);
   const { record } = outcome;
-  const isWhole = record !== undefined && holdsSiblings(record) && isAboutStored(reply);
-  const version = isWhole ? record.version : outcome.version;
-  const { 'if-match': wanted } = reply.requestHeaders;
-  if (wanted !== undefined && !isNamed(outcome, wanted)) {
+  const wantsRawSiblings = record !== undefined && holdsSiblings(record) && isRawValueRequest(reply);
+  const version = wantsRawSiblings ? record.version : outcome.version;
+  const { 'if-match': ifMatch } = reply.requestHeaders;
+  if (ifMatch !== undefined && !matchesEntityTags(outcome, ifMatch)) {
     const message = "the key's current version does not match If-Match";
     return reply.sendError({ code: 'CONDITION_FAILED', message }, versionHeaders(version.dot, outcome));
   }
-  sendValue(reply, version, replicaHeaders(outcome), (tags) => isNamed(outcome, tags));
+  sendValue(reply, version, replicaHeaders(outcome), (tags) => matchesEntityTags(outcome, tags));
 }
 
 /**
  * Whether a list of ETags matches the value. The value's original version id also matches, because a consensus round may store the same
  * value again under a new id.
  */
-function isNamed({ version, record }: Extract<ReadOutcome, { kind: 'found' }>, header: string): boolean {
-  if (namesVersion(header, version.dot)) return true;
-  return record !== undefined && dotsOfEntityTags(header)?.some((dot) => hasValueOf(record, dot)) === true;
+function matchesEntityTags(
+  { version, record }: Extract<ReadOutcome, { kind: 'found' }>,
+  header: string,
+): boolean {
+  if (matchesVersion(header, version.dot)) return true;
+  return record !== undefined && parseEntityTags(header)?.some((dot) => hasValueOf(record, dot)) === true;
 }

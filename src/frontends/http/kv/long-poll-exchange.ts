@@ -5,26 +5,26 @@
 
 import type { Access } from '../../access/access.ts';
 import type { KeyExchange } from './key-exchange.ts';
-import { keyIn, type RequestTarget } from './key-path.ts';
-import { waitMsOf } from './long-poll.ts';
-import { SameExchange } from './delegating-exchange.ts';
+import { tryParseKeyPath, type RequestTarget } from './key-path.ts';
+import { parseWaitMs } from './long-poll.ts';
+import { DelegatingExchange } from './delegating-exchange.ts';
 
 /** Wraps the exchange to add the check. Returns it unchanged if the request is not a long poll or has no user. */
-export function judgedWhenAnswered(
+export function withPermissionRecheck(
   exchange: KeyExchange,
   { path }: RequestTarget,
   access: Pick<Access, 'users'>,
 ): KeyExchange {
   const { user } = exchange;
-  if (user === undefined || waitMsOf(exchange.requestHeaders) === 0) return exchange;
-  const key = keyIn(path);
-  const send: KeyExchange['send'] = (...answer) => {
-    if (key !== undefined && access.users?.findCurrent(user)?.mayRead(key) === true) exchange.send(...answer);
+  if (user === undefined || parseWaitMs(exchange.requestHeaders) === 0) return exchange;
+  const key = tryParseKeyPath(path);
+  const send: KeyExchange['send'] = (...args) => {
+    if (key !== undefined && access.users?.findCurrent(user)?.mayRead(key) === true) exchange.send(...args);
     else
       exchange.refuse({
         code: 'LOGIN_REQUIRED',
         message: 'the user no longer has permission to read this key',
       });
   };
-  return new SameExchange(exchange, { send });
+  return new DelegatingExchange(exchange, { send });
 }

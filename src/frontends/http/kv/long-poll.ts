@@ -8,13 +8,13 @@ import type { VersionDigest } from '../../../core/record/record.ts';
 import type { NodeApi } from '../../../replica/node-api.ts';
 import type { KeyRequest } from '../../../replica/requests/api/client-request.ts';
 import { clientLimits } from '../../client-limits.ts';
-import { heapBudgetsFor } from '../connection/heap-budget.ts';
+import { createHeapBudgets } from '../connection/heap-budget.ts';
 import type { FrontendLoad, KeyExchange } from './key-exchange.ts';
 
-const { watchedKeysMax } = heapBudgetsFor();
+const { watchedKeysMax } = createHeapBudgets();
 
 /** The wait requested by the `Prefer` header, capped at `longPollMsMax`; 0 if no wait is requested. */
-export function waitMsOf({ prefer }: IncomingHttpHeaders): number {
+export function parseWaitMs({ prefer }: IncomingHttpHeaders): number {
   if (prefer === undefined) return 0;
   const text = Array.isArray(prefer) ? prefer.join() : prefer;
   const [, seconds] = /(?:^|,)\s*wait\s*=\s*"?(\d{1,9})"?\s*(?:[,;]|$)/i.exec(text) ?? [];
@@ -22,9 +22,9 @@ export function waitMsOf({ prefer }: IncomingHttpHeaders): number {
 }
 
 /** The result of one read of the key, with the data needed to detect the next change. */
-export interface Look<Outcome> {
+export interface PollResult<Outcome> {
   readonly outcome: Outcome;
-  readonly isNews: boolean;
+  readonly hasChanged: boolean;
   /**
    * The version that was read. The watch reports changes after this version. If the field is absent, the watch starts with an extra read.
    */
@@ -34,7 +34,7 @@ export interface Look<Outcome> {
 }
 
 /** A waiting request holds no reply memory, so it keeps a read only if that needed none. Otherwise it reads again after the wait. */
-export function keptWhileWaiting<Outcome>(
+export function retainIfUnreserved<Outcome>(
   { reservation }: KeyExchange,
   outcome: Outcome,
 ): Outcome | undefined {
@@ -43,45 +43,45 @@ export function keptWhileWaiting<Outcome>(
   return undefined;
 }
 
-interface NewsWanted<Outcome> {
+interface LongPollOptions<Outcome> {
   readonly waitMs: number;
   readonly load: Pick<FrontendLoad, 'requests'>;
-  readonly look: () => Promise<Look<Outcome>>;
+  readonly poll: () => Promise<PollResult<Outcome>>;
 }
 
 /** Re-reads the key until it has changed, the wait times out, or the client disconnects. Returns the result of the last read. */
-export async function readNews<Outcome>(
+export async function longPoll<Outcome>(
   node: Pick<NodeApi, 'watch' | 'watchedKeyCount' | 'wallNow'>,
   { key, client }: KeyRequest,
-  { waitMs, load, look }: NewsWanted<Outcome>,
+  { waitMs, load, poll }: LongPollOptions<Outcome>,
 ): Promise<Outcome> {
-  let [isOver, isDue] = [false, false];
+  let [isTimedOut, needsReread] = [false, false];
   let wake = (): void => undefined;
-  const lookAgain = (): void => {
-    isDue = true;
+  const requestReread = (): void => {
+    needsReread = true;
     wake();
   };
-  const timers = [setTimeout(() => ((isOver = true), wake()), waitMs)];
-  let endWatch: (() => void) | undefined;
+  const timers = [setTimeout(() => ((isTimedOut = true), wake()), waitMs)];
+  let unwatch: (() => void) | undefined;
   try {
     for (;;) {
-      isDue = false;
-      const { outcome, isNews, version, expiresAtMs = 0 } = await look();
-      if (isNews || isOver || client?.isDisconnected === true) return outcome;
+      needsReread = false;
+      const { outcome, hasChanged, version, expiresAtMs = 0 } = await poll();
+      if (hasChanged || isTimedOut || client?.isDisconnected === true) return outcome;
       const expiresInMs = expiresAtMs - node.wallNow();
-      if (expiresInMs > 0 && expiresInMs < waitMs) timers.push(setTimeout(lookAgain, expiresInMs));
-      if (node.watchedKeyCount() < watchedKeysMax) endWatch ??= node.watch(key, version, lookAgain);
-      if (isDue) continue;
+      if (expiresInMs > 0 && expiresInMs < waitMs) timers.push(setTimeout(requestReread, expiresInMs));
+      if (node.watchedKeyCount() < watchedKeysMax) unwatch ??= node.watch(key, version, requestReread);
+      if (needsReread) continue;
       // Waiting clients do not count toward the request limit, so they cannot lock out other requests.
       load.requests--;
       await new Promise<void>((resolve) => (wake = resolve));
       load.requests++;
       // If the wait timed out and the watch reported no change, the last read is still current. If the node was at its limit of watched
       // keys, there was no watch, so read again.
-      if (!isDue && endWatch !== undefined) return outcome;
+      if (!needsReread && unwatch !== undefined) return outcome;
     }
   } finally {
     for (const timer of timers) clearTimeout(timer);
-    endWatch?.();
+    unwatch?.();
   }
 }

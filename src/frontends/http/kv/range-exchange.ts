@@ -29,65 +29,67 @@ import {
   type CollectionPart,
 } from '../../values/collection-chunks.ts';
 import { longValueOf, storedOf, valueIn } from '../../values/redis-value.ts';
-import { agree, sendConflict, workOnKey } from './atomic-writes.ts';
-import { dotsOfEntityTags, entityTagOf } from './entity-tag.ts';
+import { runAtomicUpdate, sendConflict, singleKeyOperation } from './atomic-writes.ts';
+import { parseEntityTags, formatEntityTag } from './entity-tag.ts';
 import type { KeyExchange } from './key-exchange.ts';
 import { replicaHeaders, versionHeaders } from './key-headers.ts';
 import { outOfReach } from '../../values/load-full-value.ts';
 
-type Found = Extract<ReadOutcome, { readonly kind: 'found' }>;
+type FoundRead = Extract<ReadOutcome, { readonly kind: 'found' }>;
 
 /**
  * The outcome of an append. `there`: the items were already appended. `other`: the key does not hold the earlier parts of the collection.
  */
-type Added = 'added' | 'there' | 'other';
+type AppendResult = 'added' | 'duplicate' | 'mismatch';
 
 /** A chunk of a collection that a client sends to be appended. */
-interface SentPart {
+interface AppendRequest {
   readonly part: Collection;
-  readonly place: { readonly start: number; readonly end: number };
-  readonly writtenAs: Dot | undefined;
+  readonly itemRange: { readonly start: number; readonly end: number };
+  readonly originalVersion: Dot | undefined;
 }
 
 /** Maximum number of versions cached for range reads in progress. Each takes a few kilobytes. */
-const copiesMax = 256;
+const cachedVersionsMax = 256;
 const range = /^items=(\d{1,12})-$/;
 const contentRange = /^items (\d{1,12})-(\d{1,12})\/(?:\*|\d{1,12})$/;
 
 /** The index of the first item requested by the `Range` header; undefined if the client wants the whole value. */
-export function firstItemOf({ range: header }: IncomingHttpHeaders): number | undefined {
+export function parseRangeStart({ range: header }: IncomingHttpHeaders): number | undefined {
   const [, first] = header === undefined ? [] : (range.exec(header) ?? []);
   return first === undefined ? undefined : Number(first);
 }
 
 /** Parses `Content-Range` into item indexes, with `end` exclusive. Throws `BAD_REQUEST`. */
-function placeOf({ 'content-range': header }: IncomingHttpHeaders): SentPart['place'] {
+function parseContentRange({ 'content-range': header }: IncomingHttpHeaders): AppendRequest['itemRange'] {
   const [, first, last] = contentRange.exec(String(header)) ?? [];
   if (first !== undefined && last !== undefined) return { start: Number(first), end: Number(last) + 1 };
   throw badRequest('Content-Range must have the form "items 5000-9999/*"');
 }
 
-export class PartExchange {
+export class RangeExchange {
   readonly #store: NodeAccess;
   /** The cached versions by key and version id, oldest first. */
-  readonly #copies = new Map<string, Found>();
+  readonly #cachedVersions = new Map<string, FoundRead>();
 
   constructor(store: NodeAccess) {
     this.#store = store;
   }
 
   /** The cached version that matches `If-Match`, if any. */
-  copyOf({ requestHeaders }: KeyExchange, key: Uint8Array): Found | undefined {
+  findCached({ requestHeaders }: KeyExchange, key: Uint8Array): FoundRead | undefined {
     const { 'if-match': tag } = requestHeaders;
-    const dots = (tag === undefined ? undefined : dotsOfEntityTags(tag)) ?? [];
-    return dots.map((dot) => this.#copies.get(nameOf(key, dot))).find((copy) => copy !== undefined);
+    const dots = (tag === undefined ? undefined : parseEntityTags(tag)) ?? [];
+    return dots
+      .map((dot) => this.#cachedVersions.get(toCacheKey(key, dot)))
+      .find((cached) => cached !== undefined);
   }
 
   /** Sends the part that starts at item `first`. Rejects with `QUORUM_NOT_MET` if its items cannot be fetched. */
   async send(
     reply: KeyExchange,
     key: Uint8Array,
-    { found, first, meter }: { found: Found; first: number; meter: ReadMeter },
+    { found, first, meter }: { found: FoundRead; first: number; meter: ReadMeter },
   ): Promise<void> {
     const { dot, contentType, expiresAtMs } = found.version;
     const pages = this.#store.node.pagesOf(found);
@@ -98,10 +100,10 @@ export class PartExchange {
       const size = value.kind === 'string' ? 0 : value.size;
       return { part: value.kind === 'string' || first >= size ? undefined : partFrom(value, first), size };
     });
-    const tag = entityTagOf(dot);
-    const name = nameOf(key, dot);
+    const tag = formatEntityTag(dot);
+    const cacheKey = toCacheKey(key, dot);
     if (read === undefined) {
-      this.#copies.delete(name);
+      this.#cachedVersions.delete(cacheKey);
       throw outOfReach();
     }
     const { part, size } = read.result;
@@ -110,60 +112,66 @@ export class PartExchange {
       return reply.sendError(error, ['Content-Range', `items */${size}`]);
     }
     meter.require(part.value.length);
-    if (part.end === size) this.#copies.delete(name);
-    else this.#keep(name, found);
+    if (part.end === size) this.#cachedVersions.delete(cacheKey);
+    else this.#cache(cacheKey, found);
     const headers = [...replicaHeaders(found), 'ETag', tag, 'Cache-Control', 'no-store'];
     if (expiresAtMs !== 0) headers.push('X-Expires-At', expiresAtMs);
-    headers.push('Content-Range', rangeText(part, size));
+    headers.push('Content-Range', formatContentRange(part, size));
     headers.push('Content-Type', part.contentType, 'Content-Length', part.value.length);
     reply.send(206, headers, part.value);
   }
 
-  #keep(name: string, found: Found): void {
-    const [oldest] = this.#copies.size < copiesMax ? [] : this.#copies.keys();
-    if (oldest !== undefined && !this.#copies.has(name)) this.#copies.delete(oldest);
-    this.#copies.set(name, found);
+  #cache(cacheKey: string, found: FoundRead): void {
+    const [oldest] = this.#cachedVersions.size < cachedVersionsMax ? [] : this.#cachedVersions.keys();
+    if (oldest !== undefined && !this.#cachedVersions.has(cacheKey)) this.#cachedVersions.delete(oldest);
+    this.#cachedVersions.set(cacheKey, found);
   }
 
   /** Appends the items in the body to the collection. */
-  async add(reply: KeyExchange, request: PutRequest): Promise<void> {
-    const { value, contentType = '', writtenAs } = request;
-    const place = placeOf(reply.requestHeaders);
+  async append(reply: KeyExchange, request: PutRequest): Promise<void> {
+    const { value, contentType = '', writtenAs: originalVersion } = request;
+    const itemRange = parseContentRange(reply.requestHeaders);
     const part = decodeCollection({ value, contentType });
-    if (part === undefined || part.size !== place.end - place.start) {
+    if (part === undefined || part.size !== itemRange.end - itemRange.start) {
       throw badRequest(
         'the body must contain exactly the items given in Content-Range, in the format that a range GET returns',
       );
     }
-    const work = workOnKey(request, (held) => this.#added(held, { part, place, writtenAs }));
-    const outcome = await agree(this.#store, reply, work);
+    const operation = singleKeyOperation(request, (current) =>
+      this.#decideAppend(current, { part, itemRange, originalVersion }),
+    );
+    const outcome = await runAtomicUpdate(this.#store, reply, operation);
     if (outcome?.kind !== 'done') return;
     const { result, dot } = outcome;
     // A client that retries after a lost reply gets 204 without an `ETag`.
-    if (result !== 'other')
+    if (result !== 'mismatch')
       return reply.send(204, versionHeaders(result === 'added' ? dot : undefined, outcome));
     sendConflict(
       reply,
       dot,
       outcome,
-      `the key does not hold the ${place.start} items that precede this range`,
+      `the key does not hold the ${itemRange.start} items that precede this range`,
     );
   }
 
-  #added(held: CurrentValue | undefined, { part, place, writtenAs }: SentPart): Decision<Added> {
-    const refused = { mutation: { kind: 'keep' }, result: 'other' } as const;
-    if (held === undefined) return refused;
-    const [{ dot }, expiresAtMs] = [held, expiryWithPart(held.expiresAtMs, part)];
-    const value = valueIn(held);
+  #decideAppend(
+    current: CurrentValue | undefined,
+    { part, itemRange, originalVersion }: AppendRequest,
+  ): Decision<AppendResult> {
+    const refused = { mutation: { kind: 'keep' }, result: 'mismatch' } as const;
+    if (current === undefined) return refused;
+    const [{ dot }, expiresAtMs] = [current, expiryWithPart(current.expiresAtMs, part)];
+    const value = valueIn(current);
     if (value.kind !== part.kind) return refused;
-    const isSame =
-      writtenAs === undefined || (held.isImportedFrom?.(writtenAs) ?? compareWritten(dot, writtenAs) === 0);
+    const isSameOrigin =
+      originalVersion === undefined ||
+      (current.isImportedFrom?.(originalVersion) ?? compareWritten(dot, originalVersion) === 0);
     const { size } = value;
-    if (!isSame || size < place.start) return refused;
-    if (size >= place.end) return { ...refused, result: 'there' };
-    if (size > place.start) return refused;
+    if (!isSameOrigin || size < itemRange.start) return refused;
+    if (size >= itemRange.end) return { ...refused, result: 'duplicate' };
+    if (size > itemRange.start) return refused;
     const stored = storedOf(withPart(value, part), this.#store.node.treeThresholdBytes);
-    const written = writtenAs && writtenTime(writtenAs);
+    const written = originalVersion && writtenTime(originalVersion);
     const mutation: Mutation =
       'value' in stored
         ? { kind: 'put', ...stored, expiresAtMs, written }
@@ -172,10 +180,10 @@ export class PartExchange {
   }
 }
 
-function rangeText({ start, end }: CollectionPart, size: number): string {
+function formatContentRange({ start, end }: CollectionPart, size: number): string {
   return `items ${start}-${end - 1}/${size}`;
 }
 
-function nameOf(key: Uint8Array, dot: Dot): string {
+function toCacheKey(key: Uint8Array, dot: Dot): string {
   return `${formatDot(dot)} ${Buffer.from(key).toString('latin1')}`;
 }

@@ -12,10 +12,10 @@ import {
   type RecentRequests,
 } from '../../recent/recent-requests.ts';
 import type { ErrorReply } from '../connection/error-reply.ts';
-import { isKeyPath, keyIn } from './key-path.ts';
+import { isKeyPath, tryParseKeyPath } from './key-path.ts';
 
 /** A request that is about to be answered. */
-export interface AnsweredRequest {
+export interface RecordableRequest {
   readonly method: string | undefined;
   readonly url: string;
   readonly requestHeaders: IncomingHttpHeaders;
@@ -24,11 +24,11 @@ export interface AnsweredRequest {
   readonly token?: Token | undefined;
 }
 
-const wordBytesMax = 200;
+const argBytesMax = 200;
 /** The query parameters that are safe to record. Others may contain a key, a key prefix, or a misplaced access token. */
-const shownOption = /^(?:r|w|mode|timeout|ttl|expires_at|add|least|read|regions|limit)=[\w-]{1,20}$/;
+const recordableOption = /^(?:r|w|mode|timeout|ttl|expires_at|add|least|read|regions|limit)=[\w-]{1,20}$/;
 
-export class NotedReplies {
+export class RecordedReplies {
   readonly #recent: RecentRequests;
   readonly #activity: KeyActivity;
   readonly #partitioner: Partitioner;
@@ -45,54 +45,54 @@ export class NotedReplies {
   }
 
   /** Records a finished request. `failure` is the error sent to the client, if any. */
-  note(request: AnsweredRequest, tookMs: number, failure: ErrorReply | undefined): void {
+  record(request: RecordableRequest, tookMs: number, failure: ErrorReply | undefined): void {
     const isStored = failure === undefined || (failure.details?.acknowledged ?? 0) > 0;
-    if (!isRead(request) && isStored) this.#noteWrite(request);
-    if (failure !== undefined && isStoreFault(failure.code) && isOfClient(request.url)) {
-      this.#recent.recordFailure(failureOf(request, failure), () => this.#described(request, tookMs));
-    } else if (tookMs > this.#recent.slowerThanMs && !isWaiting(request)) {
-      const described = this.#described(request, tookMs);
+    if (!isRead(request) && isStored) this.#recordWrite(request);
+    if (failure !== undefined && isStoreFault(failure.code) && isApplicationRequest(request.url)) {
+      this.#recent.recordFailure(toFailure(request, failure), () => this.#describe(request, tookMs));
+    } else if (tookMs > this.#recent.slowerThanMs && !isLongPoll(request)) {
+      const finished = this.#describe(request, tookMs);
       // `NOT_FOUND` is a normal read result, so it is not recorded as a failure.
       const isDone = failure === undefined || failure.code === 'NOT_FOUND';
-      if (described.keys.length > 0)
-        this.#recent.recordSlow(described, isDone ? undefined : failureOf(request, failure));
+      if (finished.keys.length > 0)
+        this.#recent.recordSlow(finished, isDone ? undefined : toFailure(request, failure));
     }
   }
 
-  #noteWrite(request: AnsweredRequest): void {
+  #recordWrite(request: RecordableRequest): void {
     const { token, url, method = '' } = request;
     const { isWatching } = this.#activity;
-    const key = token === undefined || isWatching ? keyOfUrl(url) : undefined;
-    const written = token ?? (key && this.#partitioner.tokenOf(key));
-    if (written === undefined) return;
-    const client = this.#nameOf(request);
-    this.#activity.recordWriter(written, client);
+    const key = token === undefined || isWatching ? parseKeyFromUrl(url) : undefined;
+    const keyToken = token ?? (key && this.#partitioner.tokenOf(key));
+    if (keyToken === undefined) return;
+    const client = this.#clientName(request);
+    this.#activity.recordWriter(keyToken, client);
     if (isWatching && key !== undefined) this.#activity.recordChange(key, client, () => [method]);
   }
 
-  #described(request: AnsweredRequest, tookMs: number): FinishedRequest {
+  #describe(request: RecordableRequest, tookMs: number): FinishedRequest {
     const { method = '', url, remoteAddress } = request;
-    const key = keyOfUrl(url);
+    const key = parseKeyFromUrl(url);
     const [path = '', ...queries] = url.split('?');
     const options = queries
       .join('?')
       .split('&')
-      .filter((part) => shownOption.test(part));
+      .filter((part) => recordableOption.test(part));
     const target =
       (key === undefined ? path : Buffer.from(key).toString()) +
       (options.length === 0 ? '' : `?${options.join('&')}`);
     return {
       tookMs,
       address: remoteAddress,
-      client: this.#nameOf(request),
+      client: this.#clientName(request),
       name: '',
-      args: [method, target].map((word) => Buffer.from(word.slice(0, wordBytesMax))),
+      args: [method, target].map((arg) => Buffer.from(arg.slice(0, argBytesMax))),
       keys: key === undefined ? [] : [key],
     };
   }
 
   /** The client's name: the user name if there is one, otherwise the program in `User-Agent`, otherwise the address. */
-  #nameOf({ user, requestHeaders, remoteAddress }: AnsweredRequest): string {
+  #clientName({ user, requestHeaders, remoteAddress }: RecordableRequest): string {
     if (user?.isAnonymous === false) return user.name;
     let name = this.#names.get(requestHeaders);
     if (name === undefined) {
@@ -106,11 +106,11 @@ export class NotedReplies {
   }
 }
 
-function isRead({ method }: AnsweredRequest): boolean {
+function isRead({ method }: RecordableRequest): boolean {
   return method === 'GET' || method === 'HEAD';
 }
 
-function failureOf(request: AnsweredRequest, { code, message, details = {} }: ErrorReply): Failure {
+function toFailure(request: RecordableRequest, { code, message, details = {} }: ErrorReply): Failure {
   if (isRead(request) || /^\/keys\/(?:watch|turn)\b/.test(request.url))
     return { code, message, outcome: 'not-read' };
   const { outcome = isStoreFault(code) ? 'unknown' : 'not-applied', acknowledged, required } = details;
@@ -121,17 +121,17 @@ function failureOf(request: AnsweredRequest, { code, message, details = {} }: Er
  * Whether the URL is a key request from an application. The web console's polling is excluded, so that its failures do not fill the list of
  * recent failures.
  */
-function isOfClient(url: string): boolean {
+function isApplicationRequest(url: string): boolean {
   return url.startsWith('/k') && !/^\/keys\/(?:tree|about|activity)\b/.test(url);
 }
 
 /** Whether the request is a long poll. */
-function isWaiting({ requestHeaders }: AnsweredRequest): boolean {
+function isLongPoll({ requestHeaders }: RecordableRequest): boolean {
   return requestHeaders['prefer'] !== undefined;
 }
 
-function keyOfUrl(url: string): Uint8Array | undefined {
+function parseKeyFromUrl(url: string): Uint8Array | undefined {
   const query = url.indexOf('?');
   const path = query < 0 ? url : url.slice(0, query);
-  return isKeyPath(path) ? keyIn(path) : undefined;
+  return isKeyPath(path) ? tryParseKeyPath(path) : undefined;
 }

@@ -42,15 +42,15 @@ interface Parameter {
   readonly names?: string;
 }
 
-const none: KeyRequestOptions = {};
-const ofPlainRequests = ['r', 'w', 'mode', 'timeout'];
-const ofReads = [...ofPlainRequests, 'read'];
-const ofDeletes = [...ofPlainRequests, 'regions'];
-const ofPuts = [...ofPlainRequests, 'ttl', 'expires_at', 'regions'];
-const ofPosts = ['add', 'least', 'ttl', 'timeout', 'regions'];
-const allNames = new Set([...ofReads, ...ofPuts, ...ofPosts]);
+const noOptions: KeyRequestOptions = {};
+const commonParameters = ['r', 'w', 'mode', 'timeout'];
+const getParameters = [...commonParameters, 'read'];
+const deleteParameters = [...commonParameters, 'regions'];
+const putParameters = [...commonParameters, 'ttl', 'expires_at', 'regions'];
+const postParameters = ['add', 'least', 'ttl', 'timeout', 'regions'];
+const allParameters = new Set([...getParameters, ...putParameters, ...postParameters]);
 
-export interface RequestRules {
+export interface RequestParseContext {
   /** The replication factor N. */
   readonly replicas: number;
   readonly method: string | undefined;
@@ -59,21 +59,21 @@ export interface RequestRules {
 }
 
 /** Parses a raw query string. Throws `BAD_REQUEST` for an invalid parameter, or `CONDITION_FAILED` if `expires_at` is in the past. */
-export function parseRequestOptions(query: string, rules: RequestRules): KeyRequestOptions {
-  const { replicas, method, wallNow } = rules;
-  if (query === '') return none;
+export function parseRequestOptions(query: string, context: RequestParseContext): KeyRequestOptions {
+  const { replicas, method, wallNow } = context;
+  if (query === '') return noOptions;
   const options: { -readonly [Field in keyof KeyRequestOptions]: KeyRequestOptions[Field] } = {};
-  const allowed = allowedFor(method);
+  const allowed = allowedParameters(method);
   for (const [name, value] of new URLSearchParams(query)) {
     if (!allowed.includes(name)) {
       const text = JSON.stringify(name.slice(0, 64));
-      const what = allNames.has(name)
+      const problem = allParameters.has(name)
         ? `query parameter ${text} is not valid for ${method}`
         : `unknown query parameter ${text}`;
-      throw badRequest(`${what}; valid parameters are ${allowed.join(', ')}`);
+      throw badRequest(`${problem}; valid parameters are ${allowed.join(', ')}`);
     }
     if (name === 'add' || name === 'least') {
-      if (options[name] !== undefined) throw doubled(name);
+      if (options[name] !== undefined) throw duplicateParameter(name);
       options[name] = parseWholeNumber(name, value);
       continue;
     }
@@ -88,36 +88,36 @@ export function parseRequestOptions(query: string, rules: RequestRules): KeyRequ
       continue;
     }
     if (name === 'mode') {
-      if (options.quorumMode !== undefined) throw doubled(name);
+      if (options.quorumMode !== undefined) throw duplicateParameter(name);
       options.quorumMode = parseMode(value);
       continue;
     }
-    const parameter = parameterOf(name, replicas);
-    if (options[parameter.field] !== undefined) throw doubled(parameter.names ?? name);
+    const parameter = describeParameter(name, replicas);
+    if (options[parameter.field] !== undefined) throw duplicateParameter(parameter.names ?? name);
     const number = parseInteger(name, value, parameter);
     if (parameter.field !== 'expiresAtMs') options[parameter.field] = number;
-    else options.expiresAtMs = name === 'ttl' ? wallNow() + number : checkedExpiry(number, wallNow());
+    else options.expiresAtMs = name === 'ttl' ? wallNow() + number : validateExpiry(number, wallNow());
     if (name === 'ttl') options.ttlMs = number;
   }
   return options;
 }
 
-function allowedFor(method: string | undefined): readonly string[] {
+function allowedParameters(method: string | undefined): readonly string[] {
   switch (method) {
     case 'PUT':
-      return ofPuts;
+      return putParameters;
     case 'POST':
-      return ofPosts;
+      return postParameters;
     case 'DELETE':
-      return ofDeletes;
+      return deleteParameters;
     default:
-      return ofReads;
+      return getParameters;
   }
 }
 
 const names = 'ttl" or "expires_at';
 
-function parameterOf(name: string, replicas: number): Parameter {
+function describeParameter(name: string, replicas: number): Parameter {
   switch (name) {
     case 'r':
       return { field: 'r', max: replicas, unit: 'replicas' };
@@ -133,7 +133,7 @@ function parameterOf(name: string, replicas: number): Parameter {
 }
 
 /** Returns `expiresAtMs`, or throws `CONDITION_FAILED` if that time has passed. */
-export function checkedExpiry(expiresAtMs: number, nowMs: number): number {
+export function validateExpiry(expiresAtMs: number, nowMs: number): number {
   if (expiresAtMs > nowMs) return expiresAtMs;
   throw new StoreError(
     'CONDITION_FAILED',
@@ -157,7 +157,7 @@ function parseWholeNumber(name: string, text: string): WholeNumber {
   );
 }
 
-function doubled(name: string): StoreError {
+function duplicateParameter(name: string): StoreError {
   return badRequest(`query parameter "${name}" is given twice`);
 }
 

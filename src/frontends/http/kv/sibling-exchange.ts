@@ -19,37 +19,37 @@ import type { SiblingsOutcome } from '../../../replica/siblings/siblings-api.ts'
 import type { NodeAccess } from '../../operations/execute-operation.ts';
 import { runMeteredRead, type ReadMeter } from '../../memory/metered-read.ts';
 import { shownValueOf } from '../../values/json-value.ts';
-import { entityTagOf, namesVersion } from './entity-tag.ts';
-import { errorReplyOf, qualityOf } from '../connection/error-reply.ts';
+import { formatEntityTag, matchesVersion } from './entity-tag.ts';
+import { toErrorReply, acceptQuality } from '../connection/error-reply.ts';
 import { encodeBase64, utf8TextOf } from '../../values/json-key.ts';
-import type { BodyRoom, KeyExchange } from './key-exchange.ts';
-import { checkWriteHeaders, contentTypeOf, replicaHeaders } from './key-headers.ts';
-import { keyIn, type RequestTarget } from './key-path.ts';
+import type { BodyBudget, KeyExchange } from './key-exchange.ts';
+import { checkWriteHeaders, parseContentType, replicaHeaders } from './key-headers.ts';
+import { tryParseKeyPath, type RequestTarget } from './key-path.ts';
 import {
-  answerWrite,
-  askBeforeReuse,
+  handleWrite,
+  noCacheHeaders,
   defaultContentType,
   refuseWrite,
   sendNoValue,
   sendValue,
-  sendWritten,
-  storedTypeOf,
+  sendWriteOutcome,
+  storedTypeHeader,
 } from './key-replies.ts';
-import { keptWhileWaiting, readNews, waitMsOf, type Look } from './long-poll.ts';
-import { isAboutStored } from './stored-siblings.ts';
+import { retainIfUnreserved, longPoll, parseWaitMs, type PollResult } from './long-poll.ts';
+import { isRawValueRequest } from './stored-siblings.ts';
 import { parseRequestOptions, type KeyRequestOptions } from './request-options.ts';
 
-export interface SiblingExchangeOptions extends NodeAccess, BodyRoom {
+export interface SiblingExchangeOptions extends NodeAccess, BodyBudget {
   /** Serves a read through the normal path for keys without siblings. */
-  readonly readPlain: (reply: KeyExchange, target: RequestTarget) => void;
+  readonly readSingleValue: (reply: KeyExchange, target: RequestTarget) => void;
   /** The replication factor N. */
   readonly replicas: number;
 }
 
-type Found = Extract<SiblingsOutcome, { readonly kind: 'found' }>;
+type FoundSiblings = Extract<SiblingsOutcome, { readonly kind: 'found' }>;
 
 /** Headers that work only on a key with a single value. Each is mapped to its spelling in error messages. */
-const conditions = {
+const conditionalHeaders = {
   'if-match': 'If-Match',
   'if-none-match': 'If-None-Match',
   'x-retry-of': 'X-Retry-Of',
@@ -63,12 +63,12 @@ export class SiblingExchange {
   }
 
   /** Handles the request and returns true if siblings are enabled for its key. Otherwise returns false. */
-  takes(reply: KeyExchange, target: RequestTarget): boolean {
+  tryHandle(reply: KeyExchange, target: RequestTarget): boolean {
     const { path, query } = target;
     if (this.#options.node.siblings.keys.prefixes.length === 0) return false;
-    const key = keyIn(path);
+    const key = tryParseKeyPath(path);
     if (key === undefined || !this.#options.node.siblings.keys.has(keyBytes(key))) return false;
-    if (isAboutStored(reply)) return false;
+    if (isRawValueRequest(reply)) return false;
     switch (reply.method) {
       case 'GET':
       case 'HEAD':
@@ -86,13 +86,13 @@ export class SiblingExchange {
 
   async #get(reply: KeyExchange, key: Uint8Array, target: RequestTarget): Promise<void> {
     try {
-      const options = this.#optionsOf(reply, target.query);
+      const options = this.#parseOptions(reply, target.query);
       const request = { ...options, key, client: reply };
-      const outcome = (await this.#waitForNews(reply, request)) ?? (await this.#read(reply, request));
-      if (outcome.kind === 'found' && outcome.isLarge) this.#options.readPlain(reply, target);
+      const outcome = (await this.#waitForChange(reply, request)) ?? (await this.#read(reply, request));
+      if (outcome.kind === 'found' && outcome.isLarge) this.#options.readSingleValue(reply, target);
       else sendRead(reply, outcome);
     } catch (error) {
-      reply.refuse(errorReplyOf(error));
+      reply.refuse(toErrorReply(error));
     }
   }
 
@@ -110,69 +110,70 @@ export class SiblingExchange {
   }
 
   /** For a long poll, waits for a change. Resolves to the last read, or to undefined if the key must be read now. */
-  async #waitForNews(reply: KeyExchange, request: KeyRequest): Promise<SiblingsOutcome | undefined> {
+  async #waitForChange(reply: KeyExchange, request: KeyRequest): Promise<SiblingsOutcome | undefined> {
     const { node, load } = this.#options;
-    const waitMs = waitMsOf(reply.requestHeaders);
+    const waitMs = parseWaitMs(reply.requestHeaders);
     if (waitMs === 0) return undefined;
-    const { 'if-none-match': known } = reply.requestHeaders;
-    const look = async (): Promise<Look<SiblingsOutcome | undefined>> => {
+    const { 'if-none-match': ifNoneMatch } = reply.requestHeaders;
+    const poll = async (): Promise<PollResult<SiblingsOutcome | undefined>> => {
       const outcome = await this.#read(reply, request);
-      if (outcome.kind === 'unavailable') return { outcome, isNews: true };
-      if (outcome.kind === 'missing') return { outcome, isNews: known !== undefined };
-      const [only, ...others] = outcome.siblings;
-      const isKnown = only !== undefined && known !== undefined && namesVersion(known, only.dot);
-      // Return a large collection immediately: `#get` passes it to `readPlain`, which runs its own long poll.
-      const isNews = !isKnown || others.length > 0 || outcome.isLarge;
+      if (outcome.kind === 'unavailable') return { outcome, hasChanged: true };
+      if (outcome.kind === 'missing') return { outcome, hasChanged: ifNoneMatch !== undefined };
+      const [first, ...others] = outcome.siblings;
+      const isNotModified =
+        first !== undefined && ifNoneMatch !== undefined && matchesVersion(ifNoneMatch, first.dot);
+      // Return a large collection immediately: `#get` passes it to `readSingleValue`, which runs its own long poll.
+      const hasChanged = !isNotModified || others.length > 0 || outcome.isLarge;
       return {
-        outcome: isNews ? outcome : keptWhileWaiting(reply, outcome),
-        isNews,
-        expiresAtMs: only?.expiresAtMs,
+        outcome: hasChanged ? outcome : retainIfUnreserved(reply, outcome),
+        hasChanged,
+        expiresAtMs: first?.expiresAtMs,
       };
     };
-    return await readNews(node, request, { waitMs, load, look });
+    return await longPoll(node, request, { waitMs, load, poll });
   }
 
   #write(reply: KeyExchange, key: Uint8Array, query: string): void {
     const { siblings } = this.#options.node;
     const { method, requestHeaders: headers } = reply;
     try {
-      if (method === 'POST') throw refusalOf('?add=');
+      if (method === 'POST') throw unsupportedError('?add=');
       const request = {
-        ...this.#optionsOf(reply, query),
+        ...this.#parseOptions(reply, query),
         key,
-        context: contextOfWrite(headers),
+        context: parseWriteContext(headers),
         client: reply,
       };
       const isPut = method === 'PUT';
-      const contentType = (isPut ? contentTypeOf(headers) : undefined) ?? '';
-      void answerWrite(reply, isPut ? this.#options : undefined, async (value) => {
+      const contentType = (isPut ? parseContentType(headers) : undefined) ?? '';
+      void handleWrite(reply, isPut ? this.#options : undefined, async (value) => {
         const outcome = await (isPut
           ? siblings.write({ ...request, value, contentType })
           : siblings.delete(request));
-        sendWritten(reply, outcome, contextHeader(outcome.context));
+        sendWriteOutcome(reply, outcome, contextHeader(outcome.context));
       });
     } catch (error) {
       refuseWrite(reply, error, false);
     }
   }
 
-  #optionsOf({ method }: KeyExchange, query: string): Omit<KeyRequestOptions, 'add'> {
+  #parseOptions({ method }: KeyExchange, query: string): Omit<KeyRequestOptions, 'add'> {
     const { replicas, wallNow } = this.#options;
     return parseRequestOptions(query, { replicas, method, wallNow });
   }
 }
 
 /** Returns the `X-Causal-Context` of a write. Throws if the request has headers that are not supported for keys with siblings. */
-function contextOfWrite(headers: IncomingHttpHeaders): string | undefined {
+function parseWriteContext(headers: IncomingHttpHeaders): string | undefined {
   checkWriteHeaders(headers);
-  for (const [header, name] of Object.entries(conditions)) {
-    if (headers[header] !== undefined) throw refusalOf(name);
+  for (const [header, name] of Object.entries(conditionalHeaders)) {
+    if (headers[header] !== undefined) throw unsupportedError(name);
   }
   const context = headers['x-causal-context'];
   return context === undefined ? undefined : String(context);
 }
 
-function refusalOf(name: string): StoreError {
+function unsupportedError(name: string): StoreError {
   return badRequest(
     `${name} is not supported for keys with siblings. Read the key, merge the siblings, and PUT the result ` +
       'with the X-Causal-Context from that read',
@@ -188,35 +189,35 @@ function sendRead(reply: KeyExchange, outcome: SiblingsOutcome): void {
   const headers = replicaHeaders(outcome);
   const { siblings } = outcome;
   headers.push(...contextHeader(outcome.context));
-  const { 'if-match': wanted } = reply.requestHeaders;
-  if (wanted !== undefined && !siblings.some(({ dot }) => namesVersion(wanted, dot))) {
+  const { 'if-match': ifMatch } = reply.requestHeaders;
+  if (ifMatch !== undefined && !siblings.some(({ dot }) => matchesVersion(ifMatch, dot))) {
     return reply.sendError(
       { code: 'CONDITION_FAILED', message: 'no current version of the key matches If-Match' },
       headers,
     );
   }
-  const [only, ...others] = siblings;
-  if (only !== undefined && others.length === 0) sendValue(reply, only, headers);
-  else sendAll(reply, outcome, headers);
+  const [first, ...others] = siblings;
+  if (first !== undefined && others.length === 0) sendValue(reply, first, headers);
+  else sendSiblings(reply, outcome, headers);
 }
 
 /** Replies with all siblings (status 300), in the format that the client prefers. */
-function sendAll(reply: KeyExchange, { siblings }: Found, headers: OutgoingHttpHeader[]): void {
+function sendSiblings(reply: KeyExchange, { siblings }: FoundSiblings, headers: OutgoingHttpHeader[]): void {
   const { accept = '' } = reply.requestHeaders;
-  const parts = qualityOf(accept, ['multipart/mixed', 'multipart/*']);
-  const isMultipart = parts > qualityOf(accept, ['application/json', 'application/*']);
+  const multipartQuality = acceptQuality(accept, ['multipart/mixed', 'multipart/*']);
+  const isMultipart = multipartQuality > acceptQuality(accept, ['application/json', 'application/*']);
   const boundary = `sibling-${Math.random().toString(36).slice(2)}${Math.random().toString(36).slice(2)}`;
-  const body = isMultipart ? partsOf(siblings, boundary) : Buffer.from(jsonOf(siblings));
+  const body = isMultipart ? encodeMultipart(siblings, boundary) : Buffer.from(encodeJson(siblings));
   const type = isMultipart ? `multipart/mixed; boundary=${boundary}` : 'application/json; charset=utf-8';
-  headers.push('Vary', 'Accept', ...askBeforeReuse, 'Content-Type', type, 'Content-Length', body.length);
+  headers.push('Vary', 'Accept', ...noCacheHeaders, 'Content-Type', type, 'Content-Length', body.length);
   reply.send(300, headers, reply.method === 'HEAD' ? undefined : body);
 }
 
-function jsonOf(siblings: readonly Sibling[]): string {
-  const shown = siblings.map((sibling) => {
+function encodeJson(siblings: readonly Sibling[]): string {
+  const items = siblings.map((sibling) => {
     const { value, contentType, isJson } = shownValueOf(sibling);
     const text = utf8TextOf(value);
-    const storedType = storedTypeOf(sibling.contentType, isJson);
+    const storedType = storedTypeHeader(sibling.contentType, isJson);
     return {
       ...(text === undefined ? { value_base64: encodeBase64(value) } : { value: text }),
       content_type: contentType === '' ? defaultContentType : contentType,
@@ -226,17 +227,17 @@ function jsonOf(siblings: readonly Sibling[]): string {
       ...(sibling.expiresAtMs === 0 ? {} : { expires_at: sibling.expiresAtMs }),
     };
   });
-  return `${JSON.stringify({ siblings: shown })}\n`;
+  return `${JSON.stringify({ siblings: items })}\n`;
 }
 
 /** Encodes the siblings as a `multipart/mixed` body (RFC 2046, §5.1). */
-function partsOf(siblings: readonly Sibling[], boundary: string): Buffer {
+function encodeMultipart(siblings: readonly Sibling[], boundary: string): Buffer {
   const parts = siblings.flatMap((sibling) => {
     const { value, contentType } = shownValueOf(sibling);
     const head = [
       `--${boundary}`,
       `Content-Type: ${contentType === '' ? defaultContentType : contentType}`,
-      `ETag: ${entityTagOf(sibling.dot)}`,
+      `ETag: ${formatEntityTag(sibling.dot)}`,
       ...(sibling.expiresAtMs === 0 ? [] : [`X-Expires-At: ${sibling.expiresAtMs}`]),
     ];
     return [Buffer.from(`${head.join('\r\n')}\r\n\r\n`, 'latin1'), value, Buffer.from('\r\n')];

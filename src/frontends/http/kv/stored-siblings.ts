@@ -14,60 +14,60 @@ import { siblingsOf } from '../../../core/siblings/sibling-record.ts';
 import { joinStates } from '../../../core/siblings/sibling-state.ts';
 import type { NodeApi } from '../../../replica/node-api.ts';
 import type { PutRequest } from '../../../replica/requests/api/request-outcomes.ts';
-import type { FormerWriter } from './unless-newer.ts';
+import type { RestoreWriter } from './unless-newer.ts';
 import type { KeyExchange } from './key-exchange.ts';
 
 /** Whether a request reads or restores the raw stored value. This applies to any key, with or without siblings. */
-export function isAboutStored({ method, requestHeaders }: KeyExchange): boolean {
-  const { accept, 'x-unless-newer-than': former } = requestHeaders;
+export function isRawValueRequest({ method, requestHeaders }: KeyExchange): boolean {
+  const { accept, 'x-unless-newer-than': unlessNewerThan } = requestHeaders;
   return method === 'GET' || method === 'HEAD'
     ? accept?.includes(siblingsType) === true
-    : former !== undefined;
+    : unlessNewerThan !== undefined;
 }
 
 /**
  * Chooses how to write a restored version: directly through the node, or through an adapter that converts between single values and
  * siblings.
  */
-export function writerOfFormer(node: NodeApi, { key, value, contentType }: PutRequest): FormerWriter {
+export function createRestoreWriter(node: NodeApi, { key, value, contentType }: PutRequest): RestoreWriter {
   const { siblings } = node;
   if (!siblings.keys.has(keyBytes(key))) {
-    return contentType === siblingsType ? plainWriterOfSiblings(node) : node;
+    return contentType === siblingsType ? createSingleValueWriter(node) : node;
   }
   return {
     get: (request) => node.get(request),
-    ...(contentType === siblingsType ? { isKnownTo: (held) => isKnownTo(held, value) } : {}),
+    ...(contentType === siblingsType ? { isAlreadyMerged: (stored) => isAlreadyMerged(stored, value) } : {}),
     put: (request) => {
       if (contentType === siblingsType) return node.put(withContext(request));
       // Store a single value as a sibling. Otherwise the next write through this node would overwrite it, even if that write's client had
       // never read it.
-      const { context: _context, writtenAs: _writtenAs, ...write } = request;
+      const { context: _context, writtenAs: _originalVersion, ...write } = request;
       return siblings.write(write);
     },
-    delete: ({ context: _context, writtenAs: _writtenAs, ...request }) => siblings.delete(request),
+    delete: ({ context: _context, writtenAs: _originalVersion, ...request }) => siblings.delete(request),
   };
 }
 
 /** Whether merging the encoded siblings in `value` into the stored record would change nothing. */
-function isKnownTo(held: StoredRecord, value: Uint8Array): boolean {
-  const arriving = decodeSiblings(value);
-  if (arriving === undefined) return false;
-  const state = siblingsOf(held);
-  return equalBytes(encodeSiblings(joinStates(state, arriving)), encodeSiblings(state));
+function isAlreadyMerged(stored: StoredRecord, value: Uint8Array): boolean {
+  const incoming = decodeSiblings(value);
+  if (incoming === undefined) return false;
+  const state = siblingsOf(stored);
+  return equalBytes(encodeSiblings(joinStates(state, incoming)), encodeSiblings(state));
 }
 
 /**
  * Returns a writer that restores stored siblings to a key that has siblings disabled. A single sibling becomes the value, an empty list
  * deletes the key, and multiple siblings are refused.
  */
-function plainWriterOfSiblings(node: NodeApi): FormerWriter {
+function createSingleValueWriter(node: NodeApi): RestoreWriter {
   return {
     get: (request) => node.get(request),
     put: async (request) => {
       const siblings = decodeSiblings(request.value)?.siblings ?? [];
-      const [only] = siblings;
-      if (only === undefined) return await node.delete(request);
-      const { value, contentType, expiresAtMs } = only;
+      const [first] = siblings;
+      if (first === undefined) return await node.delete(request);
+      const { value, contentType, expiresAtMs } = first;
       if (siblings.length === 1) return await node.put({ ...request, value, contentType, expiresAtMs });
       throw badRequest(
         `the value has ${siblings.length} siblings, but this key can hold only one value; enable siblings for its prefix ("mini-dynamo settings")`,

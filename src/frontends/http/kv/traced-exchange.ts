@@ -3,10 +3,10 @@
 import type { Tracing } from '../../../ports/tracing.ts';
 import { httpStatusOf } from '../connection/error-reply.ts';
 import type { KeyExchange } from './key-exchange.ts';
-import { SameExchange } from './delegating-exchange.ts';
+import { DelegatingExchange } from './delegating-exchange.ts';
 
 /** Starts a span, and wraps the exchange so that the span ends when the reply is sent. */
-export function tracedExchange(exchange: KeyExchange, tracing: Tracing): KeyExchange {
+export function withTracing(exchange: KeyExchange, tracing: Tracing): KeyExchange {
   const { method = '', requestHeaders } = exchange;
   const { traceparent } = requestHeaders;
   // Keys may be sensitive, so the span never includes the key.
@@ -16,10 +16,10 @@ export function tracedExchange(exchange: KeyExchange, tracing: Tracing): KeyExch
     fields: { 'http.request.method': method, 'http.route': route },
   });
   if (span === undefined) return exchange;
-  const failing =
+  const traceError =
     (send: 'sendError' | 'refuse'): KeyExchange['refuse'] =>
-    (error, further) => {
-      exchange[send](error, further);
+    (error, extraHeaders) => {
+      exchange[send](error, extraHeaders);
       const { code, message } = error;
       const { status } = httpStatusOf(code);
       // By OpenTelemetry's conventions, only a 5xx status marks a server span as failed.
@@ -30,10 +30,10 @@ export function tracedExchange(exchange: KeyExchange, tracing: Tracing): KeyExch
     exchange.send(status, headers, body);
     span.end({ fields: { 'http.response.status_code': status } });
   };
-  return new SameExchange(exchange, {
+  return new DelegatingExchange(exchange, {
     span,
     send,
-    sendError: failing('sendError'),
-    refuse: failing('refuse'),
+    sendError: traceError('sendError'),
+    refuse: traceError('refuse'),
   });
 }

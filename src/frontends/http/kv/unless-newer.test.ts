@@ -4,7 +4,7 @@ import { keyOf, playOnStage, second } from '../../../../test/support/replica/sta
 import { startHarness } from '../../../../test/support/frontends/test-harness.ts';
 import { seenOne } from '../../../core/siblings/seen.ts';
 import { encodeSiblings, siblingsType } from '../../../core/siblings/sibling-bytes.ts';
-import { writeFormer } from './unless-newer.ts';
+import { writeUnlessNewer } from './unless-newer.ts';
 
 const before = '"1600000000000-3-n9.other"';
 const later = '"1800000000000-0-n9.other"';
@@ -85,12 +85,12 @@ test('of several imports the newest version wins in whichever order they come, b
     for (const [kind, key] of Object.entries(keys)) {
       /** Imports the version that another cluster had after this many seconds, and returns the key's value. */
       const bring = async (seconds: number, value?: string): Promise<string> => {
-        const writtenAs = { wallMs: sinceMs + seconds * 1_000, counter: 1, actor: 'n9.source' };
+        const originalVersion = { wallMs: sinceMs + seconds * 1_000, counter: 1, actor: 'n9.source' };
         const isDelete = value === undefined;
-        const outcome = await writeFormer(
+        const outcome = await writeUnlessNewer(
           node(2),
           { key, value: bytes(value ?? '') },
-          { writtenAs, isDelete },
+          { originalVersion, isDelete },
         );
         const read = await node(3).get({ key });
         return `${outcome.kind} ${read.kind === 'found' ? new TextDecoder().decode(read.version.value) : read.kind}`;

@@ -22,64 +22,68 @@ import {
   type ReadOutcome,
   type WriteOutcome,
 } from '../../../replica/requests/api/request-outcomes.ts';
-import { latestOfEntityTags } from './entity-tag.ts';
-import type { Replicas } from './key-headers.ts';
+import { parseLatestEntityTag } from './entity-tag.ts';
+import type { ReplicaCounts } from './key-headers.ts';
 
-export type FormerOutcome =
+export type RestoreOutcome =
   | WriteOutcome
   /** Nothing was written: the key has a newer version, or this version was already restored. */
-  | ({ readonly kind: 'newer'; readonly dot: Dot } & Replicas)
+  | ({ readonly kind: 'newer'; readonly dot: Dot } & ReplicaCounts)
   /** The key has exactly this version, or a delete found no value. */
-  | ({ readonly kind: 'same'; readonly dot: Dot | undefined } & Replicas);
+  | ({ readonly kind: 'same'; readonly dot: Dot | undefined } & ReplicaCounts);
 
-export interface FormerWriter extends Pick<KeyValueApi, 'get' | 'put' | 'delete'> {
+export interface RestoreWriter extends Pick<KeyValueApi, 'get' | 'put' | 'delete'> {
   /** Whether the stored record already includes the value being restored. Without this function, timestamps decide whether to write. */
-  readonly isKnownTo?: (held: StoredRecord) => boolean;
+  readonly isAlreadyMerged?: (stored: StoredRecord) => boolean;
 }
 
 /** Parses `X-Unless-Newer-Than`: the original version of the restored value. Throws `BAD_REQUEST`. */
-export function formerVersionOf(headers: IncomingHttpHeaders): Dot | undefined {
+export function parseOriginalVersion(headers: IncomingHttpHeaders): Dot | undefined {
   const header = headers['x-unless-newer-than'];
   if (header === undefined) return undefined;
-  const dot = latestOfEntityTags(String(header));
+  const dot = parseLatestEntityTag(String(header));
   if (dot !== undefined) return dot;
   throw badRequest('X-Unless-Newer-Than must be the original ETag of the value being restored');
 }
 
-/** Restores a value whose original version was `writtenAs`. */
-export async function writeFormer(
-  node: FormerWriter,
+/** Restores a value whose original version was `originalVersion`. */
+export async function writeUnlessNewer(
+  node: RestoreWriter,
   request: PutRequest,
-  { writtenAs, isDelete }: { readonly writtenAs: Dot; readonly isDelete: boolean },
-): Promise<FormerOutcome> {
+  { originalVersion, isDelete }: { readonly originalVersion: Dot; readonly isDelete: boolean },
+): Promise<RestoreOutcome> {
   const { key, client, timeoutMs } = request;
   const read = await node.get({ key, client, timeoutMs });
   const { answered, required } = read;
   if (read.kind === 'unavailable') return { kind: 'refused', code: read.code, message: read.message };
   const dot = newestVersionOf(read)?.dot;
   if (dot !== undefined) {
-    if (compareDots(dot, writtenAs) === 0) return { kind: 'same', dot, answered, required };
-    const isKnown = read.record && node.isKnownTo?.(read.record);
+    if (compareDots(dot, originalVersion) === 0) return { kind: 'same', dot, answered, required };
+    const isMerged = read.record && node.isAlreadyMerged?.(read.record);
     const order =
-      isKnown === undefined ? compareWritten(firstDotOf(read) ?? dot, writtenAs) : isKnown ? 1 : -1;
+      isMerged === undefined
+        ? compareWritten(originalDotOf(read) ?? dot, originalVersion)
+        : isMerged
+          ? 1
+          : -1;
     // If the timestamps are equal, skip the write only if the values are equal too. Otherwise the later import wins.
-    const isHeld = order === 0 && !isDelete && holds(read, request);
-    if (order > 0 || isHeld) return { kind: 'newer', dot, answered, required };
+    const isAlreadyStored = order === 0 && !isDelete && hasSameValue(read, request);
+    if (order > 0 || isAlreadyStored) return { kind: 'newer', dot, answered, required };
   }
   if (isDelete && read.kind === 'missing') return { kind: 'same', dot: undefined, answered, required };
-  const write = { ...request, writtenAs, context: dot ?? request.context };
+  const write = { ...request, writtenAs: originalVersion, context: dot ?? request.context };
   return isDelete ? node.delete(write) : node.put(write);
 }
 
 /**
  * If the value was written through consensus, returns a version id that carries the time it was first written. Otherwise returns undefined.
  */
-function firstDotOf({ record }: Exclude<ReadOutcome, { kind: 'unavailable' }>): Dot | undefined {
+function originalDotOf({ record }: Exclude<ReadOutcome, { kind: 'unavailable' }>): Dot | undefined {
   const time = record?.history?.written;
   return time && { ...time, actor: '' };
 }
 
-function holds(read: ReadOutcome, { value, contentType = '' }: PutRequest): boolean {
+function hasSameValue(read: ReadOutcome, { value, contentType = '' }: PutRequest): boolean {
   if (read.kind !== 'found' || read.version.contentType !== contentType) return false;
   // Comparing a large collection would be slow, so assume that it is equal. The caller has checked that the timestamps match.
   return read.version.isTree === true || equalBytes(read.version.value, value);

@@ -7,7 +7,7 @@ import { clientLimits } from '../../client-limits.ts';
 import type { NodeAccess } from '../../operations/execute-operation.ts';
 import { encodeRequest, httpService, relayAnswer, type RelayedExchange } from './home-exchange.ts';
 import type { KeyExchange } from './key-exchange.ts';
-import { keyIn, type RequestTarget } from './key-path.ts';
+import { tryParseKeyPath, type RequestTarget } from './key-path.ts';
 
 /** The worker to forward a `/kv` request to; undefined unless the request is an atomic update that another worker should run. */
 export function findWorkerForRequest(
@@ -17,7 +17,7 @@ export function findWorkerForRequest(
 ): NodeId | undefined {
   if (node.workers === undefined || (method !== 'POST' && method !== 'PUT' && method !== 'DELETE'))
     return undefined;
-  const key = keyIn(path);
+  const key = tryParseKeyPath(path);
   if (key === undefined || headers['transfer-encoding'] !== undefined) return undefined;
   const isConditional =
     (headers['if-match'] ?? headers['if-none-match'] ?? headers['x-retry-of']) !== undefined;

@@ -8,17 +8,17 @@ import type { AntiEntropyStatus, PeerSyncStatus } from '../../../replica/repair/
 import type { User } from '../../access/users.ts';
 import { keyFieldsOf } from '../../values/json-key.ts';
 
-const unreadableShownMax = 100;
+const unreadableListedMax = 100;
 
 /** Builds the response. Corrupt keys are listed only if `user` may read them. Without a user, the list is not filtered. */
 export function antiEntropyJson(status: AntiEntropyStatus, user?: User): Record<string, unknown> {
   const { isEnabled, intervalMs, nonAuthoritative, lastSession, peers, misplaced, unreadable } = status;
-  const named =
+  const visible =
     user === undefined || user.mayReadAll
       ? unreadable
       : unreadable.filter(({ key }) => key !== undefined && user.mayRead(key));
-  const total = (count: (owner: PeerSyncStatus) => number): number =>
-    peers.reduce((sum, owner) => sum + count(owner), 0);
+  const total = (count: (replica: PeerSyncStatus) => number): number =>
+    peers.reduce((sum, replica) => sum + count(replica), 0);
   return {
     enabled: isEnabled,
     interval_ms: intervalMs,
@@ -31,15 +31,15 @@ export function antiEntropyJson(status: AntiEntropyStatus, user?: User): Record<
     last_run_unix: Math.floor((lastSession?.atWallMs ?? 0) / 1_000),
     // Always 0, because there is no per-tick limit. All differing records are fetched, as fast as the client load allows.
     max_per_tick: 0,
-    total_errors: total((owner) => owner.errors),
-    total_pulled: total((owner) => owner.fetched),
-    level: peers.every((owner) => owner.isEqual),
+    total_errors: total((replica) => replica.errors),
+    total_pulled: total((replica) => replica.fetched),
+    level: peers.every((replica) => replica.isEqual),
     evidence: {
       complete: nonAuthoritative === undefined,
       cause: nonAuthoritative?.cause ?? null,
       incomplete_partitions: nonAuthoritative?.partitions ?? 0,
     },
-    owners: peers.map(ownerJson),
+    owners: peers.map(replicaJson),
     foreign: {
       partitions: misplaced.foreignPartitions,
       records: misplaced.foreignRecords,
@@ -49,7 +49,7 @@ export function antiEntropyJson(status: AntiEntropyStatus, user?: User): Record<
     },
     unreadable: {
       count: unreadable.length,
-      keys: named.slice(0, unreadableShownMax).map(({ key, token, partition, wallMs, reason }) => ({
+      keys: visible.slice(0, unreadableListedMax).map(({ key, token, partition, wallMs, reason }) => ({
         ...(key === undefined ? {} : keyFieldsOf(key)),
         token: textOfToken(token),
         partition,
@@ -60,29 +60,29 @@ export function antiEntropyJson(status: AntiEntropyStatus, user?: User): Record<
   };
 }
 
-function ownerJson(owner: PeerSyncStatus): Record<string, unknown> {
+function replicaJson(replica: PeerSyncStatus): Record<string, unknown> {
   return {
-    id: owner.peer,
-    partitions: owner.partitions,
-    level: owner.isEqual,
-    last_compared_ms: rounded(owner.lastComparedMs),
-    unfinished: owner.unfinished,
-    ahead: owner.ahead,
-    rounds: owner.rounds,
-    errors: owner.errors,
-    last_error: owner.lastError,
-    pulled: owner.fetched,
-    refused: owner.refused,
-    sent_bytes: owner.sentBytes,
-    received_bytes: owner.receivedBytes,
-    different: owner.different.map(({ partition, state, lastComparedMs }) => ({
+    id: replica.peer,
+    partitions: replica.partitions,
+    level: replica.isEqual,
+    last_compared_ms: roundOrNull(replica.lastComparedMs),
+    unfinished: replica.unfinished,
+    ahead: replica.ahead,
+    rounds: replica.rounds,
+    errors: replica.errors,
+    last_error: replica.lastError,
+    pulled: replica.fetched,
+    refused: replica.refused,
+    sent_bytes: replica.sentBytes,
+    received_bytes: replica.receivedBytes,
+    different: replica.different.map(({ partition, state, lastComparedMs }) => ({
       partition,
       state,
-      last_compared_ms: rounded(lastComparedMs),
+      last_compared_ms: roundOrNull(lastComparedMs),
     })),
   };
 }
 
-function rounded(milliseconds: number | undefined): number | null {
+function roundOrNull(milliseconds: number | undefined): number | null {
   return milliseconds === undefined ? null : Math.round(milliseconds);
 }

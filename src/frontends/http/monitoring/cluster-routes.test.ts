@@ -57,12 +57,12 @@ test('a node summarizes itself with the remarks of status, except those on tombs
 });
 
 test('the cluster summary lists the members in order, each with its own statistics', async (t) => {
-  const others: PeerHttpClient = {
+  const peerClient: PeerHttpClient = {
     urlOf: (id) => `http://${id}.test:9001`,
     getStats: async () => figures,
     fetchJson: async () => undefined,
   };
-  const { node, request } = await startHarness(t, { others });
+  const { node, request } = await startHarness(t, { peerClient });
   const [peer] = node.peers();
   assert.ok(peer !== undefined);
   const ask = async (): Promise<ClusterPage> =>
@@ -93,7 +93,7 @@ test('the cluster summary lists the members in order, each with its own statisti
     'n10 is down, last seen 4 min ago. Next: start n10.',
   ]);
 
-  others.getStats = () => Promise.reject(new Error('it ended'));
+  peerClient.getStats = () => Promise.reject(new Error('it ended'));
   assert.ok((await ask()).remarks.includes('n2 is up, but this node cannot fetch its statistics.'));
 });
 

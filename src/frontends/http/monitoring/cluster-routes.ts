@@ -18,12 +18,12 @@ import {
   antiEntropySchema,
   floorCell,
   floorSchema,
-  healingRemarks,
-  hintRemarks,
-  equalCell,
-  loadRemarks,
+  repairWarnings,
+  hintWarnings,
+  inSyncCell,
+  loadWarnings,
   loadSchema,
-  vouchesCell,
+  authoritativeCell,
   type AntiEntropyPage,
 } from './status-summary.ts';
 import { floorJson, loadJson } from './status-routes.ts';
@@ -48,11 +48,11 @@ export interface PeerHttpClient {
 
 export function clusterRoutes({
   node,
-  others,
+  peerClient,
   recent,
 }: {
   readonly node: NodeApi;
-  readonly others: PeerHttpClient;
+  readonly peerClient: PeerHttpClient;
   readonly recent: RecentLoad;
 }): readonly Route[] {
   const localStats = (): MemberStats => getStats(node, recent.stats);
@@ -60,7 +60,10 @@ export function clusterRoutes({
     route('GET /debug/figures', 'monitor', () => json(localStats())),
     route('GET /debug/cluster', 'monitor', async ({ reply }) => {
       const { authorization } = reply.requestHeaders;
-      const authorizedClient = { ...others, getStats: (id: NodeId) => others.getStats(id, authorization) };
+      const authorizedClient = {
+        ...peerClient,
+        getStats: (id: NodeId) => peerClient.getStats(id, authorization),
+      };
       return json(await buildClusterStats(node, localStats(), authorizedClient));
     }),
   ];
@@ -88,15 +91,15 @@ function getStats(node: NodeApi, recent: LoadSamples): MemberStats {
     recent,
     keys: node.storage().keys,
     hints: Object.fromEntries(hints.targets.map(({ target, count }) => [target, count])),
-    level: equalCell(persistentState),
+    level: inSyncCell(persistentState),
     floor: floorCell(floor, node.wallNow()),
-    witness: vouchesCell(antiEntropy),
+    witness: authoritativeCell(antiEntropy),
     remarks: [
       ...(health.ok ? [] : [`${id}: ${health.message}`]),
-      ...loadRemarks(id, load),
+      ...loadWarnings(id, load),
       // A stalled tombstone GC watermark (`floor`) is not urgent, so only `mini-dynamo status` warns about it.
-      ...healingRemarks(id, persistentState, undefined),
-      ...hintRemarks(id, { count: hints.count, last_error: hints.lastError }),
+      ...repairWarnings(id, persistentState, undefined),
+      ...hintWarnings(id, { count: hints.count, last_error: hints.lastError }),
     ],
   };
 }

@@ -13,7 +13,7 @@ import type { RequestHistory } from '../../recent/request-history.ts';
 import { encodeBase64, keyFieldsOf, utf8TextOf } from '../../values/json-key.ts';
 import type { RequestsPage } from '../console/console-schemas.ts';
 
-const shownMax = 200;
+const listedMax = 200;
 
 /** One node's recent requests. A request is listed only if the user may read its keys. */
 export function requestsPage(
@@ -22,22 +22,22 @@ export function requestsPage(
   user: User | undefined,
 ): RequestsPage {
   const nowMs = node.wallNow();
-  const isShown = ({ keys, hasMoreKeys }: RecordedRequest): boolean => {
+  const isVisible = ({ keys, hasMoreKeys }: RecordedRequest): boolean => {
     if (user === undefined) return true;
     if (keys.length === 0) return user.isMonitor;
     return hasMoreKeys ? user.mayReadAll : keys.every((key) => user.mayRead(key));
   };
-  const failed = recent.failed.filter(isShown);
-  const shown = (requests: readonly RecordedRequest[]): RequestsPage['slow'] =>
-    requests.slice(0, shownMax).map((request) => requestJson(node.id, request, user));
+  const failed = recent.failed.filter(isVisible);
+  const toJson = (requests: readonly RecordedRequest[]): RequestsPage['slow'] =>
+    requests.slice(0, listedMax).map((request) => requestJson(node.id, request, user));
   return {
     failed_last_minute:
       user?.mayReadAll === false
         ? failed.filter(({ startedAtMs }) => startedAtMs > nowMs - 60_000).length
         : recent.countRecentFailures(60),
-    failed: shown(failed),
-    slow: shown(
-      recent.slow.filter(isShown).filter(({ startedAtMs }) => startedAtMs > nowMs - recentWindowMs),
+    failed: toJson(failed),
+    slow: toJson(
+      recent.slow.filter(isVisible).filter(({ startedAtMs }) => startedAtMs > nowMs - recentWindowMs),
     ),
   };
 }
@@ -55,11 +55,11 @@ function requestJson(
     took_ms: Number(tookMs.toFixed(1)),
     client,
     address,
-    request: getVisibleArgs(request, viewer).map(shownWord).join(' '),
+    request: getVisibleArgs(request, viewer).map(formatArg).join(' '),
     ...(keys[0] === undefined ? {} : keyFieldsOf(redactTokens(keys[0]))),
     code,
     ...(acknowledged === undefined ? { result: outcome } : { result: outcome, acknowledged, required }),
-    outcome: outcomeText(failure),
+    outcome: formatOutcome(failure),
     cause,
   };
 }
@@ -71,7 +71,7 @@ const outcomeTexts: Readonly<Record<Failure['outcome'], string>> = {
   failed: 'Failed: other commands in the request may have been applied',
 };
 
-function outcomeText(failure: Failure | undefined): string {
+function formatOutcome(failure: Failure | undefined): string {
   if (failure === undefined) return 'Done';
   const { outcome, acknowledged = 0, required } = failure;
   if (outcome !== 'unknown' || acknowledged === 0) return outcomeTexts[outcome];
@@ -79,15 +79,15 @@ function outcomeText(failure: Failure | undefined): string {
 }
 
 /** Formats an argument as a user would type it. */
-function shownWord(word: Uint8Array): string {
-  const text = utf8TextOf(word) ?? `base64:${encodeBase64(word)}`;
+function formatArg(arg: Uint8Array): string {
+  const text = utf8TextOf(arg) ?? `base64:${encodeBase64(arg)}`;
   return text === '' || /[\s"]/.test(text) ? JSON.stringify(text) : text;
 }
 
 /** Merges the recent requests of several nodes. */
-export function joinedRequests(pages: readonly RequestsPage[]): RequestsPage {
+export function mergeRequestPages(pages: readonly RequestsPage[]): RequestsPage {
   const latest = (requests: RequestsPage['slow']): RequestsPage['slow'] =>
-    requests.sort((left, right) => right.at - left.at).slice(0, shownMax);
+    requests.sort((left, right) => right.at - left.at).slice(0, listedMax);
   return {
     failed_last_minute: pages.reduce((sum, page) => sum + page.failed_last_minute, 0),
     failed: latest(pages.flatMap(({ failed }) => failed)),
@@ -96,7 +96,7 @@ export function joinedRequests(pages: readonly RequestsPage[]): RequestsPage {
 }
 
 /** Warnings about a node's recent failed and slow requests, for `mini-dynamo status`. */
-export function requestRemarks(node: string, page: RequestsPage | undefined): readonly string[] {
+export function requestWarnings(node: string, page: RequestsPage | undefined): readonly string[] {
   if (page === undefined) return [];
   const { failed_last_minute: count, failed, slow } = page;
   const [last] = failed;

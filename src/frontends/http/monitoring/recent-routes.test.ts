@@ -8,7 +8,7 @@ import { startRedisHarness } from '../../../../test/support/redis/test-harness.t
 import { MemoryNode } from '../../../../test/support/frontends/memory-node.ts';
 import { createRequestHistory } from '../../recent/request-history.ts';
 import type { ActivityPage, RequestsPage } from '../console/console-schemas.ts';
-import { requestRemarks } from './recent-json.ts';
+import { requestWarnings } from './recent-json.ts';
 
 const as = (name: string): { headers: Record<string, string> } => ({
   headers: { Authorization: `Bearer ${name}-token` },
@@ -111,7 +111,7 @@ test('a failed request is listed with its client, cause and outcome, for users w
   assert.equal(seen.failed_last_minute, 1);
   // The remark of `mini-dynamo status`.
   assert.equal(
-    requestRemarks('n1', seen)[0],
+    requestWarnings('n1', seen)[0],
     'n1: 1 request failed in the last minute. The latest, from alice: PUT cart/1?w=2 (QUORUM_NOT_MET, n2 is down). ' +
       'Unknown: stored on 1 node instead of 2.',
   );

@@ -16,62 +16,62 @@ import {
   type ActivityPage,
   type UserPage,
 } from '../console/console-schemas.ts';
-import { joinedRequests, requestsPage } from './recent-json.ts';
-import { queryFields } from '../query-fields.ts';
+import { mergeRequestPages, requestsPage } from './recent-json.ts';
+import { parseQueryFields } from '../query-fields.ts';
 import { json, route, type Route } from '../route.ts';
 
 interface RecentOptions {
   readonly node: NodeApi;
   readonly memory: RequestHistory;
-  readonly others: PeerHttpClient;
+  readonly peerClient: PeerHttpClient;
 }
 
-export function recentRoutes({ node, memory, others }: RecentOptions): readonly Route[] {
+export function recentRoutes({ node, memory, peerClient }: RecentOptions): readonly Route[] {
   /** Fetches a path from all other members that are up, and returns the valid responses. */
-  async function pagesOfOthers<Schema extends z.ZodType>(
+  async function fetchFromPeers<Schema extends z.ZodType>(
     path: string,
     authorization: string | undefined,
     schema: Schema,
   ): Promise<readonly z.infer<Schema>[]> {
     const up = node.peers().filter((peer) => peer.up);
     const pages = await Promise.all(
-      up.map(({ id }) => others.fetchJson(id, path, authorization).catch(() => undefined)),
+      up.map(({ id }) => peerClient.fetchJson(id, path, authorization).catch(() => undefined)),
     );
     return pages.flatMap((page) => schema.safeParse(page).data ?? []);
   }
 
   return [
     route('GET /debug/requests', 'user', async ({ query, reply: { user, requestHeaders } }) => {
-      const isAlone = isOfNode(queryFields(query, ['of']).of);
-      const own = requestsPage(node, memory, user);
-      if (isAlone) return json(own);
-      const pages = await pagesOfOthers(
+      const isLocalOnly = isNodeScope(parseQueryFields(query, ['of']).of);
+      const local = requestsPage(node, memory, user);
+      if (isLocalOnly) return json(local);
+      const pages = await fetchFromPeers(
         '/debug/requests?of=node',
         requestHeaders.authorization,
         requestsSchema,
       );
-      return json(joinedRequests([own, ...pages]));
+      return json(mergeRequestPages([local, ...pages]));
     }),
     route('GET /keys/activity', 'user', async ({ query, reply }) => {
       const { user, requestHeaders, remoteAddress } = reply;
-      const fields = queryFields(query, ['of', 'key', 'key_base64', 'window', 'name', 'changed']);
-      const key = keyOfQuery(fields);
+      const fields = parseQueryFields(query, ['of', 'key', 'key_base64', 'window', 'name', 'changed']);
+      const key = parseKeyQuery(fields);
       if (user?.mayRead(key) === false)
         throw new StoreError('PERMISSION_DENIED', `${user.name} may not read this key`);
-      const { window = 'none', name = remoteAddress, changed = '' } = textsOf(fields);
+      const { window = 'none', name = remoteAddress, changed = '' } = decodeFields(fields);
       const viewer = { window, name: user?.name ?? name, hasChanged: changed === 'yes' };
-      const own = activityPage(node, memory, key, viewer);
-      if (isOfNode(fields.of)) return json(own);
-      const asked = new URLSearchParams({
+      const local = activityPage(node, memory, key, viewer);
+      if (isNodeScope(fields.of)) return json(local);
+      const peerQuery = new URLSearchParams({
         of: 'node',
         key_base64: encodeBase64(key),
         window,
         name: viewer.name,
         changed,
       });
-      const path = `/keys/activity?${asked.toString().replaceAll('+', '%20')}`;
-      const pages = await pagesOfOthers(path, requestHeaders.authorization, activitySchema);
-      return json({ ...joinedActivity([own, ...pages]), may_write: user?.mayWrite(key) !== false });
+      const path = `/keys/activity?${peerQuery.toString().replaceAll('+', '%20')}`;
+      const pages = await fetchFromPeers(path, requestHeaders.authorization, activitySchema);
+      return json({ ...mergeActivity([local, ...pages]), may_write: user?.mayWrite(key) !== false });
     }),
     route('GET /user', 'user', ({ reply: { user } }) =>
       json({
@@ -100,7 +100,7 @@ function activityPage(
   };
 }
 
-function joinedActivity(pages: readonly ActivityPage[]): ActivityPage {
+function mergeActivity(pages: readonly ActivityPage[]): ActivityPage {
   const latest = (changes: ActivityPage['changes']): ActivityPage['changes'] =>
     changes.sort((left, right) => right.at - left.at);
   const viewers = new Map(pages.flatMap((page) => page.viewers).map((viewer) => [viewer.window, viewer]));
@@ -111,7 +111,7 @@ function joinedActivity(pages: readonly ActivityPage[]): ActivityPage {
   };
 }
 
-function keyOfQuery({
+function parseKeyQuery({
   key,
   key_base64: encoded,
 }: Partial<Record<'key' | 'key_base64', Uint8Array>>): Uint8Array {
@@ -129,15 +129,15 @@ function keyOfQuery({
   return checkKeyLength(bytes);
 }
 
-function isOfNode(of: Uint8Array | undefined): boolean {
-  if (of === undefined) return false;
-  if (Buffer.from(of).toString() !== 'node')
+function isNodeScope(scope: Uint8Array | undefined): boolean {
+  if (scope === undefined) return false;
+  if (Buffer.from(scope).toString() !== 'node')
     throw badRequest('query parameter "of" must be "node"; omit it to query all nodes');
   return true;
 }
 
 /** Decodes query parameters as text, and truncates them because the activity tracker keeps them in memory. */
-function textsOf<Name extends string>(
+function decodeFields<Name extends string>(
   fields: Partial<Readonly<Record<Name, Uint8Array>>>,
 ): Partial<Record<Name, string>> {
   const texts = Object.entries<Uint8Array | undefined>(fields).flatMap(([name, bytes]) =>

@@ -20,7 +20,7 @@ import { percentDecode } from '../kv/key-path.ts';
 import type { ProcessStats } from './metric-table.ts';
 import { metricsContentType, renderMetrics } from './metrics-text.ts';
 import { ringRoute } from '../admin/ring-route.ts';
-import { json, route, type Answer, type Route } from '../route.ts';
+import { json, route, type RouteResponse, type Route } from '../route.ts';
 import { shapeOf } from '../../values/collection-summary.ts';
 import { whyJson } from './why-json.ts';
 
@@ -61,7 +61,7 @@ export interface StatusOptions {
 export function statusRoutes(options: StatusOptions): readonly Route[] {
   const { node, paths, peerTls, clientTls, componentCounters, processStats } = options;
   return [
-    route('GET /health', 'none', ({ reply }) => healthAnswer(node, reply.requestHeaders.accept)),
+    route('GET /health', 'none', ({ reply }) => healthResponse(node, reply.requestHeaders.accept)),
     route('GET /ready', 'none', ({ query }) => {
       const readiness =
         new URLSearchParams(query).get('keys') === 'most' ? readinessForMostKeys(node) : node.readiness();
@@ -95,14 +95,14 @@ export function statusRoutes(options: StatusOptions): readonly Route[] {
       }),
     ),
     route('GET /debug/why', 'admin', async ({ query }) => {
-      const key = keyOfQuery(query);
+      const key = parseKeyQuery(query);
       if (key === undefined) throw new StoreError('MISSING_KEY', 'missing key; use /debug/why?key=…');
       const group = node.groupOf(key);
       const [trace, read] = await Promise.all([node.operator.traceKey(group ?? key), node.get({ key })]);
       const shape = read.kind === 'found' ? shapeOf(read.version, node.pagesOf(read)) : undefined;
       return json(whyJson(key, trace, { group, shape }));
     }),
-    route('GET /debug/ring', 'monitor', ({ query }) => json(ringJson(node, keyOfQuery(query)))),
+    route('GET /debug/ring', 'monitor', ({ query }) => json(ringJson(node, parseKeyQuery(query)))),
     route('GET /debug/peers', 'monitor', () => json(peersJson(node, peerTls?.(), clientTls))),
   ];
 }
@@ -113,7 +113,7 @@ function readinessForMostKeys(node: NodeApi): ReturnType<NodeApi['readiness']> {
   return { ...readiness, ready: problem === undefined, message: problem ?? readiness.message };
 }
 
-function healthAnswer(node: NodeApi, accept: string | undefined): Answer {
+function healthResponse(node: NodeApi, accept: string | undefined): RouteResponse {
   const health = node.health();
   const status = health.ok ? 200 : 503;
   if (prefersJson(accept, false)) return json(health, status);
@@ -124,26 +124,26 @@ function healthAnswer(node: NodeApi, accept: string | undefined): Answer {
 export function loadJson(node: NodeApi): Record<string, unknown> {
   const { limit, inFlight, queued, oldestMs, averageMs, baselineMs, targetMs } = node.admission();
   const counters = node.counters();
-  const counted = (name: string): number => counters[name] ?? 0;
+  const counter = (name: string): number => counters[name] ?? 0;
   return {
     limit,
     in_flight: inFlight,
     queued,
-    oldest_ms: rounded(oldestMs),
+    oldest_ms: roundMs(oldestMs),
     crowded: node.isSaturated,
-    average_ms: rounded(averageMs),
-    usual_ms: rounded(baselineMs),
-    target_ms: rounded(targetMs),
-    queued_total: counted('admission.queued'),
-    refused_late: counted('admission.refused.late'),
-    refused_full: counted('admission.refused.full'),
-    dropped: counted('admission.dropped'),
-    expired: counted('requests.expired'),
+    average_ms: roundMs(averageMs),
+    usual_ms: roundMs(baselineMs),
+    target_ms: roundMs(targetMs),
+    queued_total: counter('admission.queued'),
+    refused_late: counter('admission.refused.late'),
+    refused_full: counter('admission.refused.full'),
+    dropped: counter('admission.dropped'),
+    expired: counter('requests.expired'),
   };
 }
 
 function hintsJson(node: NodeApi, paths: PersistencePaths): Record<string, unknown> {
-  const { count, bytes, targets, written, delivered, refused, lastError, ...others } = node.hints();
+  const { count, bytes, targets, written, delivered, refused, lastError, ...rest } = node.hints();
   return {
     count,
     bytes,
@@ -153,10 +153,10 @@ function hintsJson(node: NodeApi, paths: PersistencePaths): Record<string, unkno
     written,
     delivered,
     refused,
-    cancelled: others.cancelled,
-    stale: others.stale,
-    left_out: others.skipped,
-    full: others.full,
+    cancelled: rest.cancelled,
+    stale: rest.stale,
+    left_out: rest.skipped,
+    full: rest.full,
     bytes_max: limits.hintBytesMax,
     target_bytes_max: limits.hintBytesPerTargetMax,
     last_error: lastError,
@@ -250,16 +250,16 @@ function peersJson(
       up: peer.up,
       encrypted: tls?.isEncrypted(peer.id) ?? false,
       suspect: peer.suspect,
-      latency_ms: rounded(peer.latencyMs),
+      latency_ms: roundMs(peer.latencyMs),
       incarnation: peer.incarnation ?? null,
-      silent_ms: rounded(peer.silentMs),
+      silent_ms: roundMs(peer.silentMs),
       hints_pending: peer.hintsPending,
     })),
   };
 }
 
 /** Parses the key from `?key=` or `?key_base64=`. Uses the raw query, because keys need not be valid text. */
-function keyOfQuery(query: string): Uint8Array | undefined {
+function parseKeyQuery(query: string): Uint8Array | undefined {
   if (query === '') return undefined;
   const equals = query.indexOf('=');
   const name = query.slice(0, Math.max(equals, 0));
@@ -275,6 +275,6 @@ function keyOfQuery(query: string): Uint8Array | undefined {
 }
 
 /** Rounds milliseconds to three decimal places. */
-function rounded(ms: number | undefined): number | null {
+function roundMs(ms: number | undefined): number | null {
   return ms === undefined ? null : Number(ms.toFixed(3));
 }

@@ -2,14 +2,14 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 
 import {
-  certificateRemarks,
+  certificateWarnings,
   floorCell,
-  healingRemarks,
-  hintRemarks,
-  equalCell,
-  loadRemarks,
+  repairWarnings,
+  hintWarnings,
+  inSyncCell,
+  loadWarnings,
   peersCell,
-  vouchesCell,
+  authoritativeCell,
   type AntiEntropyPage,
   type FloorPage,
   type PeersPage,
@@ -30,14 +30,14 @@ const floor: FloorPage = {
 };
 
 test('a healthy node is in sync, vouches for all it owns, and has no remarks', () => {
-  assert.equal(equalCell(well), 'yes');
-  assert.equal(vouchesCell(well), 'yes');
+  assert.equal(inSyncCell(well), 'yes');
+  assert.equal(authoritativeCell(well), 'yes');
   assert.equal(floorCell(floor, 100_000), '40s');
-  assert.deepEqual(healingRemarks('n1', well, floor), []);
+  assert.deepEqual(repairWarnings('n1', well, floor), []);
 });
 
 test('a node that does not answer shows nothing', () => {
-  for (const cell of [equalCell(undefined), vouchesCell(undefined), floorCell(undefined, 5)]) {
+  for (const cell of [inSyncCell(undefined), authoritativeCell(undefined), floorCell(undefined, 5)]) {
     assert.equal(cell, '-');
   }
 });
@@ -51,8 +51,8 @@ test('each replica that differs has a remark with the age of the comparison', ()
       { ...owner, id: 'n3', level: false, ahead: 2, last_compared_ms: null },
     ],
   };
-  assert.equal(equalCell(page), 'no (2)');
-  assert.deepEqual(healingRemarks('n1', page, undefined), [
+  assert.equal(inSyncCell(page), 'no (2)');
+  assert.deepEqual(repairWarnings('n1', page, undefined), [
     'n1: differs from n2: 1 partition to fetch, compared 1m 1s ago; n2 has restarted',
     'n1: differs from n3: that replica is behind in 2 partitions, never compared',
   ]);
@@ -60,8 +60,8 @@ test('each replica that differs has a remark with the age of the comparison', ()
 
 test('a node that lost data has a remark with the number of partitions for which it does not vouch', () => {
   const evidence = { complete: false, cause: 'rolled-back', incomplete_partitions: 12 };
-  assert.equal(vouchesCell({ ...well, evidence }), 'no (rolled-back)');
-  assert.deepEqual(healingRemarks('n1', { ...well, evidence }, undefined), [
+  assert.equal(authoritativeCell({ ...well, evidence }), 'no (rolled-back)');
+  assert.deepEqual(repairWarnings('n1', { ...well, evidence }, undefined), [
     'n1: may be missing acknowledged writes in 12 partitions until repair completes (rolled-back)',
   ]);
 });
@@ -70,15 +70,15 @@ test('partitions whose tombstone floor is stalled for the same reason share one 
   const reason = 'blocked by n3: down 4 h';
   const blocked = { partitions: floor.partitions.map((row) => ({ ...row, floor_ms: 0, reason })) };
   assert.equal(floorCell(blocked, 100_000), 'none');
-  assert.deepEqual(healingRemarks('n1', well, blocked), [
+  assert.deepEqual(repairWarnings('n1', well, blocked), [
     `n1: the tombstone floor of 2 partitions is stalled: ${reason}`,
   ]);
 });
 
 test('refused hints have a remark, and hints for an absent target have none', () => {
   const refusing = 'n3 keeps refusing its hints: CLOCK_SKEW';
-  assert.deepEqual(hintRemarks('n1', { count: 4, last_error: refusing }), [`n1: ${refusing}`]);
-  assert.deepEqual(hintRemarks('n1', { count: 4, last_error: '' }), []);
+  assert.deepEqual(hintWarnings('n1', { count: 4, last_error: refusing }), [`n1: ${refusing}`]);
+  assert.deepEqual(hintWarnings('n1', { count: 4, last_error: '' }), []);
 });
 
 test('unreadable keys, and records that wait for their owners, have a remark', () => {
@@ -87,7 +87,7 @@ test('unreadable keys, and records that wait for their owners, have a remark', (
     foreign: { records: 2, hints: 1, last_error: 'an owner of partition 5 is down (n2, n3)' },
     unreadable: { count: 3, keys: [{ key: 'cart/1', reason: 'no other owner has it intact' }] },
   };
-  assert.deepEqual(healingRemarks('n1', page, floor), [
+  assert.deepEqual(repairWarnings('n1', page, floor), [
     'n1: 2 records and 1 hints are waiting to be handed off to their new owners: ' +
       'an owner of partition 5 is down (n2, n3)',
     'n1: 3 keys cannot be read, such as "cart/1": no other owner has it intact. ' +
@@ -122,14 +122,14 @@ test('the cell of peers shows TLS or plain, and the number of plain peers if TLS
 });
 
 test('a certificate that expires within three weeks, or has expired, has a remark', () => {
-  assert.deepEqual(certificateRemarks('n1', undefined, 0), []);
-  assert.deepEqual(certificateRemarks('n1', peersPage(null, false), 0), []);
-  assert.deepEqual(certificateRemarks('n1', peersPage(expiring(22 * dayMs), true), 0), []);
-  assert.deepEqual(certificateRemarks('n1', peersPage(expiring(5 * dayMs), true), 0), [
+  assert.deepEqual(certificateWarnings('n1', undefined, 0), []);
+  assert.deepEqual(certificateWarnings('n1', peersPage(null, false), 0), []);
+  assert.deepEqual(certificateWarnings('n1', peersPage(expiring(22 * dayMs), true), 0), []);
+  assert.deepEqual(certificateWarnings('n1', peersPage(expiring(5 * dayMs), true), 0), [
     'n1: its certificate for peers, or its CA, expires in 5d 0h: replace the certificate files',
   ]);
   const both = { ...peersPage(expiring(dayMs), true), client_tls: { certificate_expires_ms: 2 * dayMs } };
-  assert.deepEqual(certificateRemarks('n1', both, dayMs), [
+  assert.deepEqual(certificateWarnings('n1', both, dayMs), [
     'n1: its certificate for peers, or its CA, has expired, so peers refuse new connections',
     'n1: its certificate for clients, or its CA, expires in 1d 0h: replace the certificate files',
   ]);
@@ -138,9 +138,9 @@ test('a certificate that expires within three weeks, or has expired, has a remar
 const load = { limit: 120, queued: 0, oldest_ms: 0, refused_late: 5, refused_full: 2 };
 
 test('a node has a remark only while requests wait', () => {
-  assert.deepEqual(loadRemarks('n1', undefined), []);
-  assert.deepEqual(loadRemarks('n1', load), []);
-  assert.deepEqual(loadRemarks('n1', { ...load, queued: 30, oldest_ms: 81.6 }), [
+  assert.deepEqual(loadWarnings('n1', undefined), []);
+  assert.deepEqual(loadWarnings('n1', load), []);
+  assert.deepEqual(loadWarnings('n1', { ...load, queued: 30, oldest_ms: 81.6 }), [
     'n1: 30 requests are queued, the oldest for 82 ms; the concurrency limit is 120, ' +
       'and 7 requests have been refused since startup',
   ]);

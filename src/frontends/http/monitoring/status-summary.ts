@@ -54,67 +54,67 @@ export type FloorPage = z.infer<typeof floorSchema>;
 
 export const hintsSchema = z.object({ count: z.number(), last_error: z.string() });
 
-export const nothing = '-';
+export const emptyCell = '-';
 
 /** Whether the node is in sync: `yes`, or `no` with the number of replicas that are not known to match it. */
-export function equalCell(page: AntiEntropyPage | undefined): string {
-  if (page === undefined) return nothing;
+export function inSyncCell(page: AntiEntropyPage | undefined): string {
+  if (page === undefined) return emptyCell;
   const different = page.owners.filter(({ level }) => !level).length;
   return different === 0 ? 'yes' : `no (${different})`;
 }
 
 /** The age of the oldest tombstone floor among the partitions; `none` if a partition has no floor. */
 export function floorCell(page: FloorPage | undefined, nowWallMs: number): string {
-  if (page === undefined || page.partitions.length === 0) return nothing;
+  if (page === undefined || page.partitions.length === 0) return emptyCell;
   const oldest = Math.min(...page.partitions.map((row) => row.floor_ms));
   return oldest === 0 ? 'none' : formatDuration(nowWallMs - oldest);
 }
 
 /** Whether the node is sure that it has lost no acknowledged write in any partition: `yes`, or `no` with the reason. */
-export function vouchesCell(page: AntiEntropyPage | undefined): string {
-  if (page === undefined) return nothing;
+export function authoritativeCell(page: AntiEntropyPage | undefined): string {
+  if (page === undefined) return emptyCell;
   return page.evidence.complete ? 'yes' : `no (${page.evidence.cause ?? 'unknown'})`;
 }
 
 /** Warns if hints cannot be delivered to a node that is up. */
-export function hintRemarks(name: string, page: z.infer<typeof hintsSchema> | undefined): readonly string[] {
+export function hintWarnings(name: string, page: z.infer<typeof hintsSchema> | undefined): readonly string[] {
   if (page === undefined || page.count === 0 || page.last_error === '') return [];
   return [`${name}: ${page.last_error}`];
 }
 
 /** Warns about each problem with anti-entropy or the tombstone floor. */
-export function healingRemarks(
+export function repairWarnings(
   name: string,
-  ae: AntiEntropyPage | undefined,
+  antiEntropy: AntiEntropyPage | undefined,
   floor: FloorPage | undefined,
 ): readonly string[] {
-  const remarks: string[] = [];
-  if (ae !== undefined && !ae.evidence.complete) {
-    const { incomplete_partitions: count } = ae.evidence;
-    const cause = ae.evidence.cause ?? 'unknown';
-    remarks.push(
-      `${name}: may be missing acknowledged writes in ${partitionsText(count)} until repair completes (${cause})`,
+  const warnings: string[] = [];
+  if (antiEntropy !== undefined && !antiEntropy.evidence.complete) {
+    const { incomplete_partitions: count } = antiEntropy.evidence;
+    const cause = antiEntropy.evidence.cause ?? 'unknown';
+    warnings.push(
+      `${name}: may be missing acknowledged writes in ${formatPartitions(count)} until repair completes (${cause})`,
     );
   }
-  for (const owner of ae?.owners ?? []) {
-    if (owner.level) continue;
+  for (const replica of antiEntropy?.owners ?? []) {
+    if (replica.level) continue;
     const lag =
-      owner.unfinished > 0
-        ? `${partitionsText(owner.unfinished)} to fetch`
-        : owner.ahead > 0
-          ? `that replica is behind in ${partitionsText(owner.ahead)}`
+      replica.unfinished > 0
+        ? `${formatPartitions(replica.unfinished)} to fetch`
+        : replica.ahead > 0
+          ? `that replica is behind in ${formatPartitions(replica.ahead)}`
           : 'some records differ';
     const since =
-      owner.last_compared_ms === null
+      replica.last_compared_ms === null
         ? 'never compared'
-        : `compared ${formatDuration(owner.last_compared_ms)} ago`;
-    const error = owner.last_error === '' ? '' : `; ${owner.last_error}`;
-    remarks.push(`${name}: differs from ${owner.id}: ${lag}, ${since}${error}`);
+        : `compared ${formatDuration(replica.last_compared_ms)} ago`;
+    const error = replica.last_error === '' ? '' : `; ${replica.last_error}`;
+    warnings.push(`${name}: differs from ${replica.id}: ${lag}, ${since}${error}`);
   }
-  const { foreign, unreadable } = ae ?? {};
+  const { foreign, unreadable } = antiEntropy ?? {};
   if (foreign !== undefined && foreign.last_error !== '' && foreign.records + foreign.hints > 0) {
     const waiting = `${foreign.records} records and ${foreign.hints} hints`;
-    remarks.push(
+    warnings.push(
       `${name}: ${waiting} are waiting to be handed off to their new owners: ${foreign.last_error}`,
     );
   }
@@ -122,7 +122,7 @@ export function healingRemarks(
     const [first] = unreadable.keys;
     const example = first?.key === undefined ? '' : `, such as ${JSON.stringify(first.key)}`;
     const count = unreadable.count === 1 ? '1 key' : `${unreadable.count} keys`;
-    remarks.push(
+    warnings.push(
       `${name}: ${count} cannot be read${example}: ${first?.reason ?? 'unknown'}. ` +
         'Overwrite or delete any keys that stay unreadable; /debug/ae lists them',
     );
@@ -132,25 +132,25 @@ export function healingRemarks(
     if (reason !== '') reasons.set(reason, (reasons.get(reason) ?? 0) + 1);
   }
   for (const [reason, count] of reasons) {
-    remarks.push(`${name}: the tombstone floor of ${partitionsText(count)} is stalled: ${reason}`);
+    warnings.push(`${name}: the tombstone floor of ${formatPartitions(count)} is stalled: ${reason}`);
   }
   const [first, ...others] = floor?.blocking_keys ?? [];
   if (first !== undefined) {
     const { kind, peer, code, blocked_ms: blockedMs } = first;
-    const what =
+    const subject =
       kind === 'repair'
-        ? `the version of ${blockingKeyText(first)} on ${peer} has been refused here`
-        : `${kind === 'hint' ? 'a hint' : 'a record'} of ${blockingKeyText(first)} could not be delivered to ${peer}`;
+        ? `the version of ${formatBlockingKey(first)} on ${peer} has been refused here`
+        : `${kind === 'hint' ? 'a hint' : 'a record'} of ${formatBlockingKey(first)} could not be delivered to ${peer}`;
     const more = others.length === 0 ? '' : `; /debug/floor lists ${others.length} more`;
-    remarks.push(
-      `${name}: ${what} for ${formatDuration(blockedMs)} (${code}), which holds back the tombstone floor${more}`,
+    warnings.push(
+      `${name}: ${subject} for ${formatDuration(blockedMs)} (${code}), which holds back the tombstone floor${more}`,
     );
   }
-  return remarks;
+  return warnings;
 }
 
 /** Names a key that holds back the tombstone floor. The key is absent if the user may not read it. */
-export function blockingKeyText({
+export function formatBlockingKey({
   key,
   key_base64: base64,
 }: NonNullable<FloorPage['blocking_keys']>[number]): string {
@@ -171,7 +171,7 @@ const renewBeforeMs = 21 * 86_400_000;
 
 /** Peer encryption: `TLS` or `plain`. If TLS is on, also shows how many peers are connected without it, if any. */
 export function peersCell(page: PeersPage | undefined): string {
-  if (page === undefined || page.peers.length === 0) return nothing;
+  if (page === undefined || page.peers.length === 0) return emptyCell;
   const up = page.peers.filter((peer) => peer.up);
   const plain = up.filter((peer) => !peer.encrypted).length;
   if (page.tls === null) return 'plain';
@@ -179,21 +179,21 @@ export function peersCell(page: PeersPage | undefined): string {
 }
 
 /** Warns about each peer or client certificate that has expired or expires soon. */
-export function certificateRemarks(
+export function certificateWarnings(
   name: string,
   page: PeersPage | undefined,
   nowMs: number,
 ): readonly string[] {
   const certificates = [
-    { readers: 'peers', expiresMs: page?.tls?.certificate_expires_ms },
-    { readers: 'clients', expiresMs: page?.client_tls?.certificate_expires_ms },
+    { audience: 'peers', expiresMs: page?.tls?.certificate_expires_ms },
+    { audience: 'clients', expiresMs: page?.client_tls?.certificate_expires_ms },
   ];
-  return certificates.flatMap(({ readers, expiresMs = Infinity }) => {
-    const leftMs = expiresMs - nowMs;
-    if (leftMs > renewBeforeMs) return [];
-    const certificate = `${name}: its certificate for ${readers}, or its CA,`;
-    if (leftMs <= 0) return [`${certificate} has expired, so ${readers} refuse new connections`];
-    return [`${certificate} expires in ${formatDuration(leftMs)}: replace the certificate files`];
+  return certificates.flatMap(({ audience, expiresMs = Infinity }) => {
+    const remainingMs = expiresMs - nowMs;
+    if (remainingMs > renewBeforeMs) return [];
+    const certificate = `${name}: its certificate for ${audience}, or its CA,`;
+    if (remainingMs <= 0) return [`${certificate} has expired, so ${audience} refuse new connections`];
+    return [`${certificate} expires in ${formatDuration(remainingMs)}: replace the certificate files`];
   });
 }
 
@@ -207,7 +207,7 @@ export const loadSchema = z.object({
 export type LoadPage = z.infer<typeof loadSchema>;
 
 /** Warns if requests are queued for admission. */
-export function loadRemarks(name: string, page: LoadPage | undefined): readonly string[] {
+export function loadWarnings(name: string, page: LoadPage | undefined): readonly string[] {
   if (page === undefined || page.queued === 0) return [];
   const refused = page.refused_late + page.refused_full;
   return [
@@ -216,6 +216,6 @@ export function loadRemarks(name: string, page: LoadPage | undefined): readonly 
   ];
 }
 
-function partitionsText(count: number): string {
+function formatPartitions(count: number): string {
   return `${count} ${count === 1 ? 'partition' : 'partitions'}`;
 }

@@ -6,9 +6,9 @@ import { compareVersions } from '../../../core/record/merge.ts';
 import { readsAsDeleted, type VersionDigest } from '../../../core/record/record.ts';
 import { textOfToken } from '../../../core/ring/token.ts';
 import type { ValueShape } from '../../values/collection-summary.ts';
-import { digestJsonOf } from '../admin/inspection-json.ts';
+import { versionMetadataJson } from '../admin/inspection-json.ts';
 import { keyFieldsOf, keyNameOf } from '../../values/json-key.ts';
-import { cameOf, verdictOf, type WhyFields } from './why-sentences.ts';
+import { describeArrival, summarizeWhy, type WhyFields } from './why-summary.ts';
 
 /** Builds the response. The keys of a key group share one record, so if `key` is in a group, the trace describes that shared record. */
 export function whyJson(
@@ -36,11 +36,11 @@ export function whyJson(
       })),
     ),
   };
-  return { ...page, verdict: verdictOf(page) };
+  return { ...page, verdict: summarizeWhy(page) };
 }
 
 /** The newest version and the current time, used to mark each copy as stale or expired. */
-interface Now {
+interface CopyContext {
   readonly newest: VersionDigest | undefined;
   readonly nowWallMs: number;
 }
@@ -49,12 +49,12 @@ interface Now {
 function versionJson(digest: VersionDigest, nowWallMs: number): Record<string, unknown> {
   const { expiresAtMs, tombstone } = digest;
   const expiry = expiresAtMs === 0 || tombstone ? {} : { expired: readsAsDeleted(digest, nowWallMs) };
-  return { ...digestJsonOf(digest), ...expiry };
+  return { ...versionMetadataJson(digest), ...expiry };
 }
 
 type NodeFields = WhyFields['nodes'][number] & { readonly witness: boolean | null };
 
-function nodeJson({ id, role, state, message, reply }: TracedNode, now: Now): NodeFields {
+function nodeJson({ id, role, state, message, reply }: TracedNode, context: CopyContext): NodeFields {
   return {
     id,
     role,
@@ -62,14 +62,14 @@ function nodeJson({ id, role, state, message, reply }: TracedNode, now: Now): No
     message,
     witness: reply?.vouches ?? null,
     failure: reply?.failure ?? null,
-    copy: reply?.copy === undefined ? null : copyJson(id, reply.copy, now),
+    copy: reply?.copy === undefined ? null : copyJson(id, reply.copy, context),
   };
 }
 
 function copyJson(
-  holder: string,
+  nodeId: string,
   { digest, valueBytes, arrival, siblings = [] }: Partial<TracedCopy> & Omit<TracedCopy, 'siblings'>,
-  { newest, nowWallMs }: Now,
+  { newest, nowWallMs }: CopyContext,
 ): Record<string, unknown> & { readonly newest: boolean } {
   // Null if the copy was already on disk at startup, or if the node's recent history no longer records how it arrived.
   const arrived =
@@ -85,9 +85,9 @@ function copyJson(
     bytes: valueBytes,
     newest: newest !== undefined && compareVersions(digest, newest) === 0,
     arrived,
-    came: cameOf(holder, { arrived }),
+    came: describeArrival(nodeId, { arrived }),
     ...(siblings.length === 0
       ? {}
-      : { siblings: siblings.map((sibling) => copyJson(holder, sibling, { newest: undefined, nowWallMs })) }),
+      : { siblings: siblings.map((sibling) => copyJson(nodeId, sibling, { newest: undefined, nowWallMs })) }),
   };
 }

@@ -3,7 +3,7 @@ import { test } from 'node:test';
 
 import { startHarness } from '../../../../test/support/frontends/test-harness.ts';
 import type { OpenApi } from './openapi.ts';
-import { descriptions } from './route-descriptions.ts';
+import { routeDescriptions } from './route-descriptions.ts';
 
 test('every route is in the document, with its summary, body and response', async (t) => {
   const { request, frontend } = await startHarness(t, {
@@ -15,7 +15,7 @@ test('every route is in the document, with its summary, body and response', asyn
   assert.equal(openapi, '3.1.0');
   const routes = frontend.routes.map(({ name }) => name).filter((name) => !name.includes(' /ui'));
   assert.deepEqual(
-    routes.filter((name) => descriptions[name] === undefined),
+    routes.filter((name) => routeDescriptions[name] === undefined),
     [],
     'src/frontends/http/openapi/route-descriptions.ts lacks them',
   );

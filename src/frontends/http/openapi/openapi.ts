@@ -8,29 +8,29 @@
 import * as z from 'zod';
 
 import { errorCodes } from '../../../core/errors.ts';
-import { answerTable } from './response-table.ts';
+import { responseTable } from './response-table.ts';
 import type { ProcessStats } from '../monitoring/metric-table.ts';
 import { isRedisPath } from '../connection/error-reply.ts';
-import { json, route, type Answer, type Route } from '../route.ts';
-import { descriptions, keyPaths, type Content, type Description } from './route-descriptions.ts';
+import { json, route, type RouteResponse, type Route } from '../route.ts';
+import { routeDescriptions, keyPaths, type Content, type RouteDescription } from './route-descriptions.ts';
 
 type Json = Readonly<Record<string, unknown>>;
 
-const answers: Readonly<Partial<Record<string, z.ZodType>>> = answerTable;
+const responseSchemas: Readonly<Partial<Record<string, z.ZodType>>> = responseTable;
 
 /** The routes that serve the API description. */
 export function openApiRoutes(
   routes: () => readonly Route[],
   processStats: (() => Promise<ProcessStats>) | undefined,
 ): readonly Route[] {
-  let made: Promise<OpenApi> | undefined;
-  const make = async (): Promise<OpenApi> =>
-    openApiOf(routes(), (await processStats?.())?.version ?? 'unknown');
+  let cached: Promise<OpenApi> | undefined;
+  const build = async (): Promise<OpenApi> =>
+    buildOpenApi(routes(), (await processStats?.())?.version ?? 'unknown');
   // Cache the document, because it takes tens of milliseconds to build and unauthenticated clients can request it.
-  const present = (): Promise<OpenApi> => (made ??= make());
+  const getDocument = (): Promise<OpenApi> => (cached ??= build());
   return [
-    route('GET /openapi.json', 'none', async () => json(await present())),
-    route('GET /openapi', 'none', async () => pageOf(await present())),
+    route('GET /openapi.json', 'none', async () => json(await getDocument())),
+    route('GET /openapi', 'none', async () => renderHtml(await getDocument())),
   ];
 }
 
@@ -44,21 +44,24 @@ export interface OpenApi extends Json {
   readonly paths: Readonly<Record<string, Readonly<Record<string, Operation>>>>;
 }
 
-export function openApiOf(routes: readonly Route[], version: string): OpenApi {
+export function buildOpenApi(routes: readonly Route[], version: string): OpenApi {
   const paths: Record<string, Record<string, Operation>> = {};
   for (const [path, methods] of Object.entries(keyPaths)) {
     for (const [method, description] of Object.entries(methods)) {
-      (paths[path] ??= {})[method] = operationOf(`${method} ${path}`, description, { permission: 'user' });
+      (paths[path] ??= {})[method] = buildOperation(`${method} ${path}`, description, { permission: 'user' });
     }
   }
   for (const { name, permission, body } of routes) {
     const [method = '', path = ''] = name.split(' ');
     // The web console's static files are not part of the API.
     if (path.startsWith('/ui')) continue;
-    const answer = answers[name];
-    const described = { summary: name, ...(answer && { answer }), ...descriptions[name] };
+    const answer = responseSchemas[name];
+    const fullDescription = { summary: name, ...(answer && { answer }), ...routeDescriptions[name] };
     const template = path.replace(/\*$/, '{words}');
-    (paths[template] ??= {})[method.toLowerCase()] = operationOf(name, described, { permission, body });
+    (paths[template] ??= {})[method.toLowerCase()] = buildOperation(name, fullDescription, {
+      permission,
+      body,
+    });
   }
   return {
     openapi: '3.1.0',
@@ -77,8 +80,8 @@ export function openApiOf(routes: readonly Route[], version: string): OpenApi {
         token: { type: 'http', scheme: 'bearer' },
       },
       schemas: {
-        Error: jsonSchemaOf(errorSchema),
-        RedisError: jsonSchemaOf(z.object({ error: z.string() })),
+        Error: toJsonSchema(errorSchema),
+        RedisError: toJsonSchema(z.object({ error: z.string() })),
       },
     },
   };
@@ -95,33 +98,33 @@ const errorSchema = z.looseObject({
   silent: z.array(z.string()).optional().describe('the replicas that did not respond to the write'),
 });
 
-function operationOf(
+function buildOperation(
   name: string,
-  description: Description,
+  description: RouteDescription,
   { permission, body }: Pick<Route, 'permission'> & { readonly body?: Route['body'] },
 ): Operation {
   const path = name.slice(name.indexOf(' ') + 1);
   const names = [...path.matchAll(/\{(\w+)\}|\*$/g)].map(([, name = 'words']) => name);
   const { summary, query, headers } = description;
-  const content = contentOf(body === undefined || body === 'bytes' ? description.body : body);
+  const content = buildContent(body === undefined || body === 'bytes' ? description.body : body);
   const isOptional =
     body === undefined || body === 'bytes'
       ? description.isBodyOptional === true
       : body.safeParse(null).success;
   return {
-    operationId: nameOf(name),
+    operationId: toOperationId(name),
     summary,
     ...(permission === 'none' ? { security: [{}] } : {}),
     ...(permission === 'none' || permission === 'user'
       ? {}
       : { description: `Requires a user with the --${permission} permission.` }),
     parameters: [
-      ...names.map((each) => ({ name: each, in: 'path', required: true, schema: { type: 'string' } })),
-      ...parametersOf('query', query),
-      ...parametersOf('header', headers),
+      ...names.map((item) => ({ name: item, in: 'path', required: true, schema: { type: 'string' } })),
+      ...buildParameters('query', query),
+      ...buildParameters('header', headers),
     ],
     ...('content' in content ? { requestBody: { required: !isOptional, ...content } } : {}),
-    responses: responsesOf(path, description),
+    responses: buildResponses(path, description),
   };
 }
 
@@ -129,7 +132,10 @@ function operationOf(
  * Builds the responses of a route. The default media type, which is sent if the request has no `Accept` header, is listed first, because
  * generated clients use the first type.
  */
-function responsesOf(path: string, { answer, status = 200, others = {}, isProbe }: Description): object {
+function buildResponses(
+  path: string,
+  { answer, status = 200, otherResponses = {}, isProbe }: RouteDescription,
+): object {
   const isForRedis = isRedisPath(path);
   const schema = { $ref: `#/components/schemas/${isForRedis ? 'RedisError' : 'Error'}` };
   const [asJson, asText] = [
@@ -140,13 +146,13 @@ function responsesOf(path: string, { answer, status = 200, others = {}, isProbe 
     { ...asJson, ...asText },
     { ...asText, ...asJson },
   ];
-  const unavailable = isProbe === true ? withError(mediaTypesOf(answer), schema) : jsonFirst;
+  const unavailable = isProbe === true ? withError(buildMediaTypes(answer), schema) : jsonFirst;
   return {
-    [status]: { description: 'Success.', ...contentOf(answer) },
+    [status]: { description: 'Success.', ...buildContent(answer) },
     ...Object.fromEntries(
-      Object.entries(others).map(([other, { description, answer: content }]) => [
+      Object.entries(otherResponses).map(([other, { description, answer: content }]) => [
         other,
-        { description, ...contentOf(content) },
+        { description, ...buildContent(content) },
       ]),
     ),
     503: { description: 'The node or its quorum is unavailable.', content: unavailable },
@@ -165,13 +171,13 @@ function responsesOf(path: string, { answer, status = 200, others = {}, isProbe 
  * body.
  */
 function withError(types: MediaTypes, error: object): MediaTypes {
-  const { 'application/json': own } = types;
-  const schema = own === undefined ? error : { anyOf: [own.schema, error] };
+  const { 'application/json': jsonMedia } = types;
+  const schema = jsonMedia === undefined ? error : { anyOf: [jsonMedia.schema, error] };
   return { ...types, 'application/json': { schema }, 'text/plain': { schema: { type: 'string' } } };
 }
 
 /** Derives the `operationId` from a route name. For example, `GET /redis/*` becomes `getRedisWords`. */
-function nameOf(route: string): string {
+function toOperationId(route: string): string {
   const [method = '', path = ''] = route.replace('*', 'words').split(' ');
   const words = path.split(/\W+/).filter((word) => word !== '');
   return [method.toLowerCase(), ...words.map((word) => word.slice(0, 1).toUpperCase() + word.slice(1))].join(
@@ -181,42 +187,48 @@ function nameOf(route: string): string {
 
 type MediaTypes = Readonly<Record<string, { readonly schema: object }>>;
 
-function contentOf(content: Content | undefined): object {
-  return content === undefined ? {} : { content: mediaTypesOf(content) };
+function buildContent(content: Content | undefined): object {
+  return content === undefined ? {} : { content: buildMediaTypes(content) };
 }
 
-function mediaTypesOf(content: Content = []): MediaTypes {
+function buildMediaTypes(content: Content = []): MediaTypes {
   return Object.fromEntries(
-    [content].flat().map((each) => {
-      if (typeof each !== 'string') return ['application/json', { schema: jsonSchemaOf(each) }];
+    [content].flat().map((item) => {
+      if (typeof item !== 'string') return ['application/json', { schema: toJsonSchema(item) }];
       return [
-        each,
-        { schema: { type: 'string', ...(each.startsWith('text/') ? {} : { format: 'binary' }) } },
+        item,
+        { schema: { type: 'string', ...(item.startsWith('text/') ? {} : { format: 'binary' }) } },
       ];
     }),
   );
 }
 
-function parametersOf(place: 'query' | 'header', schema: z.ZodObject | undefined): readonly object[] {
+function buildParameters(location: 'query' | 'header', schema: z.ZodObject | undefined): readonly object[] {
   return Object.entries(schema?.shape ?? {}).map(([name, value]) => {
-    const { description, ...type } = jsonSchemaOf(value as z.ZodType);
+    const { description, ...type } = toJsonSchema(value as z.ZodType);
     const required = !(value as z.ZodType).safeParse(undefined).success;
-    return { name, in: place, required, ...(description === undefined ? {} : { description }), schema: type };
+    return {
+      name,
+      in: location,
+      required,
+      ...(description === undefined ? {} : { description }),
+      schema: type,
+    };
   });
 }
 
 /** Converts a Zod schema's input type to JSON Schema. Omits any validation that JSON Schema cannot express. */
-function jsonSchemaOf(schema: z.ZodType): Record<string, unknown> {
+function toJsonSchema(schema: z.ZodType): Record<string, unknown> {
   const { $schema: _, ...type } = z.toJSONSchema(schema, { io: 'input', unrepresentable: 'any' });
   return type;
 }
 
 /** Renders the document as HTML. */
-function pageOf({ paths }: OpenApi): Answer {
+function renderHtml({ paths }: OpenApi): RouteResponse {
   const rows = Object.entries(paths).flatMap(([path, methods]) =>
     Object.entries(methods).map(([method, { summary, ...details }]) => {
-      const text = escaped(JSON.stringify(details, undefined, 2));
-      return `<details><summary><code>${method.toUpperCase()} ${escaped(path)}</code> ${escaped(summary)}</summary><pre>${text}</pre></details>`;
+      const text = escapeHtml(JSON.stringify(details, undefined, 2));
+      return `<details><summary><code>${method.toUpperCase()} ${escapeHtml(path)}</code> ${escapeHtml(summary)}</summary><pre>${text}</pre></details>`;
     }),
   );
   const style =
@@ -231,6 +243,6 @@ function pageOf({ paths }: OpenApi): Answer {
   };
 }
 
-function escaped(text: string): string {
+function escapeHtml(text: string): string {
   return text.replaceAll('&', '&amp;').replaceAll('<', '&lt;');
 }

@@ -8,7 +8,7 @@ import * as z from 'zod';
 
 import { firstLevel } from '../../../core/ring/cluster-level.ts';
 
-const wishSchema = z
+const plannedChangeSchema = z
   .object({
     go: z.enum(['leave', 'remove']).optional(),
     replaced_by: z.string().optional(),
@@ -24,7 +24,7 @@ const memberSchema = z.object({
   clients: z.string(),
   zone: z.string(),
   weight: z.number(),
-  wish: wishSchema,
+  wish: plannedChangeSchema,
   owns: z.number(),
   will_own: z.number(),
   up: z.boolean(),
@@ -95,7 +95,7 @@ export const planSchema = z.object({
       node: z.string(),
       owns: z.number(),
       will_own: z.number(),
-      wish: wishSchema,
+      wish: plannedChangeSchema,
     }),
   ),
   endangered: z.array(z.number()),
@@ -115,7 +115,7 @@ export const keysSchema = z.object({
 });
 
 /** Whether the cluster can tolerate stopping this node now. */
-export const spareSchema = z.object({
+export const safeToStopSchema = z.object({
   spare: z.boolean(),
   /** False if waiting will not make it safe to stop the node. */
   possible: z.boolean(),
@@ -125,7 +125,7 @@ export const spareSchema = z.object({
 /** A long-running maintenance task. */
 export const jobSchema = z.object({ number: z.int(), state: z.string(), error: z.string() });
 
-const heldSchema = z.looseObject({
+const storedVersionSchema = z.looseObject({
   ts: z.number(),
   counter: z.number(),
   writer_id: z.string(),
@@ -138,7 +138,7 @@ const heldSchema = z.looseObject({
   newest: z.boolean(),
   arrived: z.object({ path: z.string(), from: z.string(), ago_ms: z.number() }).nullable(),
 });
-const copySchema = heldSchema.extend({ siblings: z.array(heldSchema).optional() });
+const copySchema = storedVersionSchema.extend({ siblings: z.array(storedVersionSchema).optional() });
 
 export const whySchema = z.looseObject({
   /** The key group that contains the key, if any. Older releases omit the field. */

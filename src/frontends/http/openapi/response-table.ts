@@ -14,12 +14,12 @@ import {
   keysSchema,
   levelSchema,
   planSchema,
-  spareSchema,
+  safeToStopSchema,
   versionSchema,
   whySchema,
 } from './response-schemas.ts';
 import {
-  aboutSchema,
+  keyInfoSchema,
   activitySchema,
   cachesSchema,
   clusterStatsSchema,
@@ -40,7 +40,7 @@ import {
 import { partitionerNames } from '../../../core/ring/partitioner.ts';
 
 /** A measure of replication lag; null until the region has reported it. */
-const figure = z.number().nullable();
+const lagValue = z.number().nullable();
 const regionsSchema = z.object({
   here: z.string().nullable(),
   home: z.string().nullable(),
@@ -52,10 +52,10 @@ const regionsSchema = z.object({
       silent_ms: z.number().nullable(),
       problem: z.string(),
       has_all: z.boolean(),
-      behind_ms: figure,
-      behind_partitions: figure,
-      lag_ms: figure,
-      lag_partitions: figure,
+      behind_ms: lagValue,
+      behind_partitions: lagValue,
+      lag_ms: lagValue,
+      lag_partitions: lagValue,
       clock_ahead_ms: z.number(),
     }),
   ),
@@ -64,9 +64,9 @@ const regionsSchema = z.object({
 
 const runningJob = z.looseObject(jobSchema.shape);
 
-export const answerTable = {
+export const responseTable = {
   'GET /ready': z.object({ ready: z.boolean(), read: z.boolean(), write: z.boolean(), message: z.string() }),
-  'GET /spare': spareSchema,
+  'GET /spare': safeToStopSchema,
   'GET /user': userSchema,
   'GET /ring': z.object({
     cluster_id: z.string().nullable(),
@@ -78,7 +78,7 @@ export const answerTable = {
   }),
   'GET /keys': keysSchema,
   'GET /keys/tree': treeSchema,
-  'POST /keys/about': aboutSchema,
+  'POST /keys/about': keyInfoSchema,
   'GET /keys/activity': activitySchema,
   'GET /commands': commandsSchema,
   'GET /cluster': clusterSchema,

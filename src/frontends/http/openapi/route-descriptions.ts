@@ -2,12 +2,12 @@
 
 import * as z from 'zod';
 
-import { knownTypes } from '../console/console-schemas.ts';
+import { displayTypes } from '../console/console-schemas.ts';
 
 /** The formats of a body: a schema for JSON, or another media type. The default format comes first. */
 export type Content = z.ZodType | string | readonly (z.ZodType | string)[];
 
-export interface Description {
+export interface RouteDescription {
   readonly summary: string;
   readonly query?: z.ZodObject;
   readonly headers?: z.ZodObject;
@@ -15,7 +15,9 @@ export interface Description {
   readonly answer?: Content;
   readonly status?: number;
   /** Other responses that are not errors, by status. */
-  readonly others?: Readonly<Record<number, { readonly description: string; readonly answer?: Content }>>;
+  readonly otherResponses?: Readonly<
+    Record<number, { readonly description: string; readonly answer?: Content }>
+  >;
   /** Marks a health probe, whose 503 response has the same format as its 200 response. */
   readonly isProbe?: true;
   /** The format of the request body, if it is not JSON. */
@@ -27,12 +29,12 @@ const text = z.string().optional();
 const number = z.int().optional();
 /** The media type of binary bodies. Client generators need a concrete type; a wildcard is not enough. */
 const bytes = 'application/octet-stream';
-const anything = [bytes, '*/*'];
+const anyMediaType = [bytes, '*/*'];
 const events = 'text/event-stream';
 /** A diagnostic response, whose fields may change. */
-const page = z.looseObject({});
+const diagnosticJson = z.looseObject({});
 const key = z.object({ key: text, key_base64: text });
-const ofNode = { of: z.literal('node').optional().describe('return only the data of this node') };
+const nodeScopeParameter = { of: z.literal('node').optional().describe('return only the data of this node') };
 const result = z.object({ result: z.unknown() });
 const results = z.array(z.union([result, z.object({ error: z.string() })]));
 
@@ -50,7 +52,7 @@ const siblings = z.object({
   ),
 });
 
-const ofWrite = {
+const writeParameters = {
   regions: number.describe('set to 2 to wait until the write has reached another region'),
   w: number.describe('the number of replicas that must store the write durably'),
   mode: z.enum(['strict', 'sloppy']).optional(),
@@ -67,14 +69,14 @@ const conditions = z.object({
 });
 
 /** The `/kv` paths, which are not in the route table. */
-export const keyPaths: Readonly<Record<string, Readonly<Record<string, Description>>>> = {
+export const keyPaths: Readonly<Record<string, Readonly<Record<string, RouteDescription>>>> = {
   '/kv/{key}': {
     get: {
       summary: 'Reads the value of a key.',
       query: z.object({
         r: number.describe('the number of replicas that must respond'),
-        mode: ofWrite.mode,
-        timeout: ofWrite.timeout,
+        mode: writeParameters.mode,
+        timeout: writeParameters.timeout,
         read: z
           .enum(['home'])
           .optional()
@@ -88,9 +90,9 @@ export const keyPaths: Readonly<Record<string, Readonly<Record<string, Descripti
         ),
         Range: text.describe('items=0- reads a large collection in parts'),
       }),
-      answer: anything,
-      others: {
-        206: { description: 'A part of a large collection.', answer: anything },
+      answer: anyMediaType,
+      otherResponses: {
+        206: { description: 'A part of a large collection.', answer: anyMediaType },
         300: {
           description: 'The key has several concurrent values (siblings).',
           answer: [siblings, 'multipart/mixed'],
@@ -101,7 +103,7 @@ export const keyPaths: Readonly<Record<string, Readonly<Record<string, Descripti
     put: {
       summary: 'Writes a value, and stores its Content-Type with it.',
       query: z.object({
-        ...ofWrite,
+        ...writeParameters,
         ttl: number.describe('time to live in milliseconds'),
         expires_at: number.describe('when the value expires, in milliseconds since 1970'),
       }),
@@ -111,7 +113,7 @@ export const keyPaths: Readonly<Record<string, Readonly<Record<string, Descripti
     },
     delete: {
       summary: 'Deletes a key. Succeeds even if the key does not exist.',
-      query: z.object(ofWrite),
+      query: z.object(writeParameters),
       headers: conditions,
       status: 204,
     },
@@ -121,11 +123,11 @@ export const keyPaths: Readonly<Record<string, Readonly<Record<string, Descripti
         add: z.string(),
         least: text.describe('the minimum allowed result; a lower result fails with 412'),
         ttl: number,
-        timeout: ofWrite.timeout,
+        timeout: writeParameters.timeout,
       }),
       headers: conditions,
       answer: z.unknown().meta({ type: 'integer', format: 'int64' }),
-      others: {
+      otherResponses: {
         204: {
           description: 'The request had a Content-Range, and its items were appended to the collection.',
         },
@@ -134,8 +136,8 @@ export const keyPaths: Readonly<Record<string, Readonly<Record<string, Descripti
   },
 };
 
-export const descriptions: Readonly<Partial<Record<string, Description>>> = {
-  'GET /openapi.json': { summary: 'This document.', answer: page },
+export const routeDescriptions: Readonly<Partial<Record<string, RouteDescription>>> = {
+  'GET /openapi.json': { summary: 'This document.', answer: diagnosticJson },
   'GET /openapi': { summary: 'This document as an HTML page.', answer: 'text/html' },
   'GET /health': {
     summary: 'Whether this node is healthy.',
@@ -170,14 +172,14 @@ export const descriptions: Readonly<Partial<Record<string, Description>>> = {
       prefix: text,
       cursor: text.describe('the cursor returned with the previous page'),
       match: text.describe('a pattern such as *cart*'),
-      type: z.enum(knownTypes).optional(),
+      type: z.enum(displayTypes).optional(),
     }),
   },
   'POST /keys/about': { summary: 'The types of keys, and when they expire.' },
   'GET /keys/activity': {
     summary: 'The recent writers of a key, and the users viewing it in the web console.',
     query: key.extend({
-      ...ofNode,
+      ...nodeScopeParameter,
       window: text.describe('distinguishes browser windows of the same user'),
       changed: z.enum(['yes', 'no']).optional().describe('whether this viewer has unsaved changes'),
     }),
@@ -259,10 +261,10 @@ export const descriptions: Readonly<Partial<Record<string, Description>>> = {
   'POST /cluster/regions': { summary: 'Links this cluster to another region.', status: 202 },
   'POST /cluster/regions/remove': { summary: 'Removes a region.', status: 202 },
   'POST /internal/get': { summary: 'This node’s local copy of a key.' },
-  'POST /internal/put': { summary: 'Merges a record into this node’s store.', answer: page },
+  'POST /internal/put': { summary: 'Merges a record into this node’s store.', answer: diagnosticJson },
   'POST /internal/keys': {
     summary: 'Lists this node’s local keys and their versions, one page at a time.',
-    answer: page,
+    answer: diagnosticJson,
   },
   'GET /debug/why': {
     summary: 'Each node’s copy of a key, and how that copy arrived.',
@@ -277,7 +279,7 @@ export const descriptions: Readonly<Partial<Record<string, Description>>> = {
   'GET /debug/peers': { summary: 'This node’s view of its peers.' },
   'GET /debug/figures': { summary: 'Statistics of this node for the console.' },
   'GET /debug/cluster': { summary: 'Statistics of all nodes for the console.' },
-  'GET /debug/requests': { summary: 'Recent failed and slow requests.', query: z.object(ofNode) },
+  'GET /debug/requests': { summary: 'Recent failed and slow requests.', query: z.object(nodeScopeParameter) },
   'GET /debug/repair': { summary: 'The progress of a repair.' },
   'POST /debug/repair': {
     summary: 'Starts a repair with the other replicas.',

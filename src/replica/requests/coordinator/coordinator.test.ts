@@ -120,8 +120,8 @@ test('an imported version keeps its time, or gets a time that loses to all recen
   playOnStage({}, async ({ world, node }) => {
     const nowMs = node(1).wallNow();
     const dotOf = async (index: number, wallMs: number): Promise<number> => {
-      const writtenAs = { wallMs, counter: 7, actor: 'n9.other' };
-      const outcome = await node(2).put({ key: keyOf(index), value: someValue, writtenAs });
+      const originalVersion = { wallMs, counter: 7, actor: 'n9.other' };
+      const outcome = await node(2).put({ key: keyOf(index), value: someValue, writtenAs: originalVersion });
       assert.ok(outcome.kind === 'stored', JSON.stringify(outcome));
       return outcome.dot.wallMs;
     };

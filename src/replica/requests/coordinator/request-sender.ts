@@ -184,9 +184,9 @@ export class RequestSender {
   #needsRound(write: WriteRequest): boolean {
     const { replica, siblingKeys, homes, nodeClock } = this.#nodeContext;
     if (!replica.hasConsensusVersion(write.token)) return false;
-    const { writtenAs, onDotAssigned, context } = write.options ?? {};
+    const { writtenAs: originalVersion, onDotAssigned, context } = write.options ?? {};
     if (
-      writtenAs !== undefined ||
+      originalVersion !== undefined ||
       onDotAssigned !== undefined ||
       this.#isInGroup(write) ||
       siblingKeys.has(write)
@@ -354,18 +354,18 @@ export class RequestSender {
 
   /**
    * Allocates consecutive version ids for the writes, later than every timestamp that this node has seen, and returns the first id. Returns
-   * a refusal if the timestamps would be so far ahead that most members would reject them. An imported version (`writtenAs`) gets an id in
+   * a refusal if the timestamps would be so far ahead that most members would reject them. An imported version (`originalVersion`) gets an id in
    * the past, unless its original time is in the future. A rewrite of the version that was read always follows that version.
    */
   #allocateDot(writes: readonly WriteRequest[]): Dot | RefusedWrite {
     const { nodeClock, config } = this.#nodeContext;
-    const { writtenAs, context: replaced } = writes[0]?.options ?? {};
+    const { writtenAs: originalVersion, context: replaced } = writes[0]?.options ?? {};
     const nowMs = nodeClock.wallNow;
     const isRewrite =
-      writtenAs !== undefined && replaced !== undefined && compareDots(writtenAs, replaced) === 0;
-    if (writtenAs !== undefined && (isRewrite || writtenAs.wallMs <= nowMs)) {
+      originalVersion !== undefined && replaced !== undefined && compareDots(originalVersion, replaced) === 0;
+    if (originalVersion !== undefined && (isRewrite || originalVersion.wallMs <= nowMs)) {
       const beforeMs = nowMs - underWayMs(config.timing);
-      return formerDot(writtenAs, { held: replaced, beforeMs, actor: this.#actor });
+      return formerDot(originalVersion, { held: replaced, beforeMs, actor: this.#actor });
     }
     const time = nodeClock.mint(writes.length);
     if (time === undefined) return { kind: 'refused', ...createClockAheadRefusal(config.id) };
@@ -377,7 +377,7 @@ export class RequestSender {
 function needsOwnBatch({ options, span }: Pick<ReadRequest, 'options' | 'span'>): boolean {
   if (span !== undefined) return true;
   if (options === undefined) return false;
-  const { r, w, quorumMode, timeoutMs, writtenAs, onDotAssigned } = options;
-  if (writtenAs !== undefined || onDotAssigned !== undefined) return true;
+  const { r, w, quorumMode, timeoutMs, writtenAs: originalVersion, onDotAssigned } = options;
+  if (originalVersion !== undefined || onDotAssigned !== undefined) return true;
   return r !== undefined || w !== undefined || quorumMode !== undefined || timeoutMs !== undefined;
 }

@@ -11,11 +11,11 @@ import { readSummaries } from '../../memory/metered-read.ts';
 import { keyFields, keyFieldsOf, keyOfFields } from '../../values/json-key.ts';
 import { kindOf } from '../../values/redis-value.ts';
 import { shapeOf } from '../../values/collection-summary.ts';
-import type { AboutPage, ShownType } from '../console/console-schemas.ts';
+import type { KeyInfoPage, DisplayType } from '../console/console-schemas.ts';
 import { json, routeWithBody, type Route } from '../route.ts';
 
-interface AboutKey {
-  readonly type: ShownType;
+interface KeyInfo {
+  readonly type: DisplayType;
   /** An opaque version id that changes with every write. */
   readonly version: string;
   readonly expiresAtMs: number;
@@ -28,44 +28,44 @@ interface AboutKey {
 
 const body = z.strictObject({ keys: z.array(z.strictObject(keyFields)).max(200) });
 
-export function keyAboutRoute(node: NodeApi): Route {
+export function keyInfoRoute(node: NodeApi): Route {
   return routeWithBody(
     'POST /keys/about',
     'user',
     body,
     async ({ body: { keys }, reply: { user, reservation } }) => {
-      const asked = keys.map((fields) => keyOfFields(fields));
+      const pendingKeys = keys.map((fields) => keyOfFields(fields));
       const describe = async (
         key: Uint8Array,
         memory: ReadMemoryBudget,
-      ): Promise<AboutPage['keys'][number]> => {
-        const found = user?.mayRead(key) === false ? undefined : await typeOfKey(node, key, memory);
-        if (found === undefined) return { ...keyFieldsOf(key), type: null };
-        const { type, version, expiresAtMs, values, bytes, elements = null } = found;
+      ): Promise<KeyInfoPage['keys'][number]> => {
+        const info = user?.mayRead(key) === false ? undefined : await readKeyInfo(node, key, memory);
+        if (info === undefined) return { ...keyFieldsOf(key), type: null };
+        const { type, version, expiresAtMs, values, bytes, elements = null } = info;
         const expiresAt = expiresAtMs === 0 ? null : expiresAtMs;
         return { ...keyFieldsOf(key), type, version, values, bytes, elements, expires_at: expiresAt };
       };
-      const about: AboutPage['keys'] = [];
+      const infos: KeyInfoPage['keys'] = [];
       // Read in batches, because each read loads a whole value into memory.
-      while (asked.length > 0)
-        about.push(
+      while (pendingKeys.length > 0)
+        infos.push(
           ...(await readSummaries(
             reservation,
-            asked.splice(0, clientLimits.redisKeyConcurrencyMax),
+            pendingKeys.splice(0, clientLimits.redisKeyConcurrencyMax),
             describe,
           )),
         );
-      return json({ keys: about } satisfies AboutPage);
+      return json({ keys: infos } satisfies KeyInfoPage);
     },
   );
 }
 
 /** Reads a key's type, version, expiry and size; undefined if the key does not exist. */
-export async function typeOfKey(
+export async function readKeyInfo(
   node: NodeApi,
   key: Uint8Array,
   memory: ReadMemoryBudget,
-): Promise<AboutKey | undefined> {
+): Promise<KeyInfo | undefined> {
   if (node.siblings.keys.has(keyBytes(key))) {
     const read = await node.siblings.read({ key, memory });
     if (read.kind === 'unavailable') throw new StoreError(read.code, read.message);
@@ -75,7 +75,7 @@ export async function typeOfKey(
     return {
       bytes: read.siblings.reduce((sum, { value }) => sum + value.length, 0),
       elements: undefined,
-      type: textTypeOf(contentType),
+      type: textDisplayType(contentType),
       version: read.siblings.map(({ dot }) => formatDot(dot)).join(),
       expiresAtMs: first?.expiresAtMs ?? 0,
       values: read.siblings.length,
@@ -86,7 +86,7 @@ export async function typeOfKey(
   if (read.kind === 'missing') return undefined;
   const { version } = read;
   const kind = kindOf(version);
-  const type = kind === 'string' ? textTypeOf(version.contentType) : kind;
+  const type = kind === 'string' ? textDisplayType(version.contentType) : kind;
   const shape = kind === 'string' ? undefined : shapeOf(version, node.pagesOf(read), node.wallNow());
   const { bytes = version.value.length, elements } = shape ?? {};
   return {
@@ -99,6 +99,6 @@ export async function typeOfKey(
   };
 }
 
-function textTypeOf(contentType: string): ShownType {
+function textDisplayType(contentType: string): DisplayType {
   return /^application\/(?:[\w.+-]+\+)?json\b/.test(contentType) ? 'json' : 'text';
 }

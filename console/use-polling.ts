@@ -4,61 +4,61 @@
  */
 
 import { useEffect, useState } from 'preact/hooks';
-import { messageOf, Refusal } from './node.ts';
+import { errorMessage, ApiError } from './api-client.ts';
 
 const retryMs = 2_000;
 
-export interface Reading<Value> {
+export interface PollResult<Value> {
   /** The last successful result; undefined until a read succeeds. A failed read leaves it unchanged. */
   readonly value: Value | undefined;
   /** Why the latest read failed; empty if it succeeded. */
-  readonly problem: string;
+  readonly errorText: string;
   /** Replaces `value` with a value that the view fetched itself. */
-  readonly show: (value: Value) => void;
+  readonly setValue: (value: Value) => void;
 }
 
 /**
- * Calls `read` on mount and whenever one of `inputs` changes. If `everyMs` is given, waits that long after each reply and then reads again.
+ * Calls `read` on mount and whenever one of `inputs` changes. If `intervalMs` is given, waits that long after each reply and then reads again.
  */
-export function useReading<Value>(
+export function usePolling<Value>(
   read: () => Promise<Value>,
   inputs: readonly unknown[],
-  everyMs?: number,
-): Reading<Value> {
-  const [value, show] = useState<Value>();
-  const [problem, setProblem] = useState('');
+  intervalMs?: number,
+): PollResult<Value> {
+  const [value, setValue] = useState<Value>();
+  const [errorText, setErrorText] = useState('');
   useEffect(() => {
-    let isOver = false;
+    let isCancelled = false;
     /** Reads once. Resolves to the delay before the next read, or to undefined to stop polling. */
     const readOnce = async (): Promise<number | undefined> => {
       try {
-        const found = await read();
-        if (isOver) return undefined;
-        show(found);
-        setProblem('');
-        return everyMs;
+        const result = await read();
+        if (isCancelled) return undefined;
+        setValue(result);
+        setErrorText('');
+        return intervalMs;
       } catch (error) {
-        if (isOver) return undefined;
-        setProblem(messageOf(error));
+        if (isCancelled) return undefined;
+        setErrorText(errorMessage(error));
         // Stop polling after a permission error, since every retry would fail too.
-        return error instanceof Refusal && error.status === 403 ? undefined : (everyMs ?? retryMs);
+        return error instanceof ApiError && error.status === 403 ? undefined : (intervalMs ?? retryMs);
       }
     };
     void (async () => {
-      for (let restMs = await readOnce(); restMs !== undefined;) {
-        await rest(restMs);
-        restMs = isOver ? undefined : await readOnce();
+      for (let delayMs = await readOnce(); delayMs !== undefined;) {
+        await sleepUntilVisible(delayMs);
+        delayMs = isCancelled ? undefined : await readOnce();
       }
     })();
     return () => {
-      isOver = true;
+      isCancelled = true;
     };
-  }, [...inputs, everyMs]);
-  return { value, problem, show };
+  }, [...inputs, intervalMs]);
+  return { value, errorText, setValue };
 }
 
 /** Waits for the given duration and then, if the page is hidden, until it becomes visible. */
-export async function rest(durationMs: number): Promise<void> {
+export async function sleepUntilVisible(durationMs: number): Promise<void> {
   await new Promise((resolve) => setTimeout(resolve, durationMs));
   if (document.hidden)
     await new Promise((resolve) => document.addEventListener('visibilitychange', resolve, { once: true }));

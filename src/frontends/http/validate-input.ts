@@ -4,35 +4,36 @@ import * as z from 'zod';
 import { badRequest } from '../../core/errors.ts';
 
 /** The schema for a request that takes no fields. The body may be absent, `null` or `{}`. */
-export const nothing = z.strictObject({}).nullable();
+export const emptyBody = z.strictObject({}).nullable();
 
 /** A schema for an integer from `min` to `max`. */
-export function wholeNumber(min: number, max: number = Number.MAX_SAFE_INTEGER): z.ZodNumber {
-  const notWhole = 'must be an integer';
+export function integerSchema(min: number, max: number = Number.MAX_SAFE_INTEGER): z.ZodNumber {
+  const notIntegerMessage = 'must be an integer';
   return z
     .number({
-      error: ({ code, input }) => (code === 'invalid_type' && input !== undefined ? notWhole : undefined),
+      error: ({ code, input }) =>
+        code === 'invalid_type' && input !== undefined ? notIntegerMessage : undefined,
     })
     .min(min)
     .max(max)
-    .refine(Number.isInteger, notWhole);
+    .refine(Number.isInteger, notIntegerMessage);
 }
 
 /** Parses `input` with `schema`. Throws `BAD_REQUEST`. */
-export function checkedInput<Output>(schema: z.ZodType<Output>, input: unknown): Output {
-  const result = schema.safeParse(input, { error: problemOf });
+export function validateInput<Output>(schema: z.ZodType<Output>, input: unknown): Output {
+  const result = schema.safeParse(input, { error: describeIssue });
   if (result.success) return result.data;
   const [issue] = result.error.issues;
-  throw badRequest(issue === undefined ? 'the body is not valid' : sentenceOf(issue));
+  throw badRequest(issue === undefined ? 'the body is not valid' : formatIssue(issue));
 }
 
-function sentenceOf(issue: z.core.$ZodIssue): string {
-  const unknown = issue.code === 'unrecognized_keys' ? issue.keys.slice(0, 1) : [];
-  const field = [...issue.path, ...unknown].join('.');
+function formatIssue(issue: z.core.$ZodIssue): string {
+  const unknownKeys = issue.code === 'unrecognized_keys' ? issue.keys.slice(0, 1) : [];
+  const field = [...issue.path, ...unknownKeys].join('.');
   return `${field === '' ? 'body' : field}: ${issue.message}`;
 }
 
-function problemOf(issue: z.core.$ZodRawIssue): string {
+function describeIssue(issue: z.core.$ZodRawIssue): string {
   switch (issue.code) {
     case 'unrecognized_keys':
       return 'unknown field';

@@ -11,14 +11,14 @@ import type { NodeAccess } from '../operations/execute-operation.ts';
 import { clientLimits } from '../client-limits.ts';
 import type { Observer } from '../../ports/observer.ts';
 import type { NodeApi } from '../../replica/node-api.ts';
-import { backupRoutes, type CopiesOfStore } from './admin/backup-routes.ts';
-import { checkedInput } from './checked-input.ts';
+import { backupRoutes, type BackupSnapshotStore } from './admin/backup-routes.ts';
+import { validateInput } from './validate-input.ts';
 import type { FrontendLoad } from './kv/key-exchange.ts';
 import type { ClientReply } from './connection/client-reply.ts';
 import { clusterRoutes, type PeerHttpClient } from './monitoring/cluster-routes.ts';
 import { consoleRoutes } from './console/console-routes.ts';
-import { errorReplyOf, httpStatusOf, refuseUndone, type ErrorReply } from './connection/error-reply.ts';
-import { keyAboutRoute } from './keys/key-about-route.ts';
+import { toErrorReply, httpStatusOf, refuseNotApplied, type ErrorReply } from './connection/error-reply.ts';
+import { keyInfoRoute } from './keys/key-info-route.ts';
 import { keyTreeRoute } from './keys/key-tree-route.ts';
 import { commandsRoutes } from './commands/commands-route.ts';
 import { recentRoutes } from './monitoring/recent-routes.ts';
@@ -29,21 +29,21 @@ import { nextSlice } from '../operations/time-slices.ts';
 import type { RequestHistory } from '../recent/request-history.ts';
 import { EventStreams } from './connection/event-streams.ts';
 import { heapCosts, type HeapBudgets } from './connection/heap-budget.ts';
-import { jsonLimits, parseJson, surveyJson } from './json-body.ts';
+import { jsonLimits, parseJson, scanJson } from './json-body.ts';
 import { keyStreamRoutes } from './keys/key-streams.ts';
 import { inspectionRoutes } from './admin/inspection-routes.ts';
 import type { RequestTarget } from './kv/key-path.ts';
 import { redisRoutes } from './commands/redis-routes.ts';
 import { keysRoute } from './keys/keys-route.ts';
 import { maintenanceRoutes } from './admin/maintenance-routes.ts';
-import { membersRoutes, type JoinTerms } from './admin/members-routes.ts';
+import { membersRoutes, type JoinConfig } from './admin/members-routes.ts';
 import { regionsRoutes } from './admin/regions-routes.ts';
-import { messageRoutes, MessageStreams } from './pubsub-routes.ts';
+import { pubsubRoutes, PubSubStreams } from './pubsub-routes.ts';
 import type { ProcessStats } from './monitoring/metric-table.ts';
 import { openApiRoutes } from './openapi/openapi.ts';
 import { RecentLoad } from './monitoring/recent-load.ts';
-import { togetherRoute } from './keys/transaction-route.ts';
-import type { Answer, Route } from './route.ts';
+import { transactionRoute } from './keys/transaction-route.ts';
+import type { RouteResponse, Route } from './route.ts';
 import {
   statusRoutes,
   type ClientTlsStatus,
@@ -51,7 +51,7 @@ import {
   type PersistencePaths,
 } from './monitoring/status-routes.ts';
 
-export interface OperatorOptions {
+export interface RouterOptions {
   readonly node: NodeApi;
   readonly store: NodeAccess;
   readonly load: FrontendLoad;
@@ -66,9 +66,9 @@ export interface OperatorOptions {
   readonly clientTls: ClientTlsStatus | undefined;
   readonly componentCounters: () => Readonly<Record<string, number>>;
   readonly processStats: (() => Promise<ProcessStats>) | undefined;
-  readonly others: PeerHttpClient;
-  readonly copies: CopiesOfStore | undefined;
-  readonly joinTerms: JoinTerms;
+  readonly peerClient: PeerHttpClient;
+  readonly copies: BackupSnapshotStore | undefined;
+  readonly joinConfig: JoinConfig;
   readonly memory: RequestHistory;
   /** Runs Redis commands; undefined if the node has no Redis frontend. */
   readonly redis: RedisGateway | undefined;
@@ -80,7 +80,7 @@ type Release = () => void;
  * The routes that change nothing, and whose reply grows with the data. Their size is known only afterwards, so a reply without memory is
  * discarded and built again. The routes for Redis commands reserve memory themselves, and the routes for monitoring never wait.
  */
-const listings: ReadonlySet<Route['name']> = new Set([
+const listingRoutes: ReadonlySet<Route['name']> = new Set([
   'GET /keys',
   'GET /keys/tree',
   'POST /keys/about',
@@ -89,20 +89,20 @@ const listings: ReadonlySet<Route['name']> = new Set([
   'GET /debug/requests',
 ]);
 
-export class OperatorRoutes {
-  readonly #options: OperatorOptions;
+export class Router {
+  readonly #options: RouterOptions;
   readonly #recent: RecentLoad;
   readonly #streams: EventStreams;
   /** The routes, indexed by path and then by method. */
   readonly #routes = new Map<string, Map<string, Route>>();
 
-  constructor(options: OperatorOptions) {
+  constructor(options: RouterOptions) {
     this.#options = options;
     const { node, observer, copies, valueBytesMax, redis } = options;
     const recent = (this.#recent = new RecentLoad(node));
     const streams = (this.#streams = new EventStreams(observer, options.heap.streams, options.replyBudget));
-    const withMessages = { ...options, streams, messages: node.messages };
-    const messageStreams = new MessageStreams(withMessages);
+    const pubsubOptions = { ...options, streams, messages: node.messages };
+    const messageStreams = new PubSubStreams(pubsubOptions);
     const routes = [
       ...statusRoutes(options),
       ...clusterRoutes({ ...options, recent }),
@@ -111,7 +111,7 @@ export class OperatorRoutes {
       ...consoleRoutes(),
       keysRoute(node),
       keyTreeRoute(node),
-      keyAboutRoute(node),
+      keyInfoRoute(node),
       ...recentRoutes(options),
       ...(redis === undefined
         ? []
@@ -119,8 +119,8 @@ export class OperatorRoutes {
             ...commandsRoutes(redis, valueBytesMax, () => node.wallNow()),
             ...redisRoutes(redis, messageStreams),
           ]),
-      togetherRoute(options.store, valueBytesMax),
-      ...messageRoutes(messageStreams, withMessages),
+      transactionRoute(options.store, valueBytesMax),
+      ...pubsubRoutes(messageStreams, pubsubOptions),
       ...keyStreamRoutes({ ...options, streams }),
       ...inspectionRoutes({ local: node.local, valueBytesMax }),
       ...maintenanceRoutes(node),
@@ -137,7 +137,7 @@ export class OperatorRoutes {
 
   stop(): void {
     this.#recent.stop();
-    this.#streams.end();
+    this.#streams.closeAll();
   }
 
   get routes(): readonly Route[] {
@@ -145,12 +145,12 @@ export class OperatorRoutes {
   }
 
   /** The permission that a route needs; undefined if there is no such route. */
-  permissionOf(method: string, path: string): Permission | undefined {
-    return this.#methodsOf(path)?.get(method)?.permission;
+  requiredPermission(method: string, path: string): Permission | undefined {
+    return this.#findRoutes(path)?.get(method)?.permission;
   }
 
   /** The routes of a path, by method. A route that ends with `*` serves all paths below it that have no route of their own. */
-  #methodsOf(path: string): ReadonlyMap<string, Route> | undefined {
+  #findRoutes(path: string): ReadonlyMap<string, Route> | undefined {
     let methods = this.#routes.get(path);
     for (
       let end = path.lastIndexOf('/');
@@ -163,7 +163,7 @@ export class OperatorRoutes {
 
   /** Handles any request outside `/kv`. */
   handle(reply: ClientReply, { path, query }: RequestTarget): void {
-    const methods = this.#methodsOf(path);
+    const methods = this.#findRoutes(path);
     if (methods === undefined) {
       return reply.refuse({ code: 'NOT_FOUND', message: 'not found; keys are under /kv/' });
     }
@@ -177,85 +177,89 @@ export class OperatorRoutes {
         ['Allow', allowed],
       );
     }
-    const held: Release[] = [];
-    this.#answer(route, reply, { path, query }, held)
-      .catch((error: unknown) => reply.refuse(this.#describe(error)))
+    const releases: Release[] = [];
+    this.#serve(route, reply, { path, query }, releases)
+      .catch((error: unknown) => reply.refuse(this.#toErrorReply(error)))
       .finally(() => {
-        for (const release of held) release();
+        for (const release of releases) release();
       });
   }
 
   /**
-   * Reads the body and runs the handler. Each memory reservation adds its release function to `held`. The caller runs those functions when
+   * Reads the body and runs the handler. Each memory reservation adds its release function to `releases`. The caller runs those functions when
    * the request ends.
    */
-  async #answer(route: Route, reply: ClientReply, target: RequestTarget, held: Release[]): Promise<void> {
+  async #serve(route: Route, reply: ClientReply, target: RequestTarget, releases: Release[]): Promise<void> {
     let body: unknown;
     try {
-      body = await this.#bodyOf(route, reply, held);
+      body = await this.#parseBody(route, reply, releases);
     } catch (error) {
-      const refusal = this.#describe(error);
+      const errorReply = this.#toErrorReply(error);
       // A 4xx status already implies that the request had no effect. A 5xx reply must state that explicitly.
-      return httpStatusOf(refusal.code).status < 500 ? reply.refuse(refusal) : refuseUndone(reply, refusal);
+      return httpStatusOf(errorReply.code).status < 500
+        ? reply.refuse(errorReply)
+        : refuseNotApplied(reply, errorReply);
     }
-    if (isAct(route)) {
+    if (isAudited(route)) {
       // Member ids and addresses are safe to log; other bodies may contain keys.
-      const what = route.name.includes(' /cluster/') && body !== null ? ` ${JSON.stringify(body)}` : '';
+      const bodyText = route.name.includes(' /cluster/') && body !== null ? ` ${JSON.stringify(body)}` : '';
       const [user, address] = [reply.user?.name, reply.remoteAddress];
-      this.#options.access.audit({ user, address, action: `${route.name}${what.slice(0, 500)}` });
+      this.#options.access.audit({ user, address, action: `${route.name}${bodyText.slice(0, 500)}` });
     }
-    const handle = async (meter?: ReadMeter): Promise<Answer | undefined> => {
+    const handle = async (meter?: ReadMeter): Promise<RouteResponse | undefined> => {
       if (meter !== undefined) await nextSlice();
-      const answer = await route.handle({ ...target, body, reply });
-      meter?.require(answer?.body?.length ?? 0);
-      return answer;
+      const response = await route.handle({ ...target, body, reply });
+      meter?.require(response?.body?.length ?? 0);
+      return response;
     };
-    const answer = await (listings.has(route.name) ? runMeteredRead(reply.reservation, handle) : handle());
-    if (answer !== undefined) send(reply, answer);
+    const response = await (listingRoutes.has(route.name)
+      ? runMeteredRead(reply.reservation, handle)
+      : handle());
+    if (response !== undefined) send(reply, response);
   }
 
-  async #bodyOf(route: Route, reply: ClientReply, held: Release[]): Promise<unknown> {
+  async #parseBody(route: Route, reply: ClientReply, releases: Release[]): Promise<unknown> {
     if (route.body === undefined) return undefined;
-    const bytes = await this.#readBody(reply, route, held);
+    const bytes = await this.#readBody(reply, route, releases);
     if (route.body === 'bytes') return bytes;
     const { hasCommands = false } = route;
     const valuesMax = hasCommands ? jsonLimits.commandValuesMax : jsonLimits.valuesMax;
-    const { values, inexact } = await surveyJson(bytes, valuesMax);
-    held.push(
+    const { values, inexact } = await scanJson(bytes, valuesMax);
+    releases.push(
       this.#options.heap.json.charge(bytes.length * heapCosts.jsonByte + values * heapCosts.jsonValue),
     );
-    return hasCommands ? parseJson(bytes, inexact) : checkedInput(route.body, parseJson(bytes));
+    return hasCommands ? parseJson(bytes, inexact) : validateInput(route.body, parseJson(bytes));
   }
 
-  async #readBody(reply: ClientReply, route: Route, held: Release[]): Promise<Uint8Array> {
+  async #readBody(reply: ClientReply, route: Route, releases: Release[]): Promise<Uint8Array> {
     const { load, bodyBytesInFlightMax } = this.#options;
     const { bodyBytesMax = clientLimits.inspectionBodyBytesMax } = route;
     const reader = reply.receiveBody(load, { bodyBytesMax, bodyBytesInFlightMax });
-    held.push(() => reader.release());
+    releases.push(() => reader.release());
     const body = await reader.read();
     if (body === undefined) throw badRequest('the client disconnected');
     return body;
   }
 
-  #describe(error: unknown): ErrorReply {
-    if (error instanceof StoreError) return errorReplyOf(error);
+  #toErrorReply(error: unknown): ErrorReply {
+    if (error instanceof StoreError) return toErrorReply(error);
     this.#options.observer.log('error', 'http.handler_failed', `a request failed: ${String(error)}`);
     return { code: 'INTERNAL', message: 'internal error; the node has logged it' };
   }
 }
 
 /** Whether a route is an administrative action on the store or the cluster. Such requests are logged with their user and address. */
-function isAct({ name }: Route): boolean {
+function isAudited({ name }: Route): boolean {
   return /^(POST|DELETE) \/(debug|cluster)\//.test(name);
 }
 
-function send(reply: ClientReply, answer: Answer): void {
-  const { status = 200, type = 'text/plain; charset=utf-8', body = '', headers = [] } = answer;
+function send(reply: ClientReply, response: RouteResponse): void {
+  const { status = 200, type = 'text/plain; charset=utf-8', body = '', headers = [] } = response;
   const bytes = typeof body === 'string' ? Buffer.from(body) : body;
-  const described = status === 204 ? [] : ['Content-Type', type, 'Content-Length', bytes.length];
+  const contentHeaders = status === 204 ? [] : ['Content-Type', type, 'Content-Length', bytes.length];
   reply.send(
     status,
-    [...described, 'Cache-Control', 'no-store', ...headers],
+    [...contentHeaders, 'Cache-Control', 'no-store', ...headers],
     reply.req.method === 'HEAD' || status === 204 ? undefined : bytes,
   );
 }

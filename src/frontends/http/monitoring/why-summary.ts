@@ -32,57 +32,57 @@ export interface WhyFields {
 }
 
 /** Says whether all replicas are up to date, and how each stale replica will be repaired. */
-export function verdictOf(why: WhyFields): string {
+export function summarizeWhy(why: WhyFields): string {
   const { group } = why;
-  const verdict = verdictOfCopies(why);
-  if (typeof group !== 'string') return verdict;
-  return `The key is in the group ${group}, so this report describes the record of the whole group.\n${verdict}`;
+  const summary = summarizeCopies(why);
+  if (typeof group !== 'string') return summary;
+  return `The key is in the group ${group}, so this report describes the record of the whole group.\n${summary}`;
 }
 
-function verdictOfCopies({ level, newest, nodes, hints }: WhyFields): string {
+function summarizeCopies({ level, newest, nodes, hints }: WhyFields): string {
   if (newest === null && level) return 'No node holds anything under this key.';
   if (level)
     return `All replicas hold the newest version${newest?.['expired'] === true ? ', which has expired' : ''}.`;
-  const lacking = nodes.filter(({ role, copy }) => role === 'owner' && copy?.newest !== true);
-  const isIntact = hints.length > 0 || nodes.some(({ copy }) => copy !== null);
-  const silent = nodes.filter(({ state }) => state !== 'answered').map(({ id }) => id);
+  const staleReplicas = nodes.filter(({ role, copy }) => role === 'owner' && copy?.newest !== true);
+  const hasIntactCopy = hints.length > 0 || nodes.some(({ copy }) => copy !== null);
+  const unresponsive = nodes.filter(({ state }) => state !== 'answered').map(({ id }) => id);
   const remedy =
-    silent.length === 0
+    unresponsive.length === 0
       ? 'No node has an intact copy: write the key again, or delete it.'
-      : `If an intact copy exists, it is on a node that did not answer. Start ${silent.join(' and ')}.`;
-  return lacking
+      : `If an intact copy exists, it is on a node that did not answer. Start ${unresponsive.join(' and ')}.`;
+  return staleReplicas
     .map((node) => {
       const isHinted = hints.some(
         (hint) => hint.target === node.id && (hint.newest || hint.siblings !== undefined),
       );
-      const way = isHinted ? 'a hint is pending' : 'read repair or anti-entropy will update it';
-      const isKnown = node.state === 'answered';
-      if (isKnown && !isIntact)
+      const repairPath = isHinted ? 'a hint is pending' : 'read repair or anti-entropy will update it';
+      const hasAnswered = node.state === 'answered';
+      if (hasAnswered && !hasIntactCopy)
         return `${node.id} ${node.failure === null ? 'has no copy' : `can't read its copy (${node.failure})`}.`;
       if (node.state !== 'answered') {
-        const hint = isHinted ? way : 'no hint is stored for it';
+        const hint = isHinted ? repairPath : 'no hint is stored for it';
         const state = node.state === 'refused' ? 'refused the request' : `is ${node.state}`;
         return `${node.id} ${state} (${node.message}); ${hint}.`;
       }
       if (node.failure !== null)
         return `${node.id} can't read its copy (${node.failure}); the other replicas will repair it.`;
-      return `${node.id} has ${node.copy === null ? 'no copy' : 'an older version'}; ${way}.`;
+      return `${node.id} has ${node.copy === null ? 'no copy' : 'an older version'}; ${repairPath}.`;
     })
-    .concat(isIntact ? [] : [remedy])
+    .concat(hasIntactCopy ? [] : [remedy])
     .join('\n');
 }
 
 /** Describes how and when a copy arrived at node `id`. */
-export function cameOf(id: string, { arrived }: Pick<CopyFields, 'arrived'>): string {
+export function describeArrival(id: string, { arrived }: Pick<CopyFields, 'arrived'>): string {
   if (arrived === null) return 'unknown: it arrived before the last restart, or too long ago';
   const { path, from } = arrived;
   const ago = `${formatDuration(arrived.ago_ms)} ago`;
-  const isOwn = from === id;
+  const isLocal = from === id;
   switch (path) {
     case 'write':
-      return isOwn ? `client write coordinated here, ${ago}` : `client write from ${from}, ${ago}`;
+      return isLocal ? `client write coordinated here, ${ago}` : `client write from ${from}, ${ago}`;
     case 'read':
-      return `read repair by ${isOwn ? 'this node' : from}, ${ago}`;
+      return `read repair by ${isLocal ? 'this node' : from}, ${ago}`;
     case 'handoff':
       return `handed over by ${from}, ${ago}`;
     case 'anti-entropy':

@@ -1,9 +1,9 @@
 /** HTTP client for the node that serves the console. URLs are relative, since a proxy may serve the node under a path prefix. */
 
-import { bytesOf, nameOf } from './key-names.ts';
+import { toKeyBytes, toDisplayName } from './key-names.ts';
 
 /**
- * The request timeout, which is long enough for a busy node. The console's alarm banner (trouble.ts) reports an unreachable node much
+ * The request timeout, which is long enough for a busy node. The console's alarm banner (incident.ts) reports an unreachable node much
  * sooner.
  */
 const timeoutMs = 30_000;
@@ -11,7 +11,7 @@ const timeoutMs = 30_000;
 const commandsMax = 1_000;
 
 /** The node replied with an error. */
-export class Refusal extends Error {
+export class ApiError extends Error {
   readonly status: number;
   readonly code: string;
 
@@ -23,10 +23,10 @@ export class Refusal extends Error {
 }
 
 /** No reply arrived. The request may still have taken effect. */
-export class Absence extends Error {}
+export class UnreachableError extends Error {}
 
 /** One argument of a command. Binary data is sent as base64. */
-export type Word = string | number | { readonly base64: string };
+export type Arg = string | number | { readonly base64: string };
 export type Reply =
   | string
   | number
@@ -35,7 +35,7 @@ export type Reply =
   | { readonly error: string }
   | readonly Reply[];
 
-/** Sends a request. Throws `Refusal`, `Absence`, or an `AbortError` if the caller aborts. */
+/** Sends a request. Throws `ApiError`, `UnreachableError`, or an `AbortError` if the caller aborts. */
 export async function send(path: string, init: RequestInit = {}): Promise<Response> {
   const signal = init.signal ?? AbortSignal.timeout(timeoutMs);
   let reply: Response;
@@ -43,27 +43,27 @@ export async function send(path: string, init: RequestInit = {}): Promise<Respon
     reply = await fetch(path, { cache: 'no-store', ...init, signal });
   } catch (error) {
     if (error instanceof DOMException && error.name === 'AbortError') throw error;
-    throw new Absence('The node is not responding.');
+    throw new UnreachableError('The node is not responding.');
   }
   if (reply.ok || reply.status === 300) return reply;
-  throw await refusalOf(reply);
+  throw await parseApiError(reply);
 }
 
-async function refusalOf(reply: Response): Promise<Refusal> {
+async function parseApiError(reply: Response): Promise<ApiError> {
   const text = (await reply.text()).trim();
   if (reply.headers.get('content-type')?.includes('json') !== true)
-    return new Refusal(reply.status, '', text);
+    return new ApiError(reply.status, '', text);
   const { code = '', message = text } = JSON.parse(text) as { code?: string; message?: string };
-  return new Refusal(reply.status, code, message);
+  return new ApiError(reply.status, code, message);
 }
 
-export async function ask<Page>(path: string, init?: RequestInit): Promise<Page> {
+export async function fetchJson<Page>(path: string, init?: RequestInit): Promise<Page> {
   return (await (await send(path, init)).json()) as Page;
 }
 
 export async function post<Page>(path: string, body: object, signal?: AbortSignal): Promise<Page> {
   const headers = { 'Content-Type': 'application/json', Accept: 'application/json' };
-  return await ask<Page>(path, {
+  return await fetchJson<Page>(path, {
     method: 'POST',
     headers,
     body: JSON.stringify(body),
@@ -73,7 +73,7 @@ export async function post<Page>(path: string, body: object, signal?: AbortSigna
 
 /** Runs Redis commands in order. Error replies are returned, not thrown. */
 export async function runAll(
-  commands: readonly (readonly Word[])[],
+  commands: readonly (readonly Arg[])[],
   signal?: AbortSignal,
 ): Promise<readonly Reply[]> {
   const replies: Reply[] = [];
@@ -85,14 +85,14 @@ export async function runAll(
 }
 
 /** Runs one command. Throws on an error reply. */
-export async function run(...words: readonly Word[]): Promise<Reply> {
-  const [reply = null] = await runAll([words]);
-  return checked(reply);
+export async function run(...args: readonly Arg[]): Promise<Reply> {
+  const [reply = null] = await runAll([args]);
+  return throwIfError(reply);
 }
 
 /** Returns the reply, or throws if it is an error. */
-export function checked(reply: Reply): Exclude<Reply, { readonly error: string }> {
-  if (isError(reply)) throw new Refusal(400, reply.error.split(' ', 1)[0] ?? '', reply.error);
+export function throwIfError(reply: Reply): Exclude<Reply, { readonly error: string }> {
+  if (isError(reply)) throw new ApiError(400, reply.error.split(' ', 1)[0] ?? '', reply.error);
   return reply;
 }
 
@@ -101,34 +101,34 @@ export function isError(reply: Reply | undefined): reply is { readonly error: st
 }
 
 /** The items of an array reply; empty for any other reply. */
-export function listOf(reply: Reply | undefined): readonly Reply[] {
+export function toList(reply: Reply | undefined): readonly Reply[] {
   return Array.isArray(reply) ? (reply as readonly Reply[]) : [];
 }
 
 /** Converts a reply to the text that the user sees and edits. */
-export function textOf(reply: Reply | undefined): string {
+export function toText(reply: Reply | undefined): string {
   if (reply === null || reply === undefined) return '';
   // Text that itself starts with `base64:` must be encoded too. Otherwise, the console would decode the text when saving, and store
   // different bytes.
   if (typeof reply !== 'object')
-    return String(reply).startsWith('base64:') ? nameOf({ key: String(reply) }) : String(reply);
+    return String(reply).startsWith('base64:') ? toDisplayName({ key: String(reply) }) : String(reply);
   return 'base64' in reply ? `base64:${reply.base64}` : JSON.stringify(reply);
 }
 
 /** Converts a reply of alternating names and values to an object. */
-export function fieldsOf(reply: Reply | undefined): Readonly<Record<string, Reply>> {
-  const items = listOf(reply);
+export function toFields(reply: Reply | undefined): Readonly<Record<string, Reply>> {
+  const items = toList(reply);
   const fields: Record<string, Reply> = {};
-  for (let at = 0; at < items.length; at += 2) fields[textOf(items[at])] = items[at + 1] ?? null;
+  for (let at = 0; at < items.length; at += 2) fields[toText(items[at])] = items[at + 1] ?? null;
   return fields;
 }
 
 /** Converts a name that the user typed to a command argument. */
-export function wordOf(name: string): Word {
+export function toArg(name: string): Arg {
   if (!name.startsWith('base64:')) return name;
-  return { base64: btoa(Array.from(bytesOf(name), (byte) => String.fromCharCode(byte)).join('')) };
+  return { base64: btoa(Array.from(toKeyBytes(name), (byte) => String.fromCharCode(byte)).join('')) };
 }
 
-export function messageOf(error: unknown): string {
+export function errorMessage(error: unknown): string {
   return error instanceof Error ? error.message : String(error);
 }

@@ -9,7 +9,7 @@ const units: readonly (readonly [name: string, ms: number])[] = [
 ];
 
 /** Formats a duration with at most two units, such as `4 d 9 h`. */
-export function durationOf(ms: number): string {
+export function formatDuration(ms: number): string {
   const first = units.findIndex(([, unit]) => ms >= unit);
   if (first < 0) return ms <= 0 ? '0 s' : 'less than 1 s';
   const [name, unit] = units[first] ?? ['s', second];
@@ -20,7 +20,7 @@ export function durationOf(ms: number): string {
 
 const day = 86_400 * second;
 /** The units accepted in a duration. A lone capital `M` is rejected because it could mean month or minute. */
-const typedUnits: readonly (readonly [names: RegExp, ms: number])[] = [
+const inputUnits: readonly (readonly [names: RegExp, ms: number])[] = [
   [/^(?:ms|msecs?|millis|milliseconds?)$/i, 1],
   [/^(?:s|secs?|seconds?)$/i, second],
   [/^m$|^[mM](?:in|IN)(?:s|S|utes?|UTES?)?$/, 60 * second],
@@ -35,19 +35,19 @@ const typedUnits: readonly (readonly [names: RegExp, ms: number])[] = [
  * Parses a duration such as `4 d 9 h`, `10 min` or `1 month` (30 days) into whole milliseconds. Returns `Infinity` for `never` or empty
  * text, and undefined for invalid text or a zero duration. `1.000 s` is invalid, because the dot could be a thousands separator.
  */
-export function msOfDuration(text: string): number | undefined {
-  const words = text.trim().replace(/^in /i, '');
-  if (/^(?:never)?$/i.test(words)) return Infinity;
-  const parts = [...words.matchAll(/(\d+(?:\.\d\d?)?)\s*([a-z]+)\s*/gi)];
-  if (parts.map(([part]) => part).join('') !== words) return undefined;
+export function parseDurationMs(text: string): number | undefined {
+  const input = text.trim().replace(/^in /i, '');
+  if (/^(?:never)?$/i.test(input)) return Infinity;
+  const parts = [...input.matchAll(/(\d+(?:\.\d\d?)?)\s*([a-z]+)\s*/gi)];
+  if (parts.map(([part]) => part).join('') !== input) return undefined;
   const ms = parts.reduce((sum, [, count, unit = '']) => {
-    return sum + Number(count) * (typedUnits.find(([names]) => names.test(unit))?.[1] ?? NaN);
+    return sum + Number(count) * (inputUnits.find(([names]) => names.test(unit))?.[1] ?? NaN);
   }, 0);
   return ms >= 1 && ms <= Number.MAX_SAFE_INTEGER ? Math.round(ms) : undefined;
 }
 
 /** Formats a time as `14:03:02`, preceded by the date unless it is today. */
-export function timeOf(ms: number): string {
+export function formatTime(ms: number): string {
   const date = new Date(ms);
   const time = date.toLocaleTimeString('en-GB');
   if (date.toDateString() === new Date().toDateString()) return time;
@@ -55,29 +55,29 @@ export function timeOf(ms: number): string {
 }
 
 /** Formats a count as `1,204`. Counts of 10,000 or more are abbreviated, as in `902k`. */
-export function countOf(count: number): string {
+export function formatCount(count: number): string {
   if (count < 10_000) return count.toLocaleString('en');
   return count.toLocaleString('en', { notation: 'compact', maximumSignificantDigits: 3 }).replace('K', 'k');
 }
 
-export function sizeOf(bytes: number): string {
+export function formatSize(bytes: number): string {
   const names = ['bytes', 'kB', 'MB', 'GB', 'TB'];
   const power = Math.min(names.length - 1, Math.floor(Math.log10(Math.max(1, bytes)) / 3));
   return bytes === 1 ? '1 byte' : `${Number((bytes / 1_000 ** power).toPrecision(3))} ${names[power]}`;
 }
 
 /** Formats a count with a singular or plural noun: `1 key`, `2 keys`. */
-export function several(count: number, one: string, many = `${one}s`): string {
-  return `${count.toLocaleString('en')} ${count === 1 ? one : many}`;
+export function pluralize(count: number, singular: string, plural = `${singular}s`): string {
+  return `${count.toLocaleString('en')} ${count === 1 ? singular : plural}`;
 }
 
 /** Joins names into a list such as `n1, n2 and n3`. */
-export function joined(names: readonly string[]): string {
+export function joinNames(names: readonly string[]): string {
   const last = names.at(-1) ?? '';
   return names.length < 2 ? last : `${names.slice(0, -1).join(', ')} and ${last}`;
 }
 
 /** Escapes text so that it matches literally in a glob pattern. */
-export function escapedGlob(text: string): string {
+export function escapeGlob(text: string): string {
   return text.replaceAll(/[*?[\]\\]/g, String.raw`\$&`);
 }

@@ -1,0 +1,300 @@
+/**
+ * Builds the console's alarm, which has three parts: what is wrong, which clients are affected, and what to do. Each part's heading makes
+ * sense on its own, for a reader in a hurry.
+ */
+
+import type { ClusterStats, RequestsPage } from '../src/frontends/http/console/console-schemas.ts';
+import type { Member, RecentRequest, Readiness, ClusterSnapshot } from './cluster.ts';
+import { countFailed } from './failure-counts.ts';
+import { toDisplayName } from './key-names.ts';
+import { formatDuration, joinNames, pluralize, formatTime } from './format.ts';
+
+/** The failed requests of one client. */
+export interface AffectedClient {
+  readonly client: string;
+  /** The number of failures in each of the last 60 seconds, oldest first. */
+  readonly seconds: readonly number[];
+  readonly title: string;
+  readonly text: string;
+}
+
+export interface Incident {
+  readonly cause: { readonly title: string; readonly text: string };
+  readonly impact: {
+    readonly title: string;
+    readonly text: string;
+    readonly clients: readonly AffectedClient[];
+  };
+  readonly action: {
+    readonly title: string;
+    readonly text: string;
+    readonly command: string | undefined;
+    readonly followUp: string;
+  };
+  /** Links to the consoles of other nodes, shown while the node that served this page is unreachable. */
+  readonly otherNodes: readonly { readonly id: string; readonly url: string }[];
+}
+
+const minuteMs = 60_000;
+/** Failures are reported as ongoing if the latest failure is more recent than this. */
+const ongoingMs = 10_000;
+const clientsMax = 3;
+
+/** Advice by error code, for requests that fail although all nodes are up. */
+const advice: readonly (readonly [codes: RegExp, title: string, text: string])[] = [
+  [
+    /OVERLOADED|^BUSY/,
+    'Send fewer concurrent requests',
+    'The nodes are overloaded. For a lasting fix, add nodes or use faster disks.',
+  ],
+  [/DISK_FULL/, 'Free space on the disk', 'Reads and deletes still work.'],
+  [/DISK_|LOG_CORRUPT/, 'Check the disk', 'The node’s log shows the disk error.'],
+  [/CLOCK/, 'Synchronise the clocks', 'One node’s clock differs from the other nodes’ clocks.'],
+];
+
+/** Returns the alarm to show, or undefined if the cluster is healthy. */
+export function detectIncident(snapshot: ClusterSnapshot): Incident | undefined {
+  const { cluster, requests, isUnreachable } = snapshot;
+  if (isUnreachable) return describeUnreachableNode(snapshot);
+  if (cluster === undefined) return detectIncidentWithoutStats(snapshot);
+  const down = cluster.members.filter(({ state }) => state === 'down');
+  const count = requests.failed_last_minute;
+  if (down.length === 0 && cluster.remarks.length === 0 && count === 0) return undefined;
+  const impact = describeImpact(requests, cluster);
+  const otherNodes: Incident['otherNodes'] = [];
+  if (down.length > 0)
+    return { cause: describeDownNodes(cluster), impact, action: adviseRestart(cluster), otherNodes };
+  const [remark] = cluster.remarks;
+  if (remark !== undefined)
+    return {
+      cause: describeWarnings(cluster.remarks),
+      impact,
+      action: adviseNextStep(cluster.remarks),
+      otherNodes,
+    };
+  const [latest] = requests.failed;
+  const [, title = 'Look at the requests below', text = latest?.cause ?? ''] =
+    advice.find(([codes]) => codes.test(latest?.code ?? '')) ?? [];
+  const hasStopped = (latest?.at ?? 0) < Date.now() - ongoingMs;
+  return {
+    cause: {
+      title: hasStopped ? 'Requests have failed' : 'Requests are failing',
+      text: `All ${cluster.members.length} nodes are up. ${toSentence(latest?.cause ?? '')}`,
+    },
+    impact,
+    action: hasStopped
+      ? {
+          title: 'No action needed',
+          text: 'The failures have stopped. The outcome of each request is listed below.',
+          command: undefined,
+          followUp: '',
+        }
+      : { title, text, command: undefined, followUp: '' },
+    otherNodes,
+  };
+}
+
+/** Builds the alarm for a user without the monitor permission. Such a user is only advised to notify an operator. */
+function detectIncidentWithoutStats({ ready, requests }: ClusterSnapshot): Incident | undefined {
+  const failureTitle = ready === undefined ? '' : describeFailing(ready);
+  if (failureTitle === '' && requests.failed_last_minute === 0) return undefined;
+  return {
+    cause:
+      failureTitle === ''
+        ? { title: 'Requests have failed', text: toSentence(requests.failed[0]?.cause ?? '') }
+        : { title: failureTitle, text: 'Too few replicas are up.' },
+    impact: describeImpact(requests, undefined),
+    action: {
+      title: 'Tell an operator',
+      text: failureTitle === '' ? '' : toSentence(ready?.message ?? ''),
+      command: undefined,
+      followUp: '',
+    },
+    otherNodes: [],
+  };
+}
+
+/** Says whether reads, writes or both are failing. Returns an empty string if both work. */
+function describeFailing({ read, write }: Pick<Readiness, 'read' | 'write'>): string {
+  if (read) return write ? '' : 'Writes are failing';
+  return write ? 'Reads are failing' : 'Reads and writes are failing';
+}
+
+function describeUnreachableNode({ cluster, atMs }: ClusterSnapshot): Incident {
+  const localId = cluster?.id ?? 'This node';
+  const otherNodes = (cluster?.members ?? []).flatMap(({ id, url, state }) =>
+    id === localId || state === 'down' || url === null ? [] : [{ id, url }],
+  );
+  const member = cluster?.members.find(({ id }) => id === localId);
+  return {
+    cause: {
+      title: `${localId} is not responding`,
+      text: atMs === 0 ? '' : `This page shows its last known state, from ${formatTime(atMs)}.`,
+    },
+    impact: {
+      title: 'Clients must use other nodes',
+      text: 'Clients that know several nodes fail over automatically.',
+      clients: [],
+    },
+    action: {
+      title: `Start ${localId}`,
+      text: otherNodes.length === 0 ? '' : 'Until then, use the console of another node:',
+      command: member?.start ?? undefined,
+      followUp: '',
+    },
+    otherNodes,
+  };
+}
+
+function describeDownNodes({ members, quorum: { n, r, w }, read, write }: ClusterStats): Incident['cause'] {
+  const down = members.filter(({ state }) => state === 'down');
+  const up = members.filter(({ state }) => state !== 'down').map(({ id }) => id);
+  const shortestMs = Math.min(...down.map(({ silent_ms: ms }) => ms ?? Infinity));
+  const since =
+    Number.isFinite(shortestMs) && shortestMs >= 1_000 ? `Down for ${formatDuration(shortestMs)}. ` : '';
+  const failureTitle = describeFailing({ read, write });
+  const stillServing = `Reads and writes continue through ${joinNames(up)}.`;
+  // Warn if one more node failure would break the quorum. If there are more nodes than replicas, the answer depends on the key, so no
+  // warning is shown.
+  const isAtQuorumLimit = members.length <= n && up.length - 1 < Math.max(r, w) && up.length > 1;
+  const next = isAtQuorumLimit ? ' If one more node stops, requests will fail.' : '';
+  return {
+    title: `${joinNames(down.map(({ id }) => id))} ${down.length === 1 ? 'is' : 'are'} down`,
+    text: since + (failureTitle === '' ? stillServing + next : `${failureTitle}: too few replicas are up.`),
+  };
+}
+
+function adviseRestart({ members }: ClusterStats): Incident['action'] {
+  const down = members.filter(({ state }) => state === 'down');
+  const [first] = down;
+  const host = parseHost(first?.url ?? null);
+  const isRemote = host !== '' && !/^(?:127\.|localhost$|\[::1\])/.test(host);
+  return {
+    title: `Start ${joinNames(down.map(({ id }) => id))}`,
+    text: isRemote ? `Run this on ${host}, the host of ${first?.id}:` : '',
+    command:
+      down.flatMap(({ start }, at) => (at === 0 || !isRemote ? (start ?? []) : [])).join(' && ') || undefined,
+    followUp: `If it crashes again, check ${describeLogLocation(first)}.`,
+  };
+}
+
+/** Says where to find a node's log: the command that shows it, if known. */
+function describeLogLocation({ id, start }: Partial<Member> = {}): string {
+  if (start?.startsWith('npx') === true) return `“npx mini-dynamo logs ${id}”`;
+  return start?.includes('systemctl') === true ? '“journalctl -u mini-dynamo”' : 'its log';
+}
+
+function parseHost(url: string | null): string {
+  return url === null ? '' : new URL(url).hostname;
+}
+
+function describeWarnings(remarks: readonly string[]): Incident['cause'] {
+  const [first = ''] = remarks;
+  const [title = ''] = first.split(/[:.;](?= |$)/, 1);
+  const isShort = title.length < 50 && !/^\S+$/.test(title);
+  return {
+    title: isShort ? title : `${/^[\w-]+(?=:)/.exec(first)?.[0] ?? 'The cluster'} needs attention`,
+    text: remarks.join(' '),
+  };
+}
+
+function adviseNextStep(remarks: readonly string[]): Incident['action'] {
+  const next = remarks.map((remark) => /Next: (.+)$/.exec(remark)?.[1]).find((step) => step !== undefined);
+  return {
+    title: next === undefined ? 'Wait, or investigate' : toSentence(next).replace(/\.$/, ''),
+    text: next === undefined ? 'This usually clears up within a minute. If it persists, run:' : '',
+    command: next === undefined ? 'npx mini-dynamo status' : undefined,
+    followUp: '',
+  };
+}
+
+function describeImpact(page: RequestsPage, cluster: ClusterStats | undefined): Incident['impact'] {
+  const { failed, failed_last_minute: count } = page;
+  if (count === 0)
+    return {
+      title: 'No request failed in the last minute',
+      text: cluster?.read === true && cluster.write ? 'Clients are not affected.' : '',
+      clients: [],
+    };
+  const nowMs = Date.now();
+  const recent = failed.filter(({ at }) => at > nowMs - minuteMs);
+  const byClient = Map.groupBy(recent, ({ client }) => client);
+  const isLowerBound = count > recent.length && countFailed(page).isLowerBound;
+  const clients = [...byClient].sort(([, left], [, right]) => right.length - left.length);
+  return {
+    title: `${pluralize(count, 'request')} failed in the last minute`,
+    text:
+      clients.length > clientsMax
+        ? `See below for ${pluralize(clients.length - clientsMax, 'more client')}.`
+        : '',
+    clients: clients
+      .slice(0, clientsMax)
+      .map(([client, requests]) =>
+        describeAffectedClient(client, requests, cluster, { nowMs, isLowerBound }),
+      ),
+  };
+}
+
+function describeAffectedClient(
+  client: string,
+  requests: readonly RecentRequest[],
+  cluster: ClusterStats | undefined,
+  { nowMs, isLowerBound }: { readonly nowMs: number; readonly isLowerBound: boolean },
+): AffectedClient {
+  const seconds = Array.from({ length: 60 }, () => 0);
+  for (const { at } of requests) {
+    const second = 59 - Math.floor((nowMs - at) / 1_000);
+    if (second >= 0 && second < 60) seconds[second] = (seconds[second] ?? 0) + 1;
+  }
+  const writes = requests.filter(({ outcome }) => outcome !== 'Not read').length;
+  const kind = writes === 0 ? 'read' : writes === requests.length ? 'write' : 'request';
+  const isOngoing = requests.some(({ at }) => at > nowMs - ongoingMs);
+  const summary = `${isLowerBound ? 'At least ' : ''}${pluralize(requests.length, kind)} ${kind === 'read' ? 'of' : 'to'} ${describeKeys(requests)}`;
+  return {
+    client,
+    seconds,
+    title: isOngoing ? `${summary}, still failing.` : `${summary}. The failures have stopped.`,
+    text: (cluster && quorumAdvice(requests, cluster)) ?? describeOutcomes(requests),
+  };
+}
+
+/** Describes the keys that the requests accessed: a single key, a shared prefix, or the number of keys. */
+function describeKeys(requests: readonly RecentRequest[]): string {
+  const names = [
+    ...new Set(
+      requests.flatMap((request) =>
+        'key' in request || 'key_base64' in request ? toDisplayName(request) : [],
+      ),
+    ),
+  ];
+  const [first] = names;
+  if (first === undefined) return 'several keys';
+  if (names.length === 1) return first;
+  const branch = /^.*?[/:]/.exec(first)?.[0];
+  return branch !== undefined && names.every((name) => name.startsWith(branch))
+    ? branch
+    : `${names.length} keys`;
+}
+
+/** Advice for requests whose quorum is larger than the number of nodes that are up. */
+function quorumAdvice(requests: readonly RecentRequest[], { members }: ClusterStats): string | undefined {
+  const up = members.filter(({ state }) => state !== 'down').length;
+  const [, letter, count] = /[?&]([rw])=(\d+)/.exec(requests[0]?.request ?? '') ?? [];
+  if (count === undefined || Number(count) <= up) return undefined;
+  return `These requests require ${count} replicas, but only ${pluralize(up, 'node')} ${up === 1 ? 'is' : 'are'} up. With ${letter}=${up} they would succeed.`;
+}
+
+function describeOutcomes(requests: readonly RecentRequest[]): string {
+  const outcomes = [...new Set(requests.map(({ outcome }) => outcome))];
+  if (outcomes.length > 1) return 'The outcome of each request is listed below.';
+  const [outcome = ''] = outcomes;
+  const retryAdvice = outcome === 'Not applied' || outcome === 'Not read' ? ' Clients can try again.' : '';
+  return `${toSentence(outcome)}${retryAdvice}`;
+}
+
+function toSentence(text: string): string {
+  if (text === '') return '';
+  // Do not capitalise a node id.
+  const first = /^[a-z]+\d/.test(text) ? text.charAt(0) : text.charAt(0).toUpperCase();
+  return `${first}${text.slice(1)}${/[.!?]$/.test(text) ? '' : '.'}`;
+}
