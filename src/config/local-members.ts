@@ -11,7 +11,7 @@ import { join } from 'node:path';
 
 import type { ClusterRecord } from '../core/ring/cluster-record.ts';
 import { FileDisk } from '../platform/disk/file-disk.ts';
-import { ClusterFile, clusterIdIn, type ClusterState } from '../storage/node-files/cluster-file.ts';
+import { ClusterFile, clusterIdOf, type ClusterState } from '../storage/node-files/cluster-file.ts';
 import type { ClusterNode } from './cluster-node.ts';
 import { nodesOfRecord, type FileNodes } from './record-nodes.ts';
 
@@ -35,7 +35,7 @@ export async function localMembers(
   const listed = new Set<string>(file.nodes.map(folderOf));
   const ownStates = states.filter((_, index) => listed.has(folders[index] ?? ''));
   const own = newest(ownStates.map((state) => state?.record));
-  const clusterId = own?.id ?? ownStates.map(clusterIdIn).find((id) => id !== undefined);
+  const clusterId = own?.id ?? ownStates.map(clusterIdOf).find((id) => id !== undefined);
   const ofCluster = states
     .map((state) => state?.record)
     .filter((other) => other?.founding === (own?.founding ?? founding))

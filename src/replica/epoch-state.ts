@@ -156,8 +156,8 @@ export class EpochState {
     this.config = config;
     this.placement = placement;
     this.removed = removed;
-    store.followLevel(placement.level);
-    store.followExpiryHorizon(() => expiryHorizonMs({ nodeClock, placement, config }));
+    store.setLevel(placement.level);
+    store.setExpiryHorizon(() => expiryHorizonMs({ nodeClock, placement, config }));
     const authority = (this.authority = new PartitionAuthority({
       ...services,
       config,

@@ -143,7 +143,7 @@ export class NodeProcess {
       }
       const store = await environment.openStore();
       processClosers.add(() => store.close());
-      if (clusterFile.isDamaged) {
+      if (clusterFile.isCorrupt) {
         const message =
           'cluster.json is corrupt. This node will resync all its partitions, and may have forgotten its vote on a membership change';
         observer.log('warn', 'cluster-file.rejected', message);
@@ -178,7 +178,7 @@ export class NodeProcess {
       );
       const onPeersDropped = (peers: readonly NodeId[]): void =>
         rejectReplicaLoss(config, clusterFile.state, peers);
-      const knownPeers = await KnownPeers.open({ disk, members, observer, onGone: onPeersDropped });
+      const knownPeers = await KnownPeers.open({ disk, members, observer, onRemoved: onPeersDropped });
       processClosers.add(() => knownPeers.close());
       const process = new NodeProcess(environment, processClosers, { store, knownPeers, clusterFile });
       processClosers.add(() => process.#stopIncarnation());
@@ -252,7 +252,7 @@ export class NodeProcess {
         file,
         initialRecord,
         onRemoved: (reason) => void this.#leave(reason),
-        diskIdOf: (peer) => knownPeers.known(peer)?.log.generation,
+        diskIdOf: (peer) => knownPeers.get(peer)?.log.generation,
         adoptedId: () => cluster.id,
         onRecord: (next) => {
           cluster.follow(next);

@@ -25,7 +25,7 @@ const noIndexes: ReadonlySet<number> = new Set();
 const boundedRecordBytesMax = 64 * 1024;
 
 export interface ReplicaReadsOptions {
-  readonly store: Pick<Store, 'get' | 'recordBytes' | 'fingerprints' | 'findHinted' | 'cutoffFor'>;
+  readonly store: Pick<Store, 'get' | 'recordBytes' | 'fingerprints' | 'findHint' | 'cutoffFor'>;
   readonly partitions: number;
   readonly owns: (partition: number) => boolean;
   /** True if this node still has every write that it acknowledged in the partition. Called only for partitions that this node owns. */
@@ -145,7 +145,7 @@ export class ReplicaReads {
     stored: GatheredRecords,
   ): Promise<StoredRecord | undefined> {
     const { store } = this.#options;
-    const hinted = await store.findHinted(keyOf(key), key.token);
+    const hinted = await store.findHint(keyOf(key), key.token);
     // In a cache, a hint is kept until it is replayed, even if its version has since been evicted. Ignore such a hint.
     if (hinted !== undefined && hinted.wallMs > store.cutoffFor(hinted)) return hinted;
     // A fallback node without a hint must not reply "not found", because the replicas may hold a value.

@@ -280,7 +280,7 @@ export class RequestHandler {
       origin: replica.arrivals.encodeOrigin(path, from.id),
       hintFor,
       ageMsMax: ageMsMax === undefined ? undefined : ageMsMax + waitedMs,
-      path: path === 'handoff' && isReturning?.(from.id) === true ? 'return' : path,
+      path: path === 'handoff' && isReturning?.(from.id) === true ? 'hand-back' : path,
       waitedMs,
     } as const;
     const storing =

@@ -13,7 +13,7 @@ import { StoreError } from '../core/errors.ts';
 import { hasVoterMajority, createInitialRecord, type ClusterRecord } from '../core/ring/cluster-record.ts';
 import type { Disk } from '../ports/disk.ts';
 import { FormerMemberError } from '../replica/node-process.ts';
-import { ClusterFile, clusterIdIn } from '../storage/node-files/cluster-file.ts';
+import { ClusterFile, clusterIdOf } from '../storage/node-files/cluster-file.ts';
 import { nodeStatePath } from '../storage/node-files/node-state.ts';
 import { pageOf } from '../program/api-client/typed-request.ts';
 import type { AnswerTo } from '../program/api-client/routes.ts';
@@ -40,7 +40,7 @@ export async function checkCluster(disk: Disk, settings: ServeSettings): Promise
     others.map(({ address }) => pageOf(address, 'GET /debug/ring').catch(() => undefined)),
   );
   const isUsed = (await disk.list('')).some(({ name }) => name === nodeStatePath);
-  const clusterId = clusterIdIn(file.state) ?? joined?.id ?? (isUsed ? null : idOfMajority(rings));
+  const clusterId = clusterIdOf(file.state) ?? joined?.id ?? (isUsed ? null : idOfMajority(rings));
   const ofCluster = rings.map((ring) =>
     ring?.founding === record.founding && ring.cluster_id === clusterId ? ring : undefined,
   );

@@ -6,7 +6,7 @@
 import { StoreError } from '../core/errors.ts';
 import { FileDisk } from '../platform/disk/file-disk.ts';
 import { isTracingEnabled, startTracing } from '../platform/open-telemetry.ts';
-import { StoreCopies } from '../platform/disk/store-copies.ts';
+import { BackupSnapshots } from '../platform/disk/backup-snapshots.ts';
 import { SystemClock } from '../platform/system-clock.ts';
 import { SystemRandom } from '../platform/system-random.ts';
 import { zlibChecksum } from '../platform/zlib-checksum.ts';
@@ -16,7 +16,7 @@ import { NodeProcess } from '../replica/node-process.ts';
 import { StoreCaches } from '../storage/caches/store-caches.ts';
 import { convertClassicLevel } from './classic-level/conversion.ts';
 import { openLogStore } from '../storage/log-store.ts';
-import { segmentBytesOn } from '../storage/log/segment.ts';
+import { segmentBytesForDisk } from '../storage/log/segment.ts';
 import { refuseNewerFormats } from '../storage/recovery/format-check.ts';
 import { boundAddressOf, type Address } from '../program/address.ts';
 import { packageVersion } from '../program/version.ts';
@@ -59,7 +59,7 @@ export async function composeNode(settings: ServeSettings, options: ComposeOptio
   const tracing = isTracingEnabled(process.env)
     ? await startTracing({ id: config.id, version: packageVersion() }, observer)
     : undefined;
-  const copies = new StoreCopies(dataDirectory);
+  const copies = new BackupSnapshots(dataDirectory);
   const disk = new FileDisk({ root: dataDirectory, onLockLost: onFatal });
   const caches = new StoreCaches({ disk, clock, observer });
   const ports = new NodePorts({ settings, clock, random, observer, tracing, copies, caches });
@@ -106,7 +106,7 @@ export async function composeNode(settings: ServeSettings, options: ComposeOptio
     convertData: () => convertClassicLevel(storeOptions),
     openStore: async () =>
       await caches.open(
-        openLogStore({ ...storeOptions, segmentBytesMax: segmentBytesOn(await disk.sizeBytes()) }),
+        openLogStore({ ...storeOptions, segmentBytesMax: segmentBytesForDisk(await disk.sizeBytes()) }),
       ),
     createPorts: (life) => ports.of(life),
     addressesOf: (id) => {

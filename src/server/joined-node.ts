@@ -18,9 +18,9 @@ import type { ClusterRecord } from '../core/ring/cluster-record.ts';
 import { parseClusterRecord, serializeClusterRecord } from '../core/ring/cluster-record-json.ts';
 import { clusterIdHeader, supportedLevelHeader } from '../frontends/http/admin/joining-members.ts';
 import { FileDisk } from '../platform/disk/file-disk.ts';
-import { ClusterFile, clusterFilePath, clusterIdIn } from '../storage/node-files/cluster-file.ts';
+import { ClusterFile, clusterFilePath, clusterIdOf } from '../storage/node-files/cluster-file.ts';
 import { nodeStatePath } from '../storage/node-files/node-state.ts';
-import { publishFile } from '../storage/node-files/publish-file.ts';
+import { writeAtomically } from '../storage/node-files/atomic-write.ts';
 import { storageLimits } from '../storage/storage-limits.ts';
 import { CommandFailure } from '../program/command-failure.ts';
 import { tryToAsk } from '../program/api-client/typed-request.ts';
@@ -120,7 +120,7 @@ export async function joinCluster(
 /** The id of the cluster that a data directory belongs to; undefined for a new directory. */
 async function clusterIdOfFolder(dataDirectory: string): Promise<string | undefined> {
   const { state } = await ClusterFile.open(new FileDisk({ root: dataDirectory }));
-  return clusterIdIn(state) ?? (await readJoined(dataDirectory))?.record.id;
+  return clusterIdOf(state) ?? (await readJoined(dataDirectory))?.record.id;
 }
 
 /** Throws if a certificate file is missing, because the other members would then refuse the new member's connections. */
@@ -152,7 +152,7 @@ export async function keepJoined(
   const text = `{${fields.join(',\n')}}\n`;
   const disk = new FileDisk({ root: dataDirectory });
   await disk.makeDirectory('');
-  await publishFile(disk, joinedFileName, (file) => file.write([Buffer.from(text)], 0));
+  await writeAtomically(disk, joinedFileName, (file) => file.write([Buffer.from(text)], 0));
 }
 
 /** The names of the entries in a folder; empty if the folder does not exist. */

@@ -39,7 +39,7 @@ import { peerAddressOf } from '../platform/network/peer-channel.ts';
 import { TcpTransport } from '../platform/network/tcp-transport.ts';
 import { ClientTls } from '../platform/tls/client-tls.ts';
 import { TlsCredentials, type TlsCredentialsOptions } from '../platform/tls/tls-credentials.ts';
-import type { StoreCopies } from '../platform/disk/store-copies.ts';
+import type { BackupSnapshots } from '../platform/disk/backup-snapshots.ts';
 import { PeerTls } from '../platform/tls/peer-tls.ts';
 import { ProcessMeter } from '../platform/process-meter.ts';
 import type { Clock } from '../ports/clock.ts';
@@ -72,7 +72,7 @@ interface NodePortsOptions {
   readonly random: Random;
   readonly observer: Observer;
   readonly tracing: Tracing | undefined;
-  readonly copies: StoreCopies;
+  readonly copies: BackupSnapshots;
   readonly caches: StoreCaches;
 }
 
@@ -327,7 +327,7 @@ export class NodePorts {
 }
 
 async function figuresOf(
-  { meter, copies }: { readonly meter: ProcessMeter; readonly copies: StoreCopies },
+  { meter, copies }: { readonly meter: ProcessMeter; readonly copies: BackupSnapshots },
   version: string,
   ports: readonly SharedPort[],
 ): Promise<ProcessStats> {

@@ -19,7 +19,12 @@ import * as z from 'zod';
 
 import { diskError, errnoOf } from '../platform/disk/disk-error.ts';
 import { FileDisk } from '../platform/disk/file-disk.ts';
-import { isPidReused, isRunning, ownIdentity, sharesPids } from '../platform/disk/process-identity.ts';
+import {
+  isPidReused,
+  isRunning,
+  currentProcessIdentity,
+  sharesPidNamespace,
+} from '../platform/disk/process-identity.ts';
 import { withReserve } from '../storage/node-files/reserve.ts';
 import { formatAddress, type Address } from '../program/address.ts';
 
@@ -54,7 +59,7 @@ export async function writePidFile(
 ): Promise<void> {
   await mkdir(dataDirectory, { recursive: true });
   const content: RunningProcess & Pick<Address, 'tls'> = {
-    ...ownIdentity(),
+    ...currentProcessIdentity(),
     startMark: await startMarkOf(process.pid),
     folder: await folderMark(dataDirectory),
     address: formatAddress(address),
@@ -113,7 +118,7 @@ async function folderMark(path: string): Promise<string> {
 
 /** Whether the process is still running, even if it has removed its pid file. Another process that reuses the pid does not match. */
 export async function stillRuns(found: RunningProcess): Promise<boolean> {
-  if (!sharesPids(found.realm, ownIdentity().realm) || !isRunning(found)) return false;
+  if (!sharesPidNamespace(found.realm, currentProcessIdentity().realm) || !isRunning(found)) return false;
   // The mark is empty on Linux, and wherever the system command failed when the file was written.
   return found.startMark === ''
     ? !(await isPidReused(found))

@@ -23,7 +23,7 @@ import { StoreError } from '../core/errors.ts';
 import { FileDisk } from '../platform/disk/file-disk.ts';
 import { SystemClock } from '../platform/system-clock.ts';
 import { loadNodeState } from '../storage/node-files/node-state.ts';
-import { publishFile } from '../storage/node-files/publish-file.ts';
+import { writeAtomically } from '../storage/node-files/atomic-write.ts';
 import {
   formatAddress,
   localAddressOf,
@@ -189,7 +189,7 @@ async function writeNodesFile(
   const text = JSON.stringify({ nodes, ...quorumFor(nodes.length), ...settings }, undefined, 2);
   const checkedSettings = parseNodesFile(text, path);
   await disk.makeDirectory('');
-  await publishFile(disk, nodesFileName, (file) => file.write([Buffer.from(`${text}\n`)], 0));
+  await writeAtomically(disk, nodesFileName, (file) => file.write([Buffer.from(`${text}\n`)], 0));
   return checkedSettings;
 }
 

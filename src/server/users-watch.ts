@@ -8,7 +8,7 @@
 import { errorMessageOf } from '../core/errors.ts';
 import type { Access } from '../frontends/access/access.ts';
 import { Users } from '../frontends/access/users.ts';
-import { isReplacedOutside, stampOf } from '../platform/file-stamp.ts';
+import { isStaleBindMount, fingerprintFiles } from '../platform/file-fingerprint.ts';
 import type { Clock } from '../ports/clock.ts';
 import type { Observer } from '../ports/observer.ts';
 import type { UsersSettings } from '../config/cluster-settings.ts';
@@ -61,9 +61,9 @@ export class UsersWatch {
   /** Reads the users if a file has changed. Never rejects. */
   async look(): Promise<void> {
     const { nodesFile } = this.#options;
-    const stamp = stampOf([nodesFile, this.#path]);
+    const stamp = fingerprintFiles([nodesFile, this.#path]);
     if (stamp === this.#stamp) {
-      const replaced = [nodesFile, this.#path].find(isReplacedOutside);
+      const replaced = [nodesFile, this.#path].find(isStaleBindMount);
       if (replaced === undefined) return;
       return this.#complain(
         `${replaced} was replaced outside this container, which still sees the old file: ` +

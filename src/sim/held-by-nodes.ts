@@ -69,7 +69,7 @@ export function sumsOf(cluster: SimCluster, partitions: number): SumsOfPartition
   return Array.from({ length: partitions }, (_, partition) => ({
     partition,
     sums: cluster.placement.replicaIds(partition).flatMap((owner) => {
-      const sum = cluster.nodes.find(({ id }) => id === owner)?.store?.partitionSum(partition);
+      const sum = cluster.nodes.find(({ id }) => id === owner)?.store?.partitionHash(partition);
       return sum === undefined ? [] : [{ node: owner, sum }];
     }),
   }));

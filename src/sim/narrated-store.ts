@@ -66,8 +66,8 @@ export function narratedStore(node: NodeId, store: Store, { narrator, traceLog }
       told(store.removeRecord(record), () =>
         tell(record.key, `${describeVersion(record.version)} removed: this node is not a replica`),
       ),
-    replaceDamaged: (damaged, records) =>
-      told(store.replaceDamaged(damaged, records), (isReplaced) => {
+    replaceCorrupt: (damaged, records) =>
+      told(store.replaceCorrupt(damaged, records), (isReplaced) => {
         for (const { key, version } of isReplaced ? records : []) {
           tell(key, `${describeVersion(version)} replaced a corrupt version from ${damaged.wallMs}`);
         }

@@ -97,7 +97,7 @@ export class SimulatedClient {
         };
       }
       case 'missing':
-        return { ...nothing, kind: 'missing', context: contextOf(outcome.digest?.dot) };
+        return { ...nothing, kind: 'missing', context: contextOf(outcome.fingerprint?.dot) };
       case 'unavailable':
         return { ...nothing, kind: 'unavailable', code: outcome.code };
       default:

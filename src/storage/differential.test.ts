@@ -156,10 +156,10 @@ async function apply(store: ModelledStore, change: Change): Promise<unknown> {
 
 /** The comparable content of one key. */
 async function keyContent(store: ModelledStore, { key, token }: StoredRecord): Promise<unknown> {
-  const held = await store.get(key, token);
+  const stored = await store.get(key, token);
   const digest = await store.digest(key, token);
-  const hinted = await store.findHinted(key, token);
-  return [textOf(held), digest === undefined ? undefined : digestOf(digest), textOf(hinted)];
+  const hinted = await store.findHint(key, token);
+  return [textOf(stored), digest === undefined ? undefined : digestOf(digest), textOf(hinted)];
 }
 
 async function contentUnder(store: ModelledStore, drafts: readonly Draft[]): Promise<unknown> {
@@ -182,14 +182,14 @@ async function contentOf(store: ModelledStore): Promise<unknown> {
 
 /** The sums of a store, checked against its content, and the versions in them. */
 async function sumsOf(store: ModelledStore): Promise<object> {
-  const sums = Array.from({ length: 16 }, (_, partition) => store.partitionSum(partition));
+  const sums = Array.from({ length: 16 }, (_, partition) => store.partitionHash(partition));
   for (const [partition, sum] of sums.entries()) {
     assert.deepEqual(sum, await sumOfScan(store, { partition }), `the sum of partition ${partition}`);
   }
   const { versions } = await store.listVersions(wholeRing, 1_000);
   return {
     sums,
-    ofEarly: await store.sumRanges([wholeRing], 6),
+    ofEarly: await store.hashRanges([wholeRing], 6),
     versions: versions.toSorted(
       (left, right) => compareTokens(left.token, right.token) || left.checksum - right.checksum,
     ),

@@ -22,7 +22,7 @@ import {
 import { endsBeforeCut } from '../../test/support/storage/power-cut.ts';
 import { assertHeld, recordOf } from '../../test/support/storage/store-contract-records.ts';
 import type { LogStore } from './log-store.ts';
-import { keepReserve } from './node-files/reserve.ts';
+import { replenishReserve } from './node-files/reserve.ts';
 import { storageLimits } from './storage-limits.ts';
 import type { MergeResult } from './store.ts';
 
@@ -40,7 +40,7 @@ class FullDisk {
   }
 
   async open(): Promise<LogStore> {
-    await keepReserve(this.disk);
+    await replenishReserve(this.disk);
     const clock = { ...testClock, monotonicNow: () => this.nowMs };
     return await openTestStore(this.disk.session(), { ...small, clock });
   }
@@ -49,7 +49,7 @@ class FullDisk {
   async beat(store: LogStore, count = 1): Promise<void> {
     for (let beat = 0; beat < count && store.status().state !== 'open'; beat++) {
       this.nowMs += 6_000;
-      await store.tryDisk();
+      await store.probeDisk();
     }
   }
 }

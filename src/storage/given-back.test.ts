@@ -63,8 +63,8 @@ test('records survive compaction, hinting and checkpoints that use large buffers
     assert.deepEqual(await wholeSum(opened), sum);
     for (const key of keys) {
       const { key: bytes, token, bytes: expected } = recordOf({ key, wallMs: 2, value: key });
-      const held = await opened.get(bytes, token);
-      assert.ok(held !== undefined && Buffer.compare(held.bytes, expected) === 0, key);
+      const stored = await opened.get(bytes, token);
+      assert.ok(stored !== undefined && Buffer.compare(stored.bytes, expected) === 0, key);
     }
   };
   await store.compactNow();

@@ -54,17 +54,19 @@ class Guarantees {
 
   async check(store: LogStore): Promise<void> {
     for (const [name, record] of this.newest) {
-      const held = await store.get(record.key, record.token);
-      assert.ok(held !== undefined, 'an acknowledged record is there');
-      const written = this.begun.get(name)?.find((other) => other.version.checksum === held.version.checksum);
-      assert.deepEqual(Buffer.from(held.bytes), Buffer.from(written?.bytes ?? []));
-      assert.ok(held.version.dot.wallMs >= record.version.dot.wallMs, 'and it is not an older one');
+      const stored = await store.get(record.key, record.token);
+      assert.ok(stored !== undefined, 'an acknowledged record is there');
+      const written = this.begun
+        .get(name)
+        ?.find((other) => other.version.checksum === stored.version.checksum);
+      assert.deepEqual(Buffer.from(stored.bytes), Buffer.from(written?.bytes ?? []));
+      assert.ok(stored.version.dot.wallMs >= record.version.dot.wallMs, 'and it is not an older one');
     }
     const hints = await store.readHints(target, 1_000);
-    const held = new Set(hints.map((hint) => keyText(hint.key)));
+    const stored = new Set(hints.map((hint) => keyText(hint.key)));
     for (const [name, state] of this.hints) {
-      if (state === 'kept') assert.ok(held.has(name), 'an acknowledged hint is there');
-      if (state === 'dropped') assert.ok(!held.has(name), 'a dropped hint is gone');
+      if (state === 'kept') assert.ok(stored.has(name), 'an acknowledged hint is there');
+      if (state === 'dropped') assert.ok(!stored.has(name), 'a dropped hint is gone');
     }
     const status = store.status();
     assert.equal(status.lossReason, 'fresh', JSON.stringify(status.quarantined));
@@ -161,8 +163,8 @@ describe('a power cut', () => {
       cut.beforeOperation = undefined;
       const store = await openTestStore(cut.session(), relaxed);
       for (const record of synced.values()) {
-        const held = await store.get(record.key, record.token);
-        assert.ok(held !== undefined && held.version.dot.wallMs >= record.version.dot.wallMs);
+        const stored = await store.get(record.key, record.token);
+        assert.ok(stored !== undefined && stored.version.dot.wallMs >= record.version.dot.wallMs);
       }
       await store.close();
     }

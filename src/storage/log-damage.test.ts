@@ -79,20 +79,20 @@ async function assertHolds(store: LogStore, log: WrittenLog, intact: number): Pr
       versions.push(record);
       written.set(keyText(record.key), versions);
       if (position >= intact) continue;
-      const held = await store.get(record.key, record.token);
-      assert.ok(held !== undefined && held.version.dot.wallMs >= record.version.dot.wallMs);
+      const stored = await store.get(record.key, record.token);
+      assert.ok(stored !== undefined && stored.version.dot.wallMs >= record.version.dot.wallMs);
     }
   }
   for (const versions of written.values()) {
     const [first] = versions;
     assert.ok(first !== undefined);
-    const held = await Promise.resolve(store.get(first.key, first.token)).catch((error: unknown) => {
+    const stored = await Promise.resolve(store.get(first.key, first.token)).catch((error: unknown) => {
       assert.equal(errorCodeOf(error), 'RECORD_CORRUPT');
       return undefined;
     });
-    if (held === undefined) continue;
-    const original = versions.find((version) => version.version.dot.wallMs === held.version.dot.wallMs);
-    assert.deepEqual(Buffer.from(held.bytes), Buffer.from(original?.bytes ?? []));
+    if (stored === undefined) continue;
+    const original = versions.find((version) => version.version.dot.wallMs === stored.version.dot.wallMs);
+    assert.deepEqual(Buffer.from(stored.bytes), Buffer.from(original?.bytes ?? []));
   }
 }
 
@@ -176,21 +176,21 @@ describe('a flipped bit', () => {
       disk.corrupt(firstSegment, offset, 1 << (offset % 8));
       const store = await openTestStore(disk.session());
       const status = store.status();
-      const damaged = extents.findIndex((extent) => offset < extent.end);
-      await assertHolds(store, log, offset < segmentHeaderBytes ? log.batches.length : damaged);
-      const from = offset < segmentHeaderBytes ? 0 : (extents[damaged]?.offset ?? 0);
+      const corrupt = extents.findIndex((extent) => offset < extent.end);
+      await assertHolds(store, log, offset < segmentHeaderBytes ? log.batches.length : corrupt);
+      const from = offset < segmentHeaderBytes ? 0 : (extents[corrupt]?.offset ?? 0);
       const named = status.quarantined.filter((range) => range.file === firstSegment);
       assert.ok(
         named.some((range) => range.offset >= from && range.offset <= offset),
         `offset ${offset} is named: ${JSON.stringify(status.quarantined)}`,
       );
-      const isLast = damaged === extents.length - 1;
+      const isLast = corrupt === extents.length - 1;
       if (!isLast) {
         // A batch in the middle costs at most the entry that was hit.
         assert.ok(status.keys >= log.batches.length, `offset ${offset}: ${status.keys} keys`);
         assert.equal(
           status.lossReason,
-          offset >= segmentHeaderBytes && isInEntry(extents, damaged, offset) ? 'damaged' : 'fresh',
+          offset >= segmentHeaderBytes && isInEntry(extents, corrupt, offset) ? 'damaged' : 'fresh',
         );
       }
       assert.ok(disk.paths().some((path) => path.startsWith('quarantine/log_')));
@@ -210,14 +210,14 @@ describe('a flipped bit', () => {
       flipped.corrupt(firstSegment, offset, 0x10);
       const opened = await openTestStore(flipped.session());
       for (const record of records) {
-        const held = await Promise.resolve(opened.get(record.key, record.token)).catch((error: unknown) => {
+        const stored = await Promise.resolve(opened.get(record.key, record.token)).catch((error: unknown) => {
           assert.equal(errorCodeOf(error), 'RECORD_CORRUPT');
           const [range] = opened.status().quarantined;
           assert.equal(range?.file, firstSegment);
           assert.ok(range.offset <= offset && offset < range.offset + range.bytes);
           return undefined;
         });
-        if (held !== undefined) assert.deepEqual(Buffer.from(held.bytes), Buffer.from(record.bytes));
+        if (stored !== undefined) assert.deepEqual(Buffer.from(stored.bytes), Buffer.from(record.bytes));
         else assert.equal((await opened.merge(record)).changed, true);
         assert.deepEqual(
           Buffer.from((await opened.get(record.key, record.token))?.bytes ?? []),

@@ -70,15 +70,15 @@ describe('a full disk', () => {
       });
       await store.merge(recordOf({ key: `short ${round}` }));
       clock.nowMs += 10_000;
-      await store.tryDisk();
+      await store.probeDisk();
       assert.equal(store.status().state, 'full');
     }
     const paths = disk.paths().filter((path) => path !== 'reserve');
     disk.capacityBytes = Number.POSITIVE_INFINITY;
-    await store.tryDisk();
+    await store.probeDisk();
     assert.equal(store.status().state, 'full', 'an attempt every few seconds is enough');
     clock.nowMs += 10_000;
-    await Promise.all([store.tryDisk(), store.tryDisk()]);
+    await Promise.all([store.probeDisk(), store.probeDisk()]);
     assert.deepEqual([store.status().state, store.status().reason], ['open', '']);
     assert.deepEqual(
       disk.paths().filter((path) => path !== 'reserve'),
@@ -103,7 +103,7 @@ describe('a full disk', () => {
     const states = [];
     for (let trial = 0; trial < 3; trial++) {
       clock.nowMs += 10_000;
-      await store.tryDisk();
+      await store.probeDisk();
       states.push(store.status().state);
     }
     assert.deepEqual(states, ['full', 'open', 'open']);
@@ -346,12 +346,12 @@ describe('a failing read', () => {
     await assert.rejects(Promise.resolve(store.get(newest.key, newest.token)), { code: 'DISK_READ_FAILED' });
     const partition = partitionOf(newest.token, 16);
     assert.equal(
-      store.partitionSum(partition).count,
+      store.partitionHash(partition).count,
       0,
       'other replicas are not told of what can not be read',
     );
     assert.equal((await store.merge(older)).changed, false);
-    assert.equal(store.partitionSum(partition).count, 1);
+    assert.equal(store.partitionHash(partition).count, 1);
   });
 
   test('is forgotten when the record is read, even if the failed read was part of a merge', async () => {
@@ -361,12 +361,12 @@ describe('a failing read', () => {
     const readAgain = disk.failNext({ operation: 'read', times: Infinity });
     const older = recordOf({ key: longKey, wallMs: 1_000 });
     const result = await store.merge(older);
-    assert.ok(!result.changed && result.isDamaged === true);
+    assert.ok(!result.changed && result.isCorrupt === true);
     readAgain();
     const partition = partitionOf(expiring.token, 16);
-    assert.equal(store.partitionSum(partition).count, 0);
+    assert.equal(store.partitionHash(partition).count, 0);
     await assertHeld(store, expiring);
-    assert.equal(store.partitionSum(partition).count, 1);
+    assert.equal(store.partitionHash(partition).count, 1);
   });
 
   test('is forgotten when the record is read after a restart', async () => {
@@ -378,9 +378,9 @@ describe('a failing read', () => {
     await store.close();
     const restarted = await openTestStore(disk.session());
     const partition = partitionOf(record.token, 16);
-    assert.equal(restarted.partitionSum(partition).count, 0);
+    assert.equal(restarted.partitionHash(partition).count, 0);
     await assertHeld(restarted, record);
-    assert.equal(restarted.partitionSum(partition).count, 1);
+    assert.equal(restarted.partitionHash(partition).count, 1);
   });
 
   test('while merging keeps the newer version', async () => {

@@ -35,12 +35,12 @@ async function mergeAll(store: LogStore, records: readonly StoredRecord[]): Prom
   for (const record of records) await store.merge(record);
 }
 
-async function countHeld(store: LogStore, records: readonly StoredRecord[]): Promise<number> {
+async function countStored(store: LogStore, records: readonly StoredRecord[]): Promise<number> {
   let count = 0;
   for (const record of records) {
-    const held = await store.get(record.key, record.token);
-    if (held === undefined) continue;
-    assert.deepEqual(Buffer.from(held.bytes), Buffer.from(record.bytes));
+    const stored = await store.get(record.key, record.token);
+    if (stored === undefined) continue;
+    assert.deepEqual(Buffer.from(stored.bytes), Buffer.from(record.bytes));
     count++;
   }
   return count;
@@ -70,7 +70,7 @@ describe('corruption in a finished segment', () => {
     const [, second = ''] = segmentPaths(disk);
     disk.corrupt(second, segmentHeaderBytes + batchHeaderBytes + 60, 0xff);
     const store = await openTestStore(disk.session(), { segmentBytesMax: 600 });
-    assert.equal(await countHeld(store, records), records.length - 1);
+    assert.equal(await countStored(store, records), records.length - 1);
     assert.ok(store.status().quarantined.every((range) => range.file === second));
     assert.equal(store.status().lossReason, 'damaged');
     assert.ok(disk.paths().some((path) => path.startsWith('quarantine/log_')));
@@ -93,7 +93,7 @@ describe('corruption in a finished segment', () => {
       const path = segmentPaths(disk).at(position) ?? '';
       for (let offset = 0; offset < segmentHeaderBytes; offset++) disk.corrupt(path, offset, 0xa5);
       const store = await openTestStore(disk.session(), { segmentBytesMax: 600 });
-      assert.equal(await countHeld(store, records), records.length);
+      assert.equal(await countStored(store, records), records.length);
       assert.deepEqual(
         store.status().quarantined.map(({ file, offset, bytes }) => ({ file, offset, bytes })),
         [{ file: path, offset: 0, bytes: segmentHeaderBytes }],
@@ -111,7 +111,7 @@ describe('corruption in a finished segment', () => {
     const length = disk.readNow(second)?.length ?? 0;
     disk.truncateNow(second, length - 1);
     const store = await openTestStore(disk.session(), { segmentBytesMax: 600 });
-    assert.equal(await countHeld(store, records), records.length - 1);
+    assert.equal(await countStored(store, records), records.length - 1);
     assert.equal(store.status().lossReason, 'damaged');
   });
 
@@ -125,7 +125,7 @@ describe('corruption in a finished segment', () => {
     assert.equal(segmentPaths(disk).length, 3, 'each batch fills a segment');
     disk.corrupt(first, segmentHeaderBytes + batchHeaderBytes + 60, 0xff);
     const restarted = await openTestStore(disk.session(), { segmentBytesMax: 600 });
-    assert.equal(await countHeld(restarted, batches.flat()), 11);
+    assert.equal(await countStored(restarted, batches.flat()), 11);
     assert.equal(restarted.status().lossReason, 'damaged');
   });
 
@@ -142,11 +142,11 @@ describe('corruption in a finished segment', () => {
     await store.merge(recordOf({ key: 'behind' }));
     disk.crash();
     disk.corrupt(first, segmentHeaderBytes + 4, 0xff);
-    const damaged = await openTestStore(disk.session());
+    const corrupt = await openTestStore(disk.session());
     const stolen = recordOf({ key: 'forged 0' });
-    assert.equal(await damaged.get(stolen.key, stolen.token), undefined);
+    assert.equal(await corrupt.get(stolen.key, stolen.token), undefined);
     const behind = recordOf({ key: 'behind' });
-    assert.ok((await damaged.get(behind.key, behind.token)) !== undefined);
+    assert.ok((await corrupt.get(behind.key, behind.token)) !== undefined);
   });
 });
 
@@ -192,8 +192,8 @@ describe('a missing segment', () => {
       const disk = await severalSegments(records);
       disk.removeNow(segmentPaths(disk)[position] ?? '');
       const store = await openTestStore(disk.session(), { segmentBytesMax: 600 });
-      const held = await countHeld(store, records);
-      assert.ok(held > 0 && held < records.length);
+      const stored = await countStored(store, records);
+      assert.ok(stored > 0 && stored < records.length);
       assert.equal(store.status().lossReason, 'damaged', `segment ${position}`);
       assert.match(store.status().quarantined[0]?.reason ?? '', /entries are missing before this segment/);
     }
@@ -227,7 +227,7 @@ describe('a checkpoint', () => {
     const [first = '', second = ''] = segmentPaths(disk);
     assert.deepEqual([reads.get(first), reads.get(second)], [1, 1], 'no more than their headers');
     assert.ok((reads.get(segmentPaths(disk).at(-1) ?? '') ?? 0) > 1);
-    assert.equal(await countHeld(opened, [...records, ...tail]), 35);
+    assert.equal(await countStored(opened, [...records, ...tail]), 35);
   });
 
   test('with any bit changed is set aside, and the index rebuilt from the log', async () => {
@@ -244,7 +244,7 @@ describe('a checkpoint', () => {
       for (const [name, bytes] of files) copy.writeNow(name, bytes);
       copy.corrupt(path, offset, 1 << (offset % 8));
       const opened = await openTestStore(copy.session(), { partitions: 4 });
-      assert.equal(await countHeld(opened, records), records.length, `offset ${offset}`);
+      assert.equal(await countStored(opened, records), records.length, `offset ${offset}`);
       assert.equal(opened.hints()[0]?.count, 1);
       assert.equal(opened.status().lossReason, 'fresh');
     }
@@ -266,11 +266,11 @@ describe('a checkpoint', () => {
     const path = segmentPaths(disk)[0] ?? '';
     disk.corrupt(path, (disk.readNow(path)?.length ?? 0) - 1, 1);
     const restarted = await openTestStore(disk.session());
-    assert.equal(await countHeld(restarted, [before, after]), 1);
+    assert.equal(await countStored(restarted, [before, after]), 1);
     assert.equal(restarted.status().keys, 1);
     assert.equal(restarted.status().lossReason, 'damaged', 'the checkpoint vouches that it had been durable');
     await restarted.merge(after);
-    assert.equal(await countHeld(restarted, [before, after]), 2);
+    assert.equal(await countStored(restarted, [before, after]), 2);
   });
 
   test('does not refer to a segment that has no batch yet', async () => {
@@ -301,7 +301,7 @@ describe('a checkpoint', () => {
     await store.close();
     const warnings: string[] = [];
     const opened = await openTestStore(disk.session(), { partitions: 4, observer: warningsTo(warnings) });
-    assert.equal(await countHeld(opened, recordsOf(20)), 20);
+    assert.equal(await countStored(opened, recordsOf(20)), 20);
     assert.match(warnings[0] ?? '', /rejected checkpoint 1; rebuilding the index .*unexpected table 4/);
   });
 
@@ -357,8 +357,8 @@ describe('a log of commit faf497c with `.hint` files (test/fixtures/segment-hint
       const store = await openTestStore(disk.session());
       for (let index = 0; index < 12; index++) {
         const { key, token } = recordOf({ key: `key-${index}` });
-        const held = await store.get(key, token);
-        const text = new TextDecoder().decode(held?.version.value);
+        const stored = await store.get(key, token);
+        const text = new TextDecoder().decode(stored?.version.value);
         assert.equal(text, index % 3 === 0 ? 'second' : 'first');
       }
       const hints = await store.readHints(n2, 10);
@@ -434,13 +434,13 @@ describe('a start', () => {
         };
         await refuseNewerFormats(disk.session());
         const store = await openTestStore(disk.session());
-        const held = await countHeld(store, records);
-        assert.ok(held > records.length / 2 && held < records.length);
+        const stored = await countStored(store, records);
+        assert.ok(stored > records.length / 2 && stored < records.length);
         assert.equal(store.status().lossReason, 'damaged');
         const later = recordOf({ key: 'later' });
         await store.merge(later);
         disk.crash();
-        assert.equal(await countHeld(await openTestStore(disk.session()), [later]), 1);
+        assert.equal(await countStored(await openTestStore(disk.session()), [later]), 1);
       });
     }
   }
@@ -458,7 +458,7 @@ describe('a start', () => {
     await (await openTestStore(disk.session())).merge(after);
     disk.crash();
     const store = await openTestStore(disk.session());
-    assert.equal(await countHeld(store, [before, after]), 2);
+    assert.equal(await countStored(store, [before, after]), 2);
   });
 
   test('creates no segment before the end of a checkpoint whose last segment was abandoned', async () => {
@@ -475,10 +475,10 @@ describe('a start', () => {
     await (await openTestStore(disk.session())).merge(second);
     disk.crash();
     const store = await openTestStore(disk.session());
-    assert.equal(await countHeld(store, [first, second]), 2);
+    assert.equal(await countStored(store, [first, second]), 2);
     await store.merge(third);
     disk.crash();
-    assert.equal(await countHeld(await openTestStore(disk.session()), records), 3);
+    assert.equal(await countStored(await openTestStore(disk.session()), records), 3);
   });
 
   test('continues the sequence numbers of the log', async () => {

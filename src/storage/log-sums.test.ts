@@ -63,13 +63,13 @@ const compactsAndRots: readonly Step[] = [
 /** Flips a bit of the entry of a key, wherever it is in the log. */
 async function rot(harness: LogStoreHarness, store: LogStore, key: number, at: number): Promise<boolean> {
   const { key: bytes, token } = recordOf({ key: keys[key] ?? '' });
-  const held = await Promise.resolve(store.get(bytes, token)).catch(() => undefined);
-  if (held === undefined) return false;
+  const stored = await Promise.resolve(store.get(bytes, token)).catch(() => undefined);
+  if (stored === undefined) return false;
   for (const path of harness.disk.paths().filter((each) => each.endsWith('.seg'))) {
     const content = Buffer.from(harness.disk.readNow(path) ?? []);
-    const offset = content.lastIndexOf(Buffer.from(held.bytes));
+    const offset = content.lastIndexOf(Buffer.from(stored.bytes));
     if (offset < 0) continue;
-    harness.disk.corrupt(path, offset + (at % held.bytes.length), 1 << (at % 8));
+    harness.disk.corrupt(path, offset + (at % stored.bytes.length), 1 << (at % 8));
     return true;
   }
   return false;
@@ -78,9 +78,9 @@ async function rot(harness: LogStoreHarness, store: LogStore, key: number, at: n
 /** All readable keys, and the number of unreadable ones. */
 async function readable(
   store: LogStore,
-): Promise<{ readonly records: readonly StoredRecord[]; readonly damaged: number }> {
+): Promise<{ readonly records: readonly StoredRecord[]; readonly corrupt: number }> {
   const records: StoredRecord[] = [];
-  let damaged = 0;
+  let corrupt = 0;
   for (const each of keys) {
     const { key, token } = recordOf({ key: each });
     try {
@@ -88,10 +88,10 @@ async function readable(
       if (record !== undefined) records.push(record);
     } catch (error) {
       assert.equal(errorCodeOf(error), 'RECORD_CORRUPT');
-      damaged++;
+      corrupt++;
     }
   }
-  return { records, damaged };
+  return { records, corrupt };
 }
 
 function sumOf(records: readonly StoredRecord[]): RangeHash {
@@ -121,10 +121,10 @@ async function check(store: LogStore): Promise<number> {
 }
 
 async function checkNow(store: LogStore): Promise<number> {
-  const { records, damaged } = await readable(store);
+  const { records, corrupt } = await readable(store);
   const sum = sumOf(records);
   assert.deepEqual(await wholeSum(store), sum);
-  const counts = Array.from({ length: 16 }, (_, partition) => store.partitionSum(partition).count);
+  const counts = Array.from({ length: 16 }, (_, partition) => store.partitionHash(partition).count);
   assert.equal(
     counts.reduce((total, count) => total + count),
     sum.count,
@@ -139,11 +139,11 @@ async function checkNow(store: LogStore): Promise<number> {
     page.records.map((record) => keyText(record.key)).toSorted(),
     records.map((record) => keyText(record.key)).toSorted(),
   );
-  return damaged;
+  return corrupt;
 }
 
 test('the sums hold exactly the readable versions, through rot, crashes and compactions', async () => {
-  let damagedMax = 0;
+  let corruptMax = 0;
   let compactions = 0;
   const take = async (harness: LogStoreHarness, store: LogStore, step: Step): Promise<LogStore> => {
     switch (step.kind) {
@@ -176,7 +176,7 @@ test('the sums hold exactly the readable versions, through rot, crashes and comp
         for (const step of steps) {
           store = await take(harness, store, step);
           compactions = Math.max(compactions, store.status().compactions);
-          damagedMax = Math.max(damagedMax, await check(store));
+          corruptMax = Math.max(corruptMax, await check(store));
         }
         // A replica with all records repairs every key.
         await Promise.all(keys.map((key) => store.merge(recordOf({ key, wallMs: 41, value: 'healed' }))));
@@ -191,7 +191,7 @@ test('the sums hold exactly the readable versions, through rot, crashes and comp
     },
   );
   await fc.assert(property, { numRuns: 30, examples: [[[...compactsAndRots]]] });
-  assert.ok(damagedMax > 1, 'some run has several corrupt keys at once');
+  assert.ok(corruptMax > 1, 'some run has several corrupt keys at once');
   assert.ok(compactions > 0, 'some run compacts');
 });
 

@@ -9,7 +9,7 @@ import { encodeRecord, type StoredRecord } from '../core/record/record.ts';
 import { createPartitioner, slotOf, type Partitioner } from '../core/ring/partitioner.ts';
 import { compareTokens } from '../core/ring/token.ts';
 import type { Disk } from '../ports/disk.ts';
-import { homeOf, slotWords } from './index/index-slot.ts';
+import { homeOffset, slotWords } from './index/index-slot.ts';
 import { LogIndex } from './index/log-index.ts';
 import { EntryReader } from './log/entry-reader.ts';
 import { SegmentTable } from './log/segment.ts';
@@ -77,15 +77,15 @@ test('hints in many partitions are read in token order, also after a restart', a
 
 test('keys that share one slot stay near their home slots in the tables of records, promises and hints', () => {
   const partitioner = createPartitioner(slots);
-  const reader = new EntryReader({ checksum: crc32, partitioner, onDamage: () => undefined });
+  const reader = new EntryReader({ checksum: crc32, partitioner, onCorruption: () => undefined });
   const index = new LogIndex({ segments: new SegmentTable(), reader, ...slots });
   const tokens = Array.from({ length: 20_000 }, (_, number) => partitioner.tokenOf(keyInSlotZero(number)));
-  for (const space of [index.own, index.storedPromises, index.space(target)]) {
+  for (const space of [index.ownSpace, index.storedPromises, index.space(target)]) {
     // An insert probes and moves about as many slots as there are keys with a nearby home slot.
     const keysNearHome = new Map<string, number>();
     for (const { high, low } of tokens) {
       const table = space.tables.indexOf(space.tableOf(high));
-      const home = homeOf(high, low, Math.log2(space.tables.length), tokens.length) / slotWords;
+      const home = homeOffset(high, low, Math.log2(space.tables.length), tokens.length) / slotWords;
       const block = `${table} ${home >>> 6}`;
       keysNearHome.set(block, (keysNearHome.get(block) ?? 0) + 1);
     }

@@ -3,7 +3,7 @@ import { test } from 'node:test';
 
 import { limits } from '../core/limits.ts';
 import { recordBytesMax } from '../core/record/record.ts';
-import { segmentBytesOn } from './log/segment.ts';
+import { segmentBytesForDisk } from './log/segment.ts';
 import { storageLimits } from './storage-limits.ts';
 
 test('the log queue holds hints of the largest value for two replicas at once', () => {
@@ -13,8 +13,8 @@ test('the log queue holds hints of the largest value for two replicas at once', 
 });
 
 test('a small disk gets smaller segments, so that it still holds many', () => {
-  assert.equal(segmentBytesOn(undefined), storageLimits.segmentBytesDefault);
-  assert.equal(segmentBytesOn(1e12), storageLimits.segmentBytesDefault);
-  assert.equal(segmentBytesOn(320 * 1024 * 1024), 10 * 1024 * 1024);
-  assert.equal(segmentBytesOn(1), storageLimits.segmentBytesMin);
+  assert.equal(segmentBytesForDisk(undefined), storageLimits.segmentBytesDefault);
+  assert.equal(segmentBytesForDisk(1e12), storageLimits.segmentBytesDefault);
+  assert.equal(segmentBytesForDisk(320 * 1024 * 1024), 10 * 1024 * 1024);
+  assert.equal(segmentBytesForDisk(1), storageLimits.segmentBytesMin);
 });

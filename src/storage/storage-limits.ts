@@ -26,15 +26,15 @@ export const storageLimits = {
    */
   logTailBytes: 24 * mebibyte,
   /**
-   * Group commit delays the next fsync by `commitDelayMs` if at least `commitDelayFromArrivals` clients are writing concurrently. The delay
-   * collects more writes, which saves fsyncs and reply messages. There is no delay if a log write takes less than `commitDelayFromWriteMs`.
+   * Group commit delays the next fsync by `commitDelayMs` if at least `commitDelayArrivalsMin` clients are writing concurrently. The delay
+   * collects more writes, which saves fsyncs and reply messages. There is no delay if a log write takes less than `commitDelayWriteMsMin`.
    * With so fast a disk, or with fewer clients, the delay would cost more than it saves.
    */
-  commitDelayFromArrivals: 3,
+  commitDelayArrivalsMin: 3,
   commitDelayMs: 1,
-  commitDelayFromWriteMs: 4,
+  commitDelayWriteMsMin: 4,
   /** The maximum number of small batches that may overtake a large batch in the log's write queue. */
-  longBatchOvertakenMax: 8,
+  largeBatchOvertakenMax: 8,
   /** The maximum number of entries in one group commit. Adding them to the index blocks the event loop for a few milliseconds. */
   batchEntriesMax: 4_096,
   /** Records up to this size are copied into the batch's buffer. Larger records are written directly from their own arrays. */
@@ -46,23 +46,23 @@ export const storageLimits = {
    */
   segmentBytesDefault: 64 * mebibyte,
   /**
-   * On a small disk, segments shrink so that `segmentsOfDiskMin` of them fit. They are never smaller than `segmentBytesMin`. The log's
+   * On a small disk, segments shrink so that `segmentsPerDiskMin` of them fit. They are never smaller than `segmentBytesMin`. The log's
    * reserved space and the compaction threshold shrink in proportion.
    */
   segmentBytesMin: mebibyte,
-  segmentsOfDiskMin: 32,
+  segmentsPerDiskMin: 32,
   /**
    * The default for how much the log must grow between two checkpoints. The threshold is higher for a large index (checkpoint-schedule.ts).
    */
   checkpointAfterBytesDefault: 64 * mebibyte,
   /** The bytes of index tables that a checkpoint copies per event-loop tick. That takes half a millisecond. */
-  checkpointTurnBytes: 256 * kibibyte,
+  checkpointTickBytes: 256 * kibibyte,
   /** Bytes of a segment that recovery reads in one call. */
   segmentReadBytes: mebibyte,
   /** Bytes of a segment that compaction reads in one call. Processing them blocks the event loop for about 2 ms. */
   maintenanceReadBytes: 256 * kibibyte,
   /** The number of entries that compaction processes per event-loop tick. That takes about a millisecond. */
-  maintenanceEntriesPerTurn: 256,
+  maintenanceEntriesPerTick: 256,
   /**
    * The normal fraction of event-loop time for compaction. It is enough for 30,000 small entries per second, which is three times the write
    * rate of a busy node.
@@ -82,17 +82,17 @@ export const storageLimits = {
   /** The interval between scans of the index for expired values. It is short compared with the time for which these values are kept anyway. */
   expiredScanMs: 30_000,
   /** The assumed size of the log entry of a stub (core/record/expired-stub.ts): the headers, a short key and a node id. */
-  stubEntryBytesUsual: 96,
+  stubEntryBytesTypical: 96,
   /** The number of index slots that compaction scans for live entries per event-loop tick. That takes half a millisecond. */
-  compactionSlotsSeenPerTurn: 16_384,
+  compactionScanSlotsPerTick: 16_384,
   /**
    * The number of index slots that compaction updates per event-loop tick. That takes a millisecond if the slots are far apart in memory.
    */
-  compactionSlotsPerTurn: 256,
+  compactionSlotsPerTick: 256,
   /** The number of index slots scanned per event-loop tick when removing a B+tree's obsolete pages. That takes a millisecond. */
-  pageSlotsPerTurn: 8_192,
+  pageSlotsPerTick: 8_192,
   /** The number of index slots that a sweep of the index (`SlotWalk`) reads per event-loop tick. That takes a millisecond. */
-  sweptSlotsPerTurn: 32_768,
+  sweptSlotsPerTick: 32_768,
   /**
    * The maximum number of index slots that are visited without yielding, to compute a partition's Merkle hash up to a given timestamp. That
    * takes three milliseconds. If more slots would be needed, the partition is hashed over several event-loop ticks.
@@ -104,16 +104,16 @@ export const storageLimits = {
    * The maximum number of index slots that a prefix scan visits per event-loop tick, and per page of results. One tick's slots take a
    * millisecond or two.
    */
-  filteredSlotsPerTurn: 262_144,
+  filteredSlotsPerTick: 262_144,
   filteredSlotsMax: 8_388_608,
   /** The maximum number of log segments in one store. An index slot has 16 bits for the segment. */
   segmentsMax: 0xffff,
   /**
    * The bytes of zeros by which the active segment is extended at a time, ahead of the writes. A batch larger than
-   * `preallocatedForBytesMax` does not trigger this preallocation.
+   * `preallocationBatchBytesMax` does not trigger this preallocation.
    */
   preallocatedBytes: mebibyte,
-  preallocatedForBytesMax: 32 * 1024,
+  preallocationBatchBytesMax: 32 * 1024,
   /** The size of a disk page; it must be a power of two. Before a partial write to an uncached page, the OS has to read the page. */
   diskPageBytes: 4_096,
   /**
@@ -125,9 +125,9 @@ export const storageLimits = {
    * While the disk is full, trial writes check whether space has been freed. This is the delay before each trial. A trial may briefly use
    * up all free space.
    */
-  diskTrialPauseMs: 5_000,
+  diskProbeIntervalMs: 5_000,
   /** The bytes that a trial on a full disk writes in one call. */
-  diskTrialBytes: 256 * kibibyte,
+  diskProbeBytes: 256 * kibibyte,
   /** The disk space reserved for small files such as `node-state.json`. */
   reserveBytes: 64 * kibibyte,
   /** The bytes of zeros written in one call when reserving disk space for the log. */
@@ -144,12 +144,12 @@ export const storageLimits = {
   /** The maximum number of entries in one page of a scan. Each entry's key has to be read from the log. */
   scanPageMax: 1_000,
   /** When a range of tokens (key hashes) is read, this many records are processed per event-loop tick. That takes half a millisecond. */
-  treeRecordsPerTurn: 64,
+  rangeRecordsPerTick: 64,
   /**
    * The maximum number of records in one page of a token range. A page may exceed it to include all records of one token. The receiver
    * decodes a page without yielding, in a millisecond or two.
    */
-  treeRecordsMax: 512,
+  rangeRecordsMax: 512,
   /** The bytes that a scrub reads between two checks of its rate limit. That takes two milliseconds. */
   scrubPageBytes: 128 * kibibyte,
   /** Log entries that are closer together than this are fetched in one read, since copying the gap is cheaper than another system call. */
@@ -187,7 +187,7 @@ export const storageLimits = {
    * The number of keys that are cached in memory, so that key comparisons need not read the log. It must be a power of two. The cache takes
    * 17 MiB.
    */
-  keysRemembered: 262_144,
+  keyCacheSlots: 262_144,
   /** The size of the separate key cache for Paxos promises. It is small because promises are short-lived. */
-  promisedKeysRemembered: 4_096,
+  promiseKeyCacheSlots: 4_096,
 } as const;

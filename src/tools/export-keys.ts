@@ -4,7 +4,7 @@ import type * as z from 'zod';
 
 import { StoreError } from '../core/errors.ts';
 import { formatDot } from '../core/record/dot.ts';
-import { siblingsType } from '../core/siblings/sibling-bytes.ts';
+import { siblingsContentType } from '../core/siblings/sibling-codec.ts';
 import { parseEntityTags } from '../frontends/http/kv/entity-tag.ts';
 import { keyOfFields } from '../frontends/values/json-key.ts';
 import { kinds } from '../frontends/values/collection-codec.ts';
@@ -166,7 +166,7 @@ async function readPart(
     client.send({ method: 'GET', path: keyPath(key), headers: { accept: type, ...headers } });
   const shown = await read(accept);
   // Status 300 means that the key has siblings. They are exported as one line, with the metadata that replicas need to merge them.
-  return shown.status === 300 ? await read(siblingsType) : shown;
+  return shown.status === 300 ? await read(siblingsContentType) : shown;
 }
 
 function partOf(key: Uint8Array, { headers, body }: Answer): KeyVersion & { readonly value: Uint8Array } {

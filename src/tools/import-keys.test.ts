@@ -3,8 +3,8 @@ import { Readable } from 'node:stream';
 import { test } from 'node:test';
 
 import { startHarness, type Harness, type Reply } from '../../test/support/frontends/test-harness.ts';
-import { seenOne } from '../core/siblings/seen.ts';
-import { encodeSiblings, siblingsType } from '../core/siblings/sibling-bytes.ts';
+import { contextForDot } from '../core/siblings/causal-context.ts';
+import { encodeSiblings, siblingsContentType } from '../core/siblings/sibling-codec.ts';
 import { encodeCollection } from '../frontends/values/collection-codec.ts';
 import { List } from '../frontends/values/collections/list.ts';
 import { exportKeys } from './export-keys.ts';
@@ -200,11 +200,13 @@ test('siblings come back as they were exported, unless the key has been merged o
     assert.deepEqual([...plain.node.records.keys()], ['cart/2']);
   }
 
-  const headers = { 'X-Unless-Newer-Than': '"1800000000000-0-x"', 'Content-Type': siblingsType };
+  const headers = { 'X-Unless-Newer-Than': '"1800000000000-0-x"', 'Content-Type': siblingsContentType };
   const put = (body: Uint8Array): Promise<Reply> => source.request('PUT', '/kv/cart/1', { headers, body });
   assert.equal((await put(Buffer.from('no siblings'))).status, 400);
   // A value from the future would hide later writes. The node refuses it by its context.
   const wallMs = 2 ** 47;
-  await put(encodeSiblings({ siblings: [], seen: seenOne({ wallMs, counter: 0, actor: 'n1.test' }) }));
+  await put(
+    encodeSiblings({ siblings: [], causalContext: contextForDot({ wallMs, counter: 0, actor: 'n1.test' }) }),
+  );
   assert.equal(source.node.puts.at(-1)?.context?.wallMs, wallMs);
 });

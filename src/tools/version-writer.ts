@@ -3,7 +3,7 @@
  * A newer version in the cluster is not overwritten.
  */
 
-import { decodeSiblings, siblingsType } from '../core/siblings/sibling-bytes.ts';
+import { decodeSiblings, siblingsContentType } from '../core/siblings/sibling-codec.ts';
 import { decodeCollection } from '../frontends/values/collection-codec.ts';
 import { partsOf, type CollectionPart } from '../frontends/values/collection-chunks.ts';
 import { keyPath } from '../program/api-client/node-client.ts';
@@ -140,7 +140,7 @@ async function addPart(
 
 async function writeWhole(client: RetryingClient, write: KeyVersion): Promise<Written> {
   const { key, value, contentType = '', expiresAtMs = 0, version, context } = write;
-  if (version === undefined && value !== undefined && contentType === siblingsType) {
+  if (version === undefined && value !== undefined && contentType === siblingsContentType) {
     // Without a version id, each sibling is written separately. If the key is not configured to keep siblings, only the last write would
     // survive. Sending an empty causal context makes the cluster reject the writes in that case.
     const siblings = decodeSiblings(value)?.siblings ?? [];
@@ -166,7 +166,7 @@ async function writeWhole(client: RetryingClient, write: KeyVersion): Promise<Wr
   }
   if (reply.status === 412) {
     // The value has expired, so delete any older version of the key too.
-    if (version !== undefined && contentType !== siblingsType) {
+    if (version !== undefined && contentType !== siblingsContentType) {
       await writeVersion(client, { key, value: undefined, version });
     }
     return 'expired';
@@ -187,7 +187,8 @@ function refusalOf({ status, body }: Answer): KeyRefused {
 /** Whether the write is a delete. For a key that keeps siblings, a delete is a value with a causal context but no siblings. */
 function isDelete({ value, contentType }: KeyVersion): boolean {
   return (
-    value === undefined || (contentType === siblingsType && decodeSiblings(value)?.siblings.length === 0)
+    value === undefined ||
+    (contentType === siblingsContentType && decodeSiblings(value)?.siblings.length === 0)
   );
 }
 

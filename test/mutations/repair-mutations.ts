@@ -196,7 +196,7 @@ export const healingMutations: readonly Mutation[] = [
     name: 'lost-against-damage-not-acknowledged',
     guarantee: 'a write that loses against an unreadable version is not acknowledged',
     file: 'src/replica/replica.ts',
-    find: 'if (result.isDamaged === true && !this.arrivals.isFetched(origin)) throw this.#createCorruptWinnerError();',
+    find: 'if (result.isCorrupt === true && !this.arrivals.isFetched(origin)) throw this.#createCorruptWinnerError();',
     replace: '',
     tests: ['src/replica/replica-damage.test.ts'],
   },

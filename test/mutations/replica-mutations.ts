@@ -131,7 +131,7 @@ export const replicaMutations: readonly Mutation[] = [
     name: 'late-acknowledgement-not-synced',
     guarantee: 'a hint stays when the late acknowledgement of its owner is for a copy that is not synced',
     file: 'src/replica/replica.ts',
-    find: 'if (!this.#store.acknowledgesSynced) return;',
+    find: 'if (!this.#store.syncsBeforeAck) return;',
     replace: '',
     tests: ['src/replica/replica-handover.test.ts'],
   },
@@ -269,9 +269,8 @@ export const replicaMutations: readonly Mutation[] = [
     name: 'incarnation-on-disk-before-use',
     guarantee: 'an incarnation is on the disk before anybody hears of it',
     file: 'src/replica/peers/identity/node-identity.ts',
-    find: `    await saveNodeState(disk, state);
-    await keepReserve(disk);`,
-    replace: '    await keepReserve(disk);',
+    find: '    await saveNodeState(disk, state);\n    await replenishReserve(disk);',
+    replace: '    await replenishReserve(disk);',
     tests: ['src/replica/peers/identity/node-identity.test.ts'],
   },
   {
@@ -346,8 +345,7 @@ export const replicaMutations: readonly Mutation[] = [
     name: 'heard-log-outlasts-crash',
     guarantee: 'a copy of an old disk is noticed also by a peer that lost power since it heard of the log',
     file: 'src/storage/node-files/known-peers.ts',
-    find: `    this.#logsSavedMs = nowMs;
-    void this.#saveSoon();`,
+    find: '    this.#logsSavedMs = nowMs;\n    void this.#scheduleSave();',
     replace: '    this.#logsSavedMs = nowMs;',
     tests: ['src/storage/node-files/known-peers.test.ts', 'src/sim/old-disk.test.ts'],
   },

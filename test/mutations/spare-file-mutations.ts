@@ -7,7 +7,7 @@ export const spareFileMutations: readonly Mutation[] = [
     name: 'preallocated-piece-awaited',
     guarantee: 'preallocated zeros never overwrite a batch',
     file: 'src/storage/log/preallocation.ts',
-    find: 'const blocking = end > this.#from ? this.#underWay : undefined;',
+    find: 'const blocking = end > this.#inFlightOffset ? this.#inFlight : undefined;',
     replace: 'const blocking = undefined;',
     tests: ['src/storage/log/preallocation.test.ts'],
   },

@@ -160,7 +160,7 @@ test('a stub has the Merkle hash of the whole version, so anti-entropy has nothi
       [true, false],
     );
     for (let partition = 0; partition < 16; partition++)
-      assert.deepEqual(one.store?.partitionSum(partition), other.store?.partitionSum(partition));
+      assert.deepEqual(one.store?.partitionHash(partition), other.store?.partitionHash(partition));
   }));
 
 for (const repair of ['read repair', 'anti-entropy', 'hints'] as const) {
@@ -313,7 +313,7 @@ test('a stub that is replayed from a hint wins over the value that Paxos rewrote
     assert.equal(await ask(`SET ${key} other NX`, owners[0]), null);
     await wait(30);
     await compact();
-    assert.equal((await coordinator.store?.findHinted(bytes(key), murmurHash(bytes(key))))?.isStub, true);
+    assert.equal((await coordinator.store?.findHint(bytes(key), murmurHash(bytes(key))))?.isStub, true);
     for (const node of cluster.nodes) node.hardware.jump(-hourMs);
     cluster.network.heal();
     await wait(10);

@@ -182,7 +182,9 @@ async function keysUnder(node: NodeApi, prefix: string): Promise<string[]> {
     const page: ScanOutcome = await node.scan({ from, limit: 20, prefix: bytes(prefix) });
     assert.ok(page.kind === 'page');
     keys.push(
-      ...page.entries.flatMap(({ key, digest }) => (digest.tombstone ? [] : Buffer.from(key).toString())),
+      ...page.entries.flatMap(({ key, fingerprint }) =>
+        fingerprint.tombstone ? [] : Buffer.from(key).toString(),
+      ),
     );
     from = page.next;
   }

@@ -3,8 +3,14 @@ import { test } from 'node:test';
 import fc from 'fast-check';
 
 import { crc32 } from '../bytes/crc32.ts';
-import { seenOne } from '../siblings/seen.ts';
-import { joinedActor, joinRecords, plainRecordOf, recordOf, siblingsOf } from '../siblings/sibling-record.ts';
+import { contextForDot } from '../siblings/causal-context.ts';
+import {
+  joinedActor,
+  joinRecords,
+  toSingleValueRecord,
+  encodeSiblingRecord,
+  readSiblings,
+} from '../siblings/sibling-record.ts';
 import { stubOf } from './expired-stub.ts';
 import { hideFields } from './hidden-fields.ts';
 import { compareVersions } from './merge.ts';
@@ -66,7 +72,7 @@ test('a stub reads as absent even on a clock that has not reached its expiry', (
     [whole, stub, stub.version].map((each) => readsAsDeleted(each, 0)),
     [false, true, true],
   );
-  assert.deepEqual(siblingsOf(stub).siblings, []);
+  assert.deepEqual(readSiblings(stub).siblings, []);
 });
 
 test('a corrupt record, a B+tree and a tiny value get no stub', () => {
@@ -80,24 +86,24 @@ test('a corrupt record, a B+tree and a tiny value get no stub', () => {
 
 test('the stub of a key with siblings still supersedes the siblings that its value had replaced', () => {
   const older = { ...dot, wallMs: 4_000 };
-  const joined = (sibling: typeof dot, expiresAtMs: number): ReturnType<typeof recordOf> => {
+  const joined = (sibling: typeof dot, expiresAtMs: number): ReturnType<typeof encodeSiblingRecord> => {
     const siblings = [{ dot: sibling, contentType: '', expiresAtMs, value }];
-    return recordOf(
+    return encodeSiblingRecord(
       { key: key, token: murmurHash(key) },
-      { siblings, seen: seenOne(sibling) },
+      { siblings, causalContext: contextForDot(sibling) },
       { ...sibling, actor: joinedActor },
       crc32,
     );
   };
   const replaced = joined(older, 0);
-  const { seen } = siblingsOf(joinRecords(replaced, joined(dot, 9_000), crc32));
-  const state = { siblings: siblingsOf(joined(dot, 9_000)).siblings, seen };
+  const { causalContext } = readSiblings(joinRecords(replaced, joined(dot, 9_000), crc32));
+  const state = { siblings: readSiblings(joined(dot, 9_000)).siblings, causalContext };
   const stub = stubOf(
-    recordOf({ key: key, token: murmurHash(key) }, state, { ...dot, actor: joinedActor }, crc32),
+    encodeSiblingRecord({ key: key, token: murmurHash(key) }, state, { ...dot, actor: joinedActor }, crc32),
     crc32,
   );
   assert.ok(stub !== undefined && stub.length < 200 && verifyRecord(stub, crc32));
-  assert.deepEqual(siblingsOf(stub).seen, seen);
-  assert.deepEqual(siblingsOf(joinRecords(replaced, stub, crc32)).siblings, []);
-  assert.ok(plainRecordOf(stub, 0, crc32).tombstone);
+  assert.deepEqual(readSiblings(stub).causalContext, causalContext);
+  assert.deepEqual(readSiblings(joinRecords(replaced, stub, crc32)).siblings, []);
+  assert.ok(toSingleValueRecord(stub, 0, crc32).tombstone);
 });

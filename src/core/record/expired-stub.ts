@@ -15,8 +15,8 @@
 import { readUint16, writeUint16, writeUint32 } from '../bytes/bytes.ts';
 import type { Checksum } from '../bytes/crc32.ts';
 import { assert } from '../errors.ts';
-import { encodeSiblings, siblingsType } from '../siblings/sibling-bytes.ts';
-import { holdsSiblings, joinedActor, siblingsOf } from '../siblings/sibling-record.ts';
+import { encodeSiblings, siblingsContentType } from '../siblings/sibling-codec.ts';
+import { hasSiblings, joinedActor, readSiblings } from '../siblings/sibling-record.ts';
 import { valueBytesOf } from './record-value.ts';
 import { decodeRecord, encodeRecord, verifyRecord, versionField, type StoredRecord } from './record.ts';
 import { stubTag, taggedHeadBytes } from './tagged-fields.ts';
@@ -37,14 +37,17 @@ export function isExpiredBy({ expiresAtMs }: { readonly expiresAtMs: number }, h
 export function stubOf(record: StoredRecord, checksum: Checksum): StoredRecord | undefined {
   assert(record.expiresAtMs !== 0, 'only a version that expires can become a stub');
   if (record.tombstone || record.isTree || record.isStub) return undefined;
-  const hasSiblings = holdsSiblings(record);
+  const isSiblingRecord = hasSiblings(record);
   // A sibling write that has not been joined yet derives part of its causal context from its value.
-  if (hasSiblings && record.actor !== joinedActor) return undefined;
+  if (isSiblingRecord && record.actor !== joinedActor) return undefined;
   // A stub always passes verification, so it would hide the corruption of its original.
   if (!verifyRecord(record, checksum)) return undefined;
   const { key, history, expiresAtMs, version } = record;
-  const context = hasSiblings
-    ? { contentType: siblingsType, value: encodeSiblings({ siblings: [], seen: siblingsOf(record).seen }) }
+  const context = isSiblingRecord
+    ? {
+        contentType: siblingsContentType,
+        value: encodeSiblings({ siblings: [], causalContext: readSiblings(record).causalContext }),
+      }
     : {};
   const bare = encodeRecord(
     { key, dot: version.dot, history, expiresAtMs, ...context },

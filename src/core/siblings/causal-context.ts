@@ -1,67 +1,121 @@
 /**
- * A causal context is an opaque string that records which versions of a key a client has read. The client sends it back with its next
- * write.
+ * The causal context of a write to a key that keeps siblings: the versions of the key that the writer has seen.
  *
- * The context starts with a checksum of the key and the context's body. The checksum detects a context that belongs to another key. Such a
- * context could supersede versions that the client never saw.
+ * A version vector with the latest timestamp of each actor (coordinator) would be smaller, but would also cover versions that the writer
+ * has not seen. The reason is that a coordinator need not be a replica of the key, so it may not hold its own earlier writes. The context
+ * therefore consists of spans. A span states that all of one actor's versions in a range of timestamps have been seen. If a coordinator
+ * remembers its previous write to a key, its next write carries the previous timestamp (`after`). The spans of the two writes can then be
+ * merged.
  *
- * A context lists the versions as spans: ranges of one writer's timestamps. It is sent in an HTTP header, so it is truncated to
- * `contextSpansMax` spans. Truncation is safe, since a truncated context supersedes fewer versions. But if a replica has missed an
- * overwrite, it may then return the overwritten version until it has caught up.
+ * Last-write-wins (LWW) versions, written before the key kept siblings, are totally ordered. A writer that has seen one LWW version has in
+ * effect seen all earlier LWW versions, whichever node wrote them. So the newest LWW version gets a span that starts at time zero. That
+ * span is stored under the version's actor id, prefixed with `~`. Earlier releases preserve such spans.
  */
 
-import { readUint32, writeUint32 } from '../bytes/bytes.ts';
-import type { Checksum } from '../bytes/crc32.ts';
-import { compareTimes } from '../clock/hybrid-logical-clock.ts';
-import { keyBytes, keyText } from '../record/key-bytes.ts';
-import { coversAny, partOfSeen, type Seen } from './seen.ts';
-import { decodeSeen, encodeSeen } from './sibling-bytes.ts';
-import type { Sibling } from './sibling-state.ts';
+import { compareTimes, type HlcTime } from '../clock/hybrid-logical-clock.ts';
+import { compareDots, type Dot } from '../record/dot.ts';
 
-const checksumBytes = 4;
+/** The range of timestamps from `after` (exclusive) to `to` (inclusive). */
+export interface Span {
+  readonly after: HlcTime;
+  readonly to: HlcTime;
+}
 
-/** Maximum number of spans in a context. This many spans take 3 KiB when encoded, well below the 16 KiB limit on headers. */
-const contextSpansMax = 128;
+/** Maps each actor to its spans, which are sorted and neither overlap nor touch. */
+export type CausalContext = ReadonlyMap<string, readonly Span[]>;
+
+export const emptyContext: CausalContext = new Map();
+
+/** The prefix of the actor id in a span that covers LWW versions. No node id starts with it. */
+const lwwPrefix = '~';
+const timeZero: HlcTime = { wallMs: 0, counter: 0 };
 
 /**
- * Encodes `seen` as a context. If the context must be truncated, the spans that cover `siblings` (the versions returned to the client) have
- * priority, followed by the most recent spans.
+ * Returns a context that covers one version. If `after` is given, the span starts at that time. The actor must have written no other
+ * version of the key in between.
  */
-export function contextOf(
-  key: Uint8Array,
-  seen: Seen,
-  checksum: Checksum,
-  siblings: readonly Sibling[] = [],
-): string {
-  const body = encodeSeen(shortened(seen, siblings));
-  const bytes = new Uint8Array(checksumBytes + body.length);
-  writeUint32(bytes, 0, checksum(body, checksum(key)));
-  bytes.set(body, checksumBytes);
-  return btoa(keyText(keyBytes(bytes)))
-    .replace(/=+$/, '')
-    .replaceAll('+', '-')
-    .replaceAll('/', '_');
+export function contextForDot({ wallMs, counter, actor }: Dot, after?: HlcTime): CausalContext {
+  const to = { wallMs, counter };
+  return new Map([[actor, [{ after: after ?? previousTime(to), to }]]]);
 }
 
-/** Parses a context; undefined if the text is not a context of this key. */
-export function seenOf(key: Uint8Array, context: string, checksum: Checksum): Seen | undefined {
-  if (!/^[\w-]+$/.test(context) || context.length % 4 === 1) return undefined;
-  const text = atob(context.replaceAll('-', '+').replaceAll('_', '/'));
-  const bytes = Uint8Array.from(text, (character) => character.charCodeAt(0));
-  const body = bytes.subarray(checksumBytes);
-  if (bytes.length < checksumBytes || readUint32(bytes, 0) !== checksum(body, checksum(key)))
-    return undefined;
-  return decodeSeen(body);
+/** Returns a context that covers one LWW version and all earlier LWW versions. */
+export function contextForLww(dot: Dot): CausalContext {
+  const { wallMs, counter, actor } = dot;
+  const lwwSpans = [{ after: timeZero, to: { wallMs, counter } }];
+  return new Map([...contextForDot(dot), [lwwPrefix + actor, lwwSpans]]);
 }
 
-function shortened(seen: Seen, siblings: readonly Sibling[]): Seen {
-  const spans = [...seen].flatMap(([actor, ofActor]) =>
-    ofActor.map((span) => ({ span, isShown: coversAny(actor, span, siblings) })),
+/** Returns the id of the newest LWW version in the context; undefined if there is none. */
+export function newestLwwDot(context: CausalContext): Dot | undefined {
+  let newest: Dot | undefined;
+  for (const [actorKey, spans] of context) {
+    const to = actorKey.startsWith(lwwPrefix) ? spans.at(-1)?.to : undefined;
+    if (to === undefined) continue;
+    const dot = { ...to, actor: actorKey.slice(lwwPrefix.length) };
+    if (newest === undefined || compareDots(dot, newest) > 0) newest = dot;
+  }
+  return newest;
+}
+
+export function coversDot(context: CausalContext, dot: Dot): boolean {
+  return (context.get(dot.actor) ?? []).some((span) => covers(span, dot));
+}
+
+function covers({ after, to }: Span, time: HlcTime): boolean {
+  return compareTimes(after, time) < 0 && compareTimes(time, to) <= 0;
+}
+
+/** Whether `span`, which belongs to `actor`, covers any of `versions`. */
+export function coversAny(actor: string, span: Span, versions: readonly { readonly dot: Dot }[]): boolean {
+  return versions.some(
+    ({ dot }) => (dot.actor === actor || lwwPrefix + dot.actor === actor) && covers(span, dot),
   );
-  if (spans.length <= contextSpansMax) return seen;
-  spans.sort(
-    (one, other) => Number(other.isShown) - Number(one.isShown) || compareTimes(other.span.to, one.span.to),
-  );
-  const kept = new Set(spans.slice(0, contextSpansMax).map(({ span }) => span));
-  return partOfSeen(seen, (span) => kept.has(span));
+}
+
+/** Returns only the spans for which `predicate` is true. The result covers fewer versions, which is always safe. */
+export function filterContext(
+  context: CausalContext,
+  predicate: (span: Span, actor: string) => boolean,
+): CausalContext {
+  const filtered = new Map<string, readonly Span[]>();
+  for (const [actor, spans] of context) {
+    const matching = spans.filter((span) => predicate(span, actor));
+    if (matching.length > 0) filtered.set(actor, matching);
+  }
+  return filtered;
+}
+
+export function joinContexts(left: CausalContext, right: CausalContext): CausalContext {
+  const joined = new Map(left);
+  for (const [actor, spans] of right) {
+    const existing = joined.get(actor);
+    joined.set(actor, existing === undefined ? spans : joinSpans(existing, spans));
+  }
+  return joined;
+}
+
+function joinSpans(left: readonly Span[], right: readonly Span[]): readonly Span[] {
+  const joined: Span[] = [];
+  for (const span of [...left, ...right].sort((first, second) => compareTimes(first.after, second.after))) {
+    const last = joined.at(-1);
+    if (last === undefined || compareTimes(last.to, span.after) < 0) joined.push(span);
+    else if (compareTimes(last.to, span.to) < 0)
+      joined[joined.length - 1] = { after: last.after, to: span.to };
+  }
+  return joined;
+}
+
+/** Returns the latest timestamp in the context, across all actors; undefined if the context is empty. */
+export function latestTimestamp(context: CausalContext): HlcTime | undefined {
+  let latest: HlcTime | undefined;
+  for (const spans of context.values()) {
+    const to = spans.at(-1)?.to;
+    if (to !== undefined && (latest === undefined || compareTimes(to, latest) > 0)) latest = to;
+  }
+  return latest;
+}
+
+function previousTime({ wallMs, counter }: HlcTime): HlcTime {
+  return counter > 0 ? { wallMs, counter: counter - 1 } : { wallMs: wallMs - 1, counter: 0xffff };
 }

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 
 import { keyBytes } from '../record/key-bytes.ts';
-import { beginningAt, SiblingKeys, type SiblingPrefix } from './sibling-keys.ts';
+import { withStartTimes, SiblingKeys, type SiblingPrefix } from './sibling-keys.ts';
 
 const cart: SiblingPrefix = { prefix: 'cart/', redis: 'refuse' };
 
@@ -11,17 +11,17 @@ function keeps(prefixes: readonly SiblingPrefix[], key: string): boolean {
 }
 
 test('keys in groups that existed before a sibling prefix stay in their groups, and keep no siblings', () => {
-  const begun = beginningAt(9, [cart], [], ['{}', 'cart/bull:']);
+  const begun = withStartTimes(9, [cart], [], ['{}', 'cart/bull:']);
   assert.deepEqual(
     ['cart/1', 'cart/{1}', 'cart/bull:1'].map((key) => keeps(begun, key)),
     [true, false, false],
   );
-  const narrower = beginningAt(10, [{ ...cart, prefix: 'cart/b' }], begun, ['{}', 'cart/bull:', 'later:']);
+  const narrower = withStartTimes(10, [{ ...cart, prefix: 'cart/b' }], begun, ['{}', 'cart/bull:', 'later:']);
   assert.deepEqual(narrower[0]?.groups, ['{}', 'cart/bull:'], 'groups that came later have none of its keys');
 });
 
 test('a sibling prefix that existed before the groups keeps the siblings of all its keys', () => {
-  const kept = beginningAt(9, [cart], [cart], ['{}']);
+  const kept = withStartTimes(9, [cart], [cart], ['{}']);
   assert.deepEqual(kept, [cart]);
   assert.ok(keeps(kept, 'cart/{1}'));
 });

@@ -24,16 +24,16 @@ export interface SiblingPrefix {
  * Returns `prefixes` with `sinceMs` filled in. Keys that already kept siblings retain their original `sinceMs`, even if a different prefix
  * covers them now.
  */
-export function beginningAt(
+export function withStartTimes(
   nowMs: number,
   prefixes: readonly SiblingPrefix[],
-  before: readonly SiblingPrefix[],
-  groupsBefore: readonly string[] = [],
+  previous: readonly SiblingPrefix[],
+  previousGroups: readonly string[] = [],
 ): readonly SiblingPrefix[] {
   return prefixes.map(({ prefix, redis }) => {
-    const wider = before.find((old) => prefix.startsWith(old.prefix));
-    const groups = wider === undefined ? groupsBefore : (wider.groups ?? []);
-    const overlapping = before.filter(
+    const covering = previous.find((old) => prefix.startsWith(old.prefix));
+    const groups = covering === undefined ? previousGroups : (covering.groups ?? []);
+    const overlapping = previous.filter(
       (old) => old.prefix.startsWith(prefix) || prefix.startsWith(old.prefix),
     );
     const sinceMs = Math.min(nowMs, ...overlapping.map((old) => old.sinceMs ?? 0));
@@ -52,8 +52,8 @@ export function beginningAt(
  */
 export class SiblingKeys {
   #prefixes: readonly SiblingPrefix[] = [];
-  #parts: readonly { readonly bytes: Uint8Array; readonly groups: NamedGroups }[] = [];
-  #plainTimes = 0;
+  #matchers: readonly { readonly bytes: Uint8Array; readonly groups: NamedGroups }[] = [];
+  #lwwGeneration = 0;
 
   constructor(prefixes: readonly SiblingPrefix[] = []) {
     this.follow(prefixes);
@@ -67,48 +67,48 @@ export class SiblingKeys {
    * A counter that is incremented whenever this node may have written a last-write-wins version of a key that keeps siblings. The node
    * caches the timestamp of its previous write to such keys, and an increment invalidates that cache.
    */
-  get plainTimes(): number {
-    return this.#plainTimes;
+  get lwwGeneration(): number {
+    return this.#lwwGeneration;
   }
 
   /** Records that a last-write-wins write was in flight when siblings were enabled for its key. */
-  writtenPlainly(): void {
-    this.#plainTimes++;
+  recordLwwWrite(): void {
+    this.#lwwGeneration++;
   }
 
   follow(prefixes: readonly SiblingPrefix[]): void {
-    this.#plainTimes++;
+    this.#lwwGeneration++;
     this.#prefixes = prefixes;
     const encoder = new TextEncoder();
-    this.#parts = prefixes.map(({ prefix, groups = [] }) => ({
+    this.#matchers = prefixes.map(({ prefix, groups = [] }) => ({
       bytes: encoder.encode(prefix),
       groups: new NamedGroups(groups),
     }));
   }
 
   has(key: KeyBytes): boolean {
-    return this.prefixOf(key) !== undefined;
+    return this.findPrefix(key) !== undefined;
   }
 
   /** The time (wall ms) at which siblings were enabled for the key; 0 if the time is unknown, or if the key keeps no siblings. */
   sinceMs(key: KeyBytes): number {
-    return this.prefixOf(key)?.sinceMs ?? 0;
+    return this.findPrefix(key)?.sinceMs ?? 0;
   }
 
   /**
    * Returns a cutoff time. A sibling written before the cutoff is superseded by any last-write-wins version that is newer than the sibling.
    * The cutoff is the time at which siblings were enabled for the key, or Infinity if they are currently disabled.
    */
-  plainUntilMs(key: KeyBytes): number {
-    const prefix = this.prefixOf(key);
+  lwwCutoffMs(key: KeyBytes): number {
+    const prefix = this.findPrefix(key);
     return prefix === undefined ? Infinity : (prefix.sinceMs ?? 0);
   }
 
   /** Returns the sibling prefix that covers the key; undefined for a last-write-wins key. */
-  prefixOf(key: KeyBytes): SiblingPrefix | undefined {
+  findPrefix(key: KeyBytes): SiblingPrefix | undefined {
     // Return early: this is a hot path, and most clusters have no sibling prefixes.
-    if (this.#parts.length === 0 || isLedgerKey(key)) return undefined;
-    const at = this.#parts.findIndex(
+    if (this.#matchers.length === 0 || isLedgerKey(key)) return undefined;
+    const at = this.#matchers.findIndex(
       ({ bytes, groups }) => beginsWith(key, bytes) && groups.recordKeyOf(key) === undefined,
     );
     return this.#prefixes[at];

@@ -15,8 +15,8 @@ import { compareDots, type Dot } from '../record/dot.ts';
 import { compareVersions, mergeRecords } from '../record/merge.ts';
 import { decodeIntent } from '../record/write-intent.ts';
 import { encodeRecord, type StoredRecord, type Version } from '../record/record.ts';
-import { joinSeen, latestSeen, seenOne, seenPlain } from './seen.ts';
-import { decodeSiblings, encodeSiblings, siblingsType } from './sibling-bytes.ts';
+import { joinContexts, latestTimestamp, contextForDot, contextForLww } from './causal-context.ts';
+import { decodeSiblings, encodeSiblings, siblingsContentType } from './sibling-codec.ts';
 import type { SiblingKeys } from './sibling-keys.ts';
 import { joinStates, type SiblingState } from './sibling-state.ts';
 
@@ -27,52 +27,58 @@ import { joinStates, type SiblingState } from './sibling-state.ts';
 export const joinedActor = '~siblings';
 
 /** Whether a record holds siblings. A new write to a key that keeps siblings also counts. */
-export function holdsSiblings(record: StoredRecord): boolean {
-  return record.actor === joinedActor || record.hasContentType(siblingsType);
+export function hasSiblings(record: StoredRecord): boolean {
+  return record.actor === joinedActor || record.hasContentType(siblingsContentType);
 }
 
 /**
  * Returns the version to show to a client that expects a single value: the newest unexpired sibling, or `version` itself if there is none.
  */
-export function shownVersion(version: Version, nowMs: number): Version {
+export function visibleVersion(version: Version, nowMs: number): Version {
   const { dot, tombstone, checksum } = version;
-  const siblings = version.contentType === siblingsType ? decodeSiblings(version.value)?.siblings : undefined;
+  const siblings =
+    version.contentType === siblingsContentType ? decodeSiblings(version.value)?.siblings : undefined;
   const newest = siblings?.findLast(({ expiresAtMs }) => expiresAtMs === 0 || expiresAtMs > nowMs);
   if (newest === undefined) return version;
   const { value, contentType, expiresAtMs } = newest;
   return { dot, tombstone, checksum, value, contentType, expiresAtMs };
 }
 
-/** Converts a record with siblings to a single-value record with the same dot. The value is chosen by `shownVersion`. */
-export function plainRecordOf(record: StoredRecord, nowMs: number, checksum: Checksum): StoredRecord {
-  if (!holdsSiblings(record)) return record;
+/** Converts a record with siblings to a single-value record with the same dot. The value is chosen by `visibleVersion`. */
+export function toSingleValueRecord(record: StoredRecord, nowMs: number, checksum: Checksum): StoredRecord {
+  if (!hasSiblings(record)) return record;
   const { key, version } = record;
-  const { dot, value, contentType, expiresAtMs } = shownVersion(version, nowMs);
-  const isGone = contentType === siblingsType || record.isStub;
-  const content = isGone ? { tombstone: true } : { value, contentType, expiresAtMs };
+  const { dot, value, contentType, expiresAtMs } = visibleVersion(version, nowMs);
+  const isDeleted = contentType === siblingsContentType || record.isStub;
+  const content = isDeleted ? { tombstone: true } : { value, contentType, expiresAtMs };
   return encodeRecord({ key, dot, ...content }, checksum, record.token);
 }
 
 /**
  * Returns the siblings of a record. A last-write-wins value, written before siblings were enabled for the key, is treated as one sibling.
  */
-export function siblingsOf(record: StoredRecord): SiblingState {
+export function readSiblings(record: StoredRecord): SiblingState {
   if (record.isIntent) {
     // Siblings were enabled for the key during a transaction. The transaction may have been acknowledged, so keep the value that it wrote.
     const { after } = decodeIntent(record);
-    return after === undefined ? { siblings: [], seen: seenPlain(record.version.dot) } : siblingsOf(after);
+    return after === undefined
+      ? { siblings: [], causalContext: contextForLww(record.version.dot) }
+      : readSiblings(after);
   }
   const { dot, contentType, value, expiresAtMs, tombstone } = record.version;
-  const decoded = contentType === siblingsType ? decodeSiblings(value) : undefined;
+  const decoded = contentType === siblingsContentType ? decodeSiblings(value) : undefined;
   if (decoded === undefined) {
     const hasNoValue = tombstone || record.isStub;
-    return { siblings: hasNoValue ? [] : [{ dot, contentType, expiresAtMs, value }], seen: seenPlain(dot) };
+    return {
+      siblings: hasNoValue ? [] : [{ dot, contentType, expiresAtMs, value }],
+      causalContext: contextForLww(dot),
+    };
   }
-  const { siblings, seen, isWrite, after } = decoded;
-  if (!isWrite) return { siblings, seen };
+  const { siblings, causalContext, isWrite, after } = decoded;
+  if (!isWrite) return { siblings, causalContext };
   return {
     siblings: siblings.map((sibling) => ({ ...sibling, dot })),
-    seen: joinSeen(seen, seenOne(dot, after)),
+    causalContext: joinContexts(causalContext, contextForDot(dot, after)),
   };
 }
 
@@ -81,15 +87,18 @@ export function siblingsOf(record: StoredRecord): SiblingState {
  * joined only when both hold siblings. In all other cases the later record wins. If `keys` is omitted, the key is assumed to keep siblings,
  * so that nothing is lost.
  */
-export function mergeHeld(
+export function mergeOrJoin(
   left: StoredRecord,
   right: StoredRecord,
   checksum: Checksum,
   keys?: SiblingKeys,
 ): StoredRecord {
-  const [one, other] = [holdsSiblings(left), holdsSiblings(right)];
-  const isJoined = keys === undefined || keys.has(left) ? one || other : one && other;
-  return isJoined ? joinRecords(left, right, checksum, keys?.plainUntilMs(left)) : mergeRecords(left, right);
+  const [leftHasSiblings, rightHasSiblings] = [hasSiblings(left), hasSiblings(right)];
+  const shouldJoin =
+    keys === undefined || keys.has(left)
+      ? leftHasSiblings || rightHasSiblings
+      : leftHasSiblings && rightHasSiblings;
+  return shouldJoin ? joinRecords(left, right, checksum, keys?.lwwCutoffMs(left)) : mergeRecords(left, right);
 }
 
 /**
@@ -106,16 +115,18 @@ export function joinRecords(
   const later = order >= 0 ? left : right;
   // A stub is the same version as its original, so there is nothing to join.
   if (order === 0 && (left.isStub || right.isStub)) return later;
-  const state = joinStates(siblingsOf(left), siblingsOf(right), sinceMs);
-  return holdsJust(later, state) ? later : recordOf(later, state, dotOf(state, later.version.dot), checksum);
+  const state = joinStates(readSiblings(left), readSiblings(right), sinceMs);
+  return hasExactState(later, state)
+    ? later
+    : encodeSiblingRecord(later, state, deriveJoinedDot(state, later.version.dot), checksum);
 }
 
 /** Whether `record` is a joined record that holds exactly `state`. */
-export function holdsJust(record: StoredRecord, state: SiblingState): boolean {
+export function hasExactState(record: StoredRecord, state: SiblingState): boolean {
   return record.actor === joinedActor && equalBytes(record.version.value, encodeSiblings(state));
 }
 
-export function recordOf(
+export function encodeSiblingRecord(
   { key, token }: Pick<StoredRecord, 'key' | 'token'>,
   state: SiblingState,
   dot: Dot,
@@ -128,7 +139,7 @@ export function recordOf(
       key,
       dot,
       value: encodeSiblings(state),
-      contentType: siblingsType,
+      contentType: siblingsContentType,
       tombstone: siblings.length === 0,
       expiresAtMs: canExpire ? Math.max(0, ...siblings.map(({ expiresAtMs }) => expiresAtMs)) : 0,
     },
@@ -141,19 +152,19 @@ export function recordOf(
  * Derives the dot of a joined record from its state. The dot's timestamp is the latest one in the causal context, with the counter
  * incremented once for each sibling except the first. The result is always later than the dot `after`.
  */
-export function dotOf({ siblings, seen }: SiblingState, after: Dot | undefined): Dot {
-  const latest = latestSeen(seen) ?? { wallMs: 0, counter: 0 };
-  const dot = { ...countedOn(latest, Math.max(0, siblings.length - 1)), actor: joinedActor };
+export function deriveJoinedDot({ siblings, causalContext }: SiblingState, after: Dot | undefined): Dot {
+  const latest = latestTimestamp(causalContext) ?? { wallMs: 0, counter: 0 };
+  const dot = { ...advanceTime(latest, Math.max(0, siblings.length - 1)), actor: joinedActor };
   if (after === undefined || compareDots(dot, after) > 0) return dot;
   return nextDot(after);
 }
 
 /** Returns a dot for a joined record, whose timestamp immediately follows the given one. */
 export function nextDot(after: HlcTime): Dot {
-  return { ...countedOn(after, 1), actor: joinedActor };
+  return { ...advanceTime(after, 1), actor: joinedActor };
 }
 
-function countedOn({ wallMs, counter }: HlcTime, count: number): HlcTime {
+function advanceTime({ wallMs, counter }: HlcTime, count: number): HlcTime {
   const next = counter + count;
   return next <= 0xffff ? { wallMs, counter: next } : { wallMs: wallMs + 1, counter: 0 };
 }

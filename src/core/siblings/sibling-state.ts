@@ -12,7 +12,15 @@
  */
 
 import { compareDots, type Dot } from '../record/dot.ts';
-import { coversAny, hasSeen, joinSeen, newestPlain, partOfSeen, type Seen, type Span } from './seen.ts';
+import {
+  coversAny,
+  coversDot,
+  joinContexts,
+  newestLwwDot,
+  filterContext,
+  type CausalContext,
+  type Span,
+} from './causal-context.ts';
 
 export interface Sibling {
   readonly dot: Dot;
@@ -25,31 +33,32 @@ export interface Sibling {
 export interface SiblingState {
   /** The siblings, sorted by dot (version id). */
   readonly siblings: readonly Sibling[];
-  readonly seen: Seen;
+  readonly causalContext: CausalContext;
 }
 
 /** Joins two states of one key. `sinceMs` is the time at which siblings were enabled for the key, or 0 if unknown. */
 export function joinStates(left: SiblingState, right: SiblingState, sinceMs = 0): SiblingState {
-  const seen = joinSeen(left.seen, right.seen);
-  const newest = newestPlain(seen);
-  const plain = newest === undefined ? [] : [newestPlain(left.seen), newestPlain(right.seen)];
+  const causalContext = joinContexts(left.causalContext, right.causalContext);
+  const newest = newestLwwDot(causalContext);
+  const lwwDots =
+    newest === undefined ? [] : [newestLwwDot(left.causalContext), newestLwwDot(right.causalContext)];
   const isOverwritten = ({ dot }: Sibling): boolean =>
     newest !== undefined &&
     compareDots(dot, newest) < 0 &&
-    (dot.wallMs < sinceMs || plain.some((one) => one !== undefined && compareDots(dot, one) === 0));
+    (dot.wallMs < sinceMs || lwwDots.some((first) => first !== undefined && compareDots(dot, first) === 0));
   const siblings = [
-    ...left.siblings.filter(({ dot }) => holds(right, dot) || !hasSeen(right.seen, dot)),
-    ...right.siblings.filter(({ dot }) => !holds(left, dot) && !hasSeen(left.seen, dot)),
+    ...left.siblings.filter(({ dot }) => hasSibling(right, dot) || !coversDot(right.causalContext, dot)),
+    ...right.siblings.filter(({ dot }) => !hasSibling(left, dot) && !coversDot(left.causalContext, dot)),
   ];
   return {
     siblings: siblings
       .filter((sibling) => !isOverwritten(sibling))
-      .sort((one, other) => compareDots(one.dot, other.dot)),
-    seen,
+      .sort((first, second) => compareDots(first.dot, second.dot)),
+    causalContext,
   };
 }
 
-function holds({ siblings }: SiblingState, dot: Dot): boolean {
+function hasSibling({ siblings }: SiblingState, dot: Dot): boolean {
   return siblings.some((sibling) => compareDots(sibling.dot, dot) === 0);
 }
 
@@ -60,11 +69,11 @@ function holds({ siblings }: SiblingState, dot: Dot): boolean {
  * Call this only for states older than the watermark. All replicas agree on the versions up to the watermark, and no more such versions can
  * arrive. So the dropped spans are no longer needed.
  */
-export function forgetReplaced(
-  { siblings, seen }: SiblingState,
+export function pruneContext(
+  { siblings, causalContext }: SiblingState,
   { floorMs, versions }: { readonly floorMs: number; readonly versions: readonly Sibling[] },
 ): SiblingState {
   const isNeeded = (span: Span, actor: string): boolean =>
     span.to.wallMs > floorMs || coversAny(actor, span, versions);
-  return { siblings, seen: partOfSeen(seen, isNeeded) };
+  return { siblings, causalContext: filterContext(causalContext, isNeeded) };
 }

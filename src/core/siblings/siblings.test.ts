@@ -6,37 +6,49 @@ import { crc32 } from '../bytes/crc32.ts';
 import type { HlcTime } from '../clock/hybrid-logical-clock.ts';
 import { compareDots, type Dot } from '../record/dot.ts';
 import { encodeRecord, type StoredRecord } from '../record/record.ts';
-import { contextOf, seenOf } from './causal-context.ts';
-import { coversAny, hasSeen, joinSeen, nothingSeen, partOfSeen, seenOne, type Seen } from './seen.ts';
+import { encodeContextToken, parseContextToken } from './context-token.ts';
 import {
-  decodeSeen,
+  coversAny,
+  coversDot,
+  joinContexts,
+  emptyContext,
+  filterContext,
+  contextForDot,
+  type CausalContext,
+} from './causal-context.ts';
+import {
+  decodeContext,
   decodeSiblings,
-  encodeSeen,
+  encodeContext,
   encodeSiblings,
-  siblingsType,
-  writeAfter,
-} from './sibling-bytes.ts';
+  siblingsContentType,
+  patchPreviousWriteTime,
+} from './sibling-codec.ts';
 import { SiblingKeys } from './sibling-keys.ts';
-import { joinRecords, mergeHeld, shownVersion, siblingsOf } from './sibling-record.ts';
+import { joinRecords, mergeOrJoin, visibleVersion, readSiblings } from './sibling-record.ts';
 import { joinStates, type SiblingState } from './sibling-state.ts';
 import { murmur3 } from '../ring/partitioner.ts';
 
 const key = new TextEncoder().encode('cart/1');
-const nothing: SiblingState = { siblings: [], seen: nothingSeen };
+const nothing: SiblingState = { siblings: [], causalContext: emptyContext };
 const noDot = { wallMs: 0, counter: 0, actor: '' };
 
 /** A write as its coordinator sends it to the replicas. */
 function writeOf(
-  { value, seen }: { readonly value: number | undefined; readonly seen: Seen },
+  { value, seen: causalContext }: { readonly value: number | undefined; readonly seen: CausalContext },
   dot: { readonly wallMs: number; readonly counter: number; readonly actor: string },
   after?: HlcTime,
 ): StoredRecord {
   const siblings =
     value === undefined ? [] : [{ dot: noDot, contentType: '', expiresAtMs: 0, value: Uint8Array.of(value) }];
-  const bytes = encodeSiblings({ siblings, seen }, true);
-  if (after !== undefined) writeAfter(bytes, after);
+  const bytes = encodeSiblings({ siblings, causalContext }, true);
+  if (after !== undefined) patchPreviousWriteTime(bytes, after);
   const tombstone = value === undefined;
-  return encodeRecord({ key, dot, value: bytes, contentType: siblingsType, tombstone }, crc32, murmur3);
+  return encodeRecord(
+    { key, dot, value: bytes, contentType: siblingsContentType, tombstone },
+    crc32,
+    murmur3,
+  );
 }
 
 function valuesOf({ siblings }: SiblingState): number[] {
@@ -66,8 +78,8 @@ test('joining is commutative, associative and idempotent', () => {
       for (const [at, { actor, sees, isPlain }] of writes.entries()) {
         const seen = sees
           .flatMap((other) => records[other] ?? [])
-          .map((record) => siblingsOf(record).seen)
-          .reduce(joinSeen, nothingSeen);
+          .map((record) => readSiblings(record).causalContext)
+          .reduce(joinContexts, emptyContext);
         const dot = { wallMs: at + 1, counter: 0, actor };
         records.push(isPlain ? plainOf(at, dot) : writeOf({ value: at, seen }, dot));
       }
@@ -78,7 +90,7 @@ test('joining is commutative, associative and idempotent', () => {
         assert.ok(joined === record || compareDots(joined.version.dot, record.version.dot) > 0);
         return joined;
       });
-      const states = records.map(siblingsOf);
+      const states = records.map(readSiblings);
       const [a, b, c] = states as [SiblingState, SiblingState, SiblingState];
       const bytes = (state: SiblingState): Uint8Array => encodeSiblings(state);
       const join = (one: SiblingState, other: SiblingState): SiblingState => joinStates(one, other, sinceMs);
@@ -100,7 +112,7 @@ test('records joined in any order hold the same siblings, and each is later than
   fc.assert(
     fc.property(fc.shuffledSubarray([0, 1, 2, 3], { minLength: 4 }), (order) => {
       const writes = order.map((value) =>
-        writeOf({ value, seen: nothingSeen }, { wallMs: 10 + value, counter: 0, actor: `n${value}.a` }),
+        writeOf({ value, seen: emptyContext }, { wallMs: 10 + value, counter: 0, actor: `n${value}.a` }),
       );
       const [first, ...others] = writes as [StoredRecord, ...StoredRecord[]];
       let held = joinRecords(first, first, crc32);
@@ -113,21 +125,21 @@ test('records joined in any order hold the same siblings, and each is later than
       }
       // The order in which replicas got the writes doesn't matter for the bytes.
       assert.deepEqual([held.wallMs, held.counter, held.actor], [13, 3, '~siblings']);
-      assert.deepEqual(valuesOf(siblingsOf(held)), [0, 1, 2, 3]);
+      assert.deepEqual(valuesOf(readSiblings(held)), [0, 1, 2, 3]);
     }),
   );
 });
 
 test('encoded siblings are decoded, and other bytes are refused', () => {
-  const state = siblingsOf(
+  const state = readSiblings(
     writeOf(
-      { value: 1, seen: seenOne({ wallMs: 5, counter: 1, actor: 'n2.a' }) },
+      { value: 1, seen: contextForDot({ wallMs: 5, counter: 1, actor: 'n2.a' }) },
       { wallMs: 9, counter: 0, actor: 'n1.a' },
     ),
   );
   const bytes = encodeSiblings(state);
   assert.deepEqual(decodeSiblings(bytes), { ...state, isWrite: false, after: undefined });
-  assert.deepEqual(decodeSeen(encodeSeen(state.seen)), state.seen);
+  assert.deepEqual(decodeContext(encodeContext(state.causalContext)), state.causalContext);
   for (let length = 0; length < bytes.length; length++) {
     assert.equal(decodeSiblings(bytes.subarray(0, length)), undefined);
   }
@@ -137,20 +149,20 @@ test('encoded siblings are decoded, and other bytes are refused', () => {
       (other) => void decodeSiblings(Uint8Array.of(1, 0, ...other)),
     ),
   );
-  fc.assert(fc.property(fc.uint8Array({ maxLength: 80 }), (other) => void decodeSeen(other)));
+  fc.assert(fc.property(fc.uint8Array({ maxLength: 80 }), (other) => void decodeContext(other)));
 });
 
 // basho/riak_kv#679: a node that had lost its disk used its name again, and its new writes vanished.
 test('a context from before a coordinator lost its disk hides none of its new writes', () => {
   const before = { wallMs: 50, counter: 0, actor: 'n1.a' };
-  const read = siblingsOf(writeOf({ value: 1, seen: nothingSeen }, before));
+  const read = readSiblings(writeOf({ value: 1, seen: emptyContext }, before));
   // The clock of the new disk is behind, so the new write has an earlier timestamp than writes of n1 that clients have seen.
-  const written = siblingsOf(
-    writeOf({ value: 2, seen: nothingSeen }, { ...before, wallMs: 40, actor: 'n1.b' }),
+  const written = readSiblings(
+    writeOf({ value: 2, seen: emptyContext }, { ...before, wallMs: 40, actor: 'n1.b' }),
   );
   assert.deepEqual(valuesOf(joinStates(read, written)), [1, 2]);
-  const replaced = siblingsOf(
-    writeOf({ value: 3, seen: read.seen }, { wallMs: 60, counter: 0, actor: 'n2.a' }),
+  const replaced = readSiblings(
+    writeOf({ value: 3, seen: read.causalContext }, { wallMs: 60, counter: 0, actor: 'n2.a' }),
   );
   assert.deepEqual(valuesOf([read, written, replaced].reduce(joinStates)), [2, 3]);
 });
@@ -207,7 +219,7 @@ class Interleaving {
     const at = this.below(4);
     const node = this.#nodes[at];
     if (node === undefined) return;
-    const seenMs = [...read.seen.values()].flatMap((spans) => spans.map(({ to }) => to.wallMs));
+    const seenMs = [...read.causalContext.values()].flatMap((spans) => spans.map(({ to }) => to.wallMs));
     const wallMs = Math.max(
       (this.#latestMs[at] ?? 0) + 1,
       this.#nowMs + (this.#skewMs[at] ?? 0),
@@ -215,11 +227,11 @@ class Interleaving {
     );
     this.#latestMs[at] = wallMs;
     const dot = { wallMs, counter: 0, actor: `n${at}.${node.generation}` };
-    const record = writeOf({ value: this.writes.length, seen: read.seen }, dot, node.last);
+    const record = writeOf({ value: this.writes.length, seen: read.causalContext }, dot, node.last);
     node.last = dot;
     this.writes.push(valuesOf(read));
     const missing = new Set(Array.from({ length: mayMiss }, () => this.below(3)));
-    const written = siblingsOf(record);
+    const written = readSiblings(record);
     for (const owner of [0, 1, 2]) if (!missing.has(owner)) this.#deliver(owner, written);
   }
 
@@ -268,25 +280,28 @@ class Interleaving {
 }
 
 /** The context that a client gets, sometimes truncated to the versions that it was shown. */
-function shortOf({ siblings, seen }: SiblingState, isCut: boolean): SiblingState {
-  if (!isCut) return { siblings, seen };
-  return { siblings, seen: partOfSeen(seen, (span, actor) => coversAny(actor, span, siblings)) };
+function shortOf({ siblings, causalContext }: SiblingState, isCut: boolean): SiblingState {
+  if (!isCut) return { siblings, causalContext };
+  return {
+    siblings,
+    causalContext: filterContext(causalContext, (span, actor) => coversAny(actor, span, siblings)),
+  };
 }
 
 test('a context always fits into a header, and covers the versions that were returned with it', () => {
   const dots = Array.from({ length: 900 }, (_, at) => ({ wallMs: 10 * (at + 1), counter: 0, actor: 'n1.a' }));
-  const seen = dots.map((dot) => seenOne(dot)).reduce(joinSeen);
+  const seen = dots.map((dot) => contextForDot(dot)).reduce(joinContexts);
   const [oldest = noDot] = dots;
   const sibling = { dot: oldest, contentType: '', expiresAtMs: 0, value: key };
-  const context = contextOf(key, seen, crc32, [sibling]);
+  const context = encodeContextToken(key, seen, crc32, [sibling]);
   assert.ok(context.length < 3_000, `${context.length} characters`);
-  const given = seenOf(key, context, crc32) ?? nothingSeen;
+  const given = parseContextToken(key, context, crc32) ?? emptyContext;
   assert.deepEqual(
-    dots.filter((dot) => hasSeen(given, dot)),
+    dots.filter((dot) => coversDot(given, dot)),
     [oldest, ...dots.slice(-127)],
   );
   // A longer context from an earlier release still counts as a whole.
-  assert.deepEqual(decodeSeen(encodeSeen(seen)), seen);
+  assert.deepEqual(decodeContext(encodeContext(seen)), seen);
 });
 
 test('no write is lost unless a writer that had read it replaced it, and none comes back: 600 histories', () => {
@@ -331,45 +346,54 @@ test('k concurrent writers never see more than k siblings: 1,000 interleavings',
 test('a write that has read the newest plain value resurrects no earlier value', () => {
   const old = plainOf(1, { wallMs: 1, counter: 0, actor: 'n1.a' });
   const newest = plainOf(2, { wallMs: 2, counter: 0, actor: 'n2.a' });
-  const context = contextOf(key, siblingsOf(newest).seen, crc32, siblingsOf(newest).siblings);
-  const seen = seenOf(key, context, crc32) ?? nothingSeen;
+  const context = encodeContextToken(
+    key,
+    readSiblings(newest).causalContext,
+    crc32,
+    readSiblings(newest).siblings,
+  );
+  const seen = parseContextToken(key, context, crc32) ?? emptyContext;
   const written = writeOf({ value: 4, seen }, { wallMs: 3, counter: 0, actor: 'n3.a' });
   // One replica has missed the newest plain value, and the second has only the write.
-  assert.deepEqual(valuesOf(siblingsOf(joinRecords(old, written, crc32))), [4]);
+  assert.deepEqual(valuesOf(readSiblings(joinRecords(old, written, crc32))), [4]);
 });
 
 test('a key that no longer keeps siblings has one value: the newest sibling, or a later plain value', () => {
   const write = (value: number, wallMs: number): StoredRecord =>
-    writeOf({ value, seen: nothingSeen }, { wallMs, counter: 0, actor: `n${value}.a` });
+    writeOf({ value, seen: emptyContext }, { wallMs, counter: 0, actor: `n${value}.a` });
   const both = joinRecords(write(1, 10), write(2, 20), crc32);
   const other = joinRecords(write(3, 15), write(3, 15), crc32);
   const [kept, ended] = [new SiblingKeys([{ prefix: 'cart/', redis: 'refuse' }]), new SiblingKeys()];
-  const joined = mergeHeld(other, both, crc32, ended);
-  assert.deepEqual(valuesOf(siblingsOf(joined)), [1, 2, 3], 'none is lost while the owners differ');
-  assert.deepEqual(shownVersion(joined.version, 0).value, Uint8Array.of(2));
+  const joined = mergeOrJoin(other, both, crc32, ended);
+  assert.deepEqual(valuesOf(readSiblings(joined)), [1, 2, 3], 'none is lost while the owners differ');
+  assert.deepEqual(visibleVersion(joined.version, 0).value, Uint8Array.of(2));
   const plain = plainOf(4, { wallMs: 30, counter: 0, actor: 'n1.a' });
-  assert.equal(mergeHeld(joined, plain, crc32, ended), plain);
+  assert.equal(mergeOrJoin(joined, plain, crc32, ended), plain);
   // When the key keeps siblings again, a replica that has missed the plain value must not resurrect the old siblings.
   const again = new SiblingKeys([{ prefix: 'cart/', redis: 'refuse', sinceMs: 40 }]);
-  assert.deepEqual(valuesOf(siblingsOf(mergeHeld(joined, plain, crc32, again))), [4]);
-  const present = mergeHeld(
+  assert.deepEqual(valuesOf(readSiblings(mergeOrJoin(joined, plain, crc32, again))), [4]);
+  const present = mergeOrJoin(
     write(5, 41),
     plainOf(7, { wallMs: 42, counter: 0, actor: 'n1.a' }),
     crc32,
     again,
   );
-  assert.deepEqual(valuesOf(siblingsOf(present)), [5, 7], 'a plain write that came late replaces no sibling');
-  assert.deepEqual(valuesOf(siblingsOf(mergeHeld(joined, plain, crc32, kept))), [1, 2, 3, 4]);
+  assert.deepEqual(
+    valuesOf(readSiblings(present)),
+    [5, 7],
+    'a plain write that came late replaces no sibling',
+  );
+  assert.deepEqual(valuesOf(readSiblings(mergeOrJoin(joined, plain, crc32, kept))), [1, 2, 3, 4]);
 });
 
 test('a sibling replaced by a plain write stays replaced, even if a replica sends it while the key is plain', () => {
-  const old = writeOf({ value: 1, seen: nothingSeen }, { wallMs: 10, counter: 0, actor: 'n1.a' });
+  const old = writeOf({ value: 1, seen: emptyContext }, { wallMs: 10, counter: 0, actor: 'n1.a' });
   const plain = plainOf(4, { wallMs: 30, counter: 0, actor: 'n2.a' });
   // The key keeps siblings again, and the writer has read the plain value.
   const written = writeOf(
-    { value: 5, seen: siblingsOf(plain).seen },
+    { value: 5, seen: readSiblings(plain).causalContext },
     { wallMs: 41, counter: 0, actor: 'n3.a' },
   );
-  const held = mergeHeld(old, written, crc32, new SiblingKeys());
-  assert.deepEqual(valuesOf(siblingsOf(held)), [5]);
+  const held = mergeOrJoin(old, written, crc32, new SiblingKeys());
+  assert.deepEqual(valuesOf(readSiblings(held)), [5]);
 });

@@ -18,12 +18,12 @@ const tokenOfText = (key: string): Token => murmurHash(Buffer.from(key));
 /** A store that has only keys. */
 function storeOf(keys: readonly string[]): Pick<NodeApi, 'partitioner' | 'scan'> {
   const sorted = keys.toSorted((left, right) => compareTokens(tokenOfText(left), tokenOfText(right)));
-  const digest = {} as KeyEntry['digest'];
+  const fingerprint = {} as KeyEntry['fingerprint'];
   return {
     partitioner: murmur3,
     scan: ({ from, limit }) => {
       const rest = sorted.filter((key) => compareTokens(tokenOfText(key), from) >= 0);
-      const entries = rest.slice(0, limit).map((key) => ({ key: Buffer.from(key), digest }));
+      const entries = rest.slice(0, limit).map((key) => ({ key: Buffer.from(key), fingerprint }));
       const following = rest[limit];
       return Promise.resolve({
         kind: 'page',

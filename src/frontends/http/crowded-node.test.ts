@@ -10,7 +10,7 @@ import type { MemoryNode } from '../../../test/support/frontends/memory-node.ts'
 import { multibulk, startRedisHarness } from '../../../test/support/redis/test-harness.ts';
 import { requestText, startHarness } from '../../../test/support/frontends/test-harness.ts';
 
-const missing: ReadOutcome = { kind: 'missing', digest: undefined, answered: 2, required: 2 };
+const missing: ReadOutcome = { kind: 'missing', fingerprint: undefined, answered: 2, required: 2 };
 
 async function until(condition: () => boolean): Promise<void> {
   for (let look = 0; !condition(); look++) {

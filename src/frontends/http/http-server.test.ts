@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import type { ReadOutcome } from '../../replica/requests/api/request-outcomes.ts';
 import { until, requestText, startHarness } from '../../../test/support/frontends/test-harness.ts';
 
-const missing: ReadOutcome = { kind: 'missing', digest: undefined, answered: 2, required: 2 };
+const missing: ReadOutcome = { kind: 'missing', fingerprint: undefined, answered: 2, required: 2 };
 
 test('stopping closes idle connections, and tells a late request that nothing was applied', async (t) => {
   const harness = await startHarness(t);

@@ -9,7 +9,7 @@ import { withoutLinux, withoutPosix, withoutProgram } from '../../../test/suppor
 import { StoreError } from '../../core/errors.ts';
 import { createDeferred } from '../../core/async/deferred.ts';
 import { lockDirectory } from './directory-lock.ts';
-import { isRunning, ownIdentity } from './process-identity.ts';
+import { isRunning, currentProcessIdentity } from './process-identity.ts';
 
 const moduleUrl = new URL('./directory-lock.ts', import.meta.url).href;
 
@@ -118,7 +118,7 @@ test(
   { skip: withoutLinux },
   async () => {
     await withDirectory(async (directory) => {
-      const own = ownIdentity();
+      const own = currentProcessIdentity();
       await writeFile(join(directory, `lock-${process.ppid}-1-${own.realm}`), '{}');
       await writeFile(join(directory, `lock-${own.pid}-1-${own.realm}`), '{}');
       const release = await lockDirectory(directory);
@@ -187,7 +187,7 @@ test('files with names similar to lock files are left alone', async () => {
 
 test('a holder is notified when its lock file is removed', async () => {
   await withDirectory(async (directory) => {
-    const own = ownIdentity();
+    const own = currentProcessIdentity();
     const lost = createDeferred<string>();
     const release = await lockDirectory(directory, { touchMs: 5, onLost: lost.resolve });
     // Keeps this process alive, since the lock's own timer doesn't.
@@ -213,7 +213,7 @@ test('at most one of several processes that start together gets the lock', async
 });
 
 test('neither an exited process nor a zombie counts as running', { skip: withoutLinux }, async () => {
-  assert.equal(isRunning(ownIdentity()), true);
+  assert.equal(isRunning(currentProcessIdentity()), true);
   // The shell becomes `sleep`, which never collects the exit status of the child that it inherits. Then the child exits.
   const parent = spawn('sh', ['-c', 'sleep 60 & echo $!; exec sleep 60'], {
     stdio: ['ignore', 'pipe', 'inherit'],
@@ -224,7 +224,7 @@ test('neither an exited process nor a zombie counts as running', { skip: without
   process.kill(pid, 'SIGKILL');
   let stat = '';
   while (!/\) Z /.test(stat)) stat = await readFile(`/proc/${pid}/stat`, 'utf8');
-  const zombie = { ...ownIdentity(), pid, startTime: stat.split(' ')[21] ?? '' };
+  const zombie = { ...currentProcessIdentity(), pid, startTime: stat.split(' ')[21] ?? '' };
   const zombieRuns = isRunning(zombie);
   await kill(parent);
   assert.equal(zombieRuns, false);

@@ -19,7 +19,7 @@ import { StoreError } from '../../core/errors.ts';
 import { networkLimits } from '../network-limits.ts';
 import type { ReleaseLock } from '../../ports/disk.ts';
 import { diskError, errnoOf } from './disk-error.ts';
-import { isPidReused, isRunning, ownIdentity, type ProcessIdentity } from './process-identity.ts';
+import { isPidReused, isRunning, currentProcessIdentity, type ProcessIdentity } from './process-identity.ts';
 
 export interface DirectoryLockOptions {
   /** Called if this process's lock file disappears while the lock is held. */
@@ -38,17 +38,17 @@ export async function lockDirectory(
   directory: string,
   options: DirectoryLockOptions = {},
 ): Promise<ReleaseLock> {
-  const own = ownIdentity();
-  const ownName = `lock-${own.pid}-${own.startTime}-${own.realm}`;
+  const self = currentProcessIdentity();
+  const ownName = `lock-${self.pid}-${self.startTime}-${self.realm}`;
   const ownPath = join(directory, ownName);
-  const content = `${JSON.stringify({ ...own, since: new Date().toISOString() })}\n`;
-  await createOwnFile(ownPath, content, directory, own);
-  const stopTouching = keepTouching(ownPath, content, options);
+  const content = `${JSON.stringify({ ...self, since: new Date().toISOString() })}\n`;
+  await createLockFile(ownPath, content, directory, self);
+  const stopHeartbeat = startHeartbeat(ownPath, content, options);
   let isHeld = true;
   const release = async (): Promise<void> => {
     if (!isHeld) return;
     isHeld = false;
-    stopTouching();
+    stopHeartbeat();
     await rm(ownPath, { force: true });
   };
   try {
@@ -57,7 +57,7 @@ export async function lockDirectory(
       if (holder === undefined) continue;
       const path = join(directory, name);
       const { staleAfterMs = networkLimits.lockStaleAfterMs } = options;
-      if (await holds(holder, own, { path, ownPath, staleAfterMs })) {
+      if (await isHolderAlive(holder, self, { path, ownPath, staleAfterMs })) {
         throw await lockedError(directory, path, holder);
       }
       await rm(path, { force: true });
@@ -78,22 +78,23 @@ export async function isLockAbandoned(
   for (const name of await readdir(directory)) {
     const holder = parseLockName(name);
     if (holder === undefined) continue;
-    if (await holds(holder, ownIdentity(), { path: join(directory, name), staleAfterMs })) return false;
+    if (await isHolderAlive(holder, currentProcessIdentity(), { path: join(directory, name), staleAfterMs }))
+      return false;
     isAbandoned = true;
   }
   return isAbandoned;
 }
 
-async function createOwnFile(
+async function createLockFile(
   path: string,
   content: string,
   directory: string,
-  own: ProcessIdentity,
+  self: ProcessIdentity,
 ): Promise<void> {
   try {
     await writeFile(path, content, { flag: 'wx' });
   } catch (cause) {
-    if (errnoOf(cause) === 'EEXIST') throw await lockedError(directory, path, own);
+    if (errnoOf(cause) === 'EEXIST') throw await lockedError(directory, path, self);
     const error = diskError('write', `create the lock file ${path}`, cause);
     // On a full disk the file may be created empty. That is sufficient, because its name identifies the holder.
     if (error.code === 'DISK_FULL' && (await modifiedMs(path)) !== undefined) return;
@@ -103,8 +104,12 @@ async function createOwnFile(
 }
 
 /** Whether the process that created another lock file still holds the lock. */
-async function holds(holder: ProcessIdentity, own: ProcessIdentity, file: WatchedFile): Promise<boolean> {
-  if (holder.realm !== own.realm) return isBeingTouched(file);
+async function isHolderAlive(
+  holder: ProcessIdentity,
+  self: ProcessIdentity,
+  file: WatchedFile,
+): Promise<boolean> {
+  if (holder.realm !== self.realm) return hasHeartbeat(file);
   return isRunning(holder) && !(await isPidReused(holder));
 }
 
@@ -120,17 +125,17 @@ interface WatchedFile {
  * differ, so the file's age is measured against the modification time of this process's own lock file. A file that is not yet stale
  * is watched until it changes or becomes stale.
  */
-async function isBeingTouched({ path, ownPath, staleAfterMs }: WatchedFile): Promise<boolean> {
-  const first = await modifiedMs(path);
-  if (first === undefined) return false;
+async function hasHeartbeat({ path, ownPath, staleAfterMs }: WatchedFile): Promise<boolean> {
+  const firstModifiedMs = await modifiedMs(path);
+  if (firstModifiedMs === undefined) return false;
   const nowMs = ownPath === undefined ? undefined : await modifiedMs(ownPath);
-  const ageMs = Math.max(0, (nowMs ?? first) - first);
+  const ageMs = Math.max(0, (nowMs ?? firstModifiedMs) - firstModifiedMs);
   const watchedSince = performance.now();
   for (;;) {
     if (ageMs + performance.now() - watchedSince > staleAfterMs) return false;
     await delay(Math.min(staleAfterMs, networkLimits.lockWatchMs));
-    const latest = await modifiedMs(path);
-    if (latest !== first) return latest !== undefined;
+    const latestModifiedMs = await modifiedMs(path);
+    if (latestModifiedMs !== firstModifiedMs) return latestModifiedMs !== undefined;
   }
 }
 
@@ -144,7 +149,7 @@ async function modifiedMs(path: string): Promise<number | undefined> {
 }
 
 /** Rewrites the lock file periodically, and calls `onLost` if the file is gone. The timer does not keep the process alive. */
-function keepTouching(path: string, content: string, options: DirectoryLockOptions): () => void {
+function startHeartbeat(path: string, content: string, options: DirectoryLockOptions): () => void {
   let isStopped = false;
   const timer = setInterval(() => {
     touch(path, content).catch((cause: unknown) => {

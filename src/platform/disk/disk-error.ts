@@ -10,7 +10,7 @@ import { type ErrorCode, errorMessageOf, isError, StoreError } from '../../core/
 /** The operation that failed. It determines the error code, unless the system error maps to a more specific one, such as `DISK_FULL`. */
 export type DiskOperation = 'read' | 'write' | 'sync';
 
-const codeOfOperation: Readonly<Record<DiskOperation, ErrorCode>> = {
+const codeByOperation: Readonly<Record<DiskOperation, ErrorCode>> = {
   read: 'DISK_READ_FAILED',
   write: 'DISK_WRITE_FAILED',
   sync: 'DISK_SYNC_FAILED',
@@ -30,7 +30,7 @@ const advice: Readonly<Record<string, string>> = {
 };
 
 /** Readable descriptions of system errors that need no further advice. */
-const plainReasons: Readonly<Record<string, string>> = {
+const simpleReasons: Readonly<Record<string, string>> = {
   ENOENT: 'it does not exist',
   ENOTDIR: 'there is a file where a folder should be',
 };
@@ -43,24 +43,24 @@ export function diskError(operation: DiskOperation, action: string, cause: unkno
   const errno = errnoOf(cause);
   // An fsync of a folder must open the folder first. If that failed (for example, too many open files), no fsync was attempted, so do not
   // report a failed fsync.
-  const isUnopened = isError(cause) && 'syscall' in cause && cause.syscall === 'open';
-  const code = codeFor(operation === 'sync' && isUnopened ? 'write' : operation, errno);
-  return new StoreError(code, `cannot ${action}: ${reasonOf(errno, cause)}`, {
+  const isOpenFailure = isError(cause) && 'syscall' in cause && cause.syscall === 'open';
+  const code = chooseCode(operation === 'sync' && isOpenFailure ? 'write' : operation, errno);
+  return new StoreError(code, `cannot ${action}: ${describeCause(errno, cause)}`, {
     cause,
     retryable: code === 'DISK_FULL',
   });
 }
 
-function reasonOf(errno: string | undefined, cause: unknown): string {
+function describeCause(errno: string | undefined, cause: unknown): string {
   if (errno === undefined) return `${errorMessageOf(cause)}; check the kernel log for the cause`;
-  const plain = plainReasons[errno];
-  if (plain !== undefined) return `${plain} (${errno})`;
+  const simple = simpleReasons[errno];
+  if (simple !== undefined) return `${simple} (${errno})`;
   return `${errno}; ${advice[errno] ?? 'check the kernel log for the cause'}`;
 }
 
 /** Creates the error for an operation on a closed file. */
 export function closedFileError(operation: DiskOperation, path: string): StoreError {
-  return new StoreError(codeOfOperation[operation], `cannot ${operation} ${path}: the file is closed`);
+  return new StoreError(codeByOperation[operation], `cannot ${operation} ${path}: the file is closed`);
 }
 
 /** The name of the system error, e.g. `ENOSPC`. */
@@ -69,7 +69,7 @@ export function errnoOf(error: unknown): string | undefined {
   return typeof error.code === 'string' ? error.code : undefined;
 }
 
-function codeFor(operation: DiskOperation, errno: string | undefined): ErrorCode {
+function chooseCode(operation: DiskOperation, errno: string | undefined): ErrorCode {
   if (operation === 'sync') return 'DISK_SYNC_FAILED';
   switch (errno) {
     case 'ENOSPC':
@@ -79,6 +79,6 @@ function codeFor(operation: DiskOperation, errno: string | undefined): ErrorCode
     case 'ENOENT':
       return 'DISK_NOT_FOUND';
     default:
-      return codeOfOperation[operation];
+      return codeByOperation[operation];
   }
 }

@@ -13,10 +13,10 @@ import { lockDirectory } from './directory-lock.ts';
 import { diskError, errnoOf, type DiskOperation } from './disk-error.ts';
 import { removeGradually } from './gradual-removal.ts';
 import { OpenFile } from './open-file.ts';
-import { promised } from './promised.ts';
+import { fromCallback } from './from-callback.ts';
 import { syncFolder } from './sync-folder.ts';
 
-const flagsOfMode = { create: 'w+', readwrite: 'r+', read: 'r' } as const;
+const flagsByMode = { create: 'w+', readwrite: 'r+', read: 'r' } as const;
 
 export interface FileDiskOptions {
   /** The data directory; `lock` and `makeDirectory` create it if it is missing. */
@@ -44,25 +44,27 @@ export class FileDisk implements Disk {
   }
 
   async makeDirectory(path: string): Promise<void> {
-    const full = this.#resolve(path);
-    await attempt('write', `create the folder ${full}`, () => mkdir(full, { recursive: true }));
+    const absolutePath = this.#resolve(path);
+    await withDiskError('write', `create the folder ${absolutePath}`, () =>
+      mkdir(absolutePath, { recursive: true }),
+    );
   }
 
   async list(path: string): Promise<readonly DiskEntry[]> {
-    const full = this.#resolve(path);
+    const absolutePath = this.#resolve(path);
     try {
-      const entries = await readdir(full, { withFileTypes: true });
+      const entries = await readdir(absolutePath, { withFileTypes: true });
       return entries.map((entry) => ({ name: entry.name, isDirectory: entry.isDirectory() }));
     } catch (cause) {
       if (errnoOf(cause) === 'ENOENT') return [];
-      throw diskError('read', `list the folder ${full}`, cause);
+      throw diskError('read', `list the folder ${absolutePath}`, cause);
     }
   }
 
   async open(path: string, mode: 'create' | 'readwrite' | 'read'): Promise<DiskFile> {
     const fullPath = this.#resolve(path);
-    return await attempt(mode === 'create' ? 'write' : 'read', `open ${fullPath}`, async () => {
-      const descriptor = await promised<number>((done) => open(fullPath, flagsOfMode[mode], done));
+    return await withDiskError(mode === 'create' ? 'write' : 'read', `open ${fullPath}`, async () => {
+      const descriptor = await fromCallback<number>((done) => open(fullPath, flagsByMode[mode], done));
       const onClose = (): unknown => this.#openFiles.delete(file);
       const file = new OpenFile({ path, fullPath, descriptor, onClose });
       this.#openFiles.add(file);
@@ -73,24 +75,24 @@ export class FileDisk implements Disk {
   async rename(from: string, to: string): Promise<void> {
     const fullFrom = this.#resolve(from);
     const fullTo = this.#resolve(to);
-    await attempt('write', `rename ${fullFrom} to ${fullTo}`, () => rename(fullFrom, fullTo));
+    await withDiskError('write', `rename ${fullFrom} to ${fullTo}`, () => rename(fullFrom, fullTo));
   }
 
   async link(from: string, to: string): Promise<void> {
     const fullFrom = this.#resolve(from);
     const fullTo = this.#resolve(to);
-    await attempt('write', `link ${fullFrom} as ${fullTo}`, () => link(fullFrom, fullTo));
+    await withDiskError('write', `link ${fullFrom} as ${fullTo}`, () => link(fullFrom, fullTo));
   }
 
   async remove(path: string): Promise<void> {
-    const full = this.#resolve(path);
+    const absolutePath = this.#resolve(path);
     const isInUse = (inode: number): boolean => [...this.#openFiles].some((file) => file.inode === inode);
-    await attempt('write', `remove ${full}`, () => removeGradually(full, isInUse));
+    await withDiskError('write', `remove ${absolutePath}`, () => removeGradually(absolutePath, isInUse));
   }
 
   async syncDirectory(path: string): Promise<void> {
-    const full = this.#resolve(path);
-    await attempt('sync', `sync the folder ${full}`, () => syncFolder(full));
+    const absolutePath = this.#resolve(path);
+    await withDiskError('sync', `sync the folder ${absolutePath}`, () => syncFolder(absolutePath));
   }
 
   /** The total size of the file system; undefined if it cannot be determined. */
@@ -102,10 +104,10 @@ export class FileDisk implements Disk {
   /** Creates the data directory and any missing parents, and fsyncs the new directory entries. */
   async #makeRoot(): Promise<void> {
     const action = `create the data directory ${this.#root}`;
-    const firstMade = await attempt('write', action, () => mkdir(this.#root, { recursive: true }));
-    if (firstMade === undefined) return;
+    const firstCreated = await withDiskError('write', action, () => mkdir(this.#root, { recursive: true }));
+    if (firstCreated === undefined) return;
     let folder = this.#root;
-    while (folder.length >= firstMade.length) {
+    while (folder.length >= firstCreated.length) {
       folder = dirname(folder);
       await syncFolder(folder).catch((cause: unknown) => {
         throw diskError('sync', action, cause);
@@ -118,7 +120,7 @@ export class FileDisk implements Disk {
   }
 }
 
-async function attempt<Result>(
+async function withDiskError<Result>(
   operation: DiskOperation,
   action: string,
   body: () => Promise<Result>,

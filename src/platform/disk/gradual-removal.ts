@@ -23,13 +23,13 @@ export async function removeGradually(fullPath: string, isInUse: (inode: number)
     await rm(fullPath, { force: true });
     // Errors are ignored: the file is already unlinked, so closing it frees whatever is left.
     if (file !== undefined)
-      await cutAway(file, { folder: dirname(fullPath), isInUse }).catch(() => undefined);
+      await truncateInSteps(file, { folder: dirname(fullPath), isInUse }).catch(() => undefined);
   } finally {
     await file?.close();
   }
 }
 
-async function cutAway(
+async function truncateInSteps(
   file: FileHandle,
   options: { readonly folder: string; readonly isInUse: (inode: number) => boolean },
 ): Promise<void> {

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
 import { StoreError } from '../../core/errors.ts';
-import { FileSyncs, writeFully, type WriteSome } from './open-file.ts';
+import { FsyncTracker, writeFully, type WriteSome } from './open-file.ts';
 
 /** A system that accepts at most the next of `portions` bytes in each call, and keeps them in `content`. */
 function writerTaking(portions: readonly number[], content: number[], start: number): WriteSome {
@@ -47,7 +47,7 @@ test('an empty write makes no system call', async () => {
 test('an fsync that overlapped a failed one fails too, since the kernel reports the error only once', async () => {
   const failure = new StoreError('DISK_SYNC_FAILED', 'lost');
   for (const second of [undefined, failure]) {
-    const syncs = new FileSyncs();
+    const syncs = new FsyncTracker();
     const ends: ((error: StoreError | undefined) => void)[] = [];
     const start = (): Promise<unknown> =>
       syncs.run((done) => ends.push(done)).catch((error: unknown) => error);

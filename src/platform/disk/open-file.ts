@@ -22,7 +22,7 @@ import { StoreError } from '../../core/errors.ts';
 import { networkLimits } from '../network-limits.ts';
 import type { DiskFile } from '../../ports/disk.ts';
 import { closedFileError, diskError, type DiskOperation } from './disk-error.ts';
-import { completed, promised } from './promised.ts';
+import { fromVoidCallback, fromCallback } from './from-callback.ts';
 
 /** The result of a write that has finished synchronously. */
 const done = Promise.resolve();
@@ -35,10 +35,10 @@ export class OpenFile implements DiskFile {
   readonly #descriptor: number;
   readonly #onClose: () => void;
   readonly #writeSome: WriteSome;
-  #operationsUnderWay = 0;
+  #operationsInFlight = 0;
   #closing: Promise<void> | undefined;
   #onIdle: (() => void) | undefined;
-  readonly #syncs = new FileSyncs();
+  readonly #syncs = new FsyncTracker();
 
   /** Takes ownership of `descriptor`. `onClose` is called when the file is being closed, after its last operation has finished. */
   constructor(options: {
@@ -53,7 +53,7 @@ export class OpenFile implements DiskFile {
     this.#onClose = options.onClose;
     this.inode = fstatSync(options.descriptor).ino;
     this.#writeSome = (chunks, position) =>
-      promised<number>((done) => writev(this.#descriptor, chunks, position, done));
+      fromCallback<number>((done) => writev(this.#descriptor, chunks, position, done));
   }
 
   async size(): Promise<number> {
@@ -69,15 +69,15 @@ export class OpenFile implements DiskFile {
       let total = 0;
       while (total < target.length) {
         const start = total;
-        const taken = await promised<number>((done) =>
+        const transferred = await fromCallback<number>((done) =>
           read(this.#descriptor, target, start, target.length - start, position + start, done),
         );
-        if (taken === 0) break;
-        total += taken;
+        if (transferred === 0) break;
+        total += transferred;
       }
       return total;
     };
-    return this.#use('read', body, () => this.#describeRead(target, position));
+    return this.#runOperation('read', body, () => this.#describeRead(target, position));
   }
 
   readSync(target: Uint8Array, position: number): number {
@@ -85,9 +85,15 @@ export class OpenFile implements DiskFile {
     let total = 0;
     try {
       while (total < target.length) {
-        const taken = readSync(this.#descriptor, target, total, target.length - total, position + total);
-        if (taken === 0) break;
-        total += taken;
+        const transferred = readSync(
+          this.#descriptor,
+          target,
+          total,
+          target.length - total,
+          position + total,
+        );
+        if (transferred === 0) break;
+        total += transferred;
       }
     } catch (cause) {
       throw diskError('read', this.#describeRead(target, position), cause);
@@ -96,17 +102,22 @@ export class OpenFile implements DiskFile {
   }
 
   write(chunks: readonly Uint8Array[], position: number): Promise<void> {
-    const only = chunks.length === 1 ? chunks[0] : undefined;
+    const singleChunk = chunks.length === 1 ? chunks[0] : undefined;
     const describe = (): string => `write at offset ${position} of ${this.#fullPath}`;
-    const isShort = only !== undefined && only.length <= networkLimits.synchronousWriteBytesMax;
-    if (!isShort) return this.#use('write', () => writeFully(this.#writeSome, chunks, position), describe);
+    const isSmall = singleChunk !== undefined && singleChunk.length <= networkLimits.synchronousWriteBytesMax;
+    if (!isSmall)
+      return this.#runOperation('write', () => writeFully(this.#writeSome, chunks, position), describe);
     // A small write into the page cache takes a few microseconds. Handing it to another thread would take longer.
     if (this.#closing !== undefined) return Promise.reject(closedFileError('write', this.#fullPath));
     try {
-      const taken = writeSync(this.#descriptor, only, 0, only.length, position);
-      if (taken === only.length) return done;
-      const rest = [only.subarray(taken)];
-      return this.#use('write', () => writeFully(this.#writeSome, rest, position + taken), describe);
+      const transferred = writeSync(this.#descriptor, singleChunk, 0, singleChunk.length, position);
+      if (transferred === singleChunk.length) return done;
+      const rest = [singleChunk.subarray(transferred)];
+      return this.#runOperation(
+        'write',
+        () => writeFully(this.#writeSome, rest, position + transferred),
+        describe,
+      );
     } catch (cause) {
       return Promise.reject(diskError('write', describe(), cause));
     }
@@ -115,18 +126,18 @@ export class OpenFile implements DiskFile {
   sync(): Promise<void> {
     if (this.#closing !== undefined) return Promise.reject(closedFileError('sync', this.#fullPath));
     return this.#syncs.run((done) => {
-      this.#operationsUnderWay++;
+      this.#operationsInFlight++;
       fdatasync(this.#descriptor, (cause) => {
-        this.#ended();
+        this.#onOperationDone();
         done(cause === null ? undefined : diskError('sync', `sync ${this.#fullPath}`, cause));
       });
     });
   }
 
   truncate(length: number): Promise<void> {
-    return this.#use(
+    return this.#runOperation(
       'write',
-      () => completed((done) => ftruncate(this.#descriptor, length, done)),
+      () => fromVoidCallback((done) => ftruncate(this.#descriptor, length, done)),
       () => `truncate ${this.#fullPath} to ${length} bytes`,
     );
   }
@@ -137,44 +148,44 @@ export class OpenFile implements DiskFile {
   }
 
   async #closeWhenIdle(): Promise<void> {
-    if (this.#operationsUnderWay > 0) {
+    if (this.#operationsInFlight > 0) {
       await new Promise<void>((resolve) => {
         this.#onIdle = resolve;
       });
     }
     this.#onClose();
     try {
-      await completed((done) => close(this.#descriptor, done));
+      await fromVoidCallback((done) => close(this.#descriptor, done));
     } catch (cause) {
       throw diskError('write', `close ${this.#fullPath}`, cause);
     }
   }
 
   #stats(): Promise<Stats> {
-    const body = (): Promise<Stats> => promised((done) => fstat(this.#descriptor, done));
-    return this.#use('read', body, () => `stat ${this.#fullPath}`);
+    const body = (): Promise<Stats> => fromCallback((done) => fstat(this.#descriptor, done));
+    return this.#runOperation('read', body, () => `stat ${this.#fullPath}`);
   }
 
   /** Runs an operation, and keeps the descriptor open until it finishes. */
-  async #use<Result>(
+  async #runOperation<Result>(
     operation: DiskOperation,
     body: () => Promise<Result>,
     describe: () => string,
   ): Promise<Result> {
     if (this.#closing !== undefined) throw closedFileError(operation, this.#fullPath);
-    this.#operationsUnderWay++;
+    this.#operationsInFlight++;
     try {
       return await body();
     } catch (cause) {
       throw cause instanceof StoreError ? cause : diskError(operation, describe(), cause);
     } finally {
-      this.#ended();
+      this.#onOperationDone();
     }
   }
 
-  #ended(): void {
-    this.#operationsUnderWay--;
-    if (this.#operationsUnderWay === 0) this.#onIdle?.();
+  #onOperationDone(): void {
+    this.#operationsInFlight--;
+    if (this.#operationsInFlight === 0) this.#onIdle?.();
   }
 
   #describeRead(target: Uint8Array, position: number): string {
@@ -186,7 +197,7 @@ export class OpenFile implements DiskFile {
  * Decides the outcomes of one file's fsyncs. The kernel reports a failed writeback only once, to whichever fsync looks first. So after a
  * failure every fsync fails, and a success counts only once the fsyncs that overlapped it have succeeded too.
  */
-export class FileSyncs {
+export class FsyncTracker {
   #failure: StoreError | undefined;
   #started = 0;
   /** The numbers of the fsyncs in flight, in ascending order. */
@@ -226,14 +237,14 @@ export async function writeFully(
   position: number,
 ): Promise<void> {
   let rest = chunks;
-  let restBytes = byteLengthOf(chunks);
-  let restPosition = position;
-  while (restBytes > 0) {
-    const taken = await writeSome(rest, restPosition);
-    if (taken <= 0) throw new Error(`the operating system wrote none of ${restBytes} bytes`);
-    restBytes -= taken;
-    restPosition += taken;
-    if (restBytes > 0) rest = withoutFirst(taken, rest);
+  let remainingBytes = byteLengthOf(chunks);
+  let nextPosition = position;
+  while (remainingBytes > 0) {
+    const transferred = await writeSome(rest, nextPosition);
+    if (transferred <= 0) throw new Error(`the operating system wrote none of ${remainingBytes} bytes`);
+    remainingBytes -= transferred;
+    nextPosition += transferred;
+    if (remainingBytes > 0) rest = dropBytes(transferred, rest);
   }
 }
 
@@ -243,7 +254,7 @@ function byteLengthOf(chunks: readonly Uint8Array[]): number {
   return total;
 }
 
-function withoutFirst(count: number, chunks: readonly Uint8Array[]): readonly Uint8Array[] {
+function dropBytes(count: number, chunks: readonly Uint8Array[]): readonly Uint8Array[] {
   const rest: Uint8Array[] = [];
   let skip = count;
   for (const chunk of chunks) {

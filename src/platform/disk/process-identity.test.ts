@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 
-import { creationQuery, isRunning, ownIdentity, parseProcessStat } from './process-identity.ts';
+import { creationQuery, isRunning, currentProcessIdentity, parseProcessStat } from './process-identity.ts';
 
 /** A line of `/proc/<pid>/stat` as Linux writes it. */
 function statLine(options: { command: string; state: string; threads: number; startTime: number }): string {
@@ -25,8 +25,8 @@ test('a process that does not exist has no stat', () => {
 });
 
 test('this process counts as running, but not its pid with another start time', () => {
-  assert.equal(isRunning(ownIdentity()), true);
-  assert.equal(isRunning({ ...ownIdentity(), startTime: '1' }), false);
+  assert.equal(isRunning(currentProcessIdentity()), true);
+  assert.equal(isRunning({ ...currentProcessIdentity(), startTime: '1' }), false);
 });
 
 test('the creation time of a process is read as macOS and Windows print it', () => {

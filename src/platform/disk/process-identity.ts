@@ -28,12 +28,12 @@ export interface ProcessIdentity {
   readonly realm: string;
 }
 
-export function ownIdentity(): ProcessIdentity {
-  const fromKernel = processStat(process.pid)?.startTime;
+export function currentProcessIdentity(): ProcessIdentity {
+  const kernelStartTime = processStat(process.pid)?.startTime;
   return {
     pid: process.pid,
-    startTime: fromKernel ?? String(Math.round(performance.timeOrigin)),
-    realm: ownRealm(),
+    startTime: kernelStartTime ?? String(Math.round(performance.timeOrigin)),
+    realm: currentRealm(),
   };
 }
 
@@ -44,7 +44,7 @@ export function ownIdentity(): ProcessIdentity {
 export function isRunning(identity: ProcessIdentity): boolean {
   const stat = processStat(identity.pid);
   if (stat !== undefined) return stat.startTime === identity.startTime && !stat.hasExited;
-  if (identity.pid === process.pid) return identity.startTime === ownIdentity().startTime;
+  if (identity.pid === process.pid) return identity.startTime === currentProcessIdentity().startTime;
   try {
     process.kill(identity.pid, 0);
     return true;
@@ -60,19 +60,19 @@ export function isRunning(identity: ProcessIdentity): boolean {
  */
 export async function isPidReused({ pid, startTime, realm }: ProcessIdentity): Promise<boolean> {
   if (!realm.startsWith('0-0-')) return false;
-  const { program, words, parseMs } = creationQuery(process.platform, pid);
+  const { program, args, parseMs } = creationQuery(process.platform, pid);
   const options = {
     timeout: commandTimeoutMs,
     windowsHide: true,
     env: { ...process.env, LC_ALL: 'C', TZ: 'UTC' },
   };
-  const { stdout } = await promisify(execFile)(program, words, options).catch(() => ({ stdout: '' }));
+  const { stdout } = await promisify(execFile)(program, args, options).catch(() => ({ stdout: '' }));
   return parseMs(stdout.trim()) > Number(startTime) + clockResolutionMs;
 }
 
 interface CreationQuery {
   readonly program: string;
-  readonly words: readonly string[];
+  readonly args: readonly string[];
   /** Converts the output to milliseconds since the Unix epoch, rounded down; NaN if it is no time. */
   readonly parseMs: (output: string) => number;
 }
@@ -83,13 +83,13 @@ export function creationQuery(platform: NodeJS.Platform, pid: number): CreationQ
     const script = `(Get-CimInstance Win32_Process -Filter 'ProcessId=${pid}').CreationDate.ToFileTimeUtc()`;
     return {
       program: 'powershell.exe',
-      words: ['-NoProfile', '-Command', script],
+      args: ['-NoProfile', '-Command', script],
       parseMs: (output) => (/^\d+$/.test(output) ? Number(BigInt(output) / 10_000n) + windowsEpochMs : NaN),
     };
   }
   return {
     program: 'ps',
-    words: ['-o', 'lstart=', '-p', String(pid)],
+    args: ['-o', 'lstart=', '-p', String(pid)],
     parseMs: (output) => Date.parse(`${output} UTC`),
   };
 }
@@ -98,13 +98,13 @@ export function creationQuery(platform: NodeJS.Platform, pid: number): CreationQ
  * Whether two realms have the same boot id and pid namespace, ignoring host names. Always true on systems without `/proc`, where the caller
  * must distinguish processes with the same pid by other means.
  */
-export function sharesPids(realm: string, other: string): boolean {
+export function sharesPidNamespace(realm: string, other: string): boolean {
   const [boot, namespace] = realm.split('-');
   const [otherBoot, otherNamespace] = other.split('-');
   return boot === otherBoot && namespace === otherNamespace;
 }
 
-function ownRealm(): string {
+function currentRealm(): string {
   const boot = readText('/proc/sys/kernel/random/boot_id').slice(0, 8);
   const namespace = readPidNamespace().replaceAll(/\D/g, '');
   return `${boot || '0'}-${namespace || '0'}-${encodeURIComponent(hostname()).slice(0, 64)}`;

@@ -1,15 +1,15 @@
 import { close, fsync, open } from 'node:fs';
 
-import { completed, promised } from './promised.ts';
+import { fromVoidCallback, fromCallback } from './from-callback.ts';
 
 /** Fsyncs a folder, which makes its directory entries durable. */
 export async function syncFolder(fullPath: string): Promise<void> {
   // Windows cannot open a folder for an fsync, but its file systems journal directory entries.
   if (process.platform === 'win32') return;
-  const descriptor = await promised<number>((done) => open(fullPath, 'r', done));
+  const descriptor = await fromCallback<number>((done) => open(fullPath, 'r', done));
   try {
-    await completed((done) => fsync(descriptor, done));
+    await fromVoidCallback((done) => fsync(descriptor, done));
   } finally {
-    await completed((done) => close(descriptor, done));
+    await fromVoidCallback((done) => close(descriptor, done));
   }
 }

@@ -72,7 +72,7 @@ for (const [channel, withMembers] of [
         handlers.flatMap(({ events }) => events),
         [],
       );
-      assert.deepEqual([dialler.admission.refusals, dialler.admission.known(n2)], [[], undefined]);
+      assert.deepEqual([dialler.admission.refusals, dialler.admission.get(n2)], [[], undefined]);
     }, withMembers));
 
   for (const empty of [0, 1] as const) {
@@ -104,7 +104,7 @@ for (const [who, diallerId, acceptorId] of [
         [dialler.admission.cluster?.id, acceptor.admission.cluster?.id],
         [diallerId, acceptorId],
       );
-      assert.deepEqual([dialler.admission.known(n2), acceptor.admission.known(n1)], [undefined, undefined]);
+      assert.deepEqual([dialler.admission.get(n2), acceptor.admission.get(n1)], [undefined, undefined]);
       assert.deepEqual(
         handlers.flatMap(({ events }) => events),
         [],
@@ -121,7 +121,7 @@ test('a node with an empty disk admits no foreign node without an id before it h
     await start(stranger, undefined);
     const handler = await start(empty, undefined);
     await Promise.race([empty.observer.untilCounted('peers.refused', 3), handler.untilCount('connected', 1)]);
-    assert.deepEqual([handler.events, empty.admission.known(n1)], [[], undefined]);
+    assert.deepEqual([handler.events, empty.admission.get(n1)], [[], undefined]);
     misdirect(member, empty);
     await handler.untilCount('connected', 1);
     assert.equal(empty.admission.cluster?.id, shop);
@@ -214,7 +214,7 @@ test('a release without cluster ids does not remember a node that has an id, is 
     const handler = await start(dialler, shop);
     await outdated.observer.untilLogged('peer.refused-us', /^VERSION_UNSUPPORTED/);
     assert.deepEqual(
-      [outdated.admission.known(n1), dialler.admission.known(n2), handler.events],
+      [outdated.admission.get(n1), dialler.admission.get(n2), handler.events],
       [undefined, undefined, []],
     );
   }));

@@ -15,7 +15,7 @@ import { errorMessageOf, StoreError } from '../../core/errors.ts';
 import { networkLimits } from '../network-limits.ts';
 import type { Clock } from '../../ports/clock.ts';
 import type { Observer } from '../../ports/observer.ts';
-import { stampOf } from '../file-stamp.ts';
+import { fingerprintFiles } from '../file-fingerprint.ts';
 import { decodeWrittenText } from '../written-text.ts';
 import { credentialProblems, namesOf, trustedUntilMs, type CredentialTexts } from './peer-certificate.ts';
 
@@ -62,7 +62,7 @@ export class TlsCredentials {
     this.#options = options;
     this.#lookedMs = options.clock.monotonicNow();
     // Take the fingerprint before reading, so that a file that changes in between is reloaded at the next check.
-    this.#stamp = stampOf(pathsOf(options.files));
+    this.#stamp = fingerprintFiles(pathsOf(options.files));
     this.#current = readCredentials(options);
     this.#warnOfOtherName();
   }
@@ -72,7 +72,7 @@ export class TlsCredentials {
     const now = this.#options.clock.monotonicNow();
     if (now - this.#lookedMs < networkLimits.peerCertificateCheckMs) return this.#current;
     this.#lookedMs = now;
-    const stamp = stampOf(pathsOf(this.#options.files));
+    const stamp = fingerprintFiles(pathsOf(this.#options.files));
     if (stamp === this.#stamp) this.#problem = '';
     else this.#read(stamp);
     return this.#current;
@@ -81,7 +81,7 @@ export class TlsCredentials {
   /** Reloads the files, even if they are unchanged, and logs the outcome. */
   reload(): void {
     this.#problem = '';
-    this.#read(stampOf(pathsOf(this.#options.files)));
+    this.#read(fingerprintFiles(pathsOf(this.#options.files)));
   }
 
   #read(stamp: string): void {

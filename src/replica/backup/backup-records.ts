@@ -14,7 +14,7 @@ import type { StoredRecord } from '../../core/record/record.ts';
 import { compareTokens, tokenAfter, type Token, type TokenRange } from '../../core/ring/token.ts';
 import { murmur3, type Partitioner } from '../../core/ring/partitioner.ts';
 import { readPartitioner } from '../../storage/node-files/partitioner-marker.ts';
-import { mergeHeld } from '../../core/siblings/sibling-record.ts';
+import { mergeOrJoin } from '../../core/siblings/sibling-record.ts';
 import { decodeLedger, isLedgerKey } from '../../core/transactions/ledger.ts';
 import { merkleRange, merkleRoot } from '../../core/merkle/merkle-tree.ts';
 import type { Clock } from '../../ports/clock.ts';
@@ -207,7 +207,7 @@ export class BackupRecords implements AsyncDisposable {
 function mergeNewest(stored: StoredRecord, record: StoredRecord, checksum: Checksum): StoredRecord {
   const [consensusRecord, other] = stored.agreed ? [stored, record] : [record, stored];
   if (!other.agreed && isGroupRecord(consensusRecord)) return consensusRecord;
-  return mergeHeld(stored, record, checksum);
+  return mergeOrJoin(stored, record, checksum);
 }
 
 /** Chooses between a Paxos-committed record and a blind write of the same key, as the cluster would once the write is delivered. */

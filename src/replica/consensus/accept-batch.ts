@@ -256,7 +256,7 @@ export class AcceptBatch {
   #endPromise(index: number, isAccepted: boolean): void {
     const record = this.#options.proposals[index]?.record;
     if (record !== undefined)
-      this.#options.nodeContext.replica.promises.endPromise(record, record, isAccepted);
+      this.#options.nodeContext.replica.promises.releasePromise(record, record, isAccepted);
   }
 
   /**

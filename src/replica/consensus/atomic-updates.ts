@@ -18,7 +18,7 @@ import { copyOf, keyBytes, keyOf, type TokenKey } from '../../core/record/key-by
 import type { StoredRecord } from '../../core/record/record.ts';
 import type { HomeRegions, LateVersion } from '../../core/ring/home-regions.ts';
 import type { Token } from '../../core/ring/token.ts';
-import { decodeSiblings, siblingsType } from '../../core/siblings/sibling-bytes.ts';
+import { decodeSiblings, siblingsContentType } from '../../core/siblings/sibling-codec.ts';
 import { sleep } from '../../ports/clock.ts';
 import type { TreePages } from '../pages/tree-pages.ts';
 import { notMeasured } from '../requests/admission/admission-gate.ts';
@@ -383,6 +383,7 @@ function createAdoption(record: StoredRecord, pages: TreePages | undefined, nowM
  * encoding.
  */
 function extractPlainWrite(write: WriteRequest): Pick<WriteRequest, 'value' | 'contentType' | 'expiresAtMs'> {
-  const siblings = write.contentType === siblingsType ? decodeSiblings(write.value)?.siblings : undefined;
+  const siblings =
+    write.contentType === siblingsContentType ? decodeSiblings(write.value)?.siblings : undefined;
   return siblings?.[0] ?? write;
 }

@@ -146,7 +146,10 @@ test('each client gets a version that identifies its value, whatever else was in
     assert.deepEqual(await Promise.all(known), [false, true]);
     const gone = await remove();
     const missing = await node.get({ key });
-    assert.deepEqual(gone.kind === 'done' && gone.dot, missing.kind === 'missing' && missing.digest?.dot);
+    assert.deepEqual(
+      gone.kind === 'done' && gone.dot,
+      missing.kind === 'missing' && missing.fingerprint?.dot,
+    );
   }));
 
 test('updates work with one node down; with two down they are refused, and the error names those nodes', () =>

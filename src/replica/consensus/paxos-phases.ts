@@ -15,7 +15,7 @@ import { compareDots } from '../../core/record/dot.ts';
 import { runOf, type EntryRun, type RunPage } from '../../core/record/entry-run.ts';
 import { decodeIntent, type Resolution } from '../../core/record/write-intent.ts';
 import type { StoredRecord } from '../../core/record/record.ts';
-import { mergeHeld, plainRecordOf } from '../../core/siblings/sibling-record.ts';
+import { mergeOrJoin, toSingleValueRecord } from '../../core/siblings/sibling-record.ts';
 import type { Span } from '../../ports/tracing.ts';
 import type { PromiseReply, HeldRecords } from '../../protocol/messages.ts';
 import type { CallResult } from '../peers/rpc/remote-calls.ts';
@@ -113,7 +113,9 @@ export class PaxosPhases {
           );
         if (promise?.newest !== undefined) {
           newest =
-            newest === undefined ? promise.newest : mergeHeld(newest, promise.newest, checksum, siblingKeys);
+            newest === undefined
+              ? promise.newest
+              : mergeOrJoin(newest, promise.newest, checksum, siblingKeys);
           if (promise.newest.isIntent && (intent === undefined || compareDots(promise.newest, intent) > 0))
             intent = promise.newest;
           if (
@@ -135,7 +137,9 @@ export class PaxosPhases {
         if (!readable.isMet() && !(readable.isSettled() && promises.isSettled())) return;
         // A replica with an outdated cutoff may return a deleted value after the other replicas have evicted its tombstone (C1).
         const isEvicted = newest !== undefined && cutoffMs > 0 && newest.wallMs <= cutoffMs;
-        const value = isEvicted ? undefined : newest && plainRecordOf(newest, clock.wallNow(), checksum);
+        const value = isEvicted
+          ? undefined
+          : newest && toSingleValueRecord(newest, clock.wallNow(), checksum);
         const shadowedIntent = value?.agreed === true ? undefined : intent;
         const promised = {
           newest: value,

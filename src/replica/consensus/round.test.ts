@@ -90,7 +90,7 @@ class ScriptedOwners {
             return { records: [undefined], unsure: new Set([0]) };
           },
         },
-        promises: { onItsWay: () => undefined },
+        promises: { stagedRecord: () => undefined },
       },
       leases: new LeaseKeeper(clock, defaultTiming),
     } as unknown as NodeContext;

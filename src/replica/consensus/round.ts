@@ -33,7 +33,7 @@ import type { RunPage } from '../../core/record/entry-run.ts';
 import { encodeIntent } from '../../core/record/write-intent.ts';
 import { encodeRecord, readsAsDeleted, type StoredRecord } from '../../core/record/record.ts';
 import type { Token } from '../../core/ring/token.ts';
-import { holdsSiblings, plainRecordOf } from '../../core/siblings/sibling-record.ts';
+import { hasSiblings, toSingleValueRecord } from '../../core/siblings/sibling-record.ts';
 import type { Span } from '../../ports/tracing.ts';
 import type { HeldRecords } from '../../protocol/messages.ts';
 import type { NodeContext } from '../node-context.ts';
@@ -264,9 +264,9 @@ export class Round {
     let roundRecords: RoundRecord[] = [];
     for (const key of records) {
       const index = roundRecords.length;
-      const copy = replica.promises.onItsWay(key) ?? stored.records[index];
+      const copy = replica.promises.stagedRecord(key) ?? stored.records[index];
       const newest = copy?.isIntent === true ? this.#options.ledgers.resolveLocally(copy) : copy;
-      if (stored.unsure.has(index) || (copy !== undefined && (newest === undefined || holdsSiblings(newest))))
+      if (stored.unsure.has(index) || (copy !== undefined && (newest === undefined || hasSiblings(newest))))
         return undefined;
       // The local copy is a plain write, but other replicas may store a key group in this record. Only a prepare phase would find that
       // group.
@@ -454,7 +454,7 @@ export class Round {
   #withdraw({ decided: { roundRecords }, ballot }: Proposal): RoundResult {
     if (ballot.mode === 'prepared') return 'failed';
     for (const { roundRecord } of roundRecords)
-      this.#nodeContext.replica.promises.endPromise(roundRecord.key, ballot.dot, false);
+      this.#nodeContext.replica.promises.releasePromise(roundRecord.key, ballot.dot, false);
     return 'needs prepare';
   }
 
@@ -536,7 +536,7 @@ export class Round {
     this.#batch.unlock();
     const read = await this.#options.read(key);
     if (read.kind === 'unavailable') return 'needs prepare';
-    const chosen = read.record && plainRecordOf(read.record, clock.wallNow(), checksum);
+    const chosen = read.record && toSingleValueRecord(read.record, clock.wallNow(), checksum);
     const isSame =
       chosen === undefined || newest === undefined ? chosen === newest : compareDots(chosen, newest) === 0;
     const updates = decided.updates.map(({ update }) => update);
@@ -573,7 +573,7 @@ export class Round {
     if (mode !== 'fast') return false;
     for (const { roundRecord } of roundRecords)
       if (!promises.isNewest(roundRecord.key, roundRecord.promised.newest?.version.dot)) return false;
-    for (const { roundRecord } of roundRecords) promises.promise(roundRecord.key, dot);
+    for (const { roundRecord } of roundRecords) promises.promiseInMemory(roundRecord.key, dot);
     return true;
   }
 

@@ -57,7 +57,7 @@ export async function dropStrays(options: {
   if (floorMs === 0) return 0;
   const partitionRange = merkleRange(merkleRoot(partition), partitions);
   const [remoteHash] = await client.fetchRangeHashes([partitionRange], floorMs);
-  const [localHash] = await store.sumRanges([partitionRange], floorMs);
+  const [localHash] = await store.hashRanges([partitionRange], floorMs);
   if (remoteHash !== undefined && localHash !== undefined && equalHashes(localHash, remoteHash)) return 0;
   let dropped = 0;
   let range: TokenRange | undefined = partitionRange;

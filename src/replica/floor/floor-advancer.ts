@@ -316,7 +316,7 @@ export class FloorAdvancer {
     // Sync first, because a hint that was accepted before the closed timestamp advanced may not be in the store yet.
     await store.sync();
     const foreignPartitions = this.#foreignPartitions.filter(
-      (partition) => store.partitionSum(partition).count > 0,
+      (partition) => store.partitionHash(partition).count > 0,
     );
     return {
       kind: 'floor-report',

@@ -50,8 +50,9 @@ export class GroupCleanup {
 async function cleanUpAll(options: GroupCleanupOptions): Promise<boolean> {
   const { records, keys, partitioner } = options;
   // A group that was updated during the migration has no expiry. So only groups without an expiry need cleanup.
-  const needsCleanup = ({ key, digest }: KeyEntry): boolean => {
-    const group = digest.tombstone || digest.expiresAtMs !== 0 ? undefined : keys.groupOf(keyBytes(key));
+  const needsCleanup = ({ key, fingerprint }: KeyEntry): boolean => {
+    const group =
+      fingerprint.tombstone || fingerprint.expiresAtMs !== 0 ? undefined : keys.groupOf(keyBytes(key));
     return group !== undefined && equalBytes(group, key);
   };
   const tokens = keys.prefixGroupKeys.map((record) => partitioner.tokenOf(record));

@@ -30,8 +30,8 @@ async function pagesReadWith(failure: Failure): Promise<number> {
   const scan = (page: number): ScanOutcome => {
     if (page === 5 && fails('scan')) return { kind: 'unavailable', answered: 1, required: 2, ...refusal };
     read++;
-    const { key, version: digest } = recordOf({ key: `{shop}${page}` });
-    const entries = outside.has(`{shop}${page}`) ? [{ key, digest }] : [];
+    const { key, version: fingerprint } = recordOf({ key: `{shop}${page}` });
+    const entries = outside.has(`{shop}${page}`) ? [{ key, fingerprint }] : [];
     return { kind: 'page', entries, next: page + 1 < pages ? { high: page + 1, low: 0 } : undefined };
   };
   const intake = new GroupMigration({

@@ -157,9 +157,9 @@ export class GroupMigration {
   }
 
   /** Returns the key and its group if the key needs to be migrated; otherwise an empty list. */
-  #toUnmigratedKeys({ key, digest }: KeyEntry): readonly UnmigratedKey[] {
+  #toUnmigratedKeys({ key, fingerprint }: KeyEntry): readonly UnmigratedKey[] {
     const { keys, records } = this.#options;
-    const group = readsAsDeleted(digest, records.wallNow()) ? undefined : keys.groupOf(keyBytes(key));
+    const group = readsAsDeleted(fingerprint, records.wallNow()) ? undefined : keys.groupOf(keyBytes(key));
     if (group === undefined || equalBytes(group, key)) return [];
     // Copy the bytes, so that a key that is kept for a retry does not hold a whole page of records in memory.
     return [{ group: copyOf(group), key: copyOf(key) }];

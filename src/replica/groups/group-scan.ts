@@ -161,8 +161,8 @@ async function listKeys(
   }
 }
 
-function toKeyEntry({ key, expiresAtMs }: ListedKey, { digest }: KeyEntry, position: Token): KeyEntry {
-  return { key, digest: { ...digest, tombstone: false, expiresAtMs }, groupToken: position };
+function toKeyEntry({ key, expiresAtMs }: ListedKey, { fingerprint }: KeyEntry, position: Token): KeyEntry {
+  return { key, fingerprint: { ...fingerprint, tombstone: false, expiresAtMs }, groupToken: position };
 }
 
 /** The position of a key in a scan: the token of its group if it has one, otherwise its own token. */

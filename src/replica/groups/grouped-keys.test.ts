@@ -71,7 +71,7 @@ async function keysAt(node: NodeApi, limit: number): Promise<string[]> {
     });
     assert.ok(page.kind === 'page');
     assert.ok(page.entries.length <= limit);
-    const live = page.entries.filter(({ digest }) => !readsAsDeleted(digest, node.wallNow()));
+    const live = page.entries.filter(({ fingerprint }) => !readsAsDeleted(fingerprint, node.wallNow()));
     keys.push(...live.map(({ key }) => decoder.decode(key)));
     from = page.next;
     assert.ok(pages++ < 1_000);

@@ -144,7 +144,7 @@ function readKeyFromSnapshot(
 ): ReadOutcome {
   try {
     const current = getValue(key);
-    if (current === undefined) return { kind: 'missing', digest: undefined, answered, required };
+    if (current === undefined) return { kind: 'missing', fingerprint: undefined, answered, required };
     const { value, contentType, expiresAtMs, dot } = current;
     const version = { value, contentType, expiresAtMs, dot, tombstone: false, checksum: 0 };
     const pages = pagesOf(current);

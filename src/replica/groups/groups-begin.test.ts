@@ -53,7 +53,9 @@ async function findAtLast(stage: Stage, keys: readonly string[]): Promise<void> 
   assert.ok(together.kind === 'read' && page.kind === 'page');
   const held = await withPages(together.pages, () => together.stored(bytes(first))?.value);
   assert.deepEqual(held?.result, bytes('old'));
-  const live = page.entries.filter(({ digest }) => !readsAsDeleted(digest, stage.node(3).wallNow()));
+  const live = page.entries.filter(
+    ({ fingerprint }) => !readsAsDeleted(fingerprint, stage.node(3).wallNow()),
+  );
   const listed = new Set(live.map(({ key }) => new TextDecoder().decode(key)));
   assert.deepEqual(listed, new Set(keys));
   assert.deepEqual(new Set(written.map(({ kind }) => kind)), new Set(['stored']));

@@ -37,7 +37,7 @@ test('a slow attempt to migrate a key does not restore an old value', async () =
     const run = request.decide(isGroup ? held : lying, exactTime(5), dot);
     assert.ok(run !== 'unfinished');
     const { mutation: made, result } = run;
-    if (!isGroup && made.kind === 'delete') outside = { kind: 'missing', digest: undefined, ...asked };
+    if (!isGroup && made.kind === 'delete') outside = { kind: 'missing', fingerprint: undefined, ...asked };
     else if (made.kind === 'put-trees') {
       const { trees, contentType } = made;
       held = { value: new Uint8Array(0), trees, contentType, expiresAtMs: 0, dot, isVersion: () => true };

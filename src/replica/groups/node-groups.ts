@@ -28,7 +28,7 @@ import type { RecordRequests } from './key-migration.ts';
 export interface NodeGroupsOptions {
   readonly records: RecordRequests;
   readonly keys: GroupKeys;
-  readonly store: Pick<Store, 'partitioner' | 'listDamaged' | 'branches'>;
+  readonly store: Pick<Store, 'partitioner' | 'listCorrupt' | 'branches'>;
   /** The settings from the nodes file. `config` returns the settings that are currently in effect. */
   readonly fileConfig: NodeConfig;
   readonly config: () => NodeConfig;
@@ -81,7 +81,7 @@ export class NodeGroups extends GroupedKeys {
       keyMigration: this.keyMigration,
       isFirstLiveMember,
       isSettled: () => this.#isSettled(),
-      hasUnreadable: async () => (await store.listDamaged(allTokens, 1)).length > 0,
+      hasUnreadable: async () => (await store.listCorrupt(allTokens, 1)).length > 0,
       observer,
     });
     this.#migrationTask = new BackgroundTask({

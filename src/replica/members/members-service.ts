@@ -23,7 +23,7 @@ import {
   type RebalancePlan,
 } from '../../core/ring/cluster-record.ts';
 import { findActiveActiveOverlap } from '../../core/ring/home-transfer.ts';
-import { beginningAt, type SiblingPrefix } from '../../core/siblings/sibling-keys.ts';
+import { withStartTimes, type SiblingPrefix } from '../../core/siblings/sibling-keys.ts';
 import type { NodeCondition } from '../../protocol/messages.ts';
 import type { MembersApi, MemberStatus, RemovedMember } from '../node-api.ts';
 import { RegionsService, type RegionsServiceOptions } from '../regions/regions-service.ts';
@@ -243,7 +243,7 @@ function withSiblingPrefixes(
   siblings: readonly SiblingPrefix[],
   before: Required<SharedSettings>,
 ): SharedSettings {
-  if (before.groups.length === 0) return { siblings: beginningAt(nowMs, siblings, before.siblings) };
+  if (before.groups.length === 0) return { siblings: withStartTimes(nowMs, siblings, before.siblings) };
   const isNarrower = ({ prefix }: SiblingPrefix): boolean =>
     siblings.some((next) => next.prefix !== prefix && prefix.startsWith(next.prefix));
   const narrower = before.siblings.find(isNarrower);
@@ -253,5 +253,5 @@ function withSiblingPrefixes(
       'may be in key groups. Choose a prefix that does not overlap with it';
     throw badRequest(message);
   }
-  return { siblings: beginningAt(nowMs, siblings, before.siblings, before.groups), wholeGroups: [] };
+  return { siblings: withStartTimes(nowMs, siblings, before.siblings, before.groups), wholeGroups: [] };
 }

@@ -46,7 +46,11 @@ import type {
   ClusterRecordRequest,
   ClusterRecordAction,
 } from '../../protocol/cluster-record-messages.ts';
-import { keeping, type ClusterFile, type ClusterState } from '../../storage/node-files/cluster-file.ts';
+import {
+  toStoredFields,
+  type ClusterFile,
+  type ClusterState,
+} from '../../storage/node-files/cluster-file.ts';
 import { retainAuthority } from '../partition-authority.ts';
 import { replicaLimits } from '../replica-limits.ts';
 import type { RemoteCalls } from '../peers/rpc/remote-calls.ts';
@@ -78,7 +82,7 @@ export interface MembershipOptions {
   readonly switchTo: (record: ClusterRecord, save: () => Promise<void>) => Promise<void>;
   /** Returns the pending multi-region edit, if any: an edit triggered by another region, or by keys moving to a new home region. */
   readonly findRegionEdit?: (record: ClusterRecord) => RecordEdit | undefined;
-  /** Resets all tombstone GC watermarks; see `Store.forgetFloors`. */
+  /** Resets all tombstone GC watermarks; see `Store.resetFloors`. */
   readonly resetFloors?: () => Promise<void>;
   /** Called when this node has left the cluster, or was removed. */
   readonly onRemoved: (reason: string) => void;
@@ -376,7 +380,7 @@ export class Membership {
       // A region that starts empty must fetch all its data.
       const needsFullSync = record.regions?.beganEmpty === true && this.#record.regions === undefined;
       const next = ({ vouched }: ClusterState): ClusterState => ({
-        ...keeping(record),
+        ...toStoredFields(record),
         vouched: needsFullSync ? new Set() : retainAuthority(vouched, placement, config.id),
       });
       const save = async (): Promise<void> => {

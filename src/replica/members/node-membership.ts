@@ -45,7 +45,7 @@ export function createMembership(
     calls: () => epoch().nodeContext.calls,
     switchTo,
     findRegionEdit: (record) => moves.findDueEdit(record),
-    resetFloors: () => store.forgetFloors(),
+    resetFloors: () => store.resetFloors(),
   });
   const requests = new MembersService({
     ...states,

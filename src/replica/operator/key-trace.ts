@@ -12,7 +12,7 @@ import { errorCodeOf, errorMessageOf } from '../../core/errors.ts';
 import { compareVersions } from '../../core/record/merge.ts';
 import { decodeIntent } from '../../core/record/write-intent.ts';
 import type { StoredRecord, VersionDigest } from '../../core/record/record.ts';
-import { joinedActor, siblingsOf } from '../../core/siblings/sibling-record.ts';
+import { joinedActor, readSiblings } from '../../core/siblings/sibling-record.ts';
 import { partitionOf, type Token } from '../../core/ring/token.ts';
 import type { KeyTraceReply, TracedCopy } from '../../protocol/key-trace-messages.ts';
 import type { Store } from '../../storage/store.ts';
@@ -63,7 +63,7 @@ export class KeyTracer {
     const partition = partitionOf(token, this.#nodeContext.placement.partitions);
     const hints: { target: NodeId; copy: TracedCopy }[] = [];
     for (const { target } of this.#store.hints()) {
-      const record = await this.#store.findHinted(key, token, target);
+      const record = await this.#store.findHint(key, token, target);
       const copy = record && (await this.#describeCopy(record));
       if (copy !== undefined) hints.push({ target, copy });
     }
@@ -129,7 +129,7 @@ export class KeyTracer {
     if (record === undefined) return undefined;
     const { dot, expiresAtMs, tombstone, checksum, value, isTree } = record.version;
     const { checksum: computeChecksum, replica } = this.#nodeContext;
-    const { siblings: merged } = record.actor === joinedActor ? siblingsOf(record) : { siblings: [] };
+    const { siblings: merged } = record.actor === joinedActor ? readSiblings(record) : { siblings: [] };
     const siblings = merged.map((sibling) => ({
       digest: {
         dot: sibling.dot,
@@ -147,7 +147,7 @@ export class KeyTracer {
     return {
       siblings,
       digest: { dot, expiresAtMs, tombstone, checksum },
-      valueBytes: value.length + (isTree === true ? bytesBelow(value) : 0),
+      valueBytes: value.length + (isTree === true ? estimateSubtreeBytes(value) : 0),
       arrival: replica.arrivals.find(stored) ?? lastWrite,
     };
   }
@@ -164,7 +164,7 @@ export class KeyTracer {
 }
 
 /** The approximate size of a large collection's pages, capped to fit the 32-bit field in the reply. */
-function bytesBelow(value: Uint8Array): number {
+function estimateSubtreeBytes(value: Uint8Array): number {
   return Math.min(2 ** 31, estimateTreeBytes(countPages(decodeTreeValue(value))));
 }
 

@@ -112,12 +112,12 @@ export function buildHintStatus(
 export function countRecordsToHandOver(
   { config, placement }: RingConfig,
   { members, owners }: ClusterRecord,
-  store: Pick<Store, 'hints' | 'partitionSum'>,
+  store: Pick<Store, 'hints' | 'partitionHash'>,
 ): number {
   const self = members.find(({ id }) => id === config.id);
   // A removed node is not listed in `members`.
   const isDeparting = self === undefined || isLeaving(self);
   if (!isDeparting || placement.moves !== undefined) return 0;
   const hints = store.hints().reduce((sum, { count }) => sum + count, 0);
-  return owners.reduce((sum, _, partition) => sum + store.partitionSum(partition).count, hints);
+  return owners.reduce((sum, _, partition) => sum + store.partitionHash(partition).count, hints);
 }

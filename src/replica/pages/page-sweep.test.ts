@@ -160,7 +160,7 @@ test('pages from below the stability floor are kept while their version comes', 
     checksum: crc32,
   });
   const replica: Replica = replicaOn(store, { trees });
-  assert.deepEqual(await replica.putDurably(runOf([root], crc32), { origin: 0, path: 'return' }), []);
+  assert.deepEqual(await replica.putDurably(runOf([root], crc32), { origin: 0, path: 'hand-back' }), []);
   assert.ok(sweeps > 0);
   assert.deepEqual(store.pages.stored(), giver.pages.stored());
 });

@@ -61,7 +61,7 @@ const lastActor = '\u007e';
 
 export class PageSweep {
   readonly #nodeContext: NodeContext;
-  readonly #store: Pick<Store, 'pages' | 'readTokens' | 'listDamaged' | 'floorOf'>;
+  readonly #store: Pick<Store, 'pages' | 'readTokens' | 'listCorrupt' | 'floorOf'>;
   readonly #completeness: TreeCompleteness;
   readonly #isAuthoritative: (partition: number) => boolean;
   readonly #task: BackgroundTask;
@@ -69,7 +69,7 @@ export class PageSweep {
 
   constructor(options: {
     readonly nodeContext: NodeContext;
-    readonly store: Pick<Store, 'pages' | 'readTokens' | 'listDamaged' | 'floorOf'>;
+    readonly store: Pick<Store, 'pages' | 'readTokens' | 'listCorrupt' | 'floorOf'>;
     readonly completeness: TreeCompleteness;
     readonly isAuthoritative: (partition: number) => boolean;
   }) {
@@ -134,7 +134,7 @@ export class PageSweep {
     if (replica.owns(token) && !this.#isAuthoritative(partition)) return 'next-sweep';
     const { records } = await this.#store.readTokens([token], replicaLimits.recordBytesPerReply);
     // Keep all pages if a record is unreadable, since it may refer to any of them.
-    if ((await this.#store.listDamaged({ first: token, last: token }, 1)).length > 0) return 'next-sweep';
+    if ((await this.#store.listCorrupt({ first: token, last: token }, 1)).length > 0) return 'next-sweep';
     const root = records.find((record) => isRootOf(record, tree));
     // Keep the pages of a tree that is still being received. They arrive before the root record, and may be older than the tombstone GC
     // watermark.

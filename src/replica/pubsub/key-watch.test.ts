@@ -29,7 +29,7 @@ async function follow(
 ): Promise<{ readonly seen: string[]; looks: number; end: () => void }> {
   const outcome = await stage.node(node).get({ key });
   assert.ok(outcome.kind !== 'unavailable');
-  const known = outcome.kind === 'found' ? outcome.version : outcome.digest;
+  const known = outcome.kind === 'found' ? outcome.version : outcome.fingerprint;
   const following = { seen: [] as string[], looks: 0, end: () => {} };
   following.end = stage.node(node).watch(key, known, () => {
     following.looks++;

@@ -126,7 +126,7 @@ export class AntiEntropySession {
       if (state === undefined) return;
       authorityByPartition.set(partition, state.authority);
       if (state.authority === 'yes') this.#peerAuthoritative.add(partition);
-      if (!equalHashes(store.partitionSum(partition), state.hash)) different.push(partition);
+      if (!equalHashes(store.partitionHash(partition), state.hash)) different.push(partition);
       else equal.push({ partition, peerAuthority: state.authority });
     });
     for (const { partition, peerAuthority } of equal) {
@@ -240,7 +240,7 @@ export class AntiEntropySession {
         const { ranges } = query;
         const [remoteHashes, local] = await Promise.all([
           this.#client.fetchRangeHashes(ranges, scope.upToMs),
-          store.sumRanges(ranges, scope.upToMs ?? wallMsMax),
+          store.hashRanges(ranges, scope.upToMs ?? wallMsMax),
         ]);
         walk.onHashes(local, remoteHashes);
         return;

@@ -147,7 +147,8 @@ export class AntiEntropy {
     const syncState = this.#peers.get(peer);
     if (syncState === undefined) return undefined;
     let hash = emptyRangeHash;
-    for (const partition of syncState.partitions) hash = addHashes(hash, this.#store.partitionSum(partition));
+    for (const partition of syncState.partitions)
+      hash = addHashes(hash, this.#store.partitionHash(partition));
     return hash;
   }
 

@@ -18,12 +18,12 @@ import { merkleRange, merkleRoot } from '../../core/merkle/merkle-tree.ts';
 import { compareTimes, type HlcTime } from '../../core/clock/hybrid-logical-clock.ts';
 import { replicaLimits } from '../replica-limits.ts';
 import type { StoredRecord } from '../../core/record/record.ts';
-import { mergeHeld } from '../../core/siblings/sibling-record.ts';
+import { mergeOrJoin } from '../../core/siblings/sibling-record.ts';
 import { compareTokens, textOfToken, type Token } from '../../core/ring/token.ts';
 import { equalHashes, RunningHash } from '../../core/merkle/range-hash.ts';
 import { sleep } from '../../ports/clock.ts';
 import type { TokenSummary } from '../../protocol/anti-entropy-messages.ts';
-import type { DamagedVersion, Store } from '../../storage/store.ts';
+import type { CorruptVersion, Store } from '../../storage/store.ts';
 import { BackgroundTask } from '../background-task.ts';
 import type { NodeContext } from '../node-context.ts';
 import { ownedPartitions, type OwnedPartition } from '../../core/ring/owned-partitions.ts';
@@ -35,7 +35,7 @@ const idleMs = 1_000;
 
 interface CorruptPartition {
   readonly owned: OwnedPartition;
-  readonly corrupt: readonly DamagedVersion[];
+  readonly corrupt: readonly CorruptVersion[];
 }
 
 /** One replica's testimonies, and the records that they describe. */
@@ -62,7 +62,7 @@ export interface CorruptionRecoveryOptions {
   > & {
     readonly replica: Pick<Replica, 'check'>;
   };
-  readonly store: Pick<Store, 'listDamaged' | 'replaceDamaged' | 'get'>;
+  readonly store: Pick<Store, 'listCorrupt' | 'replaceCorrupt' | 'get'>;
   readonly createClient: (
     peer: NodeId,
     signal: AbortSignal,
@@ -124,7 +124,7 @@ export class CorruptionRecovery {
     const found: CorruptPartition[] = [];
     for (const owned of this.#ownedPartitions) {
       const range = merkleRange(merkleRoot(owned.partition), partitions);
-      const corrupt = await store.listDamaged(range, replicaLimits.corruptVersionsPerRequest);
+      const corrupt = await store.listCorrupt(range, replicaLimits.corruptVersionsPerRequest);
       if (corrupt.length > 0) found.push({ owned, corrupt });
     }
     return found;
@@ -156,7 +156,7 @@ export class CorruptionRecovery {
   /** Runs the inquiry for one partition. Returns the number of versions replaced. */
   async #recoverPartition(
     { peers }: OwnedPartition,
-    corrupt: readonly DamagedVersion[],
+    corrupt: readonly CorruptVersion[],
     signal: AbortSignal,
   ): Promise<number> {
     const { store, nodeContext } = this.#options;
@@ -173,7 +173,7 @@ export class CorruptionRecovery {
       const summaries = reports.map((report) => verifySummary(report, index, version.token));
       if (!canDropCorrupt(version, summaries, config.quorum)) continue;
       const records = reports.flatMap((report) => filterByToken(report.records, version.token));
-      if (!(await store.replaceDamaged(version, newestPerKey(records, nodeContext)))) continue;
+      if (!(await store.replaceCorrupt(version, newestPerKey(records, nodeContext)))) continue;
       replaced++;
       observer.count('damage.replaced');
       const token = textOfToken(version.token);
@@ -255,7 +255,7 @@ function verifySummary(
   return summary !== undefined && equalHashes(summary.hash, sum) ? summary : undefined;
 }
 
-function versionId({ token, wallMs, counter, checksum }: DamagedVersion): string {
+function versionId({ token, wallMs, counter, checksum }: CorruptVersion): string {
   return `${textOfToken(token)} ${wallMs} ${counter} ${checksum}`;
 }
 
@@ -272,7 +272,7 @@ function newestPerKey(
     const index = newest.findIndex(({ key }) => equalBytes(key, record.key));
     const existing = newest[index];
     if (existing === undefined) newest.push(record);
-    else newest[index] = mergeHeld(existing, record, checksum, siblingKeys);
+    else newest[index] = mergeOrJoin(existing, record, checksum, siblingKeys);
   }
   return newest;
 }

@@ -79,7 +79,7 @@ export class MerkleResponder {
         return await this.#partitionHashes(request);
       case 'range-sums': {
         this.#checkRanges(request.ranges);
-        const hashes = await this.#store.sumRanges(request.ranges, request.upToMs ?? noCutoffMs);
+        const hashes = await this.#store.hashRanges(request.ranges, request.upToMs ?? noCutoffMs);
         return { kind: 'range-sums', hashes };
       }
       case 'list-versions':
@@ -167,9 +167,9 @@ export class MerkleResponder {
   async #summarizeToken(token: Token): Promise<TokenSummary> {
     const range = { first: token, last: token };
     const authorityState = this.#authority.stateOf(partitionOf(token, this.#placement.partitions));
-    const corrupt = [...(await this.#store.listDamaged(range, 1))];
+    const corrupt = [...(await this.#store.listCorrupt(range, 1))];
     const { versions } = await this.#store.listVersions(range, replicaLimits.merkleVersionsPerReply);
-    corrupt.push(...(await this.#store.listDamaged(range, 1)));
+    corrupt.push(...(await this.#store.listCorrupt(range, 1)));
     const sum = new RunningHash();
     for (const version of versions) sum.add(version);
     const newest = [...versions, ...corrupt].reduce<HlcTime>(maxTime, { wallMs: 0, counter: 0 });
@@ -210,7 +210,7 @@ export class MerkleResponder {
     const shared = partitions.filter((partition) => this.#placement.replicaIds(partition).length > 1);
     const found = await Promise.all(
       shared.map((partition) =>
-        this.#store.listDamaged(merkleRange(merkleRoot(partition), this.#placement.partitions), 1),
+        this.#store.listCorrupt(merkleRange(merkleRoot(partition), this.#placement.partitions), 1),
       ),
     );
     return shared.filter((_, index) => found[index]?.length !== 0);
@@ -220,11 +220,11 @@ export class MerkleResponder {
     partitions: readonly number[],
     upToMs: number | undefined,
   ): Promise<readonly RangeHash[]> {
-    if (upToMs === undefined) return partitions.map((partition) => this.#store.partitionSum(partition));
+    if (upToMs === undefined) return partitions.map((partition) => this.#store.partitionHash(partition));
     const ranges = partitions.map((partition) =>
       merkleRange(merkleRoot(partition), this.#placement.partitions),
     );
-    return await this.#store.sumRanges(ranges, upToMs);
+    return await this.#store.hashRanges(ranges, upToMs);
   }
 
   #checkRanges(ranges: readonly TokenRange[]): void {

@@ -105,7 +105,7 @@ test('a deleted record is on every replica by then, even on one that stalls', ()
   play(async ({ world, stranger, owners }) => {
     const [slow] = owners;
     assert.ok(slow !== undefined);
-    const countOf = (node: SimNode): number => node.store?.partitionSum(partition).count ?? 0;
+    const countOf = (node: SimNode): number => node.store?.partitionHash(partition).count ?? 0;
     let hasWaited = false;
     for (let look = 0; look < 3_000 && countOf(stranger) > 0; look++) {
       // It stalls for a second at a time and replies in between, so its peers count it as up.

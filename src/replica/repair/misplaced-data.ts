@@ -74,7 +74,7 @@ export class MisplacedDataMover {
     const foreign = this.#foreignPartitions();
     return {
       foreignPartitions: foreign.length,
-      foreignRecords: foreign.reduce((sum, partition) => sum + this.#store.partitionSum(partition).count, 0),
+      foreignRecords: foreign.reduce((sum, partition) => sum + this.#store.partitionHash(partition).count, 0),
       strandedHints: this.#strandedHints,
       handedOver: this.#handedOver,
       lastError: this.task.lastError === '' ? this.#lastError : this.task.lastError,
@@ -203,7 +203,7 @@ export class MisplacedDataMover {
     const { placement, config } = this.#nodeContext;
     const foreign: number[] = [];
     for (let partition = 0; partition < placement.partitions; partition++) {
-      if (this.#store.partitionSum(partition).count === 0) continue;
+      if (this.#store.partitionHash(partition).count === 0) continue;
       if (!placement.replicaIds(partition).includes(config.id)) foreign.push(partition);
     }
     return foreign;

@@ -15,7 +15,7 @@ import type { StoredRecord } from '../../core/record/record.ts';
 import { levelFor } from '../../core/ring/cluster-level.ts';
 import { getReplicaSet } from '../../core/ring/placement.ts';
 import { partitionOf } from '../../core/ring/token.ts';
-import { holdsSiblings } from '../../core/siblings/sibling-record.ts';
+import { hasSiblings } from '../../core/siblings/sibling-record.ts';
 import { plainWriteQuorum } from '../consensus/quorum-sizes.ts';
 import type { NodeContext } from '../node-context.ts';
 import { handOver, canDeleteCopy, type HandOverResult } from './hand-over.ts';
@@ -36,7 +36,7 @@ export function needsQuorum(
   return (
     !record.agreed &&
     !siblingKeys.has(record) &&
-    !holdsSiblings(record) &&
+    !hasSiblings(record) &&
     homes?.runsConsensusFor(record) !== false
   );
 }

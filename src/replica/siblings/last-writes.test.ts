@@ -1,7 +1,12 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 
-import { joinSeen, nothingSeen, seenOne, type Seen } from '../../core/siblings/seen.ts';
+import {
+  joinContexts,
+  emptyContext,
+  contextForDot,
+  type CausalContext,
+} from '../../core/siblings/causal-context.ts';
 import { LastWrites } from './last-writes.ts';
 
 const encoder = new TextEncoder();
@@ -11,13 +16,13 @@ test('contexts of keys that are written alternately grow by about one span for e
   const rounds = 16;
   const lastWrites = new LastWrites(slots);
   const keys = Array.from({ length: slots / 16 }, (_, index) => encoder.encode(`cart/${index}`));
-  const contexts = new Map<Uint8Array, Seen>();
+  const contexts = new Map<Uint8Array, CausalContext>();
   let wallMs = 0;
   for (let round = 0; round < rounds; round++) {
     for (const key of keys) {
       const dot = { wallMs: ++wallMs, counter: 0, actor: 'n1.a' };
-      const written = seenOne(dot, lastWrites.record(key, dot));
-      contexts.set(key, joinSeen(contexts.get(key) ?? nothingSeen, written));
+      const written = contextForDot(dot, lastWrites.record(key, dot));
+      contexts.set(key, joinContexts(contexts.get(key) ?? emptyContext, written));
     }
   }
   const spans = [...contexts.values()].map((seen) => seen.get('n1.a')?.length ?? 0);

@@ -1,6 +1,6 @@
 /**
  * Remembers when this node last wrote each key that keeps siblings (concurrent values). The node's next write to the key can then declare
- * that the node did not write the key in between, which keeps causal contexts small (core/siblings/seen.ts).
+ * that the node did not write the key in between, which keeps causal contexts small (core/siblings/causal-context.ts).
  *
  * Keys are hashed into shared slots, and a slot holds the time of the latest write to any of its keys. A slot's time is never earlier than
  * the last write to one of its keys, so no write is missed. If the slot's time is later, the only cost is one more time range in the causal

@@ -9,18 +9,22 @@ import type { Checksum } from '../../core/bytes/crc32.ts';
 import { parseDot } from '../../core/record/dot.ts';
 import { keyBytes } from '../../core/record/key-bytes.ts';
 import { compareTimes, type HlcTime } from '../../core/clock/hybrid-logical-clock.ts';
-import { contextOf, seenOf } from '../../core/siblings/causal-context.ts';
+import { encodeContextToken, parseContextToken } from '../../core/siblings/context-token.ts';
 import {
-  joinSeen,
-  latestSeen,
-  nothingSeen,
-  seenOne,
-  seenPlain,
-  type Seen,
-} from '../../core/siblings/seen.ts';
-import { encodeSiblings, siblingsType, writeAfter } from '../../core/siblings/sibling-bytes.ts';
+  joinContexts,
+  latestTimestamp,
+  emptyContext,
+  contextForDot,
+  contextForLww,
+  type CausalContext,
+} from '../../core/siblings/causal-context.ts';
+import {
+  encodeSiblings,
+  siblingsContentType,
+  patchPreviousWriteTime,
+} from '../../core/siblings/sibling-codec.ts';
 import type { SiblingKeys } from '../../core/siblings/sibling-keys.ts';
-import { siblingsOf } from '../../core/siblings/sibling-record.ts';
+import { readSiblings } from '../../core/siblings/sibling-record.ts';
 import { sizeText } from '../../core/text/format-size.ts';
 import { storageLimits } from '../../storage/storage-limits.ts';
 import type { NodeApi } from '../node-api.ts';
@@ -41,7 +45,7 @@ export class SiblingRequests implements SiblingsApi {
   readonly #valueBytesMax: number;
   readonly #lastWrites = new LastWrites();
   /**
-   * The value of the invalidation counter `SiblingKeys.plainTimes` at the last write. `#lastWrites` is cleared when the counter changes.
+   * The value of the invalidation counter `SiblingKeys.lwwGeneration` at the last write. `#lastWrites` is cleared when the counter changes.
    */
   #plainWriteCount = 0;
 
@@ -64,10 +68,10 @@ export class SiblingRequests implements SiblingsApi {
     const record = outcome.kind === 'found' ? outcome.record : undefined;
     if (record === undefined) return { kind: 'missing', answered, required };
     const nowMs = this.#node.wallNow();
-    const { siblings, seen } = siblingsOf(record);
+    const { siblings, causalContext } = readSiblings(record);
     const unexpired = siblings.filter(({ expiresAtMs }) => expiresAtMs === 0 || expiresAtMs > nowMs);
     if (unexpired.length === 0) return { kind: 'missing', answered, required };
-    const context = contextOf(request.key, seen, this.#checksum, unexpired);
+    const context = encodeContextToken(request.key, causalContext, this.#checksum, unexpired);
     return { kind: 'found', siblings: unexpired, context, isLarge: record.isTree, answered, required };
   }
 
@@ -94,9 +98,13 @@ export class SiblingRequests implements SiblingsApi {
     return 'kind' in causalContext ? causalContext : await this.#write(write, causalContext, true);
   }
 
-  #parseContext({ key, context }: WriteRequest): Seen | Extract<WriteOutcome, { readonly kind: 'refused' }> {
-    if (context === undefined || context.trim() === '') return nothingSeen;
-    const causalContext = seenOf(key, context.trim(), this.#checksum) ?? this.#parseEtags(key, context);
+  #parseContext({
+    key,
+    context,
+  }: WriteRequest): CausalContext | Extract<WriteOutcome, { readonly kind: 'refused' }> {
+    if (context === undefined || context.trim() === '') return emptyContext;
+    const causalContext =
+      parseContextToken(key, context.trim(), this.#checksum) ?? this.#parseEtags(key, context);
     const message =
       'this is not a causal context of this key: send the context from your last read of the key, unchanged';
     return causalContext ?? { kind: 'refused', code: 'BAD_REQUEST', message };
@@ -104,9 +112,9 @@ export class SiblingRequests implements SiblingsApi {
 
   /** Records a write. Returns a time since which this node has made no other write to the key, or undefined if no such time is known. */
   #recordWrite(key: Uint8Array, time: HlcTime): HlcTime | undefined {
-    const { plainTimes } = this.keys;
-    if (this.#plainWriteCount !== plainTimes) this.#lastWrites.clear();
-    this.#plainWriteCount = plainTimes;
+    const { lwwGeneration } = this.keys;
+    if (this.#plainWriteCount !== lwwGeneration) this.#lastWrites.clear();
+    this.#plainWriteCount = lwwGeneration;
     return this.#lastWrites.record(key, time);
   }
 
@@ -114,23 +122,27 @@ export class SiblingRequests implements SiblingsApi {
    * Interprets a list of ETags as a causal context. Clients may still have the ETag of the single value that the key had before siblings
    * were enabled for it. A write with that ETag replaces all values from before siblings were enabled.
    */
-  #parseEtags(key: Uint8Array, tags: string): Seen | undefined {
+  #parseEtags(key: Uint8Array, tags: string): CausalContext | undefined {
     const sinceMs = this.keys.sinceMs(keyBytes(key));
     const causalContext = tags.split(',').map((tag) => {
       const dot = parseDot(tag.trim().replace(/^(W\/)?"|"$/g, ''));
-      return dot && (dot.wallMs < sinceMs ? seenPlain(dot) : seenOne(dot));
+      return dot && (dot.wallMs < sinceMs ? contextForLww(dot) : contextForDot(dot));
     });
-    return causalContext.reduce((joined, next) => joined && next && joinSeen(joined, next));
+    return causalContext.reduce((joined, next) => joined && next && joinContexts(joined, next));
   }
 
-  async #write(request: WriteRequest, causalContext: Seen, isDelete: boolean): Promise<SiblingWriteOutcome> {
+  async #write(
+    request: WriteRequest,
+    causalContext: CausalContext,
+    isDelete: boolean,
+  ): Promise<SiblingWriteOutcome> {
     const { key, value, contentType = '', expiresAtMs = 0, context: _, ...options } = request;
     const sibling = { dot: placeholderDot, contentType, expiresAtMs, value };
-    const encoded = encodeSiblings({ siblings: isDelete ? [] : [sibling], seen: causalContext }, true);
+    const encoded = encodeSiblings({ siblings: isDelete ? [] : [sibling], causalContext }, true);
     // The write's timestamp must be later than the time at which siblings were enabled for its key. Otherwise it could lose to a
     // last-write-wins write from before that time.
     const enabledAt = { wallMs: this.keys.sinceMs(keyBytes(key)), counter: 0 };
-    const latest = [latestSeen(causalContext) ?? enabledAt, enabledAt].reduce((left, right) =>
+    const latest = [latestTimestamp(causalContext) ?? enabledAt, enabledAt].reduce((left, right) =>
       compareTimes(left, right) > 0 ? left : right,
     );
     let previousWrite: HlcTime | undefined;
@@ -141,12 +153,12 @@ export class SiblingRequests implements SiblingsApi {
           ...options,
           key,
           value: encoded,
-          contentType: siblingsType,
+          contentType: siblingsContentType,
           expiresAtMs,
           ...(latest.wallMs === 0 ? {} : { context: { ...latest, actor: '' } }),
           onDotAssigned: (dot) => {
             previousWrite = this.#recordWrite(key, dot);
-            if (previousWrite !== undefined) writeAfter(encoded, previousWrite);
+            if (previousWrite !== undefined) patchPreviousWriteTime(encoded, previousWrite);
           },
         },
         resolve,
@@ -154,9 +166,9 @@ export class SiblingRequests implements SiblingsApi {
       this.#node.requests.put([{ ...write, tombstone: isDelete }]);
     });
     if (outcome.kind === 'refused') return outcome;
-    const context = contextOf(
+    const context = encodeContextToken(
       key,
-      joinSeen(causalContext, seenOne(outcome.dot, previousWrite)),
+      joinContexts(causalContext, contextForDot(outcome.dot, previousWrite)),
       this.#checksum,
     );
     return { ...outcome, context };

@@ -70,7 +70,7 @@ export async function readIntent(
   observer.count('steps.met');
   const toOutcome = (record: StoredRecord | undefined): ReadOutcome => {
     if (record === undefined || readsAsDeleted(record, clock.wallNow()))
-      return { kind: 'missing', digest: record?.version, record, answered, required };
+      return { kind: 'missing', fingerprint: record?.version, record, answered, required };
     return { kind: 'found', version: record.version, record, answered, required };
   };
   const { ledger, after } = decodeIntent(intent);

@@ -248,7 +248,9 @@ test('a key that a pending transaction creates is not listed before the commit',
     await world.sleep(second / 10);
     const listed = async (): Promise<number> => {
       const page = await node(2).scan({ from: { high: 0, low: 0 }, limit: 100 });
-      return page.kind === 'page' ? page.entries.filter(({ digest }) => !digest.tombstone).length : -1;
+      return page.kind === 'page'
+        ? page.entries.filter(({ fingerprint }) => !fingerprint.tombstone).length
+        : -1;
     };
     assert.equal(await listed(), 0);
     assert.equal((await moving).kind, 'done');

@@ -7,8 +7,8 @@ import { valuesExpireOnTime } from './values-expire-on-time.ts';
 const written = { ...write(1, [0, 1], stored(5)), expiresAtMs: 1_000 };
 
 function expired(expiresAtMs: number, tombstone = false): ReadOutcome {
-  const digest = { dot: dot(5), tombstone, expiresAtMs, checksum: 0 };
-  return { kind: 'missing', digest, answered: 2, required: 2 };
+  const fingerprint = { dot: dot(5), tombstone, expiresAtMs, checksum: 0 };
+  return { kind: 'missing', fingerprint, answered: 2, required: 2 };
 }
 
 /** Counts the violations of a read during which its coordinator's clock moved between the two given times. */

@@ -42,8 +42,8 @@ function problemOf(read: ReadOperation, byId: ReadonlyMap<number, Operation>): s
       return `returned ${formatDot(dot)}, which had expired ${firstMs - expiresAtMs} ms before the read arrived`;
     }
   }
-  if (outcome?.kind === 'missing' && outcome.digest?.tombstone === false) {
-    const { dot, expiresAtMs } = outcome.digest;
+  if (outcome?.kind === 'missing' && outcome.fingerprint?.tombstone === false) {
+    const { dot, expiresAtMs } = outcome.fingerprint;
     if (expiresAtMs === 0) return `treated ${formatDot(dot)} as expired, although it has no expiry`;
     if (expiresAtMs > lastMs) {
       return `treated ${formatDot(dot)} as expired, ${expiresAtMs - lastMs} ms too early`;

@@ -57,7 +57,7 @@ export function withForgottenDeletes<Kind extends Operation>(
 
 function isOfNothing(operation: Operation): operation is ReadOperation {
   const outcome = operation.end?.outcome;
-  return !isWrite(operation) && outcome?.kind === 'missing' && outcome.digest === undefined;
+  return !isWrite(operation) && outcome?.kind === 'missing' && outcome.fingerprint === undefined;
 }
 
 /** Whether an operation wrote or read a tombstone or a value with an expiry time. */
@@ -108,6 +108,6 @@ function earliestDeleteAfter(dot: Dot, read: Operation, operations: readonly Ope
 function readingOf<Kind extends Operation>(operation: Kind, dot: Dot): Kind {
   const { end } = operation;
   if (isWrite(operation) || end?.outcome.kind !== 'missing') return operation;
-  const digest = { dot, tombstone: true, expiresAtMs: 0, checksum: 0 };
-  return { ...operation, end: { ...end, outcome: { ...end.outcome, digest } } };
+  const fingerprint = { dot, tombstone: true, expiresAtMs: 0, checksum: 0 };
+  return { ...operation, end: { ...end, outcome: { ...end.outcome, fingerprint } } };
 }

@@ -86,5 +86,5 @@ export function dotRead(operation: Operation): Dot | undefined {
   if (isWrite(operation)) return undefined;
   const outcome = operation.end?.outcome;
   if (outcome?.kind === 'found') return outcome.version.dot;
-  return outcome?.kind === 'missing' ? outcome.digest?.dot : undefined;
+  return outcome?.kind === 'missing' ? outcome.fingerprint?.dot : undefined;
 }

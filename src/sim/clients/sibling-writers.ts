@@ -7,7 +7,7 @@
  */
 
 import { errorCodeOf } from '../../core/errors.ts';
-import { siblingsOf } from '../../core/siblings/sibling-record.ts';
+import { readSiblings } from '../../core/siblings/sibling-record.ts';
 import type { SiblingPrefix } from '../../core/siblings/sibling-keys.ts';
 import type { SiblingsApi, SiblingsOutcome } from '../../replica/siblings/siblings-api.ts';
 import type { Violation } from '../checkers/broken-promise.ts';
@@ -91,7 +91,7 @@ export class SiblingWrites {
         throw error;
       });
       if (record === 'damaged') continue;
-      held.set(id, record === undefined ? [] : siblingsOf(record).siblings.map(({ value }) => idOf(value)));
+      held.set(id, record === undefined ? [] : readSiblings(record).siblings.map(({ value }) => idOf(value)));
     }
     return held;
   }

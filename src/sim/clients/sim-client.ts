@@ -203,7 +203,7 @@ function describe(outcome: WriteOutcome | ReadOutcome | NoAnswer): string {
     case 'found':
       return `found ${formatDot(outcome.version.dot)}`;
     case 'missing':
-      return outcome.digest === undefined ? 'missing' : `missing, ${formatDot(outcome.digest.dot)}`;
+      return outcome.fingerprint === undefined ? 'missing' : `missing, ${formatDot(outcome.fingerprint.dot)}`;
     case 'refused':
     case 'unavailable':
       return `${outcome.kind} ${outcome.code}`;

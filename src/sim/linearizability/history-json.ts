@@ -78,7 +78,10 @@ function outputOf(operation: Operation): Readonly<Record<string, string | null>>
       return { kind: 'found', value: writer === undefined ? null : String(writer), dot: formatDot(dot) };
     }
     case 'missing':
-      return { kind: 'missing', dot: outcome.digest === undefined ? null : formatDot(outcome.digest.dot) };
+      return {
+        kind: 'missing',
+        dot: outcome.fingerprint === undefined ? null : formatDot(outcome.fingerprint.dot),
+      };
     case 'refused':
     case 'unavailable':
       return { kind: outcome.kind, code: outcome.code };

@@ -122,7 +122,7 @@ function writeOfDot(
     const id = writerOf(outcome.version.value);
     return unstamped.find((write) => write.id === id);
   }
-  const isTombstone = outcome?.kind === 'missing' && outcome.digest?.tombstone === true;
+  const isTombstone = outcome?.kind === 'missing' && outcome.fingerprint?.tombstone === true;
   return unstamped.find(
     (write) => write.node === nodeOfActor(dot.actor) && (write.kind === 'delete') === isTombstone,
   );

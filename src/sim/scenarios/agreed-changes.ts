@@ -223,7 +223,8 @@ export class ListClient {
       if (list !== undefined) end({ dot: outcome.version.dot, list });
     }
     // A deleted key has no version to record once its tombstone has been purged.
-    else if (outcome.kind === 'missing') end(outcome.digest && { dot: outcome.digest.dot, list: [] });
+    else if (outcome.kind === 'missing')
+      end(outcome.fingerprint && { dot: outcome.fingerprint.dot, list: [] });
   }
 
   async #put(operation: ListOperation, end: (shown: ListOperation['shown']) => void): Promise<void> {

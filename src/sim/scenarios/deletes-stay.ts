@@ -235,7 +235,7 @@ async function tombstonesOf(
     cluster.nodes.map(async ({ id, api, store, disk }) => {
       const page = await api?.local.keys({ limit: clientLimits.keysPageMax });
       const entries = page?.entries ?? [];
-      const tombstones = entries.filter(({ digest }) => digest.tombstone);
+      const tombstones = entries.filter(({ fingerprint }) => fingerprint.tombstone);
       // If a value's expiry time is later than the GC watermark, the value reads as missing but is legitimately still stored.
       const held = new Set(entries.map(({ key }) => decoder.decode(key)));
       await store?.compactNow();

@@ -411,8 +411,8 @@ class DurableWrites {
     const { sometimes } = this.#world;
     sometimes.count('network.frame-cut', this.#cluster.network.framesCut);
     for (const { end } of this.#history.operations) {
-      if (end?.outcome.kind !== 'missing' || end.outcome.digest === undefined) continue;
-      if (!end.outcome.digest.tombstone) sometimes.count('reads.expired');
+      if (end?.outcome.kind !== 'missing' || end.outcome.fingerprint === undefined) continue;
+      if (!end.outcome.fingerprint.tombstone) sometimes.count('reads.expired');
     }
   }
 

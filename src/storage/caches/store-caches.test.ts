@@ -57,7 +57,7 @@ class CachingStore {
     await this.#open();
   }
 
-  async held(records: readonly StoredRecord[]): Promise<string[]> {
+  async stored(records: readonly StoredRecord[]): Promise<string[]> {
     const found = await Promise.all(records.map(({ key, token }) => this.store.get(key, token)));
     return found.flatMap((record) => (record === undefined ? [] : decoder.decode(record.key)));
   }
@@ -83,12 +83,12 @@ test('a key older than the cutoff of its cache is evicted, and does not come bac
   const all = [old, late, other];
   for (const record of all) await opened.store.merge(record);
   await opened.caches.raise([{ prefix: 'cache:', cutMs: 2_000 }]);
-  assert.deepEqual(await opened.held(all), ['cache:late', 'cart'], 'before anything is swept');
+  assert.deepEqual(await opened.stored(all), ['cache:late', 'cart'], 'before anything is swept');
   for (const next of [undefined, () => opened.crash(), () => opened.reopen()]) {
     await next?.();
     const { store } = opened;
     await opened.caches.measure([], everywhere);
-    assert.deepEqual(await opened.held(all), ['cache:late', 'cart']);
+    assert.deepEqual(await opened.stored(all), ['cache:late', 'cart']);
     assert.equal(store.status().keys, 2);
     await assert.rejects(store.merge(old), (error) => errorCodeOf(error) === 'STALE_VERSION');
     await assert.rejects(store.merge(recordOf({ key: 'cache:old', wallMs: 2_000, tombstone: true })));
@@ -99,7 +99,7 @@ test('a key older than the cutoff of its cache is evicted, and does not come bac
   const copy = opened.disk.readNow('backup/caches.json');
   assert.deepEqual(copy, opened.disk.readNow('caches.json'), 'a copy knows what has gone');
   await opened.store.merge(recordOf({ key: 'cache:old', wallMs: 2_001 }));
-  assert.deepEqual(await opened.held(all), ['cache:old', 'cache:late', 'cart']);
+  assert.deepEqual(await opened.stored(all), ['cache:old', 'cache:late', 'cart']);
 });
 
 test('an intent is evicted like any other version', async (t) => {
@@ -113,7 +113,7 @@ test('an intent is evicted like any other version', async (t) => {
   );
   await opened.store.merge(open);
   await opened.caches.raise([{ prefix: '', cutMs: 2_000 }]);
-  assert.deepEqual(await opened.held([old]), []);
+  assert.deepEqual(await opened.stored([old]), []);
 });
 
 test('the size of a cache counts its keys and values, including keys that predate the cache', async (t) => {

@@ -33,7 +33,7 @@ import type { PartitionIndex } from '../index/partition-index.ts';
 import { SlotWalk } from '../index/slot-walk.ts';
 import type { EntryReader } from '../log/entry-reader.ts';
 import { entryHeaderBytes } from '../log/segment-format.ts';
-import { readSealed, writeSealed, type SealedFile } from '../node-files/sealed-file.ts';
+import { readChecksummed, writeChecksummed, type ChecksummedFile } from '../node-files/checksummed-file.ts';
 import { storageLimits } from '../storage-limits.ts';
 import type { Store } from '../store.ts';
 import { CacheCutoffs } from './cache-cutoffs.ts';
@@ -59,7 +59,7 @@ export interface EvictionListener {
 /** The index after recovery. */
 export interface RecoveredIndex {
   readonly index: LogIndex;
-  readonly entries: Pick<EntryReader, 'keySync'>;
+  readonly entries: Pick<EntryReader, 'readKeySync'>;
   /** Whether recovery replayed the whole log, and so has read every key. */
   readonly isReplayed: boolean;
 }
@@ -73,7 +73,7 @@ interface CacheState {
   readonly settings: CacheSettings;
 }
 
-export const cacheFile: SealedFile = {
+export const cacheFile: ChecksummedFile = {
   path: 'caches.json',
   format: 1,
   field: 'state',
@@ -120,7 +120,7 @@ export class StoreCaches {
   /** Loads the cutoffs and settings. Call it before replaying the log. Returns an error message if the file is invalid. */
   async load(): Promise<string | undefined> {
     try {
-      const text = await readSealed(this.#disk, cacheFile);
+      const text = await readChecksummed(this.#disk, cacheFile);
       if (text === undefined) return undefined;
       const { cuts: cutoffs, settings } = JSON.parse(text) as CacheState;
       this.cuts.raise(cutoffs);
@@ -201,7 +201,7 @@ export class StoreCaches {
   }
 
   async #save(state: CacheState): Promise<void> {
-    await writeSealed(this.#disk, cacheFile, JSON.stringify(state));
+    await writeChecksummed(this.#disk, cacheFile, JSON.stringify(state));
   }
 
   /** Labels the existing keys of new prefixes. Never rejects. */
@@ -231,7 +231,7 @@ export class StoreCaches {
       if (!this.#labelSlot(table, slot)) this.#unlabelled.push(table.tokenAt(slot));
     });
     // Take a new checkpoint before marking the labelling complete, since a checkpoint that started earlier may lack some labels.
-    if (index.own.keys > 0) await this.#store?.checkpoint();
+    if (index.ownSpace.keys > 0) await this.#store?.checkpoint();
     if (this.#stop.signal.aborted) return;
     // If any key was unreadable, omit the completion marker, so that labelling is repeated at the next start-up.
     if (this.#unlabelled.length === 0) for (const label of missing) actors.intern('', label);
@@ -252,9 +252,9 @@ export class StoreCaches {
   /** Retries labelling the unreadable keys, since a read error may be transient. This node would never evict an unlabelled key. */
   #retryUnlabelled(): void {
     this.#unlabelled = this.#unlabelled.filter((token) => {
-      const table = this.#openIndex.index.own.table(token);
+      const table = this.#openIndex.index.ownSpace.table(token);
       for (let slot = table.find(token); slot >= 0; slot = table.findNext(slot)) {
-        if (table.isDamagedAt(slot) || !this.#labelSlot(table, slot)) return true;
+        if (table.isCorruptAt(slot) || !this.#labelSlot(table, slot)) return true;
       }
       this.#lastMeasurement = undefined;
       return false;
@@ -340,7 +340,7 @@ export class StoreCaches {
     });
     for (const [tree, { bytes }] of index.trees) {
       const token = parseTreeToken(tree);
-      const table = index.own.table(token);
+      const table = index.ownSpace.table(token);
       const slot = table.find(token);
       if (slot >= 0) trees.add(bytes, hasPrefix(table, slot));
     }
@@ -354,14 +354,14 @@ export class StoreCaches {
 
   async #removeEvicted(reportedPartitions: ReadonlySet<number>): Promise<void> {
     const { index } = this.#openIndex;
-    if (index.cuts.latestMs < 0) return;
+    if (index.cutoffs.latestMs < 0) return;
     /** The timestamps of evicted versions that may be large values, by token. The B+tree pages of those values are removed below. */
     const trees = new Map<string, number>();
     await this.#visitAll((table, slot, partition) => {
-      if (!index.isGoneAt(table, slot)) return false;
-      if (table.isAgreedAt(slot)) trees.set(textOfToken(table.tokenAt(slot)), table.wallMsAt(slot));
+      if (!index.isEvictedAt(table, slot)) return false;
+      if (table.isConsensusAt(slot)) trees.set(textOfToken(table.tokenAt(slot)), table.wallMsAt(slot));
       if (reportedPartitions.has(partition) && !table.isTombstoneAt(slot)) this.#reportEviction(table, slot);
-      index.removeSlot(index.own, table, slot);
+      index.removeSlot(index.ownSpace, table, slot);
       return true;
     });
     if (trees.size === 0) return;
@@ -384,8 +384,8 @@ export class StoreCaches {
     visit: (cache: string, wallMs: number, bytes: number) => void,
   ): Promise<void> {
     const { index } = this.#openIndex;
-    const { actors, own } = index;
-    for (const [partition, table] of own.tables.entries()) {
+    const { actors, ownSpace } = index;
+    for (const [partition, table] of ownSpace.tables.entries()) {
       if (!partitions.has(partition)) continue;
       await this.#walk.visit(table, this.#stop.signal, (slot) => {
         const cache = actors.cacheAt(table.actorAt(slot));
@@ -396,9 +396,9 @@ export class StoreCaches {
     }
     for (const [tree, { bytes }] of index.trees) {
       const token = parseTreeToken(tree);
-      const table = own.table(token);
+      const table = ownSpace.table(token);
       const slot = table.find(token);
-      if (slot < 0 || !partitions.has(partitionOf(token, own.tables.length))) continue;
+      if (slot < 0 || !partitions.has(partitionOf(token, ownSpace.tables.length))) continue;
       visit(actors.cacheAt(table.actorAt(slot)), table.wallMsAt(slot), bytes);
     }
   }
@@ -415,12 +415,12 @@ export class StoreCaches {
   #keyAt(table: PartitionIndex, slot: number): Uint8Array | undefined {
     const { index, entries } = this.#openIndex;
     this.#walk.countRead();
-    return entries.keySync(index.placeOf(table, slot), 0, table.tokenAt(slot));
+    return entries.readKeySync(index.locationOf(table, slot), 0, table.tokenAt(slot));
   }
 
   /** Visits the index slots of all records that this node stores as a replica. `visit` returns whether it has removed the slot. */
   async #visitAll(visit: (table: PartitionIndex, slot: number, partition: number) => boolean): Promise<void> {
-    for (const [partition, table] of this.#openIndex.index.own.tables.entries()) {
+    for (const [partition, table] of this.#openIndex.index.ownSpace.tables.entries()) {
       await this.#walk.visit(table, this.#stop.signal, (slot) => visit(table, slot, partition));
     }
   }
@@ -430,15 +430,15 @@ export class StoreCaches {
     prefixes: readonly Uint8Array[],
     visit: (table: PartitionIndex, slot: number) => void,
   ): Promise<void> {
-    const { own, branches, partitioner } = this.#openIndex.index;
-    const filter = { branches: branches.selectedBy({ prefixes, hasTags: false }) };
+    const { ownSpace, branches, partitioner } = this.#openIndex.index;
+    const filter = { branches: branches.buildSelection({ prefixes, hasTags: false }) };
     // A slot whose top-level prefix is unknown may be assigned an ordinal during the walk. Select all ordinals, so that it is not missed.
     if (branches.unknownSlots > 0) filter.branches.fill(1);
     for (const token of prefixes.map((prefix) => partitioner.tokenOf(prefix))) {
-      const table = own.table(token);
+      const table = ownSpace.table(token);
       for (let slot = table.find(token); slot >= 0; slot = table.findNext(slot)) visit(table, slot);
     }
-    for (const table of own.tables) {
+    for (const table of ownSpace.tables) {
       const visitSlot = (slot: number): boolean => {
         visit(table, slot);
         return false;

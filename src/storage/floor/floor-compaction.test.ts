@@ -67,13 +67,13 @@ async function replayAll(disk: SimDisk): Promise<LogStore> {
 
 async function assertForgotten(store: LogStore): Promise<void> {
   // A start removes the replayed versions in the background. Meanwhile no older version may appear.
-  let held = await store.get(victim.key, victim.token);
-  for (let wait = 0; held !== undefined && wait < 10_000; wait++) {
-    assert.notDeepEqual(held.version.dot, victim.version.dot);
+  let stored = await store.get(victim.key, victim.token);
+  for (let wait = 0; stored !== undefined && wait < 10_000; wait++) {
+    assert.notDeepEqual(stored.version.dot, victim.version.dot);
     await setTimeout(1);
-    held = await store.get(victim.key, victim.token);
+    stored = await store.get(victim.key, victim.token);
   }
-  assert.equal(held, undefined);
+  assert.equal(stored, undefined);
   await assert.rejects(store.merge(victim), (error) => errorCodeOf(error) === 'STALE_VERSION');
 }
 
@@ -128,21 +128,21 @@ describe('a forgotten entry', () => {
 
   test('stays even if it is forgotten while a compaction looks for live entries', async () => {
     const disk = new SimDisk();
-    const held = new HeldClock();
+    const stored = new HeldClock();
     assert.notEqual(partitionOf(tombstone.token, 16), 0);
-    const waiting = { ...options, clock: held.clock, compactionDeadBytesMin: 3_000 };
+    const waiting = { ...options, clock: stored.clock, compactionDeadBytesMin: 3_000 };
     const store = await openTestStore(disk.session(), waiting);
     await writeLive(store, 'old', 7);
     await store.merge(victim);
     await writeLive(store, 'older', 1);
     await churn(store, 15);
     await store.merge(tombstone);
-    held.isHolding = true;
+    stored.isHolding = true;
     await churn(store, 60);
-    await held.hasRest();
+    await stored.hasRest();
     await raise(store, 2_000);
     assert.equal(await store.get(victim.key, victim.token), undefined);
-    held.goOn();
+    stored.goOn();
     await store.checkpoint();
     assert.ok(store.status().compactions > 0);
     assert.ok(isOnDisk(disk, victim) && isOnDisk(disk, tombstone));
@@ -151,17 +151,17 @@ describe('a forgotten entry', () => {
 
   test('is no longer counted if it is forgotten just before a compaction would have copied it', async () => {
     const disk = new SimDisk();
-    const held = new HeldClock();
-    const waiting = { ...options, clock: held.clock, compactionDeadBytesMin: 1_000_000 };
+    const stored = new HeldClock();
+    const waiting = { ...options, clock: stored.clock, compactionDeadBytesMin: 1_000_000 };
     const store = await openTestStore(disk.session(), waiting);
     await store.merge(victim);
     await churn(store, 25);
     await store.merge(tombstone);
-    held.isHolding = true;
+    stored.isHolding = true;
     const compacting = store.compactNow();
-    await held.hasRest();
+    await stored.hasRest();
     await raise(store, 2_000);
-    held.goOn();
+    stored.goOn();
     await compacting;
     assert.ok(!isOnDisk(disk, tombstone));
     assert.equal(store.status().collectedBytes, 0);
@@ -264,7 +264,7 @@ describe('a sweep', () => {
     await store.merge(recordOf({ key: 'stays', expiresAtMs: 9_000 }));
     await raise(store, 2_000);
     const returned = recordOf({ key: 'returned', wallMs: 1_500, expiresAtMs: 3_000 });
-    assert.deepEqual(await store.mergeRun(runOf([returned]), 'return'), [{ changed: true }]);
+    assert.deepEqual(await store.mergeRun(runOf([returned]), 'hand-back'), [{ changed: true }]);
     await raise(store, 4_000);
     assert.equal(store.status().keys, 1);
   });

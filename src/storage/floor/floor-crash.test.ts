@@ -66,11 +66,11 @@ class Guarantees {
   async #checkKey(store: LogStore, newest: StoredRecord): Promise<void> {
     const floorMs = store.floorOf(partitionOf(newest.token, partitions));
     assert.ok(floorMs >= this.floorMs, 'a floor that was raised stays');
-    const held = await store.get(newest.key, newest.token);
-    const isForgotten = held === undefined && isCollectable(newest.version, floorMs);
-    const isHeld = held !== undefined && compareVersions(held.version, newest.version) >= 0;
+    const stored = await store.get(newest.key, newest.token);
+    const isForgotten = stored === undefined && isCollectable(newest.version, floorMs);
+    const isStored = stored !== undefined && compareVersions(stored.version, newest.version) >= 0;
     assert.ok(
-      isForgotten || isHeld,
+      isForgotten || isStored,
       'the newest version is held, or forgotten below a floor that is on the disk',
     );
   }

@@ -66,7 +66,7 @@ type Step = typeof step extends fc.Arbitrary<infer Value> ? Value : never;
 
 /** The expected content of a store, computed from the rules. */
 class Model {
-  readonly held = new Map<string, StoredRecord>();
+  readonly stored = new Map<string, StoredRecord>();
   readonly forgotten: StoredRecord[] = [];
   nowMs = 1_000;
   floorMs = 0;
@@ -87,14 +87,14 @@ class Model {
 
   /** The outcome of merging a record. */
   merge(record: StoredRecord): 'changed' | 'unchanged' | 'STALE_VERSION' {
-    const held = this.held.get(keyText(record.key));
-    if (!supersedes(record.version, held?.version)) return 'unchanged';
+    const stored = this.stored.get(keyText(record.key));
+    if (!supersedes(record.version, stored?.version)) return 'unchanged';
     if (this.floorMs > 0 && isBelowFloor(record.version, this.floorMs)) {
       const isToForget = isCollectable(record.version, this.floorMs);
-      if (isToForget && held === undefined) return 'unchanged';
+      if (isToForget && stored === undefined) return 'unchanged';
       if (isToForget || !this.isDoubted) return 'STALE_VERSION';
     }
-    this.held.set(keyText(record.key), record);
+    this.stored.set(keyText(record.key), record);
     return 'changed';
   }
 
@@ -109,9 +109,9 @@ class Model {
 
   raise(floorMs: number): void {
     this.floorMs = Math.max(this.floorMs, floorMs);
-    for (const [key, record] of this.held) {
+    for (const [key, record] of this.stored) {
       if (!isCollectable(record.version, this.floorMs)) continue;
-      this.held.delete(key);
+      this.stored.delete(key);
       this.forgotten.push(record);
     }
   }
@@ -120,14 +120,16 @@ class Model {
 async function assertAsModelled(store: Store, model: Model): Promise<void> {
   for (const key of keys) {
     const { key: bytes, token } = recordOf({ key });
-    const held = await store.get(bytes, token);
-    const expected = model.held.get(keyText(bytes));
-    assert.deepEqual(Buffer.from(held?.bytes ?? []), Buffer.from(expected?.bytes ?? []));
+    const stored = await store.get(bytes, token);
+    const expected = model.stored.get(keyText(bytes));
+    assert.deepEqual(Buffer.from(stored?.bytes ?? []), Buffer.from(expected?.bytes ?? []));
   }
-  assert.equal(store.status().keys, model.held.size);
+  assert.equal(store.status().keys, model.stored.size);
   for (let partition = 0; partition < partitions; partition++) {
-    const held = [...model.held.values()].filter(({ token }) => partitionOf(token, partitions) === partition);
-    assert.equal(store.partitionSum(partition).count, held.length);
+    const stored = [...model.stored.values()].filter(
+      ({ token }) => partitionOf(token, partitions) === partition,
+    );
+    assert.equal(store.partitionHash(partition).count, stored.length);
   }
 }
 

@@ -66,10 +66,10 @@ export class TombstoneCollector {
    * background.
    */
   async start(): Promise<void> {
-    const { own, branches } = this.#options.index;
+    const { ownSpace, branches } = this.#options.index;
     await this.#sweep.sweepFromIndex();
     if (branches.unknownSlots === 0) return;
-    this.#queue = this.#sweep.sweep(own.tables.keys(), this.#stop.signal).catch(() => undefined);
+    this.#queue = this.#sweep.sweep(ownSpace.tables.keys(), this.#stop.signal).catch(() => undefined);
   }
 
   /** See `Store.raiseFloors`. */
@@ -79,7 +79,7 @@ export class TombstoneCollector {
     return result;
   }
 
-  /** See `Store.forgetFloors`. */
+  /** See `Store.resetFloors`. */
   resetFloors(): Promise<void> {
     const result = this.#queue.then(async () => {
       const { floors } = this.#options;
@@ -162,7 +162,7 @@ class FloorSweep {
    */
   async sweepFromIndex(): Promise<SweepResult> {
     const signal = new AbortController().signal;
-    return await this.#sweep(this.#index.own.tables.keys(), { readsExpiries: false, signal });
+    return await this.#sweep(this.#index.ownSpace.tables.keys(), { readsExpiries: false, signal });
   }
 
   /** Purges all collectable versions of these partitions. Stops early if `signal` is aborted. */
@@ -174,7 +174,7 @@ class FloorSweep {
     let dropped = 0;
     let droppedBytes = 0;
     for (const partition of partitions) {
-      const table = this.#index.own.tables[partition];
+      const table = this.#index.ownSpace.tables[partition];
       if (table === undefined || this.#floors.floorOf(partition) === noFloorMs) continue;
       const result = await this.#sweepTable(table, this.#floors.floorOf(partition), options);
       dropped += result.dropped;
@@ -190,12 +190,12 @@ class FloorSweep {
    * intent (a transaction's provisional write), because the promise prompts the replicas to resolve that transaction.
    */
   #sweepPromises(): void {
-    const { storedPromises, own } = this.#index;
+    const { storedPromises, ownSpace } = this.#index;
     for (const table of storedPromises.tables) {
       for (let slot = table.firstSlot(); slot >= 0;) {
         const token = table.tokenAt(slot);
-        const recordSlot = own.table(token).find(token);
-        const isIntent = recordSlot >= 0 && own.table(token).isIntentAt(recordSlot);
+        const recordSlot = ownSpace.table(token).find(token);
+        const isIntent = recordSlot >= 0 && ownSpace.table(token).isIntentAt(recordSlot);
         const isObsolete = !isIntent && table.wallMsAt(slot) <= this.#floors.floorFor(token);
         if (isObsolete) this.#index.removeSlot(storedPromises, table, slot);
         // Removing a slot shifts the following entries back by one, so examine the same slot again.
@@ -216,7 +216,7 @@ class FloorSweep {
       if (readsExpiries && wallMs <= floorMs && table.lacksExpiryAt(slot)) {
         this.#walk.countRead();
         // Loads the expiry into the slot. An unreadable record is marked as corrupt, and cannot be purged until it has been repaired.
-        this.#index.expiryOf(this.#index.own, table, slot);
+        this.#index.loadExpiry(this.#index.ownSpace, table, slot);
       }
       const version = {
         dot: { wallMs, counter: 0, actor: '' },
@@ -226,13 +226,13 @@ class FloorSweep {
       if (!isCollectable(version, floorMs)) return false;
       const length = table.lengthAt(slot);
       this.#index.segments.at(table.segmentAt(slot)).collectedBytes += length;
-      this.#index.removeSlot(this.#index.own, table, slot);
+      this.#index.removeSlot(this.#index.ownSpace, table, slot);
       dropped++;
       if (!version.tombstone) this.#expiredKeys++;
       droppedBytes += length;
       return true;
     };
-    await this.#walk.visit(table, signal, purge, (from, to) => table.skipLiving(from, to, floorMs));
+    await this.#walk.visit(table, signal, purge, (from, to) => table.findCollectable(from, to, floorMs));
     return { dropped, droppedBytes };
   }
 }

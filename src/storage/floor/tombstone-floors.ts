@@ -26,7 +26,7 @@ import { isBelowFloor, isCollectable, noFloorMs } from '../../core/floor/tombsto
 import { partitionOf, type Token } from '../../core/ring/token.ts';
 import type { Disk } from '../../ports/disk.ts';
 import type { MergePath } from '../store.ts';
-import { publishVitalFile } from '../node-files/publish-file.ts';
+import { writeEssentialFile } from '../node-files/atomic-write.ts';
 import type { Quarantine } from '../recovery/quarantine.ts';
 
 /** A new floor for one partition. */
@@ -119,14 +119,14 @@ export class TombstoneFloors {
    * - A record that is not purgeable is stored if the node doesn't vouch for the partition, or if it comes from a former replica.
    * - For any other record, throws `STALE_VERSION`, because the replicas are already in sync up to the floor.
    */
-  admit(record: StoredRecord, isHeld: boolean, path: MergePath): 'stored' | 'purged' {
+  admit(record: StoredRecord, isStored: boolean, path: MergePath): 'stored' | 'purged' {
     const partition = partitionOf(record.token, this.#floors.length);
     const floorMs = this.floorOf(partition);
     // Nearly all records are above the floor. Check that first, to avoid decoding their versions.
     if (record.wallMs > floorMs || floorMs === noFloorMs) return 'stored';
     if (isCollectable(record.version, floorMs)) {
-      if (!isHeld) return 'purged';
-    } else if (path === 'return' || !this.isAuthoritative(partition)) {
+      if (!isStored) return 'purged';
+    } else if (path === 'hand-back' || !this.isAuthoritative(partition)) {
       return 'stored';
     }
     throw staleVersionError(record, partition, floorMs);
@@ -244,7 +244,7 @@ export async function publishFloors(options: {
 }): Promise<void> {
   const bytes = options.floors.encode(options.raises, options.checksum);
   // This must work on a full disk too, since tombstones can be purged only after the floor has risen.
-  await publishVitalFile(options.disk, options.path ?? floorFileName, bytes);
+  await writeEssentialFile(options.disk, options.path ?? floorFileName, bytes);
 }
 
 async function readFloors(

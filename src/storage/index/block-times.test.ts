@@ -33,15 +33,15 @@ function oldKeys(count: number): PartitionIndex {
 function checkAt(table: PartitionIndex, atMs: number): void {
   const sum = new RunningHash();
   table.addRangeTo(sum, 0, { last: allTokens.last, upToMs: atMs, budget: { slots: Infinity } });
-  assert.deepEqual(table.sumUpTo(atMs, Infinity)?.sum, sum.value());
+  assert.deepEqual(table.hashUpTo(atMs, Infinity)?.hash, sum.value());
   let from = 0;
   for (let slot = table.firstSlot(); slot >= 0; slot = table.slotAfter(slot)) {
     const { wallMs, tombstone, expiresAtMs } = table.read(slot);
     if (!isCollectable({ dot: { wallMs, counter: 0, actor: '' }, tombstone, expiresAtMs }, atMs)) continue;
-    assert.equal(table.skipLiving(from, table.slotCount, atMs), slot);
+    assert.equal(table.findCollectable(from, table.slotCount, atMs), slot);
     from = slot + 1;
   }
-  assert.equal(table.skipLiving(from, table.slotCount, atMs), table.slotCount);
+  assert.equal(table.findCollectable(from, table.slotCount, atMs), table.slotCount);
 }
 
 test('no recent or collectable version is skipped, however slots move between blocks', () => {
@@ -67,7 +67,7 @@ test('no recent or collectable version is skipped, however slots move between bl
           tombstone: kind === 'tombstone',
           isIntent: kind === 'intent',
         });
-        if (kind === 'damaged') table.markDamaged(slot);
+        if (kind === 'damaged') table.markCorrupt(slot);
       }
       for (let key = 1_000 + from; key < 1_040 + from; key++) put(table, key, { wallMs: 1 });
       checkAt(table, atMs);
@@ -82,10 +82,10 @@ test('among 50,000 keys, a hash up to a time and a search for collectable versio
   const table = oldKeys(50_000);
   const blocks = new BlockTimes(table.words);
   for (let key = 0; key < 10; key++)
-    blocks.note(table.words, put(table, key, { wallMs: 9, tombstone: true }));
-  assert.ok((table.sumUpTo(5, Infinity)?.seen ?? Infinity) <= 10 * blockSlots);
-  assert.equal(table.sumUpTo(9, 0)?.sum.count, 50_000);
-  assert.equal(table.sumUpTo(0, 10_000), undefined, 'too many to visit without yielding');
+    blocks.widen(table.words, put(table, key, { wallMs: 9, tombstone: true }));
+  assert.ok((table.hashUpTo(5, Infinity)?.slotsVisited ?? Infinity) <= 10 * blockSlots);
+  assert.equal(table.hashUpTo(9, 0)?.hash.count, 50_000);
+  assert.equal(table.hashUpTo(0, 10_000), undefined, 'too many to visit without yielding');
 
   const visited = new Set<number>();
   const words = new Proxy(table.words, {

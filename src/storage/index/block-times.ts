@@ -10,7 +10,7 @@
  */
 
 import { outOfRange } from '../../core/errors.ts';
-import { collectableFromMs, slotWords, wallMsIn } from './index-slot.ts';
+import { collectableFromMs, slotWords, readWallMs } from './index-slot.ts';
 
 export const blockSlots = 64;
 
@@ -29,20 +29,20 @@ export class BlockTimes {
   }
 
   /** Widens a block's bounds to cover a slot that was just written. */
-  note(words: Uint32Array, slot: number): void {
+  widen(words: Uint32Array, slot: number): void {
     const times = this.#times;
     const at = 2 * Math.floor(slot / blockSlots);
-    const wallMs = wallMsIn(words, slot * slotWords);
+    const wallMs = readWallMs(words, slot * slotWords);
     const collectableMs = collectableFromMs(words, slot * slotWords);
     if (wallMs > (times[at] ?? outOfRange())) times[at] = wallMs;
     if (collectableMs < (times[at + 1] ?? outOfRange())) times[at + 1] = collectableMs;
   }
 
   /** Widens the bounds after the slots from `first` to `last` have each moved by one place, in either direction. */
-  noteMoved(words: Uint32Array, first: number, last: number): void {
+  widenAfterShift(words: Uint32Array, first: number, last: number): void {
     for (let edge = first - (first % blockSlots) + blockSlots; edge <= last; edge += blockSlots) {
-      this.note(words, edge - 1);
-      this.note(words, edge);
+      this.widen(words, edge - 1);
+      this.widen(words, edge);
     }
   }
 
@@ -73,7 +73,7 @@ export class BlockTimes {
     const end = Math.min(words.length, (block + 1) * blockSlots * slotWords);
     let [latestMs, collectableMs] = [0, Infinity];
     for (let at = block * blockSlots * slotWords; at < end; at += slotWords) {
-      latestMs = Math.max(latestMs, wallMsIn(words, at));
+      latestMs = Math.max(latestMs, readWallMs(words, at));
       collectableMs = Math.min(collectableMs, collectableFromMs(words, at));
     }
     this.#times[2 * block] = latestMs;

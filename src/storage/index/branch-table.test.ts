@@ -138,7 +138,7 @@ test('no branch takes the ordinal of another while a checkpoint is written', asy
   while (disk.held.length === 0) await new Promise(setImmediate);
   await raise(store, 2_000);
   await write(store, ['second/1'], { wallMs: 3_000 });
-  await store.forgetFloors();
+  await store.resetFloors();
   disk.release();
   await checkpoint;
   disk.crash();

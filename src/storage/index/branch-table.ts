@@ -26,7 +26,7 @@ import {
 } from '../../core/keys/key-branch.ts';
 import { beginsWith, copyOf, keyBytes, keyOf, type KeyBytes } from '../../core/record/key-bytes.ts';
 import { limits } from '../../core/limits.ts';
-import { branchIn, expiryIn, isTombstoneSlot, type SlotTally } from './index-slot.ts';
+import { readBranch, readExpiry, isTombstoneSlot, type SlotListener } from './index-slot.ts';
 
 export const unknownBranch = 0;
 const noBranch = 1;
@@ -40,9 +40,9 @@ class Branch {
   readonly ordinal: number;
   name = noName;
   slots = 0;
-  /** `values` is the number of slots that are not tombstones. `lastingValues` is how many of those have no expiry. */
+  /** `values` is the number of slots that are not tombstones. `persistentValues` is how many of those have no expiry. */
   values = 0;
-  lastingValues = 0;
+  persistentValues = 0;
   /** An upper bound on the expiry times of the branch's values. */
   latestExpiryMs = 0;
 
@@ -51,16 +51,16 @@ class Branch {
   }
 
   hasKeys(nowMs: number): boolean {
-    return this.lastingValues > 0 || (this.values > 0 && this.latestExpiryMs > nowMs);
+    return this.persistentValues > 0 || (this.values > 0 && this.latestExpiryMs > nowMs);
   }
 }
 
-export class BranchTable implements SlotTally {
+export class BranchTable implements SlotListener {
   /**
    * While true, ordinals are not reused. It is set during a checkpoint. A checkpoint writes the branch names after the slots, and the names
    * must still match the ordinals in those slots.
    */
-  keepsNames = false;
+  isReuseBlocked = false;
   readonly #byOrdinal: Branch[] = [new Branch(unknownBranch), new Branch(noBranch), new Branch(tagBranch)];
   readonly #hashed = new Branch(firstHashed);
   readonly #byHash = new Map<number, Branch[]>();
@@ -80,7 +80,7 @@ export class BranchTable implements SlotTally {
   /** Loads the branch names from a checkpoint. Call it after loading the slots. Returns false if a slot's ordinal has no name. */
   restore(names: readonly Uint8Array[]): boolean {
     if (names.length > limits.branchesMax || this.#byOrdinal.length > firstNamed + names.length) return false;
-    for (const [number, name] of names.entries()) this.#name(this.#at(firstNamed + number), name);
+    for (const [index, name] of names.entries()) this.#assignName(this.#at(firstNamed + index), name);
     return true;
   }
 
@@ -94,33 +94,33 @@ export class BranchTable implements SlotTally {
     for (const { name, ordinal } of this.#byHash.get(hash) ?? []) {
       if (name.length === length && equalRanges(name, 0, source, keyStart, length)) return ordinal;
     }
-    const branch = length <= limits.branchBytesMax ? this.#freeEntry() : undefined;
+    const branch = length <= limits.branchBytesMax ? this.#allocateEntry() : undefined;
     if (branch === undefined) return hashedOrdinal(hash);
-    this.#name(branch, copyOf(keyOf({ source, keyStart, keyLength: length })));
+    this.#assignName(branch, copyOf(keyOf({ source, keyStart, keyLength: length })));
     return branch.ordinal;
   }
 
-  /** Like `ordinalOf`, for a key whose slot already has the ordinal `held`. Usually `held` can be returned without parsing the key. */
-  nextOrdinalOf(key: KeyBytes, held: number): number {
-    return held === unknownBranch || held >= firstHashed ? this.ordinalOf(key) : held;
+  /** Like `ordinalOf`, for a key whose slot already has the ordinal `current`. Usually `current` can be returned without parsing the key. */
+  nextOrdinalOf(key: KeyBytes, current: number): number {
+    return current === unknownBranch || current >= firstHashed ? this.ordinalOf(key) : current;
   }
 
   add(words: Uint32Array, at: number): void {
-    const branch = this.#at(branchIn(words, at));
+    const branch = this.#at(readBranch(words, at));
     if (branch.slots++ === 0) this.#unused.delete(branch);
     if (isTombstoneSlot(words[at + 7] ?? outOfRange())) return;
-    const expiresAtMs = expiryIn(words, at);
+    const expiresAtMs = readExpiry(words, at);
     branch.values++;
-    if (expiresAtMs === 0) branch.lastingValues++;
+    if (expiresAtMs === 0) branch.persistentValues++;
     else if (expiresAtMs > branch.latestExpiryMs) branch.latestExpiryMs = expiresAtMs;
   }
 
   remove(words: Uint32Array, at: number): void {
-    const branch = this.#at(branchIn(words, at));
+    const branch = this.#at(readBranch(words, at));
     if (--branch.slots === 0 && branch.name !== noName) this.#unused.add(branch);
     if (isTombstoneSlot(words[at + 7] ?? outOfRange())) return;
-    if (expiryIn(words, at) === 0) branch.lastingValues--;
-    if (--branch.values === branch.lastingValues) branch.latestExpiryMs = 0;
+    if (readExpiry(words, at) === 0) branch.persistentValues--;
+    if (--branch.values === branch.persistentValues) branch.latestExpiryMs = 0;
   }
 
   /** The branches that have unexpired keys at `nowMs`. */
@@ -136,7 +136,7 @@ export class BranchTable implements SlotTally {
    * Returns a lookup table indexed by ordinal: 1 if keys with that ordinal may match the filter, else 0. The table is valid until the next
    * write. The caller must separately look up the filter's `tokens`, and any key that is exactly equal to one of its prefixes.
    */
-  selectedBy({ prefixes, hasTags }: Pick<KeyFilter, 'prefixes' | 'hasTags'>): Uint8Array {
+  buildSelection({ prefixes, hasTags }: Pick<KeyFilter, 'prefixes' | 'hasTags'>): Uint8Array {
     const selected = new Uint8Array(2 * firstHashed);
     selected[unknownBranch] = 1;
     if (hasTags) selected[tagBranch] = 1;
@@ -145,14 +145,14 @@ export class BranchTable implements SlotTally {
   }
 
   #select(prefix: Uint8Array, selected: Uint8Array): void {
-    const wanted = keyBytes(prefix);
-    if (prefix.length === 0 || isTagPrefix(wanted)) selected[tagBranch] = 1;
-    const length = branchLengthOfPrefix(wanted);
-    if (length > 0) selected[hashedOrdinal(hashOf(wanted, length))] = 1;
+    const prefixKey = keyBytes(prefix);
+    if (prefix.length === 0 || isTagPrefix(prefixKey)) selected[tagBranch] = 1;
+    const length = branchLengthOfPrefix(prefixKey);
+    if (length > 0) selected[hashedOrdinal(hashOf(prefixKey, length))] = 1;
     else selected.fill(1, firstHashed).fill(1, noBranch, noBranch + 1);
     for (const { name, ordinal } of this.#byOrdinal.slice(firstNamed)) {
-      const isAbove = beginsWith(wanted, name) && (length === 0 || name.length === length);
-      if (isAbove || beginsWith(keyBytes(name), prefix)) selected[ordinal] = 1;
+      const isPrefixInBranch = beginsWith(prefixKey, name) && (length === 0 || name.length === length);
+      if (isPrefixInBranch || beginsWith(keyBytes(name), prefix)) selected[ordinal] = 1;
     }
   }
 
@@ -166,10 +166,10 @@ export class BranchTable implements SlotTally {
     }
   }
 
-  #freeEntry(): Branch | undefined {
+  #allocateEntry(): Branch | undefined {
     const { length } = this.#byOrdinal;
     if (length < firstNamed + limits.branchesMax) return this.#at(length);
-    if (this.keepsNames || this.#unused.size === 0) return undefined;
+    if (this.isReuseBlocked || this.#unused.size === 0) return undefined;
     const [branch] = this.#unused;
     if (branch === undefined) return undefined;
     const hash = hashOf(keyBytes(branch.name), branch.name.length);
@@ -179,7 +179,7 @@ export class BranchTable implements SlotTally {
     return branch;
   }
 
-  #name(branch: Branch, name: Uint8Array): void {
+  #assignName(branch: Branch, name: Uint8Array): void {
     const hash = hashOf(keyBytes(name), name.length);
     branch.name = name;
     this.#byHash.set(hash, [...(this.#byHash.get(hash) ?? []), branch]);

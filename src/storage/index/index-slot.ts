@@ -8,8 +8,8 @@
  *
  * Checkpoints of format 2 have the first eight words only. The expiry of such a slot is 0 until its record has been read.
  *
- * `agreed` marks a version written through consensus. A write intent (a transaction's provisional write, core/record/write-intent.ts) is
- * always `agreed` and never expires. It is encoded by setting bits 30, 29 and 27 together, a combination that no other version uses.
+ * `isConsensus` marks a version written through consensus. A write intent (a transaction's provisional write, core/record/write-intent.ts) is
+ * always `isConsensus` and never expires. It is encoded by setting bits 30, 29 and 27 together, a combination that no other version uses.
  *
  * Positions (`at`) are word offsets, not slot numbers. `partition-index.ts` describes how slots are ordered by token (key hash) and
  * searched.
@@ -42,15 +42,15 @@ export interface SlotEntry {
   /** The `BranchTable` ordinal of the key's top-level prefix, such as `cart/`; 0 for hints, Paxos promises and B+tree pages. */
   readonly branchOrdinal: number;
   /** Whether the version was written through consensus. */
-  readonly agreed: boolean;
+  readonly isConsensus: boolean;
   /** Whether the version is a write intent, whose value depends on the outcome of its transaction. */
   readonly isIntent: boolean;
   /** Whether the log entry was found to be corrupt. The key is then never reported as missing, and any incoming version may replace it. */
-  readonly damaged: boolean;
+  readonly isCorrupt: boolean;
 }
 
 /** A listener for each slot that is added to or removed from a table. */
-export interface SlotTally {
+export interface SlotListener {
   add(words: Uint32Array, at: number): void;
   remove(words: Uint32Array, at: number): void;
 }
@@ -67,7 +67,7 @@ export const entryBytesMax = 2 ** 27 - 1;
 const occupiedFlag = 0x8000_0000;
 export const tombstoneFlag = 0x4000_0000;
 export const expiresFlag = 0x2000_0000;
-export const damagedFlag = 0x1000_0000;
+export const corruptFlag = 0x1000_0000;
 export const consensusFlag = 0x0800_0000;
 const intentFlags = tombstoneFlag | expiresFlag | consensusFlag;
 
@@ -92,8 +92,8 @@ export function writeSlot(words: Uint32Array, at: number, entry: SlotEntry): voi
     occupiedFlag |
     (entry.tombstone ? tombstoneFlag : 0) |
     (entry.expires ? expiresFlag : 0) |
-    (entry.damaged ? damagedFlag : 0) |
-    (entry.agreed ? consensusFlag : 0) |
+    (entry.isCorrupt ? corruptFlag : 0) |
+    (entry.isConsensus ? consensusFlag : 0) |
     (entry.isIntent ? intentFlags : 0) |
     entry.length;
   writeExpiryAndBranch(words, at, entry.expiresAtMs, entry.branchOrdinal);
@@ -109,15 +109,15 @@ export function writeExpiryAndBranch(
   words[at + 9] = ((expiresAtMs & 0xffff) << 16) | branch;
 }
 
-export function wallMsIn(words: Uint32Array, at: number): number {
+export function readWallMs(words: Uint32Array, at: number): number {
   return (words[at + 2] ?? outOfRange()) * 0x1_0000 + ((words[at + 3] ?? outOfRange()) >>> 16);
 }
 
-export function expiryIn(words: Uint32Array, at: number): number {
+export function readExpiry(words: Uint32Array, at: number): number {
   return (words[at + 8] ?? outOfRange()) * 0x1_0000 + ((words[at + 9] ?? outOfRange()) >>> 16);
 }
 
-export function branchIn(words: Uint32Array, at: number): number {
+export function readBranch(words: Uint32Array, at: number): number {
   return (words[at + 9] ?? outOfRange()) & 0xffff;
 }
 
@@ -152,10 +152,10 @@ export function readSlot(words: Uint32Array, at: number): SlotEntry {
     length: word(7) & entryBytesMax,
     tombstone: !isIntent && (word(7) & tombstoneFlag) !== 0,
     expires: !isIntent && (word(7) & expiresFlag) !== 0,
-    expiresAtMs: expiryIn(words, at),
-    branchOrdinal: branchIn(words, at),
-    damaged: (word(7) & damagedFlag) !== 0,
-    agreed: (word(7) & consensusFlag) !== 0,
+    expiresAtMs: readExpiry(words, at),
+    branchOrdinal: readBranch(words, at),
+    isCorrupt: (word(7) & corruptFlag) !== 0,
+    isConsensus: (word(7) & consensusFlag) !== 0,
     isIntent,
   };
 }
@@ -164,7 +164,7 @@ export function readSlot(words: Uint32Array, at: number): SlotEntry {
  * The word offset of a token's home slot, where probing starts. The slot is chosen by scaling the token's 32 bits after the partition bits
  * to the table's capacity.
  */
-export function homeOf(high: number, low: number, partitionBits: number, capacity: number): number {
+export function homeOffset(high: number, low: number, partitionBits: number, capacity: number): number {
   // Shifts `low` in two steps, since a single shift by 32 would do nothing.
   const fraction = ((high << partitionBits) | ((low >>> (31 - partitionBits)) >>> 1)) >>> 0;
   return Math.floor(fraction * (capacity / 0x1_0000_0000)) * slotWords;
@@ -182,18 +182,18 @@ const nearbySlots = 16;
  */
 export function lowerBound(words: Uint32Array, home: number, high: number, low: number): number {
   let from = home;
-  const near = Math.min(from + nearbySlots * slotWords, words.length);
-  for (; from < near; from += slotWords) {
+  const linearEnd = Math.min(from + nearbySlots * slotWords, words.length);
+  for (; from < linearEnd; from += slotWords) {
     if (words[from + 7] === 0) return from;
-    const heldHigh = words[from] ?? outOfRange();
-    if (heldHigh > high || (heldHigh === high && (words[from + 1] ?? outOfRange()) >= low)) return from;
+    const storedHigh = words[from] ?? outOfRange();
+    if (storedHigh > high || (storedHigh === high && (words[from + 1] ?? outOfRange()) >= low)) return from;
   }
-  let reach = nearbySlots * slotWords;
-  while (precedes(words, from + reach, high, low)) {
-    from += reach;
-    reach *= 2;
+  let stride = nearbySlots * slotWords;
+  while (precedes(words, from + stride, high, low)) {
+    from += stride;
+    stride *= 2;
   }
-  let until = from + reach;
+  let until = from + stride;
   while (from < until) {
     const middle = from + (((until - from) / slotWords) >>> 1) * slotWords;
     if (precedes(words, middle, high, low)) from = middle + slotWords;
@@ -205,19 +205,20 @@ export function lowerBound(words: Uint32Array, home: number, high: number, low: 
 /** Whether a slot holds a token smaller than (`high`, `low`). A slot past the end counts as empty. */
 function precedes(words: Uint32Array, at: number, high: number, low: number): boolean {
   if (at >= words.length) return false;
-  const heldHigh = words[at] ?? outOfRange();
+  const storedHigh = words[at] ?? outOfRange();
   return (
-    words[at + 7] !== 0 && (heldHigh < high || (heldHigh === high && (words[at + 1] ?? outOfRange()) < low))
+    words[at + 7] !== 0 &&
+    (storedHigh < high || (storedHigh === high && (words[at + 1] ?? outOfRange()) < low))
   );
 }
 
-/** Whether the version in `held` at `from` is intact, and older than the version in `other` at `at`. */
-export function isEarlierSlot(held: Uint32Array, from: number, other: Uint32Array, at: number): boolean {
-  const [heldTime, time] = [held[from + 2] ?? outOfRange(), other[at + 2] ?? outOfRange()];
+/** Whether the version in `stored` at `from` is intact, and older than the version in `other` at `at`. */
+export function isEarlierSlot(stored: Uint32Array, from: number, other: Uint32Array, at: number): boolean {
+  const [storedTime, time] = [stored[from + 2] ?? outOfRange(), other[at + 2] ?? outOfRange()];
   const isEarlier =
-    heldTime < time ||
-    (heldTime === time && (held[from + 3] ?? outOfRange()) < (other[at + 3] ?? outOfRange()));
-  return isEarlier && ((held[from + 7] ?? outOfRange()) & damagedFlag) === 0;
+    storedTime < time ||
+    (storedTime === time && (stored[from + 3] ?? outOfRange()) < (other[at + 3] ?? outOfRange()));
+  return isEarlier && ((stored[from + 7] ?? outOfRange()) & corruptFlag) === 0;
 }
 
 /** Copies the words of a slot. */
@@ -239,7 +240,12 @@ export function placeSlots(
   let displacement = 0;
   for (let at = 0; at < source.length; at += slotWords) {
     if (source[at + 7] === 0) continue;
-    const home = homeOf(source[at] ?? outOfRange(), source[at + 1] ?? outOfRange(), partitionBits, capacity);
+    const home = homeOffset(
+      source[at] ?? outOfRange(),
+      source[at + 1] ?? outOfRange(),
+      partitionBits,
+      capacity,
+    );
     if (home > end) end = home;
     else if (end - home > displacement) displacement = end - home;
     for (let word = 0; word < slotWords; word++) target[end + word] = source[at + word] ?? outOfRange();
@@ -267,10 +273,10 @@ export function resizeSlots(
 ): Uint32Array {
   const { from, to } = width;
   const count = packed.length / from;
-  const kept = Math.min(from, to);
+  const copiedWords = Math.min(from, to);
   const resized = new Uint32Array(count * to);
   for (let slot = 0; slot < count; slot++) {
-    for (let word = 0; word < kept; word++)
+    for (let word = 0; word < copiedWords; word++)
       resized[slot * to + word] = packed[slot * from + word] ?? outOfRange();
   }
   return resized;
@@ -295,8 +301,8 @@ export function findSelected(
   for (let at = from * slotWords; at < end; at += slotWords) {
     const flags = words[at + 7] ?? outOfRange();
     // Avoids a conditional jump on whether the slot is occupied, which no CPU can predict.
-    const isSelected = ((branches[branchIn(words, at)] ?? 0) & (flags >>> 31)) | (flags & selectedFlags);
-    if (isSelected !== 0 && wallMsIn(words, at) >= fromMs) return at / slotWords;
+    const isSelected = ((branches[readBranch(words, at)] ?? 0) & (flags >>> 31)) | (flags & selectedFlags);
+    if (isSelected !== 0 && readWallMs(words, at) >= fromMs) return at / slotWords;
   }
   return -1;
 }
@@ -307,12 +313,12 @@ export function findSelected(
  */
 export function collectableFromMs(words: Uint32Array, at: number): number {
   const flags = words[at + 7] ?? outOfRange();
-  if ((flags & tombstoneFlag) !== 0) return isIntentSlot(flags) ? Infinity : wallMsIn(words, at);
-  return (flags & expiresFlag) === 0 ? Infinity : Math.max(wallMsIn(words, at), expiryIn(words, at));
+  if ((flags & tombstoneFlag) !== 0) return isIntentSlot(flags) ? Infinity : readWallMs(words, at);
+  return (flags & expiresFlag) === 0 ? Infinity : Math.max(readWallMs(words, at), readExpiry(words, at));
 }
 
 /** Whether packed slots are all occupied and in token order. */
-export function areSortedSlots(packed: Uint32Array): boolean {
+export function areSlotsSorted(packed: Uint32Array): boolean {
   let high = 0;
   let low = 0;
   for (let at = 0; at < packed.length; at += slotWords) {
@@ -339,24 +345,24 @@ export interface SlotRange {
 }
 
 /**
- * Adds intact versions to the Merkle hash `sum`, from position `at` to the token `range.last`. Versions later than `range.upToMs` are
+ * Adds intact versions to the Merkle hash `hash`, from position `at` to the token `range.last`. Versions later than `range.upToMs` are
  * skipped. If the budget runs out, stops at the next token boundary and returns that position. Otherwise returns -1.
  */
-export function addSlotRange(words: Uint32Array, at: number, sum: RunningHash, range: SlotRange): number {
+export function addSlotRange(words: Uint32Array, at: number, hash: RunningHash, range: SlotRange): number {
   const { budget, upToMs, last } = range;
-  let beforeHigh = -1;
-  let beforeLow = -1;
+  let previousHigh = -1;
+  let previousLow = -1;
   for (; at < words.length; at += slotWords) {
     const flags = words[at + 7] ?? outOfRange();
     if (flags === 0) continue;
     const high = words[at] ?? outOfRange();
     const low = words[at + 1] ?? outOfRange();
     if (high > last.high || (high === last.high && low > last.low)) return -1;
-    if (budget.slots <= 0 && (high !== beforeHigh || low !== beforeLow)) return at;
+    if (budget.slots <= 0 && (high !== previousHigh || low !== previousLow)) return at;
     budget.slots--;
-    beforeHigh = high;
-    beforeLow = low;
-    if ((flags & damagedFlag) === 0 && wallMsIn(words, at) <= upToMs) sum.addWords(words, at);
+    previousHigh = high;
+    previousLow = low;
+    if ((flags & corruptFlag) === 0 && readWallMs(words, at) <= upToMs) hash.addWords(words, at);
   }
   return -1;
 }

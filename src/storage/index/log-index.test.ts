@@ -10,7 +10,7 @@ import { supersedes } from '../../core/record/merge.ts';
 import type { StoredRecord } from '../../core/record/record.ts';
 import { murmur3 } from '../../core/ring/partitioner.ts';
 import { SimDisk } from '../../sim/disk/sim-disk.ts';
-import { EntryReader, type EntryPlace } from '../log/entry-reader.ts';
+import { EntryReader, type EntryLocation } from '../log/entry-reader.ts';
 import { LogIndex } from './log-index.ts';
 import { PartitionIndex } from './partition-index.ts';
 import { Segment, SegmentTable } from '../log/segment.ts';
@@ -22,10 +22,10 @@ const slotEntry = slotEntryOf({ tokenHigh: 1, wallMs: 5, length });
 /** An index over a segment without content. Tokens tell the keys apart here. */
 async function newIndex(): Promise<{
   readonly index: LogIndex;
-  readonly at: (position: number) => EntryPlace;
+  readonly at: (position: number) => EntryLocation;
 }> {
   const segments = new SegmentTable();
-  const reader = new EntryReader({ checksum: crc32, partitioner: murmur3, onDamage: () => undefined });
+  const reader = new EntryReader({ checksum: crc32, partitioner: murmur3, onCorruption: () => undefined });
   const index = new LogIndex({ segments, reader, partitions: 4 });
   const files = await Promise.all(
     [1, 2].map((id) => new SimDisk().open(`${id}`, 'create').then((file) => ({ id, file }))),
@@ -45,37 +45,37 @@ async function newIndex(): Promise<{
   });
   assert.ok(first !== undefined && second !== undefined);
   // Positions up to 9 are in the first segment, the others in the second, at lower offsets.
-  const at = (position: number): EntryPlace =>
+  const at = (position: number): EntryLocation =>
     position < 10
       ? { segment: first, offset: 10_000 + position * length, length }
       : { segment: second, offset: position * length, length };
   return { index, at };
 }
 
-function heldWallMs(index: LogIndex, record: StoredRecord, name = ''): number | undefined {
+function storedWallMs(index: LogIndex, record: StoredRecord, name = ''): number | undefined {
   const table = index.space(name).table(record.token);
   const slot = table.find(record.token);
   return slot < 0 ? undefined : table.wallMsAt(slot);
 }
 
-function heldOffset(index: LogIndex, record: StoredRecord): number {
-  const table = index.own.table(record.token);
+function storedOffset(index: LogIndex, record: StoredRecord): number {
+  const table = index.ownSpace.table(record.token);
   return table.offsetAt(table.find(record.token));
 }
 
-function apply(index: LogIndex, record: StoredRecord, place: EntryPlace, name = ''): void {
+function apply(index: LogIndex, record: StoredRecord, location: EntryLocation, name = ''): void {
   // The replaced entry is named, so that the index need not read its key from the disk.
   const space = index.space(name);
   const table = space.table(record.token);
   const slot = table.find(record.token);
-  index.applyRecord(space, record, place, slot < 0 ? undefined : index.placeOf(table, slot));
+  index.applyRecord(space, record, location, slot < 0 ? undefined : index.locationOf(table, slot));
 }
 
-function drop(index: LogIndex, record: StoredRecord, place: EntryPlace, name = ''): void {
+function drop(index: LogIndex, record: StoredRecord, location: EntryLocation, name = ''): void {
   const space = index.space(name);
   const table = space.table(record.token);
   const slot = table.find(record.token);
-  index.applyDrop(space, record, place, slot < 0 ? undefined : index.placeOf(table, slot));
+  index.applyDrop(space, record, location, slot < 0 ? undefined : index.locationOf(table, slot));
 }
 
 describe('the log index', () => {
@@ -84,8 +84,8 @@ describe('the log index', () => {
     const [older, newer] = [recordOf({ key: 'a', wallMs: 1 }), recordOf({ key: 'a', wallMs: 2 })];
     apply(index, newer, at(1));
     apply(index, older, at(2));
-    assert.equal(heldWallMs(index, older), 2);
-    assert.equal(heldOffset(index, older), at(1).offset);
+    assert.equal(storedWallMs(index, older), 2);
+    assert.equal(storedOffset(index, older), at(1).offset);
   });
 
   test('keeps the later copy of a version, since the earlier copy may be corrupt', async () => {
@@ -93,9 +93,9 @@ describe('the log index', () => {
     const record = recordOf({ key: 'a' });
     apply(index, record, at(3));
     apply(index, record, at(12));
-    assert.equal(heldOffset(index, record), at(12).offset);
+    assert.equal(storedOffset(index, record), at(12).offset);
     apply(index, record, at(3));
-    assert.equal(heldOffset(index, record), at(12).offset);
+    assert.equal(storedOffset(index, record), at(12).offset);
     assert.deepEqual([at(3).segment.liveBytes, at(12).segment.liveBytes], [0, length]);
   });
 
@@ -104,12 +104,12 @@ describe('the log index', () => {
     const [older, newer] = [recordOf({ key: 'a', wallMs: 1 }), recordOf({ key: 'a', wallMs: 2 })];
     apply(index, newer, at(1), 'n2');
     drop(index, older, at(2), 'n2');
-    assert.equal(heldWallMs(index, older, 'n2'), 2, 'it is newer than the drop');
+    assert.equal(storedWallMs(index, older, 'n2'), 2, 'it is newer than the drop');
     drop(index, newer, at(11), 'n2');
-    assert.equal(heldWallMs(index, older, 'n2'), undefined);
+    assert.equal(storedWallMs(index, older, 'n2'), undefined);
     apply(index, older, at(12), 'n2');
     drop(index, newer, at(11), 'n2');
-    assert.equal(heldWallMs(index, older, 'n2'), 1, 'it was placed after the drop');
+    assert.equal(storedWallMs(index, older, 'n2'), 1, 'it was placed after the drop');
     assert.equal(index.space('n2').keys, 1);
     assert.equal(index.space('n2').bytes, length);
   });
@@ -120,21 +120,21 @@ describe('the log index', () => {
     const property = fc.property(fc.array(step, { minLength: 2, maxLength: 40 }), (steps) => {
       // All entries are in one table, where additions and removals move slots, and several share a token.
       const table = new PartitionIndex({ partitionBits: 0 });
-      const places: { readonly low: number; readonly place: EntryPlace }[] = [];
+      const locations: { readonly low: number; readonly location: EntryLocation }[] = [];
       for (const [position, { low, removes }] of steps.entries()) {
-        const held = table.find({ high: 1, low });
-        if (removes && held >= 0) table.removeAt(held);
+        const stored = table.find({ high: 1, low });
+        if (removes && stored >= 0) table.removeAt(stored);
         if (removes) continue;
         const { segment } = at(0);
         const entry = { ...slotEntry, tokenLow: low, segmentOrdinal: segment.ordinal, offset: position };
-        places.push({ low, place: index.placeOf(table, table.insert(entry)) });
+        locations.push({ low, location: index.locationOf(table, table.insert(entry)) });
       }
-      for (const { low, place } of places) {
+      for (const { low, location } of locations) {
         let expected = -1;
         for (let slot = table.firstSlot(); slot >= 0; slot = table.slotAfter(slot)) {
-          if (table.offsetAt(slot) === place.offset) expected = slot;
+          if (table.offsetAt(slot) === location.offset) expected = slot;
         }
-        assert.equal(index.slotAt(table, { high: 1, low }, place), expected);
+        assert.equal(index.slotAt(table, { high: 1, low }, location), expected);
       }
     });
     fc.assert(property);
@@ -149,13 +149,13 @@ describe('the log index', () => {
       async (steps, from, dumped) => {
         // Entries that a store could have appended: records that supersede another, and drops of held ones.
         const log: { readonly isDrop: boolean; readonly record: StoredRecord }[] = [];
-        let held: StoredRecord | undefined;
+        let stored: StoredRecord | undefined;
         for (const { isDrop, wallMs } of steps) {
           const record = recordOf({ key: 'a', wallMs });
-          if (isDrop ? held === undefined : !supersedes(record.version, held?.version)) continue;
-          if (isDrop && held !== undefined && supersedes(held.version, record.version)) continue;
+          if (isDrop ? stored === undefined : !supersedes(record.version, stored?.version)) continue;
+          if (isDrop && stored !== undefined && supersedes(stored.version, record.version)) continue;
           log.push({ isDrop, record });
-          held = isDrop ? undefined : record;
+          stored = isDrop ? undefined : record;
         }
         const { index, at } = await newIndex();
         const replay = (start: number, end: number): void => {
@@ -167,7 +167,7 @@ describe('the log index', () => {
         };
         replay(0, Math.max(from, dumped));
         replay(Math.min(from, dumped), log.length);
-        assert.equal(heldWallMs(index, recordOf({ key: 'a' }), 'n2'), held?.version.dot.wallMs);
+        assert.equal(storedWallMs(index, recordOf({ key: 'a' }), 'n2'), stored?.version.dot.wallMs);
       },
     );
     await fc.assert(property, { numRuns: 300 });

@@ -61,7 +61,7 @@ class SortedModel {
 
   insert(entry: SlotEntry): void {
     const later = this.entries.findIndex(
-      (held) => compareTokens(tokenOfEntry(held), tokenOfEntry(entry)) > 0,
+      (stored) => compareTokens(tokenOfEntry(stored), tokenOfEntry(entry)) > 0,
     );
     this.entries.splice(later < 0 ? this.entries.length : later, 0, entry);
   }
@@ -69,12 +69,12 @@ class SortedModel {
   /** The sum by definition. */
   sum(): RangeHash {
     const sum = new RunningHash();
-    for (const entry of this.entries) if (!entry.damaged) sum.add({ ...entry, token: tokenOfEntry(entry) });
+    for (const entry of this.entries) if (!entry.isCorrupt) sum.add({ ...entry, token: tokenOfEntry(entry) });
     return sum.value();
   }
 
   at(token: Token): SlotEntry[] {
-    return this.entries.filter((held) => compareTokens(tokenOfEntry(held), token) === 0);
+    return this.entries.filter((stored) => compareTokens(tokenOfEntry(stored), token) === 0);
   }
 }
 
@@ -144,7 +144,9 @@ function applyCommand(index: PartitionIndex, model: SortedModel, command: Comman
       return;
     case 'seek': {
       const slot = index.seek(command.token);
-      const expected = model.entries.find((held) => compareTokens(tokenOfEntry(held), command.token) >= 0);
+      const expected = model.entries.find(
+        (stored) => compareTokens(tokenOfEntry(stored), command.token) >= 0,
+      );
       assert.deepEqual(slot < 0 ? undefined : index.read(slot), expected);
       return;
     }
@@ -162,17 +164,21 @@ function applyCommand(index: PartitionIndex, model: SortedModel, command: Comman
     }
     default: {
       const position = command.choice % Math.max(1, model.entries.length);
-      const held = model.entries[position];
-      if (held === undefined) return;
-      const slot = slotOf(index, held);
+      const stored = model.entries[position];
+      if (stored === undefined) return;
+      const slot = slotOf(index, stored);
       const change = changeOf(command.kind, command.number);
-      if (command.kind === 'replace') index.replace(slot, { ...held, ...change });
+      if (command.kind === 'replace') index.replace(slot, { ...stored, ...change });
       else if (command.kind === 'relocate') {
-        index.relocate(slot, { segmentOrdinal: command.number, offset: command.number, length: held.length });
-      } else if (command.kind === 'damage') index.markDamaged(slot);
+        index.relocate(slot, {
+          segmentOrdinal: command.number,
+          offset: command.number,
+          length: stored.length,
+        });
+      } else if (command.kind === 'damage') index.markCorrupt(slot);
       else index.removeAt(slot);
       if (command.kind === 'remove') model.entries.splice(position, 1);
-      else model.entries[position] = { ...held, ...change };
+      else model.entries[position] = { ...stored, ...change };
       return;
     }
   }
@@ -191,7 +197,7 @@ function changeOf(kind: 'replace' | 'relocate' | 'damage' | 'remove', number: nu
     case 'relocate':
       return { segmentOrdinal: number, offset: number };
     case 'damage':
-      return { damaged: true };
+      return { isCorrupt: true };
     case 'remove':
       return {};
   }
@@ -210,9 +216,9 @@ for (const { partitionBits, partition } of [
         commands.forEach((command, step) => {
           applyCommand(index, model, command, step);
           assert.equal(index.count, model.entries.length);
-          if (step % 8 === 0) assert.deepEqual(index.sum, model.sum());
+          if (step % 8 === 0) assert.deepEqual(index.hash, model.sum());
         });
-        assert.deepEqual(index.sum, model.sum());
+        assert.deepEqual(index.hash, model.sum());
         assert.deepEqual(walk(index), model.entries);
         for (const entry of model.entries) {
           assert.deepEqual(lookUp(index, tokenOfEntry(entry)), model.at(tokenOfEntry(entry)));
@@ -235,8 +241,8 @@ test('every field of a slot keeps its extreme values', () => {
       offset: 0xffff_ffff,
       length: 2 ** 27 - 1,
       tombstone: true,
-      damaged: true,
-      agreed: true,
+      isCorrupt: true,
+      isConsensus: true,
     },
   );
   const least = entryFor(
@@ -254,13 +260,13 @@ test('each flag is stored independently, and the accessors read what was written
   const flags = [
     { tombstone: true },
     { expires: true, expiresAtMs: 2 ** 48 - 2, branchOrdinal: 0xfffd },
-    { damaged: true },
-    { agreed: true },
+    { isCorrupt: true },
+    { isConsensus: true },
   ];
   for (const set of [
     ...flags,
-    { agreed: true, isIntent: true },
-    { agreed: true, isIntent: true, damaged: true },
+    { isConsensus: true, isIntent: true },
+    { isConsensus: true, isIntent: true, isCorrupt: true },
   ]) {
     const index = new PartitionIndex({ partitionBits: 0 });
     const entry = entryFor({ high: 0x8000_0001, low: 0x9000_0002 }, set);
@@ -278,11 +284,11 @@ test('each flag is stored independently, and the accessors read what was written
         offset: index.offsetAt(slot),
         length: index.lengthAt(slot),
         tombstone: index.isTombstoneAt(slot),
-        expires: index.expiresAt(slot),
+        expires: index.hasExpiryAt(slot),
         expiresAtMs: index.expiryAt(slot),
         branchOrdinal: index.branchAt(slot),
-        damaged: index.isDamagedAt(slot),
-        agreed: index.isAgreedAt(slot),
+        isCorrupt: index.isCorruptAt(slot),
+        isConsensus: index.isConsensusAt(slot),
         isIntent: index.isIntentAt(slot),
       },
       entry,
@@ -376,7 +382,7 @@ test('a table spreads out when tokens cluster, long before it is full', () => {
 test('slots loaded in bulk must be occupied and in token order, or the table stays as it was', () => {
   const { index } = filled({ count: 100, partitionBits: 0 });
   const packed = index.dump();
-  const held = walk(index);
+  const stored = walk(index);
   const swapped = packed.slice();
   swapped.set(packed.subarray(0, slotWords), slotWords);
   swapped.set(packed.subarray(slotWords, 2 * slotWords), 0);
@@ -385,15 +391,15 @@ test('slots loaded in bulk must be occupied and in token order, or the table sta
   assert.throws(() => index.loadSorted(swapped, 100), { code: 'LOG_CORRUPT' });
   assert.throws(() => index.loadSorted(hollow, 100), { code: 'LOG_CORRUPT' });
   assert.throws(() => index.loadSorted(packed, 101), { code: 'LOG_CORRUPT' });
-  assert.deepEqual(walk(index), held);
+  assert.deepEqual(walk(index), stored);
   index.loadSorted(packed, 40);
-  assert.deepEqual(walk(index), held.slice(0, 40));
+  assert.deepEqual(walk(index), stored.slice(0, 40));
 });
 
 test('a loaded or recounted table has the sum of its slots', () => {
   const { index } = filled({ count: 100, partitionBits: 0 });
   index.insert(entryFor({ high: 1, low: 1 }, { wallMs: 1_790_000_000_456 }));
-  index.markDamaged(index.firstSlot());
+  index.markCorrupt(index.firstSlot());
   const loaded = new PartitionIndex({ partitionBits: 0 });
   loaded.loadSorted(index.dump(), index.count);
   const ofSlots = new RunningHash();
@@ -403,10 +409,10 @@ test('a loaded or recounted table has the sum of its slots', () => {
     slot = index.addRangeTo(ofSlots, slot, { last, upToMs, budget: { slots: 7 } });
   }
   for (const each of [index, loaded]) {
-    assert.equal(each.sum.count, 100, 'the corrupt one is left out');
-    assert.deepEqual(each.sum, ofSlots.value());
-    assert.ok(each.recountSum(), 'it was right');
-    assert.deepEqual(each.sum, ofSlots.value());
-    assert.deepEqual(each.sumUpTo(upToMs, Infinity)?.sum, ofSlots.value());
+    assert.equal(each.hash.count, 100, 'the corrupt one is left out');
+    assert.deepEqual(each.hash, ofSlots.value());
+    assert.ok(each.recomputeHash(), 'it was right');
+    assert.deepEqual(each.hash, ofSlots.value());
+    assert.deepEqual(each.hashUpTo(upToMs, Infinity)?.hash, ofSlots.value());
   }
 });

@@ -27,15 +27,15 @@ import { blockSlots, BlockTimes } from './block-times.ts';
 import {
   addSlotRange,
   consensusFlag,
-  areSortedSlots,
-  branchIn,
+  areSlotsSorted,
+  readBranch,
   copySlot,
-  damagedFlag,
+  corruptFlag,
   entryBytesMax,
   expiresFlag,
-  expiryIn,
+  readExpiry,
   flagsWord,
-  homeOf,
+  homeOffset,
   isIntentSlot,
   isTombstoneSlot,
   lowerBound,
@@ -45,11 +45,11 @@ import {
   placeSlots,
   readSlot,
   slotWords,
-  wallMsIn,
+  readWallMs,
   writeSlot,
   type SlotEntry,
   type SlotRange,
-  type SlotTally,
+  type SlotListener,
 } from './index-slot.ts';
 
 export type { SlotEntry } from './index-slot.ts';
@@ -64,10 +64,10 @@ const growthFactor = 1.1;
 /**
  * The maximum distance of an entry from its home slot before the table is enlarged. Evenly distributed tokens stay within 64 slots at any
  * allowed load factor. A larger distance means that the tokens are skewed. That happens when a transfer in token order has filled one end
- * of the table, or when handoff has drained one end. A skewed table is enlarged to at most `homesPerKeyMax` home slots per key.
+ * of the table, or when handoff has drained one end. A skewed table is enlarged to at most `homeSlotsPerKeyMax` home slots per key.
  */
 const displacementMax = 64;
-const homesPerKeyMax = 8;
+const homeSlotsPerKeyMax = 8;
 const capacityMin = 4;
 
 const noWords = new Uint32Array(0);
@@ -76,11 +76,11 @@ const newSlot = new Uint32Array(slotWords);
 
 /**
  * One index table. Slot numbers stay valid until the next `insert`, `removeAt` or `loadSorted`. Calls of `replace`, `relocate` and
- * `markDamaged` do not change them.
+ * `markCorrupt` do not change them.
  */
 export class PartitionIndex {
   readonly #partitionBits: number;
-  readonly #tally: SlotTally | undefined;
+  readonly #listener: SlotListener | undefined;
   readonly #phase: number;
   #words: Uint32Array = noWords;
   /** The number of home slots, which excludes the overflow slots at the end of the array. */
@@ -88,10 +88,10 @@ export class PartitionIndex {
   #count = 0;
   /** All slots below this slot number are empty. This avoids scanning the empty front of a table that is being drained. */
   #emptyBelow = 0;
-  readonly #sum = new RunningHash();
+  readonly #hash = new RunningHash();
   /** The time bounds of each block of slots; undefined while the table has only one block. */
   #blocks: BlockTimes | undefined;
-  #damaged = 0;
+  #corruptCount = 0;
 
   /**
    * All tokens in the table share their upper `partitionBits` bits (0 to 16). `phase`, from 0 to 1, staggers the sizes at which tables
@@ -100,12 +100,12 @@ export class PartitionIndex {
   constructor(options: {
     readonly partitionBits: number;
     readonly phase?: number;
-    readonly tally?: SlotTally | undefined;
+    readonly listener?: SlotListener | undefined;
   }) {
     assert(options.partitionBits >= 0 && options.partitionBits <= 16, 'partitionBits must be 0 to 16');
     this.#partitionBits = options.partitionBits;
     this.#phase = options.phase ?? 0;
-    this.#tally = options.tally;
+    this.#listener = options.listener;
   }
 
   get count(): number {
@@ -113,13 +113,13 @@ export class PartitionIndex {
   }
 
   /** Number of corrupt entries. */
-  get damaged(): number {
-    return this.#damaged;
+  get corruptCount(): number {
+    return this.#corruptCount;
   }
 
   /** The Merkle hash of all versions that are not corrupt. */
-  get sum(): RangeHash {
-    return this.#sum.value();
+  get hash(): RangeHash {
+    return this.#hash.value();
   }
 
   /** The backing array, with `slotWords` words per slot. An insert or a removal may replace the array and free the old one's memory. */
@@ -146,10 +146,10 @@ export class PartitionIndex {
   findWords(slots: Uint32Array, from: number): number {
     const [high, low] = [slots[from] ?? outOfRange(), slots[from + 1] ?? outOfRange()];
     const at = this.#lowerBound(high, low);
-    return this.#holdsToken(at, high, low) ? at / slotWords : -1;
+    return this.#hasToken(at, high, low) ? at / slotWords : -1;
   }
 
-  /** Reads one word of a token's home slot. `LogIndex.touch` uses it to prefetch the slot into the CPU cache. */
+  /** Reads one word of a token's home slot. `LogIndex.prefetch` uses it to prefetch the slot into the CPU cache. */
   homeWord(token: Token): number {
     return this.#word(this.#home(token.high, token.low) + 7);
   }
@@ -157,12 +157,12 @@ export class PartitionIndex {
   /** The next slot with the same token, or -1. */
   findNext(slot: number): number {
     const at = slot * slotWords;
-    return this.#holdsToken(at + slotWords, this.#word(at), this.#word(at + 1)) ? slot + 1 : -1;
+    return this.#hasToken(at + slotWords, this.#word(at), this.#word(at + 1)) ? slot + 1 : -1;
   }
 
   /** Whether a slot holds this token. Returns false if `slot` is out of range. */
   isTokenAt(slot: number, token: Token): boolean {
-    return this.#holdsToken(slot * slotWords, token.high, token.low);
+    return this.#hasToken(slot * slotWords, token.high, token.low);
   }
 
   /** Inserts an entry after any existing entries with the same token, and returns its slot. */
@@ -175,24 +175,24 @@ export class PartitionIndex {
   insertWords(slots: Uint32Array, from: number): number {
     const [high, low] = [slots[from] ?? outOfRange(), slots[from + 1] ?? outOfRange()];
     let at = this.#lowerBound(high, low);
-    const isCrowded = at - this.#home(high, low) > displacementMax * slotWords && this.#maySpread();
-    if (isCrowded || this.#count + 1 > this.#capacity * loadMax) {
+    const isSkewed = at - this.#home(high, low) > displacementMax * slotWords && this.#canEnlarge();
+    if (isSkewed || this.#count + 1 > this.#capacity * loadMax) {
       this.#rebuild(this.#capacityAbove(this.#capacity * Math.sqrt(growthFactor)), this.#words);
       at = this.#lowerBound(high, low);
     }
-    while (this.#holdsToken(at, high, low)) at += slotWords;
+    while (this.#hasToken(at, high, low)) at += slotWords;
     let free = at;
     while (this.#word(free + 7) !== 0) free += slotWords;
-    if (free === this.#words.length) this.#extendSlack();
+    if (free === this.#words.length) this.#extendOverflow();
     if (free > at) this.#words.copyWithin(at + slotWords, at, free);
     copySlot(slots, from, this.#words, at);
     assert(this.#word(at + flagsWord) !== 0, 'expected a new entry to be marked as occupied');
-    this.#addToSum(at);
-    this.#tally?.add(slots, from);
+    this.#addToHash(at);
+    this.#listener?.add(slots, from);
     this.#count++;
     const slot = at / slotWords;
-    this.#blocks?.note(this.#words, slot);
-    this.#blocks?.noteMoved(this.#words, slot, free / slotWords);
+    this.#blocks?.widen(this.#words, slot);
+    this.#blocks?.widenAfterShift(this.#words, slot, free / slotWords);
     if (slot < this.#emptyBelow) this.#emptyBelow = slot;
     return slot;
   }
@@ -205,20 +205,20 @@ export class PartitionIndex {
 
   /** Like `replace`, but takes the encoded slot at `slots[from]`. */
   replaceWords(slot: number, slots: Uint32Array, from: number): void {
-    const at = this.#occupied(slot);
-    const isOfToken = this.#word(at) === slots[from] && this.#word(at + 1) === slots[from + 1];
-    assert(isOfToken, 'expected the new entry to have the same token as the entry that it replaces');
-    this.#tally?.add(slots, from);
-    this.#tally?.remove(this.#words, at);
-    this.#takeFromSum(at);
+    const at = this.#occupiedOffset(slot);
+    const hasSameToken = this.#word(at) === slots[from] && this.#word(at + 1) === slots[from + 1];
+    assert(hasSameToken, 'expected the new entry to have the same token as the entry that it replaces');
+    this.#listener?.add(slots, from);
+    this.#listener?.remove(this.#words, at);
+    this.#removeFromHash(at);
     copySlot(slots, from, this.#words, at);
-    this.#addToSum(at);
-    this.#blocks?.note(this.#words, slot);
+    this.#addToHash(at);
+    this.#blocks?.widen(this.#words, slot);
   }
 
   /** Changes only the location of an entry, after compaction has moved it. An entry that has become a stub is shorter than before. */
   relocate(slot: number, location: Pick<SlotEntry, 'segmentOrdinal' | 'offset' | 'length'>): void {
-    const at = this.#occupied(slot);
+    const at = this.#occupiedOffset(slot);
     assert(location.length <= this.lengthAt(slot), 'expected compaction not to enlarge an entry');
     this.#words[at + 7] = (this.#word(at + 7) & ~entryBytesMax) | location.length;
     this.#words[at + 5] = (location.segmentOrdinal << 16) | (this.#word(at + 5) & 0xffff);
@@ -227,23 +227,23 @@ export class PartitionIndex {
 
   /** Changes only an entry's actor (writer) ordinal, which also identifies the cache that the key belongs to. */
   setActor(slot: number, actorOrdinal: number): void {
-    const at = this.#occupied(slot);
+    const at = this.#occupiedOffset(slot);
     this.#words[at + 5] = (this.#word(at + 5) & 0xffff_0000) | actorOrdinal;
   }
 
   /** Marks an entry as corrupt and subtracts it from the Merkle hash. */
-  markDamaged(slot: number): void {
-    const at = this.#occupied(slot);
-    this.#takeFromSum(at);
-    this.#words[at + 7] = this.#word(at + 7) | damagedFlag;
-    this.#damaged++;
+  markCorrupt(slot: number): void {
+    const at = this.#occupiedOffset(slot);
+    this.#removeFromHash(at);
+    this.#words[at + 7] = this.#word(at + 7) | corruptFlag;
+    this.#corruptCount++;
   }
 
   /** Removes an entry. The array is freed only when the last entry is removed. */
   removeAt(slot: number): void {
-    const at = this.#occupied(slot);
-    this.#takeFromSum(at);
-    this.#tally?.remove(this.#words, at);
+    const at = this.#occupiedOffset(slot);
+    this.#removeFromHash(at);
+    this.#listener?.remove(this.#words, at);
     // Shift the following entries back by one slot. Stop at an empty slot, or at an entry that is already in its home slot.
     let end = at + slotWords;
     while (this.#word(end + 7) !== 0 && this.#home(this.#word(end), this.#word(end + 1)) < end) {
@@ -251,7 +251,7 @@ export class PartitionIndex {
     }
     this.#words.copyWithin(at, at + slotWords, end);
     this.#words.fill(0, end - slotWords, end);
-    this.#blocks?.noteMoved(this.#words, slot, end / slotWords - 1);
+    this.#blocks?.widenAfterShift(this.#words, slot, end / slotWords - 1);
     this.#count--;
     if (this.#count === 0) this.#rebuild(0, noWords);
   }
@@ -265,12 +265,12 @@ export class PartitionIndex {
 
   /** The next occupied slot in token order, or -1 at the end. */
   slotAfter(slot: number): number {
-    return this.#occupiedFrom((slot + 1) * slotWords);
+    return this.#nextOccupied((slot + 1) * slotWords);
   }
 
   /** The first slot whose token is at least `token`, or -1. Scans use it to resume. */
   seek(token: Token): number {
-    return this.#occupiedFrom(this.#lowerBound(token.high, token.low));
+    return this.#nextOccupied(this.#lowerBound(token.high, token.low));
   }
 
   /**
@@ -279,58 +279,61 @@ export class PartitionIndex {
    */
   loadSorted(words: Uint32Array, count: number): void {
     const packed = words.subarray(0, count * slotWords);
-    if (packed.length !== count * slotWords || !areSortedSlots(packed)) {
+    if (packed.length !== count * slotWords || !areSlotsSorted(packed)) {
       throw new StoreError('LOG_CORRUPT', `${count} packed index slots are truncated or out of token order`);
     }
     for (let slot = this.firstSlot(); slot >= 0; slot = this.slotAfter(slot)) {
-      this.#tally?.remove(this.#words, slot * slotWords);
+      this.#listener?.remove(this.#words, slot * slotWords);
     }
-    for (let at = 0; at < packed.length; at += slotWords) this.#tally?.add(packed, at);
+    for (let at = 0; at < packed.length; at += slotWords) this.#listener?.add(packed, at);
     this.#count = count;
     this.#rebuild(count === 0 ? 0 : this.#capacityAbove(count / loadMax), packed);
-    this.recountSum();
+    this.recomputeHash();
   }
 
   /** Recomputes the Merkle hash from all slots. Returns whether the previous hash was correct. */
-  recountSum(): boolean {
-    const before = this.#sum.value();
-    this.#sum.clear();
-    this.#damaged = 0;
+  recomputeHash(): boolean {
+    const before = this.#hash.value();
+    this.#hash.clear();
+    this.#corruptCount = 0;
     for (let at = 0; at < this.#words.length; at += slotWords) {
-      if (this.#word(at + 7) !== 0) this.#addToSum(at);
+      if (this.#word(at + 7) !== 0) this.#addToHash(at);
     }
-    return equalHashes(before, this.#sum);
+    return equalHashes(before, this.#hash);
   }
 
   /**
    * The Merkle hash of the intact versions with timestamps up to `upToMs`. It is computed by subtracting the later versions from the
-   * table's hash, so only blocks that may contain later versions are visited. `seen` is the number of slots visited. Returns undefined if
+   * table's hash, so only blocks that may contain later versions are visited. `slotsVisited` is the number of slots visited. Returns undefined if
    * that number would exceed `slotsMax`.
    */
-  sumUpTo(upToMs: number, slotsMax: number): { readonly sum: RangeHash; readonly seen: number } | undefined {
+  hashUpTo(
+    upToMs: number,
+    slotsMax: number,
+  ): { readonly hash: RangeHash; readonly slotsVisited: number } | undefined {
     const words = this.#words;
     const firstSlots = this.#blocks?.blocksAfter(upToMs) ?? [0];
-    const seen = firstSlots.length * Math.min(blockSlots, this.#count);
-    if (seen > slotsMax) return undefined;
-    const later = new RunningHash();
+    const slotsVisited = firstSlots.length * Math.min(blockSlots, this.#count);
+    if (slotsVisited > slotsMax) return undefined;
+    const laterHash = new RunningHash();
     for (const first of firstSlots) {
       const end = Math.min(words.length, (first + blockSlots) * slotWords);
       for (let at = first * slotWords; at < end; at += slotWords) {
-        if (wallMsIn(words, at) > upToMs && (this.#word(at + 7) & damagedFlag) === 0)
-          later.addWords(words, at);
+        if (readWallMs(words, at) > upToMs && (this.#word(at + 7) & corruptFlag) === 0)
+          laterHash.addWords(words, at);
       }
     }
-    return { sum: subtractHashes(this.#sum, later), seen };
+    return { hash: subtractHashes(this.#hash, laterHash), slotsVisited };
   }
 
   /** The first slot in [`from`, `to`) that may be purgeable at the tombstone GC watermark `floorMs`; `to` if there is none. */
-  skipLiving(from: number, to: number, floorMs: number): number {
+  findCollectable(from: number, to: number, floorMs: number): number {
     return this.#blocks?.findCollectable(this.#words, from, to, floorMs) ?? from;
   }
 
   /** Like `addSlotRange`, but with slot numbers instead of word offsets. */
-  addRangeTo(sum: RunningHash, slot: number, range: SlotRange): number {
-    const at = addSlotRange(this.#words, slot * slotWords, sum, range);
+  addRangeTo(hash: RunningHash, slot: number, range: SlotRange): number {
+    const at = addSlotRange(this.#words, slot * slotWords, hash, range);
     return at < 0 ? -1 : at / slotWords;
   }
 
@@ -341,7 +344,7 @@ export class PartitionIndex {
 
   /** Reads a whole slot into a new object. The accessors below allocate nothing. */
   read(slot: number): SlotEntry {
-    return readSlot(this.#words, this.#occupied(slot));
+    return readSlot(this.#words, this.#occupiedOffset(slot));
   }
 
   tokenAt(slot: number): Token {
@@ -349,7 +352,7 @@ export class PartitionIndex {
   }
 
   wallMsAt(slot: number): number {
-    return wallMsIn(this.#words, slot * slotWords);
+    return readWallMs(this.#words, slot * slotWords);
   }
 
   counterAt(slot: number): number {
@@ -381,27 +384,27 @@ export class PartitionIndex {
   }
 
   /** Whether the version has an expiry time, regardless of whether that time has passed. */
-  expiresAt(slot: number): boolean {
+  hasExpiryAt(slot: number): boolean {
     const flags = this.#wordOf(slot, flagsWord);
     return (flags & expiresFlag) !== 0 && !isIntentSlot(flags);
   }
 
   /** See `SlotEntry.expiresAtMs`. */
   expiryAt(slot: number): number {
-    return expiryIn(this.#words, slot * slotWords);
+    return readExpiry(this.#words, slot * slotWords);
   }
 
   /** Whether the version has an expiry that must still be read from its record. */
   lacksExpiryAt(slot: number): boolean {
-    return this.expiresAt(slot) && this.expiryAt(slot) === 0;
+    return this.hasExpiryAt(slot) && this.expiryAt(slot) === 0;
   }
 
   branchAt(slot: number): number {
-    return branchIn(this.#words, slot * slotWords);
+    return readBranch(this.#words, slot * slotWords);
   }
 
   /** Whether the version was written through consensus. */
-  isAgreedAt(slot: number): boolean {
+  isConsensusAt(slot: number): boolean {
     return (this.#wordOf(slot, flagsWord) & consensusFlag) !== 0;
   }
 
@@ -410,18 +413,18 @@ export class PartitionIndex {
     return isIntentSlot(this.#wordOf(slot, flagsWord));
   }
 
-  isDamagedAt(slot: number): boolean {
-    return (this.#wordOf(slot, flagsWord) & damagedFlag) !== 0;
+  isCorruptAt(slot: number): boolean {
+    return (this.#wordOf(slot, flagsWord) & corruptFlag) !== 0;
   }
 
-  #addToSum(at: number): void {
-    if ((this.#word(at + 7) & damagedFlag) === 0) this.#sum.addWords(this.#words, at);
-    else this.#damaged++;
+  #addToHash(at: number): void {
+    if ((this.#word(at + 7) & corruptFlag) === 0) this.#hash.addWords(this.#words, at);
+    else this.#corruptCount++;
   }
 
-  #takeFromSum(at: number): void {
-    if ((this.#word(at + 7) & damagedFlag) === 0) this.#sum.subtractWords(this.#words, at);
-    else this.#damaged--;
+  #removeFromHash(at: number): void {
+    if ((this.#word(at + 7) & corruptFlag) === 0) this.#hash.subtractWords(this.#words, at);
+    else this.#corruptCount--;
   }
 
   /** A word of the array. Past the end it is zero, which reads as an empty slot. */
@@ -434,70 +437,70 @@ export class PartitionIndex {
     return this.#words[slot * slotWords + word] ?? outOfRange();
   }
 
-  #occupied(slot: number): number {
+  #occupiedOffset(slot: number): number {
     const at = slot * slotWords;
     if (this.#word(at + 7) === 0) assert(false, `expected slot ${slot} to be occupied`);
     return at;
   }
 
-  #occupiedFrom(start: number): number {
+  #nextOccupied(start: number): number {
     for (let at = start; at < this.#words.length; at += slotWords) {
       if (this.#word(at + 7) !== 0) return at / slotWords;
     }
     return -1;
   }
 
-  #holdsToken(at: number, high: number, low: number): boolean {
+  #hasToken(at: number, high: number, low: number): boolean {
     return this.#word(at + 7) !== 0 && this.#word(at) === high && this.#word(at + 1) === low;
   }
 
   #home(high: number, low: number): number {
-    return homeOf(high, low, this.#partitionBits, this.#capacity);
+    return homeOffset(high, low, this.#partitionBits, this.#capacity);
   }
 
   #lowerBound(high: number, low: number): number {
     return lowerBound(this.#words, this.#home(high, low), high, low);
   }
 
-  /** The smallest capacity in this table's geometric growth sequence that exceeds `homes`. */
-  #capacityAbove(homes: number): number {
+  /** The smallest capacity in this table's geometric growth sequence that exceeds `homeSlots`. */
+  #capacityAbove(homeSlots: number): number {
     let capacity = capacityMin * (1 + this.#phase * (growthFactor - 1));
-    while (capacity <= homes) capacity *= growthFactor;
+    while (capacity <= homeSlots) capacity *= growthFactor;
     return Math.ceil(capacity);
   }
 
-  #maySpread(): boolean {
-    return this.#capacity * 2 <= this.#count * homesPerKeyMax;
+  #canEnlarge(): boolean {
+    return this.#capacity * 2 <= this.#count * homeSlotsPerKeyMax;
   }
 
   /** Moves all occupied slots of `source` to a new array with `capacity` home slots, or more if the tokens are skewed. */
   #rebuild(capacity: number, source: Uint32Array): void {
     this.#capacity = capacity;
-    let placed = this.#place(source);
-    while (placed.displacement > displacementMax * slotWords && this.#maySpread()) {
+    let layout = this.#layOut(source);
+    while (layout.displacement > displacementMax * slotWords && this.#canEnlarge()) {
       this.#capacity *= 2;
-      placed = this.#place(source);
+      layout = this.#layOut(source);
     }
     // Free the old array immediately. Otherwise the old arrays of many tables would pile up until the next garbage collection.
     giveBack(this.#words);
-    this.#setWords(placed.words);
+    this.#setWords(layout.words);
     this.#emptyBelow = 0;
   }
 
-  #place(source: Uint32Array): { readonly words: Uint32Array; readonly displacement: number } {
-    const slackSlots = this.#capacity === 0 ? 0 : Math.min(32, 2 + (this.#capacity >>> 3));
-    let words: Uint32Array = new Uint32Array((this.#capacity + slackSlots) * slotWords);
-    let placed = placeSlots(source, words, this.#partitionBits, this.#capacity);
-    if (placed.end > words.length) {
+  #layOut(source: Uint32Array): { readonly words: Uint32Array; readonly displacement: number } {
+    const overflowSlots = this.#capacity === 0 ? 0 : Math.min(32, 2 + (this.#capacity >>> 3));
+    let words: Uint32Array = new Uint32Array((this.#capacity + overflowSlots) * slotWords);
+    let layout = placeSlots(source, words, this.#partitionBits, this.#capacity);
+    if (layout.end > words.length) {
       // The entries are clustered at the upper end, and need more overflow slots than usual.
-      words = new Uint32Array(placed.end);
-      placed = placeSlots(source, words, this.#partitionBits, this.#capacity);
+      words = new Uint32Array(layout.end);
+      layout = placeSlots(source, words, this.#partitionBits, this.#capacity);
     }
-    return { words, displacement: placed.displacement };
+    return { words, displacement: layout.displacement };
   }
 
   /** Appends overflow slots when a run of occupied slots reaches the end of the array. Home slots do not change. */
-  #extendSlack(): void {
+  #extendOverflow(): void {
     const slots = this.#words.length / slotWords;
     const words = new Uint32Array((slots + 8 + ((slots - this.#capacity) >>> 1)) * slotWords);
     words.set(this.#words);

@@ -9,7 +9,7 @@ import type { PartitionIndex } from './partition-index.ts';
 
 export class SlotWalk {
   readonly #clock: Clock;
-  #slotsThisTurn = 0;
+  #slotsThisTick = 0;
 
   constructor(clock: Clock) {
     this.#clock = clock;
@@ -17,7 +17,7 @@ export class SlotWalk {
 
   /** Charges a record read against the current tick's budget. One read takes as long as visiting many slots. */
   countRead(): void {
-    this.#slotsThisTurn += storageLimits.sweptSlotsPerRead;
+    this.#slotsThisTick += storageLimits.sweptSlotsPerRead;
   }
 
   /**
@@ -33,15 +33,15 @@ export class SlotWalk {
   ): Promise<void> {
     let slot = table.firstSlot();
     while (slot >= 0 && !signal.aborted) {
-      if (this.#slotsThisTurn++ >= storageLimits.sweptSlotsPerTurn) {
+      if (this.#slotsThisTick++ >= storageLimits.sweptSlotsPerTick) {
         const token = table.tokenAt(slot);
-        this.#slotsThisTurn = 0;
+        this.#slotsThisTick = 0;
         await yieldToEventLoop(this.#clock);
         slot = table.seek(token);
         continue;
       }
-      const next = skip?.(slot, Math.min(table.slotCount, slot + storageLimits.sweptSlotsPerTurn)) ?? slot;
-      this.#slotsThisTurn += next - slot;
+      const next = skip?.(slot, Math.min(table.slotCount, slot + storageLimits.sweptSlotsPerTick)) ?? slot;
+      this.#slotsThisTick += next - slot;
       // Removing a slot shifts the following entries back by one, so the same slot is examined again.
       slot = table.slotAfter(next > slot || visit(slot) ? next - 1 : slot);
     }

@@ -11,25 +11,25 @@ import { storageLimits } from '../storage-limits.ts';
 import { limits } from '../../core/limits.ts';
 import type { EntryRun } from '../../core/record/entry-run.ts';
 import type { StoredRecord } from '../../core/record/record.ts';
-import { batchHeaderBytes, entryHeaderBytes, writeBatchHeader, writeEntryHead } from './segment-format.ts';
+import { batchHeaderBytes, entryHeaderBytes, writeBatchHeader, writeEntryHeader } from './segment-format.ts';
 
 /**
  * A pool that reuses the buffers of settled batches, because allocating and zeroing a new buffer costs more than copying entries into it.
  */
-export class BatchBuffers {
+export class BufferPool {
   readonly #free: Uint8Array[] = [];
 
-  take(): Uint8Array {
+  acquire(): Uint8Array {
     return this.#free.pop() ?? new Uint8Array(64 * 1024);
   }
 
-  give(buffer: Uint8Array): void {
+  release(buffer: Uint8Array): void {
     if (buffer.length <= storageLimits.batchBufferBytesMax && this.#free.length < 3) this.#free.push(buffer);
   }
 }
 
 /** A piece of the batch whose checksum is already known, so the piece need not be read again to compute the batch's checksum. */
-interface SummedPiece {
+interface ChecksummedRange {
   /**
    * The piece's offset in the buffer. For a large payload that is not copied into the buffer, the offset at which it is spliced into the
    * write.
@@ -38,7 +38,7 @@ interface SummedPiece {
   readonly length: number;
   readonly checksum: number;
   /** The bytes of a large payload that is not copied into the buffer; undefined for any other piece. */
-  readonly outside: Uint8Array | undefined;
+  readonly external: Uint8Array | undefined;
 }
 
 /** `Entry` and `Rows` are the types of the metadata that the store attaches to appended records. */
@@ -48,21 +48,21 @@ export class Batch<Entry = unknown, Rows = unknown> {
   /** Entry metadata that is packed into a typed array instead of objects (write/staging.ts); undefined if there is none. */
   rows: Rows | undefined = undefined;
   /** Callbacks to run when the batch settles. They belong to callers that have no entry in the batch. */
-  readonly #settled: ((error: Error | undefined) => void)[] = [];
+  readonly #waiters: ((error: Error | undefined) => void)[] = [];
   readonly #checksum: Checksum;
   #buffer: Uint8Array;
   #used = batchHeaderBytes;
-  readonly #summed: SummedPiece[] = [];
-  #outsideBytes = 0;
+  readonly #checksummed: ChecksummedRange[] = [];
+  #externalBytes = 0;
   #count = 0;
   #arrivals = 0;
   #lastArrival: number | undefined;
   /** How many batches of small entries have been queued ahead of this batch since it was created. */
   overtakenBy = 0;
   /** An earlier batch that holds B+tree pages to which this batch's records refer. If the earlier batch fails, this batch must fail too. */
-  needs: Pick<Batch, 'refusal'> | undefined = undefined;
+  dependency: Pick<Batch, 'failure'> | undefined = undefined;
   /** The error with which the batch failed; undefined if it was written or has not settled yet. */
-  refusal: Error | undefined = undefined;
+  failure: Error | undefined = undefined;
 
   constructor(options: { readonly checksum: Checksum; readonly buffer: Uint8Array }) {
     this.#checksum = options.checksum;
@@ -71,7 +71,7 @@ export class Batch<Entry = unknown, Rows = unknown> {
 
   /** The size of the whole batch, including its header. */
   get bytes(): number {
-    return this.#used + this.#outsideBytes;
+    return this.#used + this.#externalBytes;
   }
 
   /** Number of entries appended. */
@@ -85,7 +85,7 @@ export class Batch<Entry = unknown, Rows = unknown> {
   }
 
   /** Whether the batch is so large that small entries should be written ahead of it. */
-  get isLong(): boolean {
+  get isLarge(): boolean {
     return this.bytes > limits.batchBytesMax;
   }
 
@@ -94,7 +94,7 @@ export class Batch<Entry = unknown, Rows = unknown> {
   }
 
   /** Whether the batch has space for another entry of this length. */
-  hasRoomFor(length: number, bytesMax: number): boolean {
+  canFit(length: number, bytesMax: number): boolean {
     return (
       this.#count === 0 || (this.#count < storageLimits.batchEntriesMax && this.bytes + length <= bytesMax)
     );
@@ -105,23 +105,23 @@ export class Batch<Entry = unknown, Rows = unknown> {
    */
   append(kind: number, spaceName: Uint8Array, payload: ByteRange, payloadChecksum?: number): number {
     const payloadBytes = payload.end - payload.start;
-    const isOutside = payloadBytes > storageLimits.batchCopyBytesMax;
-    const headBytes = entryHeaderBytes + spaceName.length;
-    const length = headBytes + payloadBytes;
+    const isExternal = payloadBytes > storageLimits.batchCopyBytesMax;
+    const headerBytes = entryHeaderBytes + spaceName.length;
+    const length = headerBytes + payloadBytes;
     const start = this.#used;
     const batchOffset = this.bytes;
-    this.#reserve(isOutside ? headBytes : length);
+    this.#reserve(isExternal ? headerBytes : length);
     const buffer = this.#buffer;
-    const payloadStart = writeEntryHead(buffer, start, { length, kind, spaceName });
-    if (isOutside) {
+    const payloadStart = writeEntryHeader(buffer, start, { length, kind, spaceName });
+    if (isExternal) {
       this.#used = payloadStart;
       const { source, start: from, end } = payload;
       const checksum = payloadChecksum ?? this.#checksum(source, 0, from, end);
-      const outside = source.subarray(from, end);
-      this.#summed.push({ at: payloadStart, length: payloadBytes, checksum, outside });
-      this.#outsideBytes += payloadBytes;
-      const headChecksum = this.#checksum(buffer, 0, start + 8, payloadStart);
-      writeUint32(buffer, start + 4, joinChecksums(headChecksum, checksum, payloadBytes));
+      const external = source.subarray(from, end);
+      this.#checksummed.push({ at: payloadStart, length: payloadBytes, checksum, external });
+      this.#externalBytes += payloadBytes;
+      const headerChecksum = this.#checksum(buffer, 0, start + 8, payloadStart);
+      writeUint32(buffer, start + 4, joinChecksums(headerChecksum, checksum, payloadBytes));
     } else {
       copyRange(payload, buffer, payloadStart);
       this.#used = payloadStart + payloadBytes;
@@ -137,7 +137,7 @@ export class Batch<Entry = unknown, Rows = unknown> {
     const length = run.end - run.start;
     this.#reserve(length);
     if (checksum !== undefined) {
-      this.#summed.push({ at: this.#used, length, checksum, outside: undefined });
+      this.#checksummed.push({ at: this.#used, length, checksum, external: undefined });
     }
     copyRange(run, this.#buffer, this.#used);
     this.#used += length;
@@ -146,7 +146,7 @@ export class Batch<Entry = unknown, Rows = unknown> {
   }
 
   /** Notes the arrival to which the last appended entry belongs. Arrival numbers must never decrease. */
-  noteArrival(arrival: number): void {
+  recordArrival(arrival: number): void {
     if (arrival === this.#lastArrival) return;
     this.#lastArrival = arrival;
     this.#arrivals++;
@@ -161,35 +161,35 @@ export class Batch<Entry = unknown, Rows = unknown> {
     const chunks: Uint8Array[] = [];
     let checksum = this.#checksum(buffer, 0, 0, 20);
     let from = 0;
-    let summedTo = batchHeaderBytes;
-    for (const { at, length, outside, checksum: pieceChecksum } of this.#summed) {
-      if (at > summedTo) checksum = this.#checksum(buffer, checksum, summedTo, at);
-      checksum = joinChecksums(checksum, pieceChecksum, length);
-      summedTo = at;
-      if (outside === undefined) {
-        summedTo += length;
+    let checksummedTo = batchHeaderBytes;
+    for (const { at, length, external, checksum: rangeChecksum } of this.#checksummed) {
+      if (at > checksummedTo) checksum = this.#checksum(buffer, checksum, checksummedTo, at);
+      checksum = joinChecksums(checksum, rangeChecksum, length);
+      checksummedTo = at;
+      if (external === undefined) {
+        checksummedTo += length;
       } else {
-        chunks.push(buffer.subarray(from, at), outside);
+        chunks.push(buffer.subarray(from, at), external);
         from = at;
       }
     }
     const end = this.#used + padding;
     buffer.fill(0, this.#used, end);
     if (from < end) chunks.push(buffer.subarray(from, end));
-    writeUint32(buffer, 20, this.#checksum(buffer, checksum, summedTo, this.#used));
+    writeUint32(buffer, 20, this.#checksum(buffer, checksum, checksummedTo, this.#used));
     return chunks;
   }
 
   /** Resolves once the batch is durable, or rejects with its error. */
   whenSettled(): Promise<void> {
     return new Promise((resolve, reject) => {
-      this.#settled.push((error) => (error === undefined ? resolve() : reject(error)));
+      this.#waiters.push((error) => (error === undefined ? resolve() : reject(error)));
     });
   }
 
   settle(error: Error | undefined): void {
-    this.refusal = error;
-    for (const waiter of this.#settled.splice(0)) waiter(error);
+    this.failure = error;
+    for (const waiter of this.#waiters.splice(0)) waiter(error);
   }
 
   #reserve(bytes: number): void {
@@ -203,7 +203,7 @@ export class Batch<Entry = unknown, Rows = unknown> {
 
 export interface RunOverflow<Entry, Rows> {
   readonly bytesMax: number;
-  readonly batchAfter: (full: Batch<Entry, Rows>) => Batch<Entry, Rows>;
+  readonly nextBatch: (full: Batch<Entry, Rows>) => Batch<Entry, Rows>;
 }
 
 /**
@@ -212,7 +212,7 @@ export interface RunOverflow<Entry, Rows> {
  *
  * An entry's offset is known before the entry is copied, because nothing else is appended to the batch in the meantime.
  */
-export class RunCopy<Entry = unknown, Rows = unknown> {
+export class RunCopier<Entry = unknown, Rows = unknown> {
   /** The batch that receives the next record. */
   batch: Batch<Entry, Rows>;
   readonly #run: EntryRun;
@@ -228,20 +228,20 @@ export class RunCopy<Entry = unknown, Rows = unknown> {
     this.#overflow = overflow;
   }
 
-  /** Switches to a new batch if the record does not fit into the current batch. Must be called before `take`. */
-  makeRoomFor(record: StoredRecord, nameLength = 0): void {
-    const chosenBytes = this.#count === 0 ? 0 : this.#end - this.#start;
-    const bytes = this.batch.bytes + chosenBytes + entryHeaderBytes + nameLength + record.length;
+  /** Switches to a new batch if the record does not fit into the current batch. Must be called before `select`. */
+  ensureCapacity(record: StoredRecord, nameLength = 0): void {
+    const selectedBytes = this.#count === 0 ? 0 : this.#end - this.#start;
+    const bytes = this.batch.bytes + selectedBytes + entryHeaderBytes + nameLength + record.length;
     if (bytes <= this.#overflow.bytesMax || this.batch.count + this.#count === 0) return;
-    this.close();
-    this.batch = this.#overflow.batchAfter(this.batch);
+    this.flush();
+    this.batch = this.#overflow.nextBatch(this.batch);
   }
 
   /**
    * Selects the next record, and returns the offset of its entry in the batch. `nameLength` is the length of the key space name that
    * precedes the record in the log entry.
    */
-  take(record: StoredRecord, nameLength = 0): number {
+  select(record: StoredRecord, nameLength = 0): number {
     const start = record.start - entryHeaderBytes - nameLength;
     if (this.#count === 0) this.#start = start;
     this.#end = record.end;
@@ -250,14 +250,14 @@ export class RunCopy<Entry = unknown, Rows = unknown> {
   }
 
   /** Copies the entries selected so far. Must be called before a record is skipped, and after the last record. */
-  close(): void {
+  flush(): void {
     if (this.#count === 0) return;
     const { source, start, end, checksum } = this.#run;
-    const isWhole = this.#start === start && this.#end === end;
+    const isFullRun = this.#start === start && this.#end === end;
     this.batch.appendRun(
       { source, start: this.#start, end: this.#end },
       this.#count,
-      isWhole ? checksum : undefined,
+      isFullRun ? checksum : undefined,
     );
     this.#count = 0;
   }

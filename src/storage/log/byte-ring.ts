@@ -7,9 +7,9 @@
 
 import { outOfRange } from '../../core/errors.ts';
 
-const firstBytes = 64 * 1024;
+const initialBytes = 64 * 1024;
 /** Small copies are allocated from shared slabs of this many 32-bit words, as in byte-pool.ts. A larger copy gets its own buffer. */
-const pieceWords = 4 * 1024;
+const slabWords = 4 * 1024;
 const sharedWordsMax = 256;
 
 /** Copied bytes, which begin at offset `start` in `bytes`. The buffer may be shared with other copies. */
@@ -23,14 +23,14 @@ export class ByteRing {
   #ring = new Uint8Array(0);
   /** A view of `#ring` as 32-bit words. */
   #words = new Int32Array(0);
-  /** The slab from which copies are currently allocated. `#taken` is the number of its words in use. */
-  #piece = new Int32Array(0);
-  #pieceBytes = new Uint8Array(0);
-  #taken = 0;
+  /** The slab from which copies are currently allocated. `#slabUsed` is the number of its words in use. */
+  #slab = new Int32Array(0);
+  #slabBytes = new Uint8Array(0);
+  #slabUsed = 0;
   #end = 0;
 
   constructor(capacity: number) {
-    this.capacity = wholeWords(capacity);
+    this.capacity = alignToWord(capacity);
   }
 
   /** Position of the next byte to be appended. Only the `capacity` bytes before it are still in the buffer. */
@@ -42,12 +42,12 @@ export class ByteRing {
   append(bytes: Uint8Array): void {
     this.#grow(this.#end + bytes.length);
     const at = this.#end % this.capacity;
-    const room = this.capacity - at;
-    if (bytes.length <= room) {
+    const untilWrap = this.capacity - at;
+    if (bytes.length <= untilWrap) {
       this.#ring.set(bytes, at);
     } else {
-      this.#ring.set(bytes.subarray(0, room), at);
-      this.#ring.set(bytes.subarray(room), 0);
+      this.#ring.set(bytes.subarray(0, untilWrap), at);
+      this.#ring.set(bytes.subarray(untilWrap), 0);
     }
     this.#end += bytes.length;
   }
@@ -57,26 +57,27 @@ export class ByteRing {
     if (position < this.#end - this.capacity) return undefined;
     const at = position % this.capacity;
     // Copying whole words needs a quarter of the iterations, and allocates no typed-array views.
-    const before = at & 3;
-    const count = wholeWords(before + length) / 4;
-    const target = this.#take(count);
-    const [ring, piece] = [this.#words, this.#piece];
+    const misalignment = at & 3;
+    const count = alignToWord(misalignment + length) / 4;
+    const target = this.#allocate(count);
+    const [ring, slab] = [this.#words, this.#slab];
     const from = at >>> 2;
-    const room = Math.min(count, this.capacity / 4 - from);
-    for (let index = 0; index < room; index++) piece[target + index] = ring[from + index] ?? outOfRange();
-    for (let index = room; index < count; index++) piece[target + index] = ring[index - room] ?? outOfRange();
-    return { bytes: this.#pieceBytes, start: 4 * target + before };
+    const untilWrap = Math.min(count, this.capacity / 4 - from);
+    for (let index = 0; index < untilWrap; index++) slab[target + index] = ring[from + index] ?? outOfRange();
+    for (let index = untilWrap; index < count; index++)
+      slab[target + index] = ring[index - untilWrap] ?? outOfRange();
+    return { bytes: this.#slabBytes, start: 4 * target + misalignment };
   }
 
-  /** Reserves `count` words in `#piece`, and returns the index of the first. */
-  #take(count: number): number {
-    if (this.#taken + count > this.#piece.length || count > sharedWordsMax) {
-      this.#piece = new Int32Array(count > sharedWordsMax ? count : pieceWords);
-      this.#pieceBytes = new Uint8Array(this.#piece.buffer);
-      this.#taken = 0;
+  /** Reserves `count` words in `#slab`, and returns the index of the first. */
+  #allocate(count: number): number {
+    if (this.#slabUsed + count > this.#slab.length || count > sharedWordsMax) {
+      this.#slab = new Int32Array(count > sharedWordsMax ? count : slabWords);
+      this.#slabBytes = new Uint8Array(this.#slab.buffer);
+      this.#slabUsed = 0;
     }
-    const start = this.#taken;
-    this.#taken += count;
+    const start = this.#slabUsed;
+    this.#slabUsed += count;
     return start;
   }
 
@@ -87,7 +88,7 @@ export class ByteRing {
   #grow(bytes: number): void {
     const length = this.#ring.length;
     if (bytes <= length || length === this.capacity) return;
-    const grownBytes = Math.min(this.capacity, wholeWords(Math.max(bytes, 2 * length, firstBytes)));
+    const grownBytes = Math.min(this.capacity, alignToWord(Math.max(bytes, 2 * length, initialBytes)));
     const grown = new Uint8Array(grownBytes);
     grown.set(this.#ring);
     this.#ring = grown;
@@ -96,6 +97,6 @@ export class ByteRing {
 }
 
 /** Rounds up to whole words; the result is in bytes. */
-function wholeWords(bytes: number): number {
+function alignToWord(bytes: number): number {
   return 4 * Math.ceil(bytes / 4);
 }

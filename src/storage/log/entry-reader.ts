@@ -15,14 +15,14 @@ import { recordExpiryOffset } from '../../core/record/encoded-record.ts';
 import { decodeRecord, recordKeyOffset, type StoredRecord } from '../../core/record/record.ts';
 import { compareTokens, type Token } from '../../core/ring/token.ts';
 import type { Partitioner } from '../../core/ring/partitioner.ts';
-import { entryFits, entryHeaderBytes, entryIsIntact } from './segment-format.ts';
+import { entryFits, entryHeaderBytes, isEntryIntact } from './segment-format.ts';
 import type { Segment } from './segment.ts';
 
 /** Size of the first read when fetching an entry's key. Keys that do not fit are rare, and cost a second read. */
 const keyHeadBytes = 512;
 
 /** The location of an entry in the log. */
-export interface EntryPlace {
+export interface EntryLocation {
   readonly segment: Segment;
   readonly offset: number;
   readonly length: number;
@@ -31,22 +31,22 @@ export interface EntryPlace {
 }
 
 /** Called for an entry that is corrupt or can't be read. */
-export type DamageListener = (place: EntryPlace, reason: string) => void;
+export type CorruptionListener = (location: EntryLocation, reason: string) => void;
 
 export class EntryReader {
   readonly checksum: Checksum;
   readonly partitioner: Partitioner;
-  readonly #onDamage: DamageListener;
+  readonly #onCorruption: CorruptionListener;
   #scratch = new Uint8Array(limits.keyBytesMax + 1024);
 
   constructor(options: {
     readonly checksum: Checksum;
     readonly partitioner: Partitioner;
-    readonly onDamage: DamageListener;
+    readonly onCorruption: CorruptionListener;
   }) {
     this.checksum = options.checksum;
     this.partitioner = options.partitioner;
-    this.#onDamage = options.onDamage;
+    this.#onCorruption = options.onCorruption;
   }
 
   /** Compares `key` with the key of the record at this location. Verifies the entry's checksum only if the keys differ. */
@@ -56,7 +56,7 @@ export class EntryReader {
     length: number,
     nameLength: number,
     key: Uint8Array,
-  ): 'same' | 'other' | 'damaged' {
+  ): 'same' | 'different' | 'corrupt' {
     const keyStart = entryHeaderBytes + nameLength + recordKeyOffset;
     const needed = keyStart + key.length;
     if (needed < length) {
@@ -72,19 +72,19 @@ export class EntryReader {
           return 'same';
         }
       } catch (error) {
-        this.#onDamage({ segment, offset, length }, errorMessageOf(error));
-        return 'damaged';
+        this.#onCorruption({ segment, offset, length }, errorMessageOf(error));
+        return 'corrupt';
       }
     }
-    return this.#isIntactSync({ segment, offset, length }) ? 'other' : 'damaged';
+    return this.#isIntactSync({ segment, offset, length }) ? 'different' : 'corrupt';
   }
 
   /**
-   * Reads the key of the record at `place`; undefined if the entry is corrupt. If the key hashes to `token`, it needs no further
+   * Reads the key of the record at `location`; undefined if the entry is corrupt. If the key hashes to `token`, it needs no further
    * verification.
    */
-  keySync(place: EntryPlace, nameLength: number, token: Token): Uint8Array | undefined {
-    const { segment, offset, length } = place;
+  readKeySync(location: EntryLocation, nameLength: number, token: Token): Uint8Array | undefined {
+    const { segment, offset, length } = location;
     const keyStart = entryHeaderBytes + nameLength + recordKeyOffset;
     const head = new Uint8Array(Math.min(length, keyHeadBytes));
     try {
@@ -94,23 +94,23 @@ export class EntryReader {
         if (keyEnd <= head.length && compareTokens(this.partitioner.tokenOf(key), token) === 0) return key;
       }
     } catch (error) {
-      this.#onDamage(place, errorMessageOf(error));
+      this.#onCorruption(location, errorMessageOf(error));
       return undefined;
     }
     // The key is long or corrupt, so read the whole entry and verify its checksum.
-    const bytes = this.#bytesSync(place);
+    const bytes = this.#readBytesSync(location);
     return bytes === undefined ? undefined : this.#decode(bytes, nameLength).key;
   }
 
   /**
-   * Reads the expiry time of the record at `place`; undefined if the record is unreadable. A large record is not verified, because reading
+   * Reads the expiry time of the record at `location`; undefined if the record is unreadable. A large record is not verified, because reading
    * all of it would block the merge that needs the expiry time. Client reads use `record`, which always verifies.
    */
-  expirySync(place: EntryPlace, nameLength: number): number | undefined {
-    const { segment, offset, length } = place;
+  readExpirySync(location: EntryLocation, nameLength: number): number | undefined {
+    const { segment, offset, length } = location;
     const recordStart = entryHeaderBytes + nameLength;
     if (length <= storageLimits.synchronousReadBytesMax) {
-      const bytes = this.#bytesSync(place);
+      const bytes = this.#readBytesSync(location);
       return bytes === undefined ? undefined : this.#decode(bytes, nameLength).version.expiresAtMs;
     }
     const head = new Uint8Array(recordStart + recordKeyOffset);
@@ -121,71 +121,72 @@ export class EntryReader {
       segment.file.readSync(expiry, offset + recordStart + recordExpiryOffset(keyLength));
       return readUint48(expiry, 0);
     } catch (error) {
-      this.#onDamage(place, errorMessageOf(error));
+      this.#onCorruption(location, errorMessageOf(error));
       return undefined;
     }
   }
 
   /**
-   * Reads and verifies the record at `place`. Throws `RECORD_CORRUPT` if the checksum does not match, or `DISK_READ_FAILED` on an I/O
-   * error. In both cases it calls `onDamage` first.
+   * Reads and verifies the record at `location`. Throws `RECORD_CORRUPT` if the checksum does not match, or `DISK_READ_FAILED` on an I/O
+   * error. In both cases it calls `onCorruption` first.
    */
-  async record(place: EntryPlace, nameLength: number): Promise<StoredRecord> {
-    if (place.length <= storageLimits.synchronousReadBytesMax) return this.recordSync(place, nameLength);
-    const bytes = new Uint8Array(place.length);
+  async readRecord(location: EntryLocation, nameLength: number): Promise<StoredRecord> {
+    if (location.length <= storageLimits.synchronousReadBytesMax)
+      return this.readRecordSync(location, nameLength);
+    const bytes = new Uint8Array(location.length);
     let read: number;
     try {
-      read = await place.segment.file.read(bytes, place.offset);
+      read = await location.segment.file.read(bytes, location.offset);
     } catch (error) {
-      this.#onDamage(place, errorMessageOf(error));
+      this.#onCorruption(location, errorMessageOf(error));
       throw error;
     }
-    return this.#verified(place, bytes, read, nameLength);
+    return this.#verify(location, bytes, read, nameLength);
   }
 
   /**
    * Like `record`, but synchronous, for entries up to `storageLimits.synchronousReadBytesMax`. The returned record's `source` contains only
    * this entry.
    */
-  recordSync(place: EntryPlace, nameLength: number): StoredRecord {
-    const bytes = takeBytes(place.length);
+  readRecordSync(location: EntryLocation, nameLength: number): StoredRecord {
+    const bytes = takeBytes(location.length);
     let read: number;
     try {
-      read = place.segment.file.readSync(bytes, place.offset);
+      read = location.segment.file.readSync(bytes, location.offset);
     } catch (error) {
-      this.#onDamage(place, errorMessageOf(error));
+      this.#onCorruption(location, errorMessageOf(error));
       throw error;
     }
-    return this.#verified(place, bytes, read, nameLength);
+    return this.#verify(location, bytes, read, nameLength);
   }
 
-  #verified(place: EntryPlace, bytes: Uint8Array, read: number, nameLength: number): StoredRecord {
-    const { length } = place;
+  #verify(location: EntryLocation, bytes: Uint8Array, read: number, nameLength: number): StoredRecord {
+    const { length } = location;
     if (read === length && this.#isIntact(bytes)) return this.#decode(bytes, nameLength);
-    this.#onDamage(place, 'the entry does not match its checksum');
-    throw corruptError(place);
+    this.#onCorruption(location, 'the entry does not match its checksum');
+    throw corruptError(location);
   }
 
   /**
-   * Decodes an entry that was fetched in a bulk read; undefined if its checksum does not match. Does not call `onDamage`, because the
+   * Decodes an entry that was fetched in a bulk read; undefined if its checksum does not match. Does not call `onCorruption`, because the
    * caller then rereads the entry with `record`, which reports the corruption.
    */
-  recordIn(bytes: Uint8Array, nameLength: number): StoredRecord | undefined {
+  decodeIfIntact(bytes: Uint8Array, nameLength: number): StoredRecord | undefined {
     return this.#isIntact(bytes) ? this.#decode(bytes, nameLength) : undefined;
   }
 
-  #isIntactSync(place: EntryPlace): boolean {
-    return this.#bytesSync(place) !== undefined;
+  #isIntactSync(location: EntryLocation): boolean {
+    return this.#readBytesSync(location) !== undefined;
   }
 
-  #bytesSync(place: EntryPlace): Uint8Array | undefined {
-    const { segment, offset, length } = place;
+  #readBytesSync(location: EntryLocation): Uint8Array | undefined {
+    const { segment, offset, length } = location;
     const bytes = new Uint8Array(length);
     try {
       if (segment.file.readSync(bytes, offset) === length && this.#isIntact(bytes)) return bytes;
-      this.#onDamage(place, 'the entry does not match its checksum');
+      this.#onCorruption(location, 'the entry does not match its checksum');
     } catch (error) {
-      this.#onDamage(place, errorMessageOf(error));
+      this.#onCorruption(location, errorMessageOf(error));
     }
     return undefined;
   }
@@ -199,15 +200,15 @@ export class EntryReader {
     return (
       entryFits(bytes, start, end) &&
       readUint32(bytes, start) === end - start &&
-      entryIsIntact(bytes, start, this.checksum)
+      isEntryIntact(bytes, start, this.checksum)
     );
   }
 }
 
-export function corruptError(place: EntryPlace): StoreError {
+export function corruptError(location: EntryLocation): StoreError {
   return new StoreError(
     'RECORD_CORRUPT',
-    `the record at offset ${place.offset} of ${place.segment.path} does not match its checksum; ` +
+    `the record at offset ${location.offset} of ${location.segment.path} does not match its checksum; ` +
       'it will be repaired when the key is overwritten or copied from another replica',
   );
 }

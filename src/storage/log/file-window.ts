@@ -46,22 +46,22 @@ export class FileWindow {
   /** Loads a range into memory; the caller has checked that it is within the file. */
   async load(offset: number, length: number): Promise<void> {
     if (this.has(offset, length)) return;
-    const wanted = Math.min(Math.max(length, this.#readBytes), this.size - offset);
+    const targetBytes = Math.min(Math.max(length, this.#readBytes), this.size - offset);
     // Move the bytes that are already buffered to the front, and read only the rest.
-    const kept = offset >= this.#start && offset < this.end ? this.end - offset : 0;
+    const reusedBytes = offset >= this.#start && offset < this.end ? this.end - offset : 0;
     const from = offset - this.#start;
-    if (wanted > this.#bytes.length) {
-      const grown = new Uint8Array(wanted);
-      if (kept > 0) grown.set(this.#bytes.subarray(from, from + kept));
+    if (targetBytes > this.#bytes.length) {
+      const grown = new Uint8Array(targetBytes);
+      if (reusedBytes > 0) grown.set(this.#bytes.subarray(from, from + reusedBytes));
       this.#bytes = grown;
-    } else if (kept > 0) {
-      this.#bytes.copyWithin(0, from, from + kept);
+    } else if (reusedBytes > 0) {
+      this.#bytes.copyWithin(0, from, from + reusedBytes);
     }
     this.#start = offset;
-    this.#filled = kept;
-    if (kept >= wanted) return;
-    const read = await this.file.read(this.#bytes.subarray(kept, wanted), offset + kept);
-    this.#filled = kept + read;
+    this.#filled = reusedBytes;
+    if (reusedBytes >= targetBytes) return;
+    const read = await this.file.read(this.#bytes.subarray(reusedBytes, targetBytes), offset + reusedBytes);
+    this.#filled = reusedBytes + read;
     if (this.#filled < length) {
       throw new StoreError(
         'DISK_READ_FAILED',

@@ -55,14 +55,14 @@ function clockByHand(stepMs = 0): {
 }
 
 /** A single write of this duration makes the mean write time longer than the commit delay. */
-const slowWriteMs = 100 * storageLimits.commitDelayFromWriteMs;
+const slowWriteMs = 100 * storageLimits.commitDelayWriteMsMin;
 
-function nextTurn(): Promise<void> {
+function nextTick(): Promise<void> {
   return new Promise((resolve) => testClock.setImmediate(resolve));
 }
 
 async function until(condition: () => boolean): Promise<void> {
-  while (!condition()) await nextTurn();
+  while (!condition()) await nextTick();
 }
 
 function recordsOf(count: number): StoredRecord[] {
@@ -84,7 +84,7 @@ describe('group commit', () => {
     const first = store.merge(recordOf({ key: 'first' }));
     await until(() => waiting() === 1);
     const [second, third] = ['second', 'third'].map((key) => store.merge(recordOf({ key })));
-    await nextTurn();
+    await nextTick();
     assert.equal(waiting(), 1, 'one batch at a time');
     release();
     await first;
@@ -140,7 +140,7 @@ describe('group commit', () => {
         assert.deepEqual(digestOf(result.stored), digestOf(newer.version));
       });
       await until(() => waiting() === 1);
-      for (let turn = 0; turn < 5; turn++) await nextTurn();
+      for (let tick = 0; tick < 5; tick++) await nextTick();
       assert.deepEqual(answered, []);
       release();
       await Promise.all([won, lost]);
@@ -196,7 +196,7 @@ describe('group commit', () => {
     const puts = [put('first')];
     await until(() => waiting() === 1);
     puts.push(put('long 1', limits.batchBytesMax), put('long 2', limits.batchBytesMax), put('short'));
-    for (let round = 0; round <= storageLimits.longBatchOvertakenMax; round++) {
+    for (let round = 0; round <= storageLimits.largeBatchOvertakenMax; round++) {
       release();
       await until(() => waiting() === 1);
       puts.push(put(`later ${round}`));
@@ -207,10 +207,10 @@ describe('group commit', () => {
     }
     await Promise.all(puts);
     const later = Array.from(
-      { length: storageLimits.longBatchOvertakenMax + 1 },
+      { length: storageLimits.largeBatchOvertakenMax + 1 },
       (_, round) => `later ${round}`,
     );
-    const passed = later.slice(0, storageLimits.longBatchOvertakenMax - 1);
+    const passed = later.slice(0, storageLimits.largeBatchOvertakenMax - 1);
     assert.deepEqual(answered, [
       'first',
       'short',
@@ -252,18 +252,18 @@ describe('group commit', () => {
     const commit = new GroupCommit({
       clock: testClock,
       checksum: () => 0,
-      syncsEach: true,
+      syncsEachBatch: true,
       segmentBytesMax: storageLimits.segmentBytesDefault,
       write: async () => {
         await gate.promise;
         return { segment, offset: 0 };
       },
       onDurable: () => settled++,
-      onRefused: () => assert.fail('nothing fails here'),
+      onFailed: () => assert.fail('nothing fails here'),
     });
     const length = storageLimits.logQueueBytesMax / 4;
     const payload = { source: new Uint8Array(length), start: 0, end: length };
-    const append = (): unknown => commit.append(recordKind, new Uint8Array(0), payload, 'nothing');
+    const append = (): unknown => commit.append(recordKind, new Uint8Array(0), payload, 'may-overtake');
     for (let count = 0; count < 3; count++) append();
     assert.throws(append, { code: 'OVERLOADED', retryable: true });
     assert.ok(commit.queuedBytes >= 3 * length);
@@ -278,7 +278,7 @@ describe('group commit', () => {
   test('when separate arrivals share an fsync, the next batch waits a moment for more writes', async () => {
     const { clock, timers } = clockByHand(slowWriteMs);
     const { disk, store } = await openOnDisk({ clock });
-    const several = recordsOf(storageLimits.commitDelayFromArrivals);
+    const several = recordsOf(storageLimits.commitDelayArrivalsMin);
     await Promise.all(several.slice(1).map((record) => store.merge(record)));
     assert.equal(timers.length, 0, 'too few to wait for');
     await Promise.all(several.map((record) => store.merge(recordOf({ key: record.key, wallMs: 2_000 }))));
@@ -291,9 +291,9 @@ describe('group commit', () => {
       if (operation === 'sync') syncs++;
     };
     const waiting = [store.merge(recordOf({ key: 'one' }))];
-    await nextTurn();
+    await nextTick();
     waiting.push(store.merge(recordOf({ key: 'two' })));
-    await nextTurn();
+    await nextTick();
     assert.equal(syncs, 0);
     timers[0]?.fire();
     await Promise.all(waiting);
@@ -311,10 +311,10 @@ describe('group commit', () => {
       const firstStored = first();
       await until(() => waiting() === 1);
       const nextStored = next();
-      await nextTurn();
+      await nextTick();
       release();
       await firstStored;
-      await nextTurn();
+      await nextTick();
       const started = timers.slice(startedBefore);
       for (const timer of started) timer.fire();
       await until(() => waiting() === 1);
@@ -327,7 +327,7 @@ describe('group commit', () => {
       store.mergeRun(runOf(recordsOf(count).map(({ key }) => recordOf({ key, wallMs: wallMs++ }))));
     const oneByOne = (count: number): Promise<unknown> =>
       Promise.all(recordsOf(count).map(({ key }) => store.merge(recordOf({ key, wallMs: wallMs++ }))));
-    const others = storageLimits.commitDelayFromArrivals - 1;
+    const others = storageLimits.commitDelayArrivalsMin - 1;
     const several = (count: number): Promise<unknown> =>
       Promise.all(Array.from({ length: count }, () => together(2)));
     const begin = (): Promise<unknown> => together(100);
@@ -353,7 +353,7 @@ describe('group commit', () => {
       };
       const store = await openTestStore(new SimDisk(), { clock, durability });
       for (let wallMs = 1_000; wallMs < 1_020; wallMs++) {
-        const records = recordsOf(2 * storageLimits.commitDelayFromArrivals).map(({ key }) =>
+        const records = recordsOf(2 * storageLimits.commitDelayArrivalsMin).map(({ key }) =>
           recordOf({ key, wallMs }),
         );
         await Promise.all(records.map((record) => store.merge(record)));

@@ -12,12 +12,12 @@ async function onFullDisk(): Promise<{ reserve: LogReserve; deleteUntilRefused: 
   const disk = new SimDisk();
   await disk.makeDirectory('log');
   const reserve = new LogReserve({ disk, segmentBytesMax });
-  await reserve.keep(logBytes);
+  await reserve.replenish(logBytes);
   async function deleteUntilRefused(): Promise<void> {
-    while (await reserve.lend(100)) {
+    while (await reserve.release(100)) {
       // The delete uses the space that it was lent, and a refused write then tries to restore the reserve.
       disk.capacityBytes = disk.usedBytes;
-      assert.equal(await reserve.keep(logBytes), false);
+      assert.equal(await reserve.replenish(logBytes), false);
     }
   }
   return { reserve, deleteUntilRefused };

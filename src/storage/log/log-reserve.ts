@@ -4,7 +4,7 @@
  * reason.
  *
  * Space is released by truncating the file. The file grows again as soon as the disk has free space. Until then, the store accepts only
- * those writes that lead to space being freed (`write/freeing-changes.ts`). One segment's worth of the reserve is set aside for compaction,
+ * those writes that lead to space being freed (`write/space-freeing-writes.ts`). One segment's worth of the reserve is set aside for compaction,
  * and deletes don't use that part.
  */
 
@@ -15,19 +15,19 @@ import { logDirectory } from './segment-name.ts';
 const fileName = 'reserve';
 const path = `${logDirectory}/${fileName}`;
 /**
- * The space reserved for deletes, as a fraction of a segment. The fraction is `atFirst` for an empty log, and grows with the log until it
- * reaches `most`. For a very large log, the space is instead the fraction `deletesOfLog` of the log's size.
+ * The space reserved for deletes, as a fraction of a segment. The fraction is `initial` for an empty log, and grows with the log until it
+ * reaches `max`. For a very large log, the space is instead the fraction `deleteShareOfLog` of the log's size.
  */
-const deletesOfSegment = { atFirst: 1 / 64, most: 1 / 8 };
-const deletesOfLog = 1 / 64;
+const deleteShareOfSegment = { initial: 1 / 64, max: 1 / 8 };
+const deleteShareOfLog = 1 / 64;
 /**
  * If the reserve is undersized, this fraction of it is set aside for compaction. Deletes get only a small share, because many deletes free
  * no space on this node.
  */
-const keptShare = 7 / 8;
+const compactionShare = 7 / 8;
 
 /** Shrinks the reserve by `bytes` to make room for another file. Works without an open store. Returns false if the reserve was empty. */
-export async function cutLogReserve(disk: Disk, bytes: number): Promise<boolean> {
+export async function shrinkLogReserve(disk: Disk, bytes: number): Promise<boolean> {
   const file = await disk.open(path, 'readwrite').catch(() => undefined);
   if (file === undefined) return false;
   try {
@@ -44,8 +44,8 @@ export class LogReserve {
   readonly #segmentBytesMax: number;
   /** The size of the file, and the size of the part that is set aside for compaction. */
   #bytes = 0;
-  #forCompaction = 0;
-  #isLent = false;
+  #compactionBytes = 0;
+  #isInUse = false;
   /** The last queued operation on the file; never rejects. */
   #queue: Promise<unknown> = Promise.resolve();
 
@@ -59,48 +59,51 @@ export class LogReserve {
   }
 
   /** Whether some of the reserve has been released and not yet restored. */
-  get isLent(): boolean {
-    return this.#isLent;
+  get isInUse(): boolean {
+    return this.#isInUse;
   }
 
   /**
    * Resizes the file to suit a log of `logBytes`, and returns whether that succeeded. If the disk is too full, the file takes all remaining
    * space. Never rejects, since the next log write will report a failing disk.
    */
-  keep(logBytes: number): Promise<boolean> {
+  replenish(logBytes: number): Promise<boolean> {
     const segmentBytes = this.#segmentBytesMax;
-    const forCompaction = Math.min(segmentBytes, logBytes);
-    const { atFirst, most } = deletesOfSegment;
-    const forShortLog = Math.min(segmentBytes * most, segmentBytes * atFirst + logBytes);
-    const forDeletes = Math.max(forShortLog, logBytes * deletesOfLog);
-    const wanted = forCompaction + Math.ceil(forDeletes);
-    return this.#change(async (file) => {
-      const before = this.#bytes;
-      if (before > 2 * wanted) await file.truncate(wanted);
-      const zeros = new Uint8Array(Math.min(storageLimits.reserveWriteBytes, Math.max(0, wanted - before)));
+    const compactionBytes = Math.min(segmentBytes, logBytes);
+    const { initial, max } = deleteShareOfSegment;
+    const smallLogBytes = Math.min(segmentBytes * max, segmentBytes * initial + logBytes);
+    const deleteBytes = Math.max(smallLogBytes, logBytes * deleteShareOfLog);
+    const targetBytes = compactionBytes + Math.ceil(deleteBytes);
+    return this.#withFile(async (file) => {
+      const currentBytes = this.#bytes;
+      if (currentBytes > 2 * targetBytes) await file.truncate(targetBytes);
+      const zeros = new Uint8Array(
+        Math.min(storageLimits.reserveWriteBytes, Math.max(0, targetBytes - currentBytes)),
+      );
       try {
-        for (let at = before; at < wanted; at += zeros.length) {
-          await file.write([zeros.subarray(0, wanted - at)], at);
+        for (let at = currentBytes; at < targetBytes; at += zeros.length) {
+          await file.write([zeros.subarray(0, targetBytes - at)], at);
         }
       } catch (error) {
         // Recompute compaction's share only if the file is smaller than that share. Recomputing it after every failure would gradually
         // shrink the share to zero.
         const bytes = await file.size();
-        if (this.#forCompaction === 0 || bytes < this.#forCompaction) this.#forCompaction = bytes * keptShare;
+        if (this.#compactionBytes === 0 || bytes < this.#compactionBytes)
+          this.#compactionBytes = bytes * compactionShare;
         throw error;
       }
-      this.#forCompaction = forCompaction;
-      this.#isLent = false;
+      this.#compactionBytes = compactionBytes;
+      this.#isInUse = false;
       return true;
     });
   }
 
   /** Releases at least `bytes` for a delete. Returns false if that would cut into the part that is set aside for compaction. */
-  lend(bytes: number): Promise<boolean> {
-    return this.#change(async (file) => {
-      const leftBytes = this.#bytes - this.#forCompaction;
-      if (leftBytes < bytes) return false;
-      return await this.#cut(file, Math.max(bytes, Math.ceil(leftBytes / 8)));
+  release(bytes: number): Promise<boolean> {
+    return this.#withFile(async (file) => {
+      const availableBytes = this.#bytes - this.#compactionBytes;
+      if (availableBytes < bytes) return false;
+      return await this.#shrink(file, Math.max(bytes, Math.ceil(availableBytes / 8)));
     });
   }
 
@@ -109,33 +112,33 @@ export class LogReserve {
    * can then make a compaction possible.
    */
   shareWithDeletes(): void {
-    this.#forCompaction = Math.min(this.#forCompaction, this.#bytes * keptShare);
+    this.#compactionBytes = Math.min(this.#compactionBytes, this.#bytes * compactionShare);
   }
 
   /** Releases the whole reserve for a compaction. Returns false if the reserve was empty. */
-  lendAll(): Promise<boolean> {
-    return this.#change(async (file) => this.#bytes > 0 && (await this.#cut(file, this.#bytes)));
+  releaseAll(): Promise<boolean> {
+    return this.#withFile(async (file) => this.#bytes > 0 && (await this.#shrink(file, this.#bytes)));
   }
 
-  async #cut(file: DiskFile, bytes: number): Promise<boolean> {
-    this.#isLent = true;
+  async #shrink(file: DiskFile, bytes: number): Promise<boolean> {
+    this.#isInUse = true;
     await file.truncate(this.#bytes - bytes);
     return true;
   }
 
   /** Runs operations on the file one at a time, and records the file's size after each. Returns false if the operation fails. */
-  #change(change: (file: DiskFile) => Promise<boolean>): Promise<boolean> {
-    const changed = this.#queue.then(async () => {
+  #withFile(operation: (file: DiskFile) => Promise<boolean>): Promise<boolean> {
+    const pending = this.#queue.then(async () => {
       const file = await this.#open();
       try {
         this.#bytes = await file.size();
-        return await change(file);
+        return await operation(file);
       } finally {
         this.#bytes = await file.size();
         await file.close();
       }
     });
-    const result = changed.catch(() => false);
+    const result = pending.catch(() => false);
     this.#queue = result;
     return result;
   }

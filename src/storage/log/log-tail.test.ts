@@ -35,9 +35,9 @@ function written(segment: Segment, position: number, length: number): Uint8Array
 test('the latest writes are read from memory, and the writes that they displaced are not', async () => {
   const tail = new LogTail(100);
   const segment = await segmentNumber(1);
-  tail.keep(segment, 10, [written(segment, 10, 30), written(segment, 40, 40)]);
+  tail.append(segment, 10, [written(segment, 10, 30), written(segment, 40, 40)]);
   assert.deepEqual(read(tail, segment, 10, 70), written(segment, 10, 70));
-  tail.keep(segment, 80, [written(segment, 80, 60)]);
+  tail.append(segment, 80, [written(segment, 80, 60)]);
   assert.equal(read(tail, segment, 39, 1), undefined);
   assert.deepEqual(read(tail, segment, 40, 100), written(segment, 40, 100));
 });
@@ -45,22 +45,22 @@ test('the latest writes are read from memory, and the writes that they displaced
 test('the tail returns no bytes that it never held', async () => {
   const tail = new LogTail(1_000);
   const [first, second, third] = [await segmentNumber(1), await segmentNumber(2), await segmentNumber(3)];
-  tail.keep(first, 500, [written(first, 500, 100)]);
+  tail.append(first, 500, [written(first, 500, 100)]);
   // Bytes past the end, before the first kept byte, and of a segment without any writes.
   assert.equal(read(tail, first, 550, 51), undefined);
   assert.equal(read(tail, first, 499, 1), undefined);
   assert.equal(read(tail, second, 500, 1), undefined);
   // Another segment's bytes follow in the ring.
-  tail.keep(second, 0, [written(second, 0, 100)]);
+  tail.append(second, 0, [written(second, 0, 100)]);
   assert.equal(read(tail, first, 550, 51), undefined);
   // A batch longer than the whole ring, or longer than a batch of small entries, leaves a gap.
-  tail.keep(first, 600, [new Uint8Array(1_001)]);
-  tail.keep(first, 1_601, [written(first, 1_601, 10)]);
+  tail.append(first, 600, [new Uint8Array(1_001)]);
+  tail.append(first, 1_601, [written(first, 1_601, 10)]);
   assert.equal(read(tail, first, 1_600, 2), undefined);
   assert.ok(read(tail, first, 1_601, 10) !== undefined);
   assert.equal(read(tail, first, 550, 1), undefined);
   const large = new LogTail(4 * limits.batchBytesMax);
-  large.keep(third, 0, [new Uint8Array(limits.batchBytesMax + 1)]);
+  large.append(third, 0, [new Uint8Array(limits.batchBytesMax + 1)]);
   assert.equal(read(large, third, 0, 1), undefined);
 });
 
@@ -91,7 +91,7 @@ test('reads return the bytes that were written, wherever that was', async () => 
             to += length;
             return written(segment, to - length, length);
           });
-          tail.keep(segment, from, chunks);
+          tail.append(segment, from, chunks);
           ends[which] = to;
           // A slightly longer batch may still fit, and overwrite older bytes.
           if (to - from > capacity) latest.length = 0;

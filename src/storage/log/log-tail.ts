@@ -20,7 +20,7 @@ export class LogTail {
   }
 
   /** Caches `chunks`, which have just been written consecutively to `segment` at `position`. */
-  keep(segment: Segment, position: number, chunks: readonly Uint8Array[]): void {
+  append(segment: Segment, position: number, chunks: readonly Uint8Array[]): void {
     let bytes = 0;
     for (const chunk of chunks) bytes += chunk.length;
     if (bytes > Math.min(this.#ring.capacity, limits.batchBytesMax)) return;

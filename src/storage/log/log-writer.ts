@@ -8,7 +8,7 @@
  * - Failed fsync: all further writes are refused. Nothing is retried, because the page cache may differ from the disk (Rebello et al. 2020,
  *   "Can applications recover from fsync failures?"). The node must restart and recover from the disk.
  *
- * After a full disk or a failed write, the state stays `full` or `read-only` until `tryDisk` finds enough free space. To avoid flapping,
+ * After a full disk or a failed write, the state stays `full` or `read-only` until `probeDisk` finds enough free space. To avoid flapping,
  * the state is not reset when a small batch succeeds in the meantime.
  */
 
@@ -21,7 +21,7 @@ import type { CancelTimer, Clock } from '../../ports/clock.ts';
 import type { Disk } from '../../ports/disk.ts';
 import type { Observer } from '../../ports/observer.ts';
 import type { Random } from '../../ports/random.ts';
-import { keepReserve } from '../node-files/reserve.ts';
+import { replenishReserve } from '../node-files/reserve.ts';
 import type { Batch } from './batch.ts';
 import {
   encodeSegmentHeader,
@@ -33,7 +33,7 @@ import { logDirectory, segmentPath } from './segment-name.ts';
 import type { LogReserve } from './log-reserve.ts';
 import type { LogTail } from './log-tail.ts';
 import { Preallocation } from './preallocation.ts';
-import { Segment, type BatchPlace, type SegmentTable } from './segment.ts';
+import { Segment, type BatchLocation, type SegmentTable } from './segment.ts';
 import type { SpareFiles } from './spare-files.ts';
 
 export interface LogWriterOptions {
@@ -74,7 +74,7 @@ export class LogWriter {
   #sequence: number;
   #state: 'open' | 'full' | 'read-only' | 'failed' = 'open';
   #reason = '';
-  /** The monotonic time of the last failed write or failed disk probe (`tryDisk`). */
+  /** The monotonic time of the last failed write or failed disk probe (`probeDisk`). */
   #refusedAtMs = 0;
   /** The size of the largest batch that was refused since the disk was last writable. Each failed disk probe halves this number. */
   #refusedBytes = 0;
@@ -110,15 +110,15 @@ export class LogWriter {
 
   /**
    * Writes a batch and makes it as durable as configured. On failure, rejects with the error to report for every entry of the batch.
-   * `frees` returns whether the batch will eventually free disk space. Only such a batch may use the reserve.
+   * `freesSpace` returns whether the batch will eventually free disk space. Only such a batch may use the reserve.
    */
-  async write(batch: Batch, frees: () => boolean): Promise<BatchPlace> {
+  async write(batch: Batch, freesSpace: () => boolean): Promise<BatchLocation> {
     if (this.#state === 'failed') throw this.failedError();
     let segment: Segment;
     try {
-      segment = this.#segmentWithRoom(batch.bytes) ?? (await this.#nextSegment());
+      segment = this.#segmentWithSpace(batch.bytes) ?? (await this.#nextSegment());
     } catch (error) {
-      return await this.#writeWithReserve(batch, frees, error);
+      return await this.#writeWithReserve(batch, freesSpace, error);
     }
     const batchMark = segment.batchMark;
     assert(batchMark !== undefined, 'the active segment must have a batch mark');
@@ -128,13 +128,14 @@ export class LogWriter {
     const padding =
       segment.isReused === true ? -(offset + batch.bytes) & (storageLimits.diskPageBytes - 1) : 0;
     const chunks = batch.seal(batchMark, this.#sequence, padding);
-    if (isFirst) chunks.unshift(encodeSegmentHeader(headerOf(segment, batchMark), this.#options.checksum));
-    const underWay = this.#preallocation?.beforeWrite(segment.end, offset + batch.bytes);
-    if (underWay !== undefined) await underWay;
+    if (isFirst)
+      chunks.unshift(encodeSegmentHeader(toSegmentHeader(segment, batchMark), this.#options.checksum));
+    const pendingZeros = this.#preallocation?.beforeWrite(segment.end, offset + batch.bytes);
+    if (pendingZeros !== undefined) await pendingZeros;
     try {
       await segment.file.write(chunks, segment.end);
     } catch (error) {
-      return await this.#writeWithReserve(batch, frees, await this.#afterFailedWrite(segment, error));
+      return await this.#writeWithReserve(batch, freesSpace, await this.#afterFailedWrite(segment, error));
     }
     if (this.#options.durability.mode === 'always') await this.#sync(segment, offset + batch.bytes);
     else this.#syncLater();
@@ -142,14 +143,15 @@ export class LogWriter {
     this.#sequence += batch.count;
     const last = chunks.pop();
     if (last !== undefined) chunks.push(last.subarray(0, last.length - padding));
-    this.#options.tail.keep(segment, isFirst ? 0 : offset, chunks);
+    this.#options.tail.append(segment, isFirst ? 0 : offset, chunks);
     return { segment, offset };
   }
 
   /** Retries a refused batch with space from the reserve. Rejects with `refusal` if the batch may not use the reserve. */
-  async #writeWithReserve(batch: Batch, frees: () => boolean, refusal: unknown): Promise<BatchPlace> {
-    const mayUseIt = errorCodeOf(refusal) === 'DISK_FULL' && frees();
-    if (mayUseIt && (await this.#options.reserve.lend(batch.bytes))) return await this.write(batch, frees);
+  async #writeWithReserve(batch: Batch, freesSpace: () => boolean, refusal: unknown): Promise<BatchLocation> {
+    const canUseReserve = errorCodeOf(refusal) === 'DISK_FULL' && freesSpace();
+    if (canUseReserve && (await this.#options.reserve.release(batch.bytes)))
+      return await this.write(batch, freesSpace);
     this.#refusedBytes = Math.max(this.#refusedBytes, batch.bytes);
     throw refusal;
   }
@@ -166,18 +168,18 @@ export class LogWriter {
    * Probes whether the disk accepts writes again. Does nothing if the last failure was recent, unless `hasFreed` reports that space has
    * just been freed. The disk must have space for the whole reserve, plus a test file of at least twice the size of the refused batch.
    */
-  async tryDisk(hasFreed: boolean): Promise<void> {
+  async probeDisk(hasFreed: boolean): Promise<void> {
     if (this.#state !== 'full' && this.#state !== 'read-only') return;
     const { disk, clock, reserve, segments, segmentBytesMax } = this.#options;
-    if (!hasFreed && clock.monotonicNow() - this.#refusedAtMs < storageLimits.diskTrialPauseMs) return;
+    if (!hasFreed && clock.monotonicNow() - this.#refusedAtMs < storageLimits.diskProbeIntervalMs) return;
     const path = `${logDirectory}/trial.tmp`;
     try {
-      const isWhole = !reserve.isLent || (await reserve.keep(segments.bytes));
-      if (!isWhole) throw new StoreError('DISK_FULL', this.#reason);
+      const isReserveFull = !reserve.isInUse || (await reserve.replenish(segments.bytes));
+      if (!isReserveFull) throw new StoreError('DISK_FULL', this.#reason);
       const file = await disk.open(path, 'create');
       try {
         const margin = Math.max(storageLimits.diskMarginShare * segmentBytesMax, 2 * this.#refusedBytes);
-        const zeros = new Uint8Array(Math.min(storageLimits.diskTrialBytes, margin));
+        const zeros = new Uint8Array(Math.min(storageLimits.diskProbeBytes, margin));
         for (let at = 0; at < margin; at += zeros.length) await file.write([zeros], at);
         await file.sync();
       } finally {
@@ -191,8 +193,8 @@ export class LogWriter {
       return;
     }
     this.#refusedBytes = 0;
-    await keepReserve(disk);
-    await reserve.keep(segments.bytes);
+    await replenishReserve(disk);
+    await reserve.replenish(segments.bytes);
     this.#setState('open', '');
   }
 
@@ -201,7 +203,7 @@ export class LogWriter {
     const segment = this.#active;
     if (segment === undefined || segment.end === 0) return;
     await this.sync();
-    await this.#cutSurplus(segment);
+    await this.#truncateExcess(segment);
     this.#active = undefined;
     segment.sealed = true;
     this.#options.onSealed();
@@ -216,7 +218,7 @@ export class LogWriter {
    * Enters the `full` state, and returns the error for a refused write. While the reserve is in use, a write is refused unless it will free
    * disk space.
    */
-  refuseForRoom(): StoreError {
+  diskFullError(): StoreError {
     const message = 'the disk is full: only deletes are accepted until there is free space again';
     this.#setState('full', message);
     return new StoreError('DISK_FULL', message, { retryable: true });
@@ -226,7 +228,7 @@ export class LogWriter {
     return new StoreError('DISK_SYNC_FAILED', this.#reason);
   }
 
-  #segmentWithRoom(bytes: number): Segment | undefined {
+  #segmentWithSpace(bytes: number): Segment | undefined {
     const active = this.#active;
     if (active === undefined || active.end === 0) return active;
     return active.end + bytes <= this.#options.segmentBytesMax ? active : undefined;
@@ -283,8 +285,8 @@ export class LogWriter {
   }
 
   /** Truncates a sealed segment's file after its last batch, removing preallocated zeros or the stale content of a recycled file. */
-  async #cutSurplus(segment: Segment): Promise<void> {
-    const hasZeros = await this.#preallocation?.reachesBeyond(segment.end);
+  async #truncateExcess(segment: Segment): Promise<void> {
+    const hasZeros = await this.#preallocation?.extendsPast(segment.end);
     if (hasZeros !== true && segment.isReused !== true) return;
     try {
       await segment.file.truncate(segment.end);
@@ -333,12 +335,12 @@ export class LogWriter {
   async #afterFailedWrite(segment: Segment, error: unknown): Promise<StoreError> {
     const refusal = this.#refuse(error);
     if (refusal.code === 'DISK_FULL') await this.#options.spares.removeAll();
-    let isCutBack = false;
-    await this.#preallocation?.reachesBeyond(0);
+    let isTruncated = false;
+    await this.#preallocation?.extendsPast(0);
     try {
       await segment.file.truncate(segment.end);
       this.#preallocate();
-      isCutBack = true;
+      isTruncated = true;
     } catch (cause) {
       this.#options.observer.log(
         'warn',
@@ -347,7 +349,7 @@ export class LogWriter {
         { file: segment.path, offset: segment.end, error: errorMessageOf(cause) },
       );
     }
-    if (!isCutBack || refusal.code !== 'DISK_FULL') this.#abandon(segment);
+    if (!isTruncated || refusal.code !== 'DISK_FULL') this.#abandon(segment);
     return refusal;
   }
 
@@ -376,8 +378,8 @@ export class LogWriter {
     });
   }
 
-  #fail(what: string, error: unknown): StoreError {
-    const reason = `${what}: ${errorMessageOf(error)}. Data written since the last fsync may not be on disk; restart the node.`;
+  #fail(problem: string, error: unknown): StoreError {
+    const reason = `${problem}: ${errorMessageOf(error)}. Data written since the last fsync may not be on disk; restart the node.`;
     if (this.#state !== 'failed') {
       this.#setState('failed', reason);
       this.#options.onFailed(reason);
@@ -395,7 +397,7 @@ export class LogWriter {
   }
 }
 
-function headerOf(segment: Segment, batchMark: number): SegmentHeader {
+function toSegmentHeader(segment: Segment, batchMark: number): SegmentHeader {
   return {
     firstId: segment.firstId,
     lastId: segment.lastId,

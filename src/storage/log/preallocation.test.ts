@@ -49,17 +49,17 @@ describe('preallocated zeros', () => {
     const { file, ahead } = preallocate();
     assert.equal(ahead.beforeWrite(36, 100), undefined);
     file.writes[0]?.end(new Error('the disk is full'));
-    assert.equal(await ahead.reachesBeyond(100), true, 'a part may be there');
+    assert.equal(await ahead.extendsPast(100), true, 'a part may be there');
     assert.equal(ahead.beforeWrite(100, 200), undefined);
   });
 
   test('are skipped for large batches, and where the segment is almost full', () => {
-    const { file, ahead } = preallocate(storageLimits.preallocatedForBytesMax + 2_000);
-    assert.equal(ahead.beforeWrite(36, 37 + storageLimits.preallocatedForBytesMax), undefined);
+    const { file, ahead } = preallocate(storageLimits.preallocationBatchBytesMax + 2_000);
+    assert.equal(ahead.beforeWrite(36, 37 + storageLimits.preallocationBatchBytesMax), undefined);
     assert.equal(
       ahead.beforeWrite(
-        37 + storageLimits.preallocatedForBytesMax,
-        storageLimits.preallocatedForBytesMax + 1_100,
+        37 + storageLimits.preallocationBatchBytesMax,
+        storageLimits.preallocationBatchBytesMax + 1_100,
       ),
       undefined,
     );

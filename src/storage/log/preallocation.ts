@@ -15,9 +15,9 @@ export class Preallocation {
   readonly #endMax: number;
   /** The offset at which the preallocated range ends, including the chunk that is being written. */
   #end: number;
-  /** The in-flight write of a chunk of zeros. `#from` is the offset of that chunk. */
-  #underWay: Promise<void> | undefined;
-  #from = 0;
+  /** The in-flight write of a chunk of zeros. `#inFlightOffset` is the offset of that chunk. */
+  #inFlight: Promise<void> | undefined;
+  #inFlightOffset = 0;
 
   /** `end` is the current length of the file. Each chunk is as large as `zeros`, and no chunk extends past `endMax`. */
   constructor(options: {
@@ -38,26 +38,27 @@ export class Preallocation {
    */
   beforeWrite(start: number, end: number): Promise<void> | undefined {
     const { length } = this.#zeros;
-    const blocking = end > this.#from ? this.#underWay : undefined;
-    if (this.#underWay !== undefined || end - start > storageLimits.preallocatedForBytesMax) return blocking;
+    const blocking = end > this.#inFlightOffset ? this.#inFlight : undefined;
+    if (this.#inFlight !== undefined || end - start > storageLimits.preallocationBatchBytesMax)
+      return blocking;
     if (end + length / 2 <= this.#end || end + length > this.#endMax) return undefined;
-    this.#from = Math.max(this.#end, end);
-    this.#end = this.#from + length;
+    this.#inFlightOffset = Math.max(this.#end, end);
+    this.#end = this.#inFlightOffset + length;
     // Errors are ignored here. If the disk is full, the write of the next batch fails too.
-    this.#underWay = this.#file.write([this.#zeros], this.#from).then(
-      () => this.#ended(),
-      () => this.#ended(),
+    this.#inFlight = this.#file.write([this.#zeros], this.#inFlightOffset).then(
+      () => this.#onWriteDone(),
+      () => this.#onWriteDone(),
     );
     return undefined;
   }
 
   /** Waits for the in-flight write of zeros, then returns whether the file may extend past `end`. */
-  async reachesBeyond(end: number): Promise<boolean> {
-    await this.#underWay;
+  async extendsPast(end: number): Promise<boolean> {
+    await this.#inFlight;
     return this.#end > end;
   }
 
-  #ended(): void {
-    this.#underWay = undefined;
+  #onWriteDone(): void {
+    this.#inFlight = undefined;
   }
 }

@@ -10,15 +10,15 @@ import type { Clock } from '../../ports/clock.ts';
 import type { DiskFile } from '../../ports/disk.ts';
 import { SimDisk } from '../../sim/disk/sim-disk.ts';
 import { CompactionFile } from '../maintenance/compaction-file.ts';
-import { segmentParts, segmentPartsAt } from './segment-entries.ts';
-import { asciiBytes, entryHeaderBytes, recordKind, writeEntryHead } from './segment-format.ts';
+import { readEntryChunks, readEntryChunksAt } from './segment-entries.ts';
+import { asciiBytes, entryHeaderBytes, recordKind, writeEntryHeader } from './segment-format.ts';
 import { Segment } from './segment.ts';
 
 const header = { firstId: 1, lastId: 1, generation: 1, batchMark: 77, sequence: 0, isReused: false };
 
 function entryOf(payload: string): Uint8Array {
   const entry = new Uint8Array(entryHeaderBytes + payload.length);
-  const start = writeEntryHead(entry, 0, {
+  const start = writeEntryHeader(entry, 0, {
     length: entry.length,
     kind: recordKind,
     spaceName: new Uint8Array(0),
@@ -45,19 +45,19 @@ async function segmentWith(batches: readonly number[]): Promise<Segment> {
 test('a large batch, or many small batches, are read in parts with event-loop ticks in between', async () => {
   const batches = [1_500, ...Array.from({ length: 400 }, () => 3), 700];
   const segment = await segmentWith(batches);
-  let turns = 0;
+  let ticks = 0;
   const clock: Pick<Clock, 'setImmediate'> = {
     setImmediate: (callback) => {
-      turns++;
+      ticks++;
       queueMicrotask(callback);
     },
   };
   const texts: string[] = [];
-  let [inTurn, most, turnsBefore] = [0, 0, 0];
-  for await (const part of segmentParts(segment, { checksum: crc32, clock })) {
-    if (turns > turnsBefore) inTurn = 0;
-    turnsBefore = turns;
-    most = Math.max(most, (inTurn += part.entries.length));
+  let [inTick, most, ticksBefore] = [0, 0, 0];
+  for await (const part of readEntryChunks(segment, { checksum: crc32, clock })) {
+    if (ticks > ticksBefore) inTick = 0;
+    ticksBefore = ticks;
+    most = Math.max(most, (inTick += part.entries.length));
     for (const [index, entry] of part.entries.entries()) {
       const payload = part.bytes.subarray(entry.payloadStart, entry.start + entry.length);
       const text = Buffer.from(payload).toString();
@@ -71,8 +71,8 @@ test('a large batch, or many small batches, are read in parts with event-loop ti
   }
   const total = batches.reduce((sum, entries) => sum + entries, 0);
   assert.equal(texts.length, total);
-  assert.ok(most <= storageLimits.maintenanceEntriesPerTurn, `${most} entries in a turn`);
-  assert.equal(turns, Math.floor(total / storageLimits.maintenanceEntriesPerTurn));
+  assert.ok(most <= storageLimits.maintenanceEntriesPerTick, `${most} entries in a turn`);
+  assert.equal(ticks, Math.floor(total / storageLimits.maintenanceEntriesPerTick));
 });
 
 test('a large file is fsynced incrementally as it is written', async () => {
@@ -106,31 +106,31 @@ test('a large file is fsynced incrementally as it is written', async () => {
 
 test('entries are found by their offsets alone, each once, with event-loop ticks in between', async () => {
   const segment = await segmentWith([1_500, 3, 700]);
-  let turns = 0;
+  let ticks = 0;
   const clock: Pick<Clock, 'setImmediate'> = {
     setImmediate: (callback) => {
-      turns++;
+      ticks++;
       queueMicrotask(callback);
     },
   };
   const walk = { checksum: crc32, clock };
   const offsets: number[] = [];
-  for await (const part of segmentParts(segment, walk)) {
+  for await (const part of readEntryChunks(segment, walk)) {
     for (const { start } of part.entries) offsets.push(part.fileOffset + start);
   }
-  turns = 0;
+  ticks = 0;
   const wanted = offsets.filter((_, index) => index % 3 === 0);
   const found: number[] = [];
   let sequenceBefore = 0;
   const twice = Uint32Array.from(wanted.flatMap((offset) => [offset, offset]));
-  for await (const part of segmentPartsAt(segment, twice, walk)) {
+  for await (const part of readEntryChunksAt(segment, twice, walk)) {
     assert.ok(part.sequence >= sequenceBefore && part.sequence <= found.length * 3);
     sequenceBefore = part.sequence + part.entries.length;
-    assert.ok(part.entries.length <= storageLimits.maintenanceEntriesPerTurn);
+    assert.ok(part.entries.length <= storageLimits.maintenanceEntriesPerTick);
     for (const { start } of part.entries) found.push(part.fileOffset + start);
   }
   assert.deepEqual(found, wanted);
-  assert.ok(turns >= Math.floor(wanted.length / storageLimits.maintenanceEntriesPerTurn), `${turns} turns`);
+  assert.ok(ticks >= Math.floor(wanted.length / storageLimits.maintenanceEntriesPerTick), `${ticks} turns`);
 });
 
 test('an offset without a whole, intact entry marks the segment as corrupt', async () => {
@@ -139,15 +139,15 @@ test('an offset without a whole, intact entry marks the segment as corrupt', asy
     const clock: Pick<Clock, 'setImmediate'> = { setImmediate: (callback) => queueMicrotask(callback) };
     const walk = { checksum: crc32, clock };
     let offset = 0;
-    for await (const part of segmentParts(segment, walk)) {
+    for await (const part of readEntryChunks(segment, walk)) {
       offset = part.fileOffset + (part.entries.at(-1)?.start ?? 0);
     }
     const draining = async (): Promise<void> => {
-      for await (const part of segmentPartsAt(segment, Uint32Array.of(offset + shift), walk)) {
+      for await (const part of readEntryChunksAt(segment, Uint32Array.of(offset + shift), walk)) {
         assert.fail(`${part.entries.length} entries at a place where none is`);
       }
     };
     await assert.rejects(draining(), (error) => errorCodeOf(error) === 'LOG_CORRUPT');
-    assert.equal(segment.damaged, true);
+    assert.equal(segment.isCorrupt, true);
   }
 });

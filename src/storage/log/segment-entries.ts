@@ -15,7 +15,7 @@ import {
   batchHeaderBytes,
   entryFits,
   entryHeaderBytes,
-  entryIsIntact,
+  isEntryIntact,
   readBatchHeader,
   readEntry,
   segmentHeaderBytes,
@@ -24,7 +24,7 @@ import {
 import type { Segment } from './segment.ts';
 
 /** A batch, or part of a large batch; valid until the next part is requested. */
-export interface SegmentPart {
+export interface EntryChunk {
   /** The log sequence number of the first entry: the number of entries that precede it in the whole log. */
   readonly sequence: number;
   readonly bytes: Uint8Array;
@@ -33,7 +33,7 @@ export interface SegmentPart {
   readonly entries: readonly EntryView[];
 }
 
-export interface SegmentWalk {
+export interface SegmentReadOptions {
   readonly checksum: Checksum;
   readonly clock: Pick<Clock, 'setImmediate'>;
 }
@@ -42,52 +42,55 @@ export interface SegmentWalk {
  * Yields all entries in log order. Lets the event loop run between parts, so that client requests are not delayed. Sets `segment.damaged`
  * if the segment is corrupt.
  */
-export function segmentParts(segment: Segment, options: SegmentWalk): AsyncGenerator<SegmentPart> {
-  return marking(segment, walk(segment, options));
+export function readEntryChunks(segment: Segment, options: SegmentReadOptions): AsyncGenerator<EntryChunk> {
+  return markIfCorrupt(segment, walk(segment, options));
 }
 
 /**
  * Yields only the entries at `offsets`, which must be ascending, and verifies each entry separately. The entries' exact log sequence
  * numbers are unknown, so each part reports a lower bound. These bounds still increase from part to part.
  */
-export function segmentPartsAt(
+export function readEntryChunksAt(
   segment: Segment,
   offsets: Uint32Array,
-  options: SegmentWalk,
-): AsyncGenerator<SegmentPart> {
-  return marking(segment, walkAt(segment, offsets, options));
+  options: SegmentReadOptions,
+): AsyncGenerator<EntryChunk> {
+  return markIfCorrupt(segment, walkAt(segment, offsets, options));
 }
 
-async function* marking(segment: Segment, parts: AsyncGenerator<SegmentPart>): AsyncGenerator<SegmentPart> {
+async function* markIfCorrupt(
+  segment: Segment,
+  chunks: AsyncGenerator<EntryChunk>,
+): AsyncGenerator<EntryChunk> {
   try {
-    yield* parts;
+    yield* chunks;
   } catch (error) {
     const code = errorCodeOf(error);
     if (code === 'LOG_CORRUPT' || code === 'DISK_READ_FAILED') {
-      if (segment.damaged) segment.unreadableLiveBytes = segment.liveBytes;
-      segment.damaged = true;
+      if (segment.isCorrupt) segment.unreadableLiveBytes = segment.liveBytes;
+      segment.isCorrupt = true;
     }
     throw error;
   }
 }
 
-async function* walk(segment: Segment, options: SegmentWalk): AsyncGenerator<SegmentPart> {
+async function* walk(segment: Segment, options: SegmentReadOptions): AsyncGenerator<EntryChunk> {
   const { checksum, clock } = options;
-  let entriesInTurn = 0;
+  let entriesInTick = 0;
   const window = new FileWindow(segment.file, segment.end, storageLimits.maintenanceReadBytes);
   let offset = segmentHeaderBytes;
   while (offset < segment.end) {
-    if (offset + batchHeaderBytes > segment.end) throw corrupt(segment, offset);
+    if (offset + batchHeaderBytes > segment.end) throw corruptSegmentError(segment, offset);
     if (!window.has(offset, batchHeaderBytes)) await window.load(offset, batchHeaderBytes);
     const header = readBatchHeader(window.bytes, offset - window.start);
     const length = batchHeaderBytes + header.payloadBytes;
     if (header.batchMark !== segment.batchMark || offset + length > segment.end)
-      throw corrupt(segment, offset);
+      throw corruptSegmentError(segment, offset);
     if (!window.has(offset, length)) await window.load(offset, length);
     const { bytes, start } = window;
     const at = offset - start;
     if (batchChecksum(bytes, at, header.payloadBytes, checksum) !== header.checksum) {
-      throw corrupt(segment, offset);
+      throw corruptSegmentError(segment, offset);
     }
     let sequence = header.sequence;
     let entries: EntryView[] = [];
@@ -95,12 +98,12 @@ async function* walk(segment: Segment, options: SegmentWalk): AsyncGenerator<Seg
       const entry = readEntry(bytes, entryAt);
       entries.push(entry);
       entryAt += entry.length;
-      if (++entriesInTurn < storageLimits.maintenanceEntriesPerTurn) continue;
+      if (++entriesInTick < storageLimits.maintenanceEntriesPerTick) continue;
       yield { sequence, bytes, fileOffset: start, entries };
       await yieldToEventLoop(clock);
       sequence += entries.length;
       entries = [];
-      entriesInTurn = 0;
+      entriesInTick = 0;
     }
     if (entries.length > 0) yield { sequence, bytes, fileOffset: start, entries };
     offset += length;
@@ -110,8 +113,8 @@ async function* walk(segment: Segment, options: SegmentWalk): AsyncGenerator<Seg
 async function* walkAt(
   segment: Segment,
   offsets: Uint32Array,
-  { checksum, clock }: SegmentWalk,
-): AsyncGenerator<SegmentPart> {
+  { checksum, clock }: SegmentReadOptions,
+): AsyncGenerator<EntryChunk> {
   const window = new FileWindow(segment.file, segment.end, storageLimits.maintenanceReadBytes);
   let { sequence } = segment;
   let entries: EntryView[] = [];
@@ -129,9 +132,9 @@ async function* walkAt(
       await loadEntry(segment, window, offset);
     }
     const at = offset - window.start;
-    if (!entryIsIntact(window.bytes, at, checksum)) throw corrupt(segment, offset, 'entry');
+    if (!isEntryIntact(window.bytes, at, checksum)) throw corruptSegmentError(segment, offset, 'entry');
     entries.push(readEntry(window.bytes, at));
-    if (entries.length < storageLimits.maintenanceEntriesPerTurn) continue;
+    if (entries.length < storageLimits.maintenanceEntriesPerTick) continue;
     yield { sequence, bytes: window.bytes, fileOffset: window.start, entries };
     await yieldToEventLoop(clock);
     sequence += entries.length;
@@ -149,17 +152,22 @@ function hasEntry(window: FileWindow, offset: number): boolean {
 }
 
 async function loadEntry(segment: Segment, window: FileWindow, offset: number): Promise<void> {
-  if (offset + entryHeaderBytes > segment.end) throw corrupt(segment, offset, 'entry');
+  if (offset + entryHeaderBytes > segment.end) throw corruptSegmentError(segment, offset, 'entry');
   await window.load(offset, entryHeaderBytes);
   const at = offset - window.start;
-  if (!entryFits(window.bytes, at, at + segment.end - offset)) throw corrupt(segment, offset, 'entry');
+  if (!entryFits(window.bytes, at, at + segment.end - offset))
+    throw corruptSegmentError(segment, offset, 'entry');
   await window.load(offset, readUint32(window.bytes, at));
 }
 
-function corrupt(segment: Segment, offset: number, what: 'batch' | 'entry' = 'batch'): StoreError {
+function corruptSegmentError(
+  segment: Segment,
+  offset: number,
+  unit: 'batch' | 'entry' = 'batch',
+): StoreError {
   return new StoreError(
     'LOG_CORRUPT',
-    `the ${what} at offset ${offset} of ${segment.path} does not match its checksum; ` +
+    `the ${unit} at offset ${offset} of ${segment.path} does not match its checksum; ` +
       'the segment is left unchanged, and corrupt records are repaired from other replicas when they are read',
   );
 }

@@ -18,7 +18,7 @@ import {
   readEntry,
   segmentHeaderBytes,
   writeBatchHeader,
-  writeEntryHead,
+  writeEntryHeader,
 } from './segment-format.ts';
 
 const uint32 = fc.integer({ min: 0, max: 0xffff_ffff });
@@ -85,7 +85,7 @@ describe('segment format', () => {
   test('an entry head says where its payload is, and nothing past the end is taken for an entry', () => {
     const bytes = new Uint8Array(40);
     const length = entryHeaderBytes + 2 + 5;
-    const start = writeEntryHead(bytes, 3, { length, kind: dropKind, spaceName: asciiBytes('n2') });
+    const start = writeEntryHeader(bytes, 3, { length, kind: dropKind, spaceName: asciiBytes('n2') });
     assert.equal(start, 3 + entryHeaderBytes + 2);
     const entry = { kind: dropKind, start: 3, length, spaceName: 'n2', payloadStart: start };
     assert.deepEqual(readEntry(bytes, 3), entry);

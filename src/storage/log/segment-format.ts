@@ -164,7 +164,7 @@ export function entryFits(bytes: Uint8Array, offset: number, end: number): boole
 }
 
 /** Whether an entry matches its checksum. The caller has checked its lengths with `entryFits`. */
-export function entryIsIntact(bytes: Uint8Array, offset: number, checksum: Checksum): boolean {
+export function isEntryIntact(bytes: Uint8Array, offset: number, checksum: Checksum): boolean {
   const length = readUint32(bytes, offset);
   return readUint32(bytes, offset + 4) === checksum(bytes, 0, offset + 8, offset + length);
 }
@@ -183,23 +183,23 @@ export function readEntry(bytes: Uint8Array, offset: number): EntryView {
 }
 
 /** Writes an entry header except for the checksum, and returns the offset of the payload. */
-export function writeEntryHead(
+export function writeEntryHeader(
   bytes: Uint8Array,
   offset: number,
-  head: { readonly length: number; readonly kind: number; readonly spaceName: Uint8Array },
+  header: { readonly length: number; readonly kind: number; readonly spaceName: Uint8Array },
 ): number {
-  writeUint32(bytes, offset, head.length);
-  bytes[offset + 8] = head.kind;
-  bytes[offset + 9] = head.spaceName.length;
-  if (head.spaceName.length > 0) bytes.set(head.spaceName, offset + entryHeaderBytes);
-  return offset + entryHeaderBytes + head.spaceName.length;
+  writeUint32(bytes, offset, header.length);
+  bytes[offset + 8] = header.kind;
+  bytes[offset + 9] = header.spaceName.length;
+  if (header.spaceName.length > 0) bytes.set(header.spaceName, offset + entryHeaderBytes);
+  return offset + entryHeaderBytes + header.spaceName.length;
 }
 
-/** Builds an entry with the kind and key space of another entry, whose bytes up to its payload are `head`. */
-export function withPayload(head: Uint8Array, payload: Uint8Array, checksum: Checksum): Uint8Array {
-  const bytes = new Uint8Array(head.length + payload.length);
-  bytes.set(head);
-  bytes.set(payload, head.length);
+/** Builds an entry with the kind and key space of another entry, whose bytes up to its payload are `header`. */
+export function withPayload(header: Uint8Array, payload: Uint8Array, checksum: Checksum): Uint8Array {
+  const bytes = new Uint8Array(header.length + payload.length);
+  bytes.set(header);
+  bytes.set(payload, header.length);
   writeUint32(bytes, 0, bytes.length);
   writeUint32(bytes, 4, checksum(bytes, 0, 8, bytes.length));
   return bytes;

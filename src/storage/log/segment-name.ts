@@ -14,7 +14,7 @@ export interface SegmentName {
 }
 
 export function segmentPath(name: SegmentName): string {
-  return `${logDirectory}/${idText(name.firstId)}-${idText(name.lastId)}.${name.generation}.seg`;
+  return `${logDirectory}/${formatId(name.firstId)}-${formatId(name.lastId)}.${name.generation}.seg`;
 }
 
 /** Parses a file name without its folder; undefined if it is not the name of a segment. */
@@ -32,6 +32,6 @@ export function segmentFileName(name: SegmentName): string {
   return segmentPath(name).slice(logDirectory.length + 1);
 }
 
-function idText(id: number): string {
+function formatId(id: number): string {
   return String(id).padStart(8, '0');
 }

@@ -19,7 +19,7 @@ import {
   batchChecksum,
   batchHeaderBytes,
   entryFits,
-  entryIsIntact,
+  isEntryIntact,
   readBatchHeader,
   readEntry,
   type BatchHeader,
@@ -45,10 +45,10 @@ export interface SegmentScanOptions {
   /** Called for each valid entry, which starts at `entry.start` in `bytes` and at `offset` in the file. */
   readonly onEntry: (entry: EntryView, bytes: Uint8Array, offset: number) => void;
   /** Called for each corrupt range. A gap in the sequence is reported as a range of zero bytes. */
-  readonly onDamage: (damage: ScanDamage) => Promise<void>;
+  readonly onCorruption: (corruption: ScanCorruption) => Promise<void>;
 }
 
-interface ScanDamage {
+interface ScanCorruption {
   readonly offset: number;
   readonly bytes: number;
   readonly reason: string;
@@ -62,9 +62,9 @@ export interface SegmentScanResult {
   /** The sequence after the last valid batch. */
   readonly sequence: number;
   /** Whether acknowledged entries are missing. */
-  readonly hasLost: boolean;
+  readonly hasDataLoss: boolean;
   /** Whether there is corruption before `end`. */
-  readonly isDamaged: boolean;
+  readonly isCorrupt: boolean;
   /** Whether the last batch was empty. Compaction ends its output file with an empty batch. */
   readonly endsEmpty: boolean;
   readonly batchMark: number | undefined;
@@ -85,8 +85,8 @@ class SegmentScan {
   #mark: number | undefined;
   #offset: number;
   #sequence: number;
-  #hasLost = false;
-  #isDamaged = false;
+  #hasDataLoss = false;
+  #isCorrupt = false;
   #endsEmpty = false;
 
   constructor(options: SegmentScanOptions) {
@@ -102,12 +102,12 @@ class SegmentScan {
     while (this.#offset < size) {
       const header = await this.#batchAt(this.#offset);
       if (header !== undefined) {
-        await this.#take({ offset: this.#offset, header });
+        await this.#consumeBatch({ offset: this.#offset, header });
         continue;
       }
       const next = await this.#find(this.#offset + 1);
       if (next === undefined) {
-        await this.#tail();
+        await this.#handleTail();
         break;
       }
       await this.#salvage(next.offset, next.header.sequence);
@@ -116,15 +116,15 @@ class SegmentScan {
     return {
       end: this.#offset,
       sequence: this.#sequence,
-      hasLost: this.#hasLost,
-      isDamaged: this.#isDamaged,
+      hasDataLoss: this.#hasDataLoss,
+      isCorrupt: this.#isCorrupt,
       endsEmpty: this.#endsEmpty,
       batchMark: this.#mark,
     };
   }
 
   /** Passes the entries of a valid batch to `onEntry`, and advances past the batch. */
-  async #take(batch: FoundBatch): Promise<void> {
+  async #consumeBatch(batch: FoundBatch): Promise<void> {
     const { header, offset } = batch;
     if (header.sequence > this.#sequence && !this.#options.hasGaps) {
       await this.#report(
@@ -132,7 +132,7 @@ class SegmentScan {
         0,
         `${header.sequence - this.#sequence} entries are missing before this offset`,
       );
-      this.#hasLost = true;
+      this.#hasDataLoss = true;
     }
     this.#mark = header.batchMark;
     const { bytes, start } = this.#window;
@@ -201,7 +201,7 @@ class SegmentScan {
   }
 
   /** Handles the bytes between the last valid batch and the end of the file. */
-  async #tail(): Promise<void> {
+  async #handleTail(): Promise<void> {
     const { isLast, nextSequence, hasGaps, isReused } = this.#options;
     const { size } = this.#window;
     if (!isLast && (hasGaps || nextSequence === undefined || nextSequence > this.#sequence)) {
@@ -209,12 +209,12 @@ class SegmentScan {
       this.#offset = size;
       return;
     }
-    const bytes = isReused === true ? await this.#begunBytes() : size - this.#offset;
+    const bytes = isReused === true ? await this.#tornBatchBytes() : size - this.#offset;
     if (bytes === 0) return;
     const reason = isLast
       ? 'torn tail: the last batch was not completely written'
       : 'leftover bytes from a failed write that was never acknowledged';
-    await this.#options.onDamage({
+    await this.#options.onCorruption({
       offset: this.#offset,
       bytes,
       reason,
@@ -223,7 +223,7 @@ class SegmentScan {
   }
 
   /** The length of a torn last batch in a recycled file, according to its header; 0 if the remaining bytes are the file's old content. */
-  async #begunBytes(): Promise<number> {
+  async #tornBatchBytes(): Promise<number> {
     const { size } = this.#window;
     const rest = size - this.#offset;
     if (rest < batchHeaderBytes) return 0;
@@ -244,12 +244,12 @@ class SegmentScan {
     let salvaged = 0;
     let isComplete = true;
     while (at < end) {
-      const payloadEnd = this.#damagedBatchEnd(at, end);
+      const payloadEnd = this.#corruptBatchEnd(at, end);
       await this.#report(at, Math.min(batchHeaderBytes, end - at), 'a batch does not match its checksum');
       let entryAt = Math.min(at + batchHeaderBytes, end);
       while (this.#options.isReused === false && entryFits(bytes, entryAt - start, payloadEnd - start)) {
         const entry = readEntry(bytes, entryAt - start);
-        if (entryIsIntact(bytes, entryAt - start, this.#options.checksum)) {
+        if (isEntryIntact(bytes, entryAt - start, this.#options.checksum)) {
           this.#options.onEntry(entry, bytes, entryAt);
           salvaged++;
         } else {
@@ -270,7 +270,7 @@ class SegmentScan {
     }
     const expected =
       endSequence === undefined || this.#options.hasGaps ? undefined : endSequence - this.#sequence;
-    if (expected === undefined ? !isComplete : salvaged < expected) this.#hasLost = true;
+    if (expected === undefined ? !isComplete : salvaged < expected) this.#hasDataLoss = true;
     this.#sequence = endSequence ?? this.#sequence;
   }
 
@@ -278,17 +278,17 @@ class SegmentScan {
    * The offset at which a corrupt batch ends. The length in its header is trusted only if it leads to the start of another batch. Otherwise
    * the batch is assumed to extend to `end`.
    */
-  #damagedBatchEnd(offset: number, end: number): number {
+  #corruptBatchEnd(offset: number, end: number): number {
     if (offset + batchHeaderBytes > end) return end;
     const { bytes, start } = this.#window;
     const header = readBatchHeader(bytes, offset - start);
-    const stated = offset + batchHeaderBytes + header.payloadBytes;
-    if (stated >= end || stated + 4 > end) return end;
-    return readUint32(bytes, stated - start) === this.#mark ? stated : end;
+    const declaredEnd = offset + batchHeaderBytes + header.payloadBytes;
+    if (declaredEnd >= end || declaredEnd + 4 > end) return end;
+    return readUint32(bytes, declaredEnd - start) === this.#mark ? declaredEnd : end;
   }
 
   async #report(offset: number, bytes: number, reason: string): Promise<void> {
-    this.#isDamaged = true;
-    await this.#options.onDamage({ offset, bytes, reason, isTornTail: false });
+    this.#isCorrupt = true;
+    await this.#options.onCorruption({ offset, bytes, reason, isTornTail: false });
   }
 }

@@ -15,7 +15,7 @@ import type { DiskFile } from '../../ports/disk.ts';
 import { dropKind } from './segment-format.ts';
 import { segmentPath, type SegmentName } from './segment-name.ts';
 
-export interface SegmentParts extends SegmentName {
+export interface SegmentOptions extends SegmentName {
   readonly batchMark: number | undefined;
   readonly sequence: number;
   /** See `SegmentHeader.isReused`; undefined if the header is corrupt. */
@@ -59,7 +59,7 @@ export class Segment implements SegmentName {
    */
   cleanSequence = 0;
   /** The initial value of `liveBytes` if compaction wrote this segment with live entries only; -1 for all other segments. */
-  spotlessBytes = -1;
+  fullyLiveBytes = -1;
   /** False only if the segment is known to hold no hints. */
   mayHoldHints = false;
   sealed = false;
@@ -71,7 +71,7 @@ export class Segment implements SegmentName {
   tailTo = 0;
   tailBase = 0;
   /** Whether part of the segment is unreadable. If so, compaction copies only the live entries. */
-  damaged = false;
+  isCorrupt = false;
   /**
    * The value of `liveBytes` when compaction last failed to read even the live entries. Compaction retries when `liveBytes` falls below
    * this value.
@@ -80,21 +80,25 @@ export class Segment implements SegmentName {
   #readers = 0;
   #retired = false;
 
-  constructor(parts: SegmentParts) {
-    this.firstId = parts.firstId;
-    this.lastId = parts.lastId;
-    this.generation = parts.generation;
-    this.batchMark = parts.batchMark;
-    this.sequence = parts.sequence;
-    this.isReused = parts.isReused;
-    this.file = parts.file;
-    this.end = parts.end;
-    this.syncedEnd = parts.end;
-    this.path = segmentPath(parts);
+  constructor(options: SegmentOptions) {
+    this.firstId = options.firstId;
+    this.lastId = options.lastId;
+    this.generation = options.generation;
+    this.batchMark = options.batchMark;
+    this.sequence = options.sequence;
+    this.isReused = options.isReused;
+    this.file = options.file;
+    this.end = options.end;
+    this.syncedEnd = options.end;
+    this.path = segmentPath(options);
   }
 
   /** Adds an entry to the segment's counters, even if the entry is not live. */
-  note(kind: number, space: { readonly isOwn: boolean; readonly isTree: boolean }, length: number): void {
+  countEntry(
+    kind: number,
+    space: { readonly isOwn: boolean; readonly isTree: boolean },
+    length: number,
+  ): void {
     if (kind === dropKind) {
       if (space.isOwn) this.collectedBytes += length;
       else this.dropBytes += length;
@@ -108,13 +112,13 @@ export class Segment implements SegmentName {
   }
 
   /** Whether compaction wrote this segment with live entries only, and all of them are still live. */
-  get isSpotless(): boolean {
-    return this.liveBytes === this.spotlessBytes;
+  get isFullyLive(): boolean {
+    return this.liveBytes === this.fullyLiveBytes;
   }
 
   /** Whether compaction is expected to be able to read the entries that it must copy. */
   get isReadable(): boolean {
-    return !this.damaged || this.liveBytes < this.unreadableLiveBytes;
+    return !this.isCorrupt || this.liveBytes < this.unreadableLiveBytes;
   }
 
   get isBeingRead(): boolean {
@@ -144,9 +148,9 @@ export class Segment implements SegmentName {
 }
 
 /** The maximum segment size on a disk of this size. */
-export function segmentBytesOn(diskBytes = Infinity): number {
-  const { segmentBytesMin, segmentBytesDefault, segmentsOfDiskMin } = storageLimits;
-  return Math.min(segmentBytesDefault, Math.max(segmentBytesMin, Math.floor(diskBytes / segmentsOfDiskMin)));
+export function segmentBytesForDisk(diskBytes = Infinity): number {
+  const { segmentBytesMin, segmentBytesDefault, segmentsPerDiskMin } = storageLimits;
+  return Math.min(segmentBytesDefault, Math.max(segmentBytesMin, Math.floor(diskBytes / segmentsPerDiskMin)));
 }
 
 /** A position in the log. */
@@ -155,10 +159,10 @@ export interface LogPoint {
   readonly offset: number;
 }
 
-/** Whether `point` comes after `than` in the log. */
-export function isLater(point: LogPoint, than: LogPoint): boolean {
-  const first = point.segment.firstId - than.segment.firstId;
-  return first === 0 ? point.offset > than.offset : first > 0;
+/** Whether `point` comes after `other` in the log. */
+export function isLater(point: LogPoint, other: LogPoint): boolean {
+  const first = point.segment.firstId - other.segment.firstId;
+  return first === 0 ? point.offset > other.offset : first > 0;
 }
 
 /** Maps ordinals to segments. Ordinals are reused, so an ordinal in the index is valid only while its segment is in this table. */
@@ -218,7 +222,7 @@ export class SegmentTable {
 }
 
 /** The location of a written batch in the log. */
-export interface BatchPlace {
+export interface BatchLocation {
   readonly segment: Segment;
   readonly offset: number;
 }

@@ -48,7 +48,7 @@ interface SpareFilesOptions {
 export class SpareFiles {
   readonly #options: SpareFilesOptions;
   readonly #paths: string[];
-  #keepsNone = false;
+  #isDisabled = false;
 
   constructor(options: SpareFilesOptions) {
     this.#options = options;
@@ -58,20 +58,20 @@ export class SpareFiles {
   /**
    * Removes unreferenced segments permanently, or keeps their files as spares. Rejects with the disk's error.
    */
-  async bury(segments: readonly Segment[]): Promise<void> {
+  async recycle(segments: readonly Segment[]): Promise<void> {
     const { disk, bytesMin, countMax } = this.#options;
-    const kept: string[] = [];
+    const recycled: string[] = [];
     for (const segment of segments) {
-      const hasRoom = this.#paths.length + kept.length < countMax && !this.#keepsNone;
-      const isWanted = hasRoom && segment.end >= bytesMin && !segment.isBeingRead;
+      const hasCapacity = this.#paths.length + recycled.length < countMax && !this.#isDisabled;
+      const shouldRecycle = hasCapacity && segment.end >= bytesMin && !segment.isBeingRead;
       segment.retire();
-      if (isWanted && (await this.#rename(segment.path))) kept.push(segment.path + suffix);
+      if (shouldRecycle && (await this.#rename(segment.path))) recycled.push(segment.path + suffix);
       else await disk.remove(segment.path);
     }
     // The rename must be durable before the file is overwritten. Otherwise, after a power loss, the file could have its old name but the
     // new content.
     if (segments.length > 0) await disk.syncDirectory(logDirectory);
-    this.#paths.push(...kept);
+    this.#paths.push(...recycled);
   }
 
   /**
@@ -104,13 +104,13 @@ export class SpareFiles {
   }
 
   /** Deletes all spare files, then runs `work`. Segment files that `work` frees are deleted instead of being kept as spares. */
-  async without(work: () => Promise<void>): Promise<void> {
-    this.#keepsNone = true;
+  async withoutSpares(work: () => Promise<void>): Promise<void> {
+    this.#isDisabled = true;
     try {
       await this.removeAll();
       await work();
     } finally {
-      this.#keepsNone = false;
+      this.#isDisabled = false;
     }
   }
 

@@ -1,7 +1,7 @@
 /**
  * Backs up the store to a new folder, mostly with hard links. Sealed files never change, so a link is as good as a copy.
  *
- * The last segment is copied byte for byte, because both the original and the backup may still be appended to. The `beforeEnd` hook lets
+ * The last segment is copied byte for byte, because both the original and the backup may still be appended to. The `beforeFinish` hook lets
  * the backups of several nodes end at the same point in time. A backup has no `node-state.json`, so a node that starts from it gets a new
  * writer (actor) id and can't reuse a version id.
  */
@@ -14,8 +14,8 @@ import { storageLimits } from '../storage-limits.ts';
 import type { Store } from '../store.ts';
 import type { Disk, DiskFile } from '../../ports/disk.ts';
 import { checkpointPath, snapshotDirectory } from '../recovery/checkpoint-file.ts';
-import { publishFile } from '../node-files/publish-file.ts';
-import { writeSealed } from '../node-files/sealed-file.ts';
+import { writeAtomically } from '../node-files/atomic-write.ts';
+import { writeChecksummed } from '../node-files/checksummed-file.ts';
 import { quarantineDirectory } from '../recovery/quarantine.ts';
 import { logDirectory } from '../log/segment-name.ts';
 import type { Segment } from '../log/segment.ts';
@@ -29,27 +29,27 @@ export interface BackupOptions {
   readonly path: string;
   /** Returns all segments in log order, including the segments that the checkpoint lists. */
   readonly segments: () => readonly Segment[];
-  readonly beforeEnd: Parameters<Store['backup']>[1];
+  readonly beforeFinish: Parameters<Store['backup']>[1];
   readonly checkpointNumber: number;
   readonly floors: TombstoneFloors;
-  readonly cuts: CacheCutoffs;
+  readonly cutoffs: CacheCutoffs;
   readonly checksum: Checksum;
   readonly partitioner: PartitionerName;
 }
 
 /** Writes the backup, which is durable once the call resolves. No segment or checkpoint may be deleted until then. */
 export async function copyStore(options: BackupOptions): Promise<void> {
-  const { disk, path, segments, checkpointNumber, checksum, beforeEnd } = options;
+  const { disk, path, segments, checkpointNumber, checksum, beforeFinish } = options;
   await checkTarget(disk, path);
   // Capture the tombstone GC watermarks first. Later values might exceed the timestamps of records that the backup lacks.
   const floors = options.floors.extremes.floorMaxMs > 0 ? options.floors.encode([], checksum) : undefined;
-  const cuts = options.cuts.all;
+  const cuts = options.cutoffs.all;
   await disk.makeDirectory(`${path}/${logDirectory}`);
   await disk.makeDirectory(`${path}/${snapshotDirectory}`);
   if (options.partitioner === 'redis-slots') await writeMarker(disk, `${path}/${partitionerMarkerPath}`);
   const linked = new Set<Segment>();
-  const link = async (finished: readonly Segment[]): Promise<void> => {
-    for (const segment of finished) {
+  const link = async (sealed: readonly Segment[]): Promise<void> => {
+    for (const segment of sealed) {
       if (linked.has(segment)) continue;
       linked.add(segment);
       await disk.link(segment.path, `${path}/${segment.path}`);
@@ -58,7 +58,7 @@ export async function copyStore(options: BackupOptions): Promise<void> {
   let marked = segments();
   let end = marked.at(-1)?.end ?? 0;
   await link(marked.slice(0, -1));
-  await beforeEnd?.(() => {
+  await beforeFinish?.(() => {
     marked = segments();
     end = marked.at(-1)?.end ?? 0;
   });
@@ -68,9 +68,9 @@ export async function copyStore(options: BackupOptions): Promise<void> {
   const checkpoint = checkpointPath(checkpointNumber);
   await disk.link(checkpoint, `${path}/${checkpoint}`);
   if (floors !== undefined)
-    await publishFile(disk, `${path}/${floorFileName}`, (file) => file.write([floors], 0));
+    await writeAtomically(disk, `${path}/${floorFileName}`, (file) => file.write([floors], 0));
   if (cuts.length > 0) {
-    await writeSealed(
+    await writeChecksummed(
       disk,
       { ...cacheFile, path: `${path}/${cacheFile.path}` },
       JSON.stringify({ cuts, settings: { caches: [], setAtMs: 0 } }),
@@ -86,8 +86,8 @@ export async function copyStore(options: BackupOptions): Promise<void> {
 
 async function checkTarget(disk: Disk, path: string): Promise<void> {
   const top = path.split('/')[0] ?? '';
-  const own = [logDirectory, snapshotDirectory, quarantineDirectory, floorFileName, cacheFile.path];
-  if (path === '' || own.includes(top)) {
+  const reservedNames = [logDirectory, snapshotDirectory, quarantineDirectory, floorFileName, cacheFile.path];
+  if (path === '' || reservedNames.includes(top)) {
     throw badRequest(`cannot write a backup to ${path}: the store keeps its own files there`);
   }
   if ((await disk.list(path)).length > 0) {
@@ -105,15 +105,15 @@ async function copyFile(
   try {
     const buffer = new Uint8Array(Math.min(end, storageLimits.segmentReadBytes));
     for (let done = 0; done < end;) {
-      const piece = buffer.subarray(0, Math.min(buffer.length, end - done));
-      const read = await segment.file.read(piece, done);
-      if (read < piece.length) {
+      const chunk = buffer.subarray(0, Math.min(buffer.length, end - done));
+      const read = await segment.file.read(chunk, done);
+      if (read < chunk.length) {
         throw new StoreError(
           'DISK_READ_FAILED',
           `${segment.path} is truncated: expected ${end} bytes, found ${done + read}`,
         );
       }
-      await copy.write([piece], done);
+      await copy.write([chunk], done);
       done += read;
     }
     await copy.sync();

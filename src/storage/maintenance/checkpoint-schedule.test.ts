@@ -61,9 +61,9 @@ for (const kind of ['new keys', 'overwrites', 'keys that expire'] as const) {
     };
     const store = await openTestStore(disk.session(), { ...options, observer: { ...silentObserver, log } });
     const value = 'x'.repeat(50);
-    const held = await write(store, numbered('key', keys, { value }));
+    const stored = await write(store, numbered('key', keys, { value }));
     const random = new SimRandom(1);
-    let [logBytes, latest] = [0, held];
+    let [logBytes, latest] = [0, stored];
     checkpointBytes = 0;
     for (let wallMs = 2_000; wallMs < 2_040; wallMs++) {
       const expiresAtMs = (): number => (kind === 'keys that expire' ? wallMs + 1 + random.below(20) : 0);

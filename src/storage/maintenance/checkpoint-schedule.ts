@@ -9,7 +9,7 @@
  */
 
 /** The sizes, in bytes, that determine whether a checkpoint is due. */
-export interface CheckpointFacts {
+export interface CheckpointSizes {
   /** Estimated size of a checkpoint. */
   readonly indexBytes: number;
   /** Growth of the log since the last checkpoint. */
@@ -35,15 +35,15 @@ const freedFactor = 2;
  */
 const replacedFactor = 10;
 /** When replaced files that await deletion exceed this fraction of the log, compactions that free little space are paused. */
-const heldShareMax = 1 / 4;
+const replacedShareMax = 1 / 4;
 
 /** The number of bytes by which the log must grow before a checkpoint is due. */
 export function dueAfterBytes(indexBytes: number, afterBytesMin: number): number {
   return Math.max(afterBytesMin, appendedFactor * indexBytes);
 }
 
-export function isCheckpointDue(facts: CheckpointFacts, afterBytesMin: number): boolean {
-  const { indexBytes, appendedBytes, replacedBytes, writtenBytes } = facts;
+export function isCheckpointDue(sizes: CheckpointSizes, afterBytesMin: number): boolean {
+  const { indexBytes, appendedBytes, replacedBytes, writtenBytes } = sizes;
   if (replacedBytes === 0) return appendedBytes >= dueAfterBytes(indexBytes, afterBytesMin);
   return (
     appendedBytes >= dueAfterBytes(indexBytes, 0) ||
@@ -55,6 +55,6 @@ export function isCheckpointDue(facts: CheckpointFacts, afterBytesMin: number): 
 /**
  * Whether another compaction that frees little space may run now. If false, it must wait until a checkpoint has deleted the replaced files.
  */
-export function mayRewriteMore({ indexBytes, replacedBytes }: CheckpointFacts, logBytes: number): boolean {
-  return replacedBytes <= Math.max(freedFactor * indexBytes, heldShareMax * logBytes);
+export function canRewriteMore({ indexBytes, replacedBytes }: CheckpointSizes, logBytes: number): boolean {
+  return replacedBytes <= Math.max(freedFactor * indexBytes, replacedShareMax * logBytes);
 }

@@ -92,11 +92,11 @@ export class Checkpointer {
   /** Writes a checkpoint, which is durable once the call resolves. If it rejects with a disk error, nothing has changed. */
   async write(): Promise<void> {
     const { branches } = this.#options.index;
-    branches.keepsNames = true;
+    branches.isReuseBlocked = true;
     try {
       await this.#write();
     } finally {
-      branches.keepsNames = false;
+      branches.isReuseBlocked = false;
     }
   }
 
@@ -109,7 +109,7 @@ export class Checkpointer {
       format: this.format,
       head: {
         number,
-        partitions: index.own.tables.length,
+        partitions: index.ownSpace.tables.length,
         position: { segmentId, offset },
         sequence,
       },
@@ -120,14 +120,14 @@ export class Checkpointer {
           actors: index.actors.names,
           branches: index.branches.names,
           segments: this.#segments(),
-          hasLost: quarantine.hasDataLoss,
+          hasDataLoss: quarantine.hasDataLoss,
         };
       },
     });
     this.#number = number;
     this.#lastWallMs = clock.wallNow();
     // Keep the previous checkpoint too, in case the new checkpoint is corrupt.
-    await this.keep(2);
+    await this.retainNewest(2);
   }
 
   /** Generates a copy of each non-empty table, and yields to the event loop periodically. */
@@ -141,7 +141,7 @@ export class Checkpointer {
         copiedBytes += words.byteLength;
         // The consumer has written the copy, so its memory can be freed.
         giveBack(words);
-        if (copiedBytes < storageLimits.checkpointTurnBytes) continue;
+        if (copiedBytes < storageLimits.checkpointTickBytes) continue;
         copiedBytes = 0;
         await yieldToEventLoop(this.#options.clock);
       }
@@ -165,7 +165,7 @@ export class Checkpointer {
         cleanSequence: segment.cleanSequence,
         sealed: segment.sealed,
         mayHoldHints: segment.mayHoldHints,
-        damaged: segment.damaged,
+        isCorrupt: segment.isCorrupt,
       });
     }
     return segments;
@@ -173,12 +173,12 @@ export class Checkpointer {
 
   /** Durably removes all checkpoints, so that the next startup rebuilds the index from the log. */
   async removeAll(): Promise<void> {
-    await this.keep(0);
+    await this.retainNewest(0);
     await this.#options.disk.syncDirectory(snapshotDirectory);
   }
 
   /** Removes all but the newest `count` checkpoints. Returns whether any were removed. */
-  async keep(count: number): Promise<boolean> {
+  async retainNewest(count: number): Promise<boolean> {
     const { disk } = this.#options;
     const names = await disk.list(snapshotDirectory);
     const numbers = names.flatMap(({ name }) => parseCheckpointName(name) ?? []);

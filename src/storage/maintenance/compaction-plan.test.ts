@@ -81,9 +81,9 @@ describe('a compaction plan', () => {
   });
 
   test('leaves out what is not finished or is corrupt', () => {
-    const damaged = segment(5, { isEligible: false });
-    assert.equal(plan(damaged), undefined);
-    assert.deepEqual(plan(segment(40), damaged, segment(30)), { from: 2, to: 2, keepsDrops: false });
+    const corrupt = segment(5, { isEligible: false });
+    assert.equal(plan(corrupt), undefined);
+    assert.deepEqual(plan(segment(40), corrupt, segment(30)), { from: 2, to: 2, keepsDrops: false });
   });
 
   test('counts drops as kept only where something older may hold hints', () => {
@@ -162,8 +162,8 @@ describe('forgotten entries in a compaction plan', () => {
   });
 
   test('do not trigger a rewrite that cannot help, such as after a corrupt segment', () => {
-    const damaged = segment(90, { isEligible: false });
-    assert.equal(run(damaged, segment(90), segment(15, collected)), undefined);
+    const corrupt = segment(90, { isEligible: false });
+    assert.equal(run(corrupt, segment(90), segment(15, collected)), undefined);
   });
 
   test('are gone once every segment up to theirs has been rewritten', () => {

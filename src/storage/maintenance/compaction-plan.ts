@@ -57,9 +57,9 @@ export interface CompactionLimits {
   readonly isShortOfSpace?: boolean;
 }
 
-/** A run is rewritten if less than this fraction of it would be kept. `keptShareOfFullMax` applies instead when the disk is full. */
+/** A run is rewritten if less than this fraction of it would be kept. `keptShareWhenFullMax` applies instead when the disk is full. */
 const keptShareMax = 0.5;
-const keptShareOfFullMax = 63 / 64;
+const keptShareWhenFullMax = 63 / 64;
 /** The fixed overhead of an output file. It counts as kept bytes, since an empty output would otherwise be compacted endlessly. */
 const overheadBytes = 128;
 /**
@@ -68,7 +68,7 @@ const overheadBytes = 128;
  */
 const keptWeight = 4;
 /** A segment is left out of a mostly dead run if more than this fraction of the segment would be kept. */
-const keptShareOfOneMax = 0.75;
+const segmentKeptShareMax = 0.75;
 /** When forgotten entries exceed this fraction of the log, old segments are rewritten so that those entries can be removed. */
 const collectedShareMax = 0.1;
 /** Minimum number of small adjacent segments to merge. Their total size must not exceed half the maximum segment size. */
@@ -82,27 +82,27 @@ export function planCompaction(
   const isDueForDeadBytes = deadBytes(segments) >= deadBytesMin;
   // Try the weighted gain first, so that runs that copy much and free little come last. If `deadBytesMin` is 0, rank by freed bytes only.
   const weights = deadBytesMin > 0 ? [keptWeight, 0] : [0];
-  const runs = weights.map((weight) => sparsestRun(segments, { segmentBytesMax, weight, keptShareMax }));
+  const runs = weights.map((weight) => findSparsestRun(segments, { segmentBytesMax, weight, keptShareMax }));
   return (
     (isDueForDeadBytes ? runs.find((run) => run !== undefined) : undefined) ??
-    smallRun(segments, segmentBytesMax / 2) ??
-    (isShortOfSpace ? undefined : collectingRun(segments))
+    findSmallRun(segments, segmentBytesMax / 2) ??
+    (isShortOfSpace ? undefined : findPurgeRun(segments))
   );
 }
 
-/** Picks the run to compact when the disk is full. The output must fit into `roomBytes`, the space reserved for this case. */
-export function planForRoom(
+/** Picks the run to compact when the disk is full. The output must fit into `availableBytes`, the space reserved for this case. */
+export function planForFullDisk(
   segments: readonly CompactionCandidate[],
-  roomBytes: number,
+  availableBytes: number,
 ): CompactionRun | undefined {
-  const limits = { segmentBytesMax: roomBytes, keptShareMax: keptShareOfFullMax };
-  const whole = segments.map((segment) => ({ ...segment, expiredBytes: 0 }));
+  const limits = { segmentBytesMax: availableBytes, keptShareMax: keptShareWhenFullMax };
+  const withoutEstimates = segments.map((segment) => ({ ...segment, expiredBytes: 0 }));
   // Prefer runs that copy little, because no space is freed until the copy is complete. A run that relies on the estimate of expired bytes
   // comes last, because its output may turn out not to fit.
   return (
-    sparsestRun(whole, { ...limits, weight: keptWeight }) ??
-    sparsestRun(whole, { ...limits, weight: 0 }) ??
-    sparsestRun(segments, { ...limits, weight: 0 })
+    findSparsestRun(withoutEstimates, { ...limits, weight: keptWeight }) ??
+    findSparsestRun(withoutEstimates, { ...limits, weight: 0 }) ??
+    findSparsestRun(segments, { ...limits, weight: 0 })
   );
 }
 
@@ -115,47 +115,47 @@ export function compactionShare(
   segments: readonly CompactionCandidate[],
   { deadBytesMin }: Pick<CompactionLimits, 'deadBytesMin'>,
 ): number {
-  const { maintenanceShare: least, maintenanceShareMax: most } = storageLimits;
-  let usualBytes = Math.max(1, deadBytesMin);
-  for (const segment of segments) usualBytes += neededBytes(segment);
-  const behind = (deadBytes(segments) / usualBytes - 1.5) / 1.5;
-  return Math.min(most, Math.max(least, least + behind * (most - least)));
+  const { maintenanceShare: shareMin, maintenanceShareMax: shareMax } = storageLimits;
+  let normalBytes = Math.max(1, deadBytesMin);
+  for (const segment of segments) normalBytes += neededBytes(segment);
+  const backlog = (deadBytes(segments) / normalBytes - 1.5) / 1.5;
+  return Math.min(shareMax, Math.max(shareMin, shareMin + backlog * (shareMax - shareMin)));
 }
 
 /** Finds the run with the highest gain, defined as freed bytes minus `weight` times kept bytes. */
-function sparsestRun(
+function findSparsestRun(
   segments: readonly CompactionCandidate[],
   limits: { readonly segmentBytesMax: number; readonly weight: number; readonly keptShareMax: number },
 ): CompactionRun | undefined {
   const { segmentBytesMax, weight } = limits;
-  const keptOfOneMax = Math.max(keptShareOfOneMax, limits.keptShareMax);
+  const segmentShareMax = Math.max(segmentKeptShareMax, limits.keptShareMax);
   let best: CompactionRun | undefined;
   let bestGain = 0;
   let keepsDrops = false;
   let cleanSequence = Number.MAX_SAFE_INTEGER;
   for (const from of segments.keys()) {
-    const before = segments[from - 1];
-    keepsDrops ||= before?.mayHoldHints === true;
-    cleanSequence = Math.min(cleanSequence, before?.cleanSequence ?? cleanSequence);
+    const previous = segments[from - 1];
+    keepsDrops ||= previous?.mayHoldHints === true;
+    cleanSequence = Math.min(cleanSequence, previous?.cleanSequence ?? cleanSequence);
     let bytes = 0;
-    let kept = overheadBytes;
-    let expired = 0;
+    let keptBytes = overheadBytes;
+    let expiredTotal = 0;
     for (let to = from; to < segments.length; to++) {
       const segment = segments[to];
       if (segment?.isEligible !== true) break;
       const keepsCollected = segment.endSequence > cleanSequence;
-      const keptOfOne =
+      const segmentKeptBytes =
         neededBytes(segment) +
         (keepsDrops ? segment.dropBytes : 0) +
         (keepsCollected ? segment.collectedBytes : 0);
       bytes += segment.bytes;
-      kept += keptOfOne;
-      if (keptOfOne > segment.bytes * keptOfOneMax || kept > segmentBytesMax) break;
+      keptBytes += segmentKeptBytes;
+      if (segmentKeptBytes > segment.bytes * segmentShareMax || keptBytes > segmentBytesMax) break;
       // The estimate of expired bytes may be too high, so it must not let several segments exceed the size limit together.
-      expired += segment.liveBytes - neededBytes(segment);
-      if (to > from && kept + expired > segmentBytesMax) break;
-      const gain = bytes - kept - weight * kept;
-      if (kept < bytes * limits.keptShareMax && gain > bestGain) {
+      expiredTotal += segment.liveBytes - neededBytes(segment);
+      if (to > from && keptBytes + expiredTotal > segmentBytesMax) break;
+      const gain = bytes - keptBytes - weight * keptBytes;
+      if (keptBytes < bytes * limits.keptShareMax && gain > bestGain) {
         best = { from, to, keepsDrops, cleanSequence };
         bestGain = gain;
       }
@@ -175,7 +175,7 @@ function neededBytes({ liveBytes, expiredBytes = 0 }: CompactionCandidate): numb
   return liveBytes - expiredBytes;
 }
 
-function smallRun(segments: readonly CompactionCandidate[], bytesMax: number): CompactionRun | undefined {
+function findSmallRun(segments: readonly CompactionCandidate[], bytesMax: number): CompactionRun | undefined {
   for (const from of segments.keys()) {
     let bytes = 0;
     let to = from;
@@ -184,7 +184,7 @@ function smallRun(segments: readonly CompactionCandidate[], bytesMax: number): C
       to++;
     }
     if (to - from >= smallSegmentsMin) {
-      return runOf(segments, from, to - 1);
+      return createRun(segments, from, to - 1);
     }
   }
   return undefined;
@@ -193,9 +193,9 @@ function smallRun(segments: readonly CompactionCandidate[], bytesMax: number): C
 /**
  * If forgotten entries take up too much of the log, picks the oldest segment that must be rewritten so that those entries can be removed.
  */
-function collectingRun(segments: readonly CompactionCandidate[]): CompactionRun | undefined {
-  const fixed = segments.findIndex((segment) => !segment.isEligible);
-  const rewritable = fixed < 0 ? segments : segments.slice(0, fixed);
+function findPurgeRun(segments: readonly CompactionCandidate[]): CompactionRun | undefined {
+  const firstIneligible = segments.findIndex((segment) => !segment.isEligible);
+  const rewritable = firstIneligible < 0 ? segments : segments.slice(0, firstIneligible);
   const collected = rewritable.reduce((sum, segment) => sum + segment.collectedBytes, 0);
   const bytes = segments.reduce((sum, segment) => sum + segment.bytes, 0);
   if (collected <= bytes * collectedShareMax) return undefined;
@@ -208,15 +208,15 @@ function collectingRun(segments: readonly CompactionCandidate[]): CompactionRun 
       cleanSequence = Math.min(cleanSequence, segment.cleanSequence);
       continue;
     }
-    const frees = segment.collectedBytes > 0 && segment.endSequence <= cleanSequence;
-    const isInTheWay = position < last && segment.cleanSequence < endSequence;
-    if (isInTheWay || frees) return runOf(segments, position, position);
+    const freesSpace = segment.collectedBytes > 0 && segment.endSequence <= cleanSequence;
+    const isBlocking = position < last && segment.cleanSequence < endSequence;
+    if (isBlocking || freesSpace) return createRun(segments, position, position);
   }
   return undefined;
 }
 
 /** Builds a run. The segments before the run determine which drops and forgotten entries must be kept. */
-export function runOf(segments: readonly CompactionCandidate[], from: number, to: number): CompactionRun {
+export function createRun(segments: readonly CompactionCandidate[], from: number, to: number): CompactionRun {
   return {
     from,
     to,
@@ -229,7 +229,7 @@ export function runOf(segments: readonly CompactionCandidate[], from: number, to
 function cleanSequenceBefore(segments: readonly CompactionCandidate[], position: number): number {
   return segments
     .slice(0, position)
-    .reduce((least, segment) => Math.min(least, segment.cleanSequence), Number.MAX_SAFE_INTEGER);
+    .reduce((lowest, segment) => Math.min(lowest, segment.cleanSequence), Number.MAX_SAFE_INTEGER);
 }
 
 function mayHoldHintsBefore(segments: readonly CompactionCandidate[], position: number): boolean {

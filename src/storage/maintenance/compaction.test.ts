@@ -40,8 +40,8 @@ async function overwrite(store: LogStore, rounds: number, keys: number): Promise
   return newest;
 }
 
-async function afterTurns(count: number): Promise<void> {
-  for (let turn = 0; turn < count; turn++) {
+async function afterTicks(count: number): Promise<void> {
+  for (let tick = 0; tick < count; tick++) {
     await new Promise<void>((resolve) => testClock.setImmediate(resolve));
   }
 }
@@ -168,12 +168,12 @@ describe('compaction', () => {
 
   test('leaves alone what was overwritten after it was copied', async () => {
     const waiting: (() => void)[] = [];
-    let isHeld = true;
+    let isStored = true;
     const clock: Clock = {
       ...testClock,
       monotonicNow: () => 0,
       startTimer: (_delayMs, callback) => {
-        if (!isHeld) return testClock.startTimer(0, callback);
+        if (!isStored) return testClock.startTimer(0, callback);
         waiting.push(callback);
         return () => undefined;
       },
@@ -185,7 +185,7 @@ describe('compaction', () => {
     while (waiting.length === 0) await new Promise<void>((resolve) => testClock.setImmediate(resolve));
     const newer = recordOf({ key: 'early', value: 'newer', wallMs: 9_000 });
     await store.merge(newer);
-    isHeld = false;
+    isStored = false;
     for (const callback of waiting) callback();
     await settled(store);
     assert.ok(store.status().compactions > 0);
@@ -319,7 +319,7 @@ describe('compaction', () => {
     for (const { key } of records) await store.merge(recordOf({ key, tombstone: true, wallMs: 2_000 }));
     await settled(store);
     assert.equal(store.status().compactions, before.compactions);
-    await store.tryDisk();
+    await store.probeDisk();
     await settled(store);
     const { compactions, logBytes } = store.status();
     assert.ok(
@@ -386,16 +386,16 @@ describe('compaction', () => {
   test('finishes repointing the index even if it is told to stop meanwhile', async () => {
     const disk = new SimDisk();
     let closing: Promise<void> | undefined;
-    let turns = 0;
+    let ticks = 0;
     const isRepointing = (): boolean => disk.paths().some((path) => /\.[2-9]\.seg$/.test(path));
     const clock: Clock = {
       ...testClock,
       setImmediate: (callback) => {
         // The result already has its name, and no checkpoint that names it has begun.
-        if (!isRepointing() || ++turns !== 2) return testClock.setImmediate(callback);
+        if (!isRepointing() || ++ticks !== 2) return testClock.setImmediate(callback);
         closing = store.close();
         // The store is told to stop only after a few event-loop ticks.
-        void afterTurns(50).then(callback);
+        void afterTicks(50).then(callback);
       },
     };
     const large = { segmentBytesMax: 200_000, compactionDeadBytesMin: 1e9 };

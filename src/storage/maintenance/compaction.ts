@@ -30,16 +30,16 @@ import { yieldToEventLoop, sleep, type Clock } from '../../ports/clock.ts';
 import type { Disk } from '../../ports/disk.ts';
 import type { Random } from '../../ports/random.ts';
 import { CompactionFile } from './compaction-file.ts';
-import type { EntryPlace } from '../log/entry-reader.ts';
+import type { EntryLocation } from '../log/entry-reader.ts';
 import { isCollectable } from '../../core/floor/tombstone-floor.ts';
-import { liveOffsets } from './live-offsets.ts';
+import { findLiveOffsets } from './live-offsets.ts';
 import type { KeySpace, LogIndex } from '../index/log-index.ts';
-import { segmentParts, segmentPartsAt, type SegmentPart } from '../log/segment-entries.ts';
+import { readEntryChunks, readEntryChunksAt, type EntryChunk } from '../log/segment-entries.ts';
 import { decodeDrop, recordKind, withPayload, type EntryView } from '../log/segment-format.ts';
 import { logDirectory, segmentPath } from '../log/segment-name.ts';
 import { Segment } from '../log/segment.ts';
 import type { TombstoneFloors } from '../floor/tombstone-floors.ts';
-import { checkStopped, WorkShare } from '../upkeep/work-share.ts';
+import { throwIfStopped, CpuThrottle } from './cpu-throttle.ts';
 import { giveBack } from '../../core/bytes/byte-pool.ts';
 
 /** A segment is "sparse" if at most this fraction of it is live. Only its live entries are read, at offsets taken from the index. */
@@ -64,7 +64,7 @@ export interface CompactionOptions {
   /** Sequence at the start of the segment after the run. */
   readonly endSequence: number;
   readonly bytesPerSecond: number;
-  /** The fraction of event loop time that the compaction may use; see `WorkShare`. */
+  /** The fraction of event loop time that the compaction may use; see `CpuThrottle`. */
   readonly share: number;
   /** Fsyncs the log, so that every entry that the index points to is durable. */
   readonly syncLog: () => Promise<void>;
@@ -79,8 +79,8 @@ export interface CompactionResult {
 }
 
 /** A chunk of entries read from an input segment, with details of that segment. */
-interface PartOfRun {
-  readonly part: SegmentPart;
+interface InputChunk {
+  readonly chunk: EntryChunk;
   readonly segment: Segment;
   /** Position of the segment in the run. */
   readonly position: number;
@@ -94,7 +94,7 @@ export async function compact(options: CompactionOptions): Promise<CompactionRes
 
 class Compaction {
   readonly #options: CompactionOptions;
-  readonly #share: WorkShare;
+  readonly #throttle: CpuThrottle;
   readonly #moves = new MoveList();
   readonly #spaces: KeySpace[] = [];
   readonly #spaceNumbers = new Map<KeySpace, number>();
@@ -107,7 +107,7 @@ class Compaction {
 
   constructor(options: CompactionOptions) {
     this.#options = options;
-    this.#share = new WorkShare(options);
+    this.#throttle = new CpuThrottle(options);
     this.#startedMs = options.clock.monotonicNow();
   }
 
@@ -137,10 +137,10 @@ class Compaction {
       index.segments.add(segment);
       await this.#replace(segment);
       // Some entries were forgotten after they had been copied, so the output contains them too.
-      const forgotten = collectedBytesOf(run) - collectedBefore;
-      const copiedAndDead = this.#movedBytes - segment.liveBytes;
-      segment.collectedBytes += this.#collectedBytes + Math.min(forgotten, copiedAndDead);
-      if (this.#dropBytes + this.#collectedBytes === 0) segment.spotlessBytes = this.#movedBytes;
+      const purgedBytes = collectedBytesOf(run) - collectedBefore;
+      const deadCopiedBytes = this.#movedBytes - segment.liveBytes;
+      segment.collectedBytes += this.#collectedBytes + Math.min(purgedBytes, deadCopiedBytes);
+      if (this.#dropBytes + this.#collectedBytes === 0) segment.fullyLiveBytes = this.#movedBytes;
       return { segment, bytesRead: this.#bytesRead };
     } catch (error) {
       // Ignore cleanup errors and report the original failure. Recovery handles any leftover files.
@@ -160,12 +160,14 @@ class Compaction {
       // Check again that the segment is sparse. An entry that was forgotten during the index scan is missing from `live`, but may have to
       // be kept.
       const offsets = this.#isSparse(position) ? live.get(segment) : undefined;
-      const parts =
+      const chunks =
         offsets === undefined
-          ? segmentParts(segment, this.#options)
-          : segmentPartsAt(segment, offsets, this.#options);
-      for await (const part of parts) {
-        await this.#share.slice(() => this.#copyPart({ part, segment, position, isNeededForReplay }, output));
+          ? readEntryChunks(segment, this.#options)
+          : readEntryChunksAt(segment, offsets, this.#options);
+      for await (const chunk of chunks) {
+        await this.#throttle.runSlice(() =>
+          this.#copyChunk({ chunk, segment, position, isNeededForReplay }, output),
+        );
         if (output.isFull) await output.flush();
         await this.#pause();
       }
@@ -180,7 +182,7 @@ class Compaction {
   #isSparse(position: number): boolean {
     const segment = this.#options.run[position];
     if (segment === undefined) return false;
-    if (!segment.damaged && segment.liveBytes > segment.end * sparseShareMax) return false;
+    if (!segment.isCorrupt && segment.liveBytes > segment.end * sparseShareMax) return false;
     if (this.#options.keepsDrops && segment.dropBytes > 0) return false;
     return !(this.#isNeededForReplay(position) && segment.collectedBytes > 0);
   }
@@ -197,8 +199,8 @@ class Compaction {
     for (const segment of sparse) entries += this.#endSequenceOf(run.indexOf(segment)) - segment.sequence;
     for (const space of index.spaces()) slots += space.keys;
     const isCheap = slots <= slotsPerEntryMax * entries;
-    if (!isCheap && !sparse.some(({ damaged }) => damaged)) return new Map();
-    return await liveOffsets(index, sparse, { share: this.#share, clock });
+    if (!isCheap && !sparse.some(({ isCorrupt }) => isCorrupt)) return new Map();
+    return await findLiveOffsets(index, sparse, { throttle: this.#throttle, clock });
   }
 
   #endSequenceOf(position: number): number {
@@ -210,16 +212,17 @@ class Compaction {
     return this.#endSequenceOf(position) > this.#options.cleanSequence;
   }
 
-  #copyPart(from: PartOfRun, output: CompactionFile): void {
-    const { part, segment, position } = from;
-    for (const [index, entry] of part.entries.entries()) {
+  #copyChunk(input: InputChunk, output: CompactionFile): void {
+    const { chunk, segment, position } = input;
+    for (const [index, entry] of chunk.entries.entries()) {
       this.#bytesRead += entry.length;
-      const place = { segment, offset: part.fileOffset + entry.start, length: entry.length };
-      const token = this.#neededToken(entry, part.bytes, place);
-      if (token === undefined && !(from.isNeededForReplay && this.#isCollected(entry, part.bytes))) continue;
-      const stub = token === undefined ? undefined : this.#stubEntry(entry, part.bytes);
-      const bytes = stub ?? part.bytes.subarray(entry.start, entry.start + entry.length);
-      const to = output.add(bytes, part.sequence + index);
+      const location = { segment, offset: chunk.fileOffset + entry.start, length: entry.length };
+      const token = this.#tokenIfNeeded(entry, chunk.bytes, location);
+      if (token === undefined && !(input.isNeededForReplay && this.#isCollected(entry, chunk.bytes)))
+        continue;
+      const stub = token === undefined ? undefined : this.#stubEntry(entry, chunk.bytes);
+      const bytes = stub ?? chunk.bytes.subarray(entry.start, entry.start + entry.length);
+      const to = output.add(bytes, chunk.sequence + index);
       if (token === undefined) {
         this.#collectedBytes += entry.length;
         continue;
@@ -227,7 +230,7 @@ class Compaction {
       if (entry.kind !== recordKind) continue;
       this.#movedBytes += bytes.length;
       const space = this.#spaceNumber(entry.spaceName);
-      this.#moves.add({ token, segment: position, space, length: bytes.length, from: place.offset, to });
+      this.#moves.add({ token, segment: position, space, length: bytes.length, from: location.offset, to });
     }
   }
 
@@ -242,13 +245,13 @@ class Compaction {
   }
 
   /** Returns the entry's token if the entry is a live record or a drop that must be kept; otherwise undefined. */
-  #neededToken(entry: EntryView, bytes: Uint8Array, place: EntryPlace): Token | undefined {
+  #tokenIfNeeded(entry: EntryView, bytes: Uint8Array, location: EntryLocation): Token | undefined {
     const { index, keepsDrops } = this.#options;
     if (entry.kind === recordKind) {
       // Read only the token. Most entries are dead, and decoding them in full would dominate the cost.
       const token = tokenOfEncoded(bytes, index.partitioner, entry.payloadStart, entry.start + entry.length);
-      const space = index.spaceHeld(entry.spaceName);
-      if (space === undefined || index.slotAt(space.table(token), token, place) < 0) return undefined;
+      const space = index.findSpace(entry.spaceName);
+      if (space === undefined || index.slotAt(space.table(token), token, location) < 0) return undefined;
       if (!space.isOwn && !space.isTree) this.#mayHoldHints = true;
       return token;
     }
@@ -272,11 +275,11 @@ class Compaction {
     const record = decodeRecord(payloadOf(entry, bytes), index.partitioner);
     const { key, token, version } = record;
     // If this version was evicted from a cache, so were all versions that it superseded.
-    if (index.cuts.isEvicted(record)) return false;
+    if (index.cutoffs.isEvicted(record)) return false;
     if (!isCollectable(version, floors.floorFor(token))) return false;
     // The entry is not needed if the key has a newer, intact version, which supersedes everything that this entry superseded.
-    const slot = index.find(index.own, key, token);
-    return slot < 0 || index.own.table(token).isDamagedAt(slot);
+    const slot = index.find(index.ownSpace, key, token);
+    return slot < 0 || index.ownSpace.table(token).isCorruptAt(slot);
   }
 
   #spaceNumber(name: string): number {
@@ -292,13 +295,13 @@ class Compaction {
   /** Sleeps as needed to stay within the rate limit. Throws if the store is closing. */
   async #pause(): Promise<void> {
     const { clock, bytesPerSecond, signal } = this.#options;
-    checkStopped(signal);
+    throwIfStopped(signal);
     const dueMs = this.#startedMs + (this.#bytesRead / bytesPerSecond) * 1_000;
     const waitMs = dueMs - clock.monotonicNow();
     // Timers are coarse, so many short sleeps would take much longer than requested.
     if (waitMs < 10) return;
     await sleep(clock, Math.ceil(waitMs), signal);
-    checkStopped(signal);
+    throwIfStopped(signal);
   }
 
   /** Points the index to the copies, and removes the run from the segment table. */
@@ -307,9 +310,9 @@ class Compaction {
     segment.sealed = true;
     segment.dropBytes = this.#dropBytes;
     segment.mayHoldHints = this.#mayHoldHints;
-    for (let next = 0; next < this.#moves.count; next += storageLimits.compactionSlotsPerTurn) {
+    for (let next = 0; next < this.#moves.count; next += storageLimits.compactionSlotsPerTick) {
       // Continue even if the store is closing. A partly updated index would point to a deleted file.
-      await this.#share.sliceToTheEnd(() => this.#repoint(next, segment));
+      await this.#throttle.runSliceUnabortable(() => this.#repoint(next, segment));
       await yieldToEventLoop(clock);
     }
     this.#moves.clear();
@@ -319,7 +322,7 @@ class Compaction {
   /** Points one batch of index slots to the output segment, starting at move number `from`. */
   #repoint(from: number, segment: Segment): void {
     const { index, run } = this.#options;
-    const end = Math.min(from + storageLimits.compactionSlotsPerTurn, this.#moves.count);
+    const end = Math.min(from + storageLimits.compactionSlotsPerTick, this.#moves.count);
     for (let next = from; next < end; next++) {
       const move = this.#moves.at(next);
       const source = run[move.segment];
@@ -332,10 +335,10 @@ class Compaction {
       const { length } = move;
       const slot = index.slotAt(table, move.token, { segment: source, offset: move.from, length });
       if (slot < 0) continue;
-      const formerLength = table.lengthAt(slot);
+      const previousLength = table.lengthAt(slot);
       table.relocate(slot, { segmentOrdinal: segment.ordinal, offset: move.to, length });
-      space.account(0, length - formerLength);
-      source.addLiveBytes(-formerLength);
+      space.adjustCounts(0, length - previousLength);
+      source.addLiveBytes(-previousLength);
       segment.addLiveBytes(length);
     }
   }
@@ -362,14 +365,14 @@ interface Move {
 }
 
 const moveWords = 7;
-const firstWords = 1_024 * moveWords;
+const initialWords = 1_024 * moveWords;
 
 /**
  * The old and new location of each copied entry. Moves are packed into one typed array, at 28 bytes each, because a segment may hold half a
  * million entries.
  */
 class MoveList {
-  #words = new Uint32Array(firstWords);
+  #words = new Uint32Array(initialWords);
   #count = 0;
 
   get count(): number {
@@ -397,7 +400,7 @@ class MoveList {
 
   clear(): void {
     giveBack(this.#words);
-    this.#words = new Uint32Array(firstWords);
+    this.#words = new Uint32Array(initialWords);
     this.#count = 0;
   }
 

@@ -14,7 +14,7 @@ import type { Segment } from '../log/segment.ts';
 import { storageLimits } from '../storage-limits.ts';
 
 export class ExpiredValues {
-  /** See `Store.followExpiryHorizon`. */
+  /** See `Store.setExpiryHorizon`. */
   horizonMs: () => number = () => 0;
   readonly #index: LogIndex;
   readonly #clock: Clock;
@@ -35,12 +35,12 @@ export class ExpiredValues {
   }
 
   /** Notes that compaction has written `segment`, with stubs for the versions that expired up to `horizonMs`. */
-  compacted(segment: Segment, horizonMs: number): void {
+  onCompacted(segment: Segment, horizonMs: number): void {
     this.#stubbedUpToMs.set(segment, horizonMs);
   }
 
   /** Whether it is time for another scan. Returns true only once per interval. */
-  takeDueScan(): boolean {
+  shouldScanNow(): boolean {
     const nowMs = this.#clock.monotonicNow();
     if (nowMs - this.#scannedAtMs < storageLimits.expiredScanMs) return false;
     this.#scannedAtMs = nowMs;
@@ -49,12 +49,12 @@ export class ExpiredValues {
 
   /** Renews the estimates from the node's own records and its hints. Visits only the blocks of the index that have expired versions. */
   async scan(signal: AbortSignal): Promise<void> {
-    const { own, hints, segments } = this.#index;
+    const { ownSpace, hints, segments } = this.#index;
     const horizonMs = this.horizonMs();
     const bytes = new WeakMap<Segment, number>();
     const count = (table: PartitionIndex, slot: number): boolean => {
       const expiresAtMs = table.expiryAt(slot);
-      const freed = table.lengthAt(slot) - storageLimits.stubEntryBytesUsual;
+      const freed = table.lengthAt(slot) - storageLimits.stubEntryBytesTypical;
       if (freed <= 0 || !isExpiredBy({ expiresAtMs }, horizonMs)) return false;
       const segment = segments.at(table.segmentAt(slot));
       if (expiresAtMs > (this.#stubbedUpToMs.get(segment) ?? 0))
@@ -62,8 +62,10 @@ export class ExpiredValues {
       return false;
     };
     const walk = new SlotWalk(this.#clock);
-    for (const table of horizonMs === 0 ? [] : [own, ...hints.values()].flatMap(({ tables }) => tables)) {
-      const skip = (from: number, to: number): number => table.skipLiving(from, to, horizonMs);
+    for (const table of horizonMs === 0
+      ? []
+      : [ownSpace, ...hints.values()].flatMap(({ tables }) => tables)) {
+      const skip = (from: number, to: number): number => table.findCollectable(from, to, horizonMs);
       await walk.visit(table, signal, (slot) => count(table, slot), skip);
     }
     this.#bytes = bytes;

@@ -17,11 +17,11 @@ import type { LogIndex } from '../index/log-index.ts';
 import type { PartitionIndex } from '../index/partition-index.ts';
 import type { EntryReader } from '../log/entry-reader.ts';
 import { storageLimits } from '../storage-limits.ts';
-import { WorkShare } from '../upkeep/work-share.ts';
+import { CpuThrottle } from './cpu-throttle.ts';
 
 export interface IndexUpgradeOptions {
   readonly index: LogIndex;
-  readonly entries: Pick<EntryReader, 'keySync'>;
+  readonly entries: Pick<EntryReader, 'readKeySync'>;
   readonly clock: Clock;
   readonly observer: Observer;
   readonly checkpoint: () => Promise<void>;
@@ -58,13 +58,13 @@ export class IndexUpgrade {
     observer.log('info', 'index.upgrading', `upgrading the index: reading ${keys} keys in the background`, {
       keys,
     });
-    const share = new WorkShare({ clock, signal: this.#stop.signal });
-    for (const table of index.own.tables) {
+    const throttle = new CpuThrottle({ clock, signal: this.#stop.signal });
+    for (const table of index.ownSpace.tables) {
       let from = table.count === 0 ? undefined : table.tokenAt(table.firstSlot());
       while (from !== undefined) {
         const start = from;
-        await share.slice(() => {
-          from = this.#completeSome(table, start);
+        await throttle.runSlice(() => {
+          from = this.#upgradeSlice(table, start);
         });
         await yieldToEventLoop(clock);
       }
@@ -77,24 +77,24 @@ export class IndexUpgrade {
   /**
    * Upgrades as many slots as fit into one event loop tick. Returns the token to resume at, since slot numbers may change between ticks.
    */
-  #completeSome(table: PartitionIndex, from: Token): Token | undefined {
-    const { sweptSlotsPerTurn, sweptSlotsPerRead } = storageLimits;
+  #upgradeSlice(table: PartitionIndex, from: Token): Token | undefined {
+    const { sweptSlotsPerTick, sweptSlotsPerRead } = storageLimits;
     let work = 0;
     for (let slot = table.seek(from); slot >= 0; slot = table.slotAfter(slot)) {
-      if (work++ >= sweptSlotsPerTurn && !table.isTokenAt(slot, from)) return table.tokenAt(slot);
+      if (work++ >= sweptSlotsPerTick && !table.isTokenAt(slot, from)) return table.tokenAt(slot);
       if (table.branchAt(slot) !== unknownBranch) continue;
       work += 2 * sweptSlotsPerRead;
-      this.#complete(table, slot);
+      this.#upgradeSlot(table, slot);
     }
     return undefined;
   }
 
   /** Upgrades one slot. If its entry is unreadable, the slot is marked as corrupt instead; a later repair then writes a complete slot. */
-  #complete(table: PartitionIndex, slot: number): void {
+  #upgradeSlot(table: PartitionIndex, slot: number): void {
     const { index, entries } = this.#options;
-    const key = entries.keySync(index.placeOf(table, slot), 0, table.tokenAt(slot));
-    if (key === undefined) return table.markDamaged(slot);
-    index.expiryOf(index.own, table, slot);
+    const key = entries.readKeySync(index.locationOf(table, slot), 0, table.tokenAt(slot));
+    if (key === undefined) return table.markCorrupt(slot);
+    index.loadExpiry(index.ownSpace, table, slot);
     table.replace(slot, { ...table.read(slot), branchOrdinal: index.branches.ordinalOf(keyBytes(key)) });
   }
 }

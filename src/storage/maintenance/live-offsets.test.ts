@@ -10,13 +10,13 @@ import { storageLimits } from '../storage-limits.ts';
 import type { Clock } from '../../ports/clock.ts';
 import { SimDisk } from '../../sim/disk/sim-disk.ts';
 import { EntryReader } from '../log/entry-reader.ts';
-import { liveOffsets } from './live-offsets.ts';
+import { findLiveOffsets } from './live-offsets.ts';
 import { LogIndex } from '../index/log-index.ts';
 import { testClock } from '../../../test/support/storage/log-store-harness-contract.ts';
 import { PartitionIndex } from '../index/partition-index.ts';
 import { Segment, SegmentTable } from '../log/segment.ts';
 import { recordOf } from '../../../test/support/storage/store-contract-records.ts';
-import { WorkShare } from '../upkeep/work-share.ts';
+import { CpuThrottle } from './cpu-throttle.ts';
 
 interface Fixture {
   readonly index: LogIndex;
@@ -33,59 +33,59 @@ async function fixture(): Promise<Fixture> {
     return segment;
   };
   const segments = [await segmentOf(1), await segmentOf(2), await segmentOf(3)] as const;
-  const reader = new EntryReader({ checksum: crc32, partitioner: murmur3, onDamage: () => undefined });
+  const reader = new EntryReader({ checksum: crc32, partitioner: murmur3, onCorruption: () => undefined });
   return { index: new LogIndex({ segments: table, reader, partitions: 4 }), segments };
 }
 
 /** Gives a key an entry of ten bytes at a place. */
-function place(index: LogIndex, space: string, key: string, segment: Segment, offset: number): void {
+function location(index: LogIndex, space: string, key: string, segment: Segment, offset: number): void {
   const record = recordOf({ key });
-  index.rememberKey(index.own, record);
+  index.cacheKey(index.ownSpace, record);
   index.applyRecord(index.space(space), record, { segment, offset, length: 10 });
 }
 
-const share = (): WorkShare => new WorkShare({ clock: testClock, signal: new AbortController().signal });
+const share = (): CpuThrottle => new CpuThrottle({ clock: testClock, signal: new AbortController().signal });
 
 test('live offsets come in order, from the given segments and every space', async () => {
   const { index, segments } = await fixture();
   const [first, second, third] = segments;
-  for (const [at, key] of ['d', 'a', 'c', 'b'].entries()) place(index, '', key, first, 100 + 10 * at);
-  place(index, 'n2', 'a', first, 40);
-  place(index, '', 'e', second, 500);
-  const walk = { share: share(), clock: testClock };
-  const found = await liveOffsets(index, [first, third], walk);
+  for (const [at, key] of ['d', 'a', 'c', 'b'].entries()) location(index, '', key, first, 100 + 10 * at);
+  location(index, 'n2', 'a', first, 40);
+  location(index, '', 'e', second, 500);
+  const walk = { throttle: share(), clock: testClock };
+  const found = await findLiveOffsets(index, [first, third], walk);
   assert.deepEqual([...found.keys()], [first, third]);
   assert.deepEqual([...(found.get(first) ?? [])], [40, 100, 110, 120, 130]);
   assert.deepEqual([...(found.get(third) ?? [])], []);
-  assert.equal((await liveOffsets(index, [], walk)).size, 0);
+  assert.equal((await findLiveOffsets(index, [], walk)).size, 0);
 });
 
 test('a walk misses no remaining key, whichever keys are added and removed during its pauses', async () => {
   const { index, segments } = await fixture();
   const [first, second] = segments;
-  const count = 4 * storageLimits.compactionSlotsSeenPerTurn;
-  for (let key = 0; key < count; key++) place(index, '', `key ${key}`, first, 10 * key);
+  const count = 4 * storageLimits.compactionScanSlotsPerTick;
+  for (let key = 0; key < count; key++) location(index, '', `key ${key}`, first, 10 * key);
   const staying = new Set(Array.from({ length: count }, (_, key) => 10 * key));
-  let turns = 0;
+  let ticks = 0;
   const clock: Pick<Clock, 'setImmediate'> = {
     setImmediate: (callback) => {
       // Slots before and after the position of the walk disappear, and other slots move.
       for (let change = 0; change < 300; change++) {
-        const gone = (turns * 300 + change) * 7;
+        const gone = (ticks * 300 + change) * 7;
         const { key, token } = recordOf({ key: `key ${gone}` });
-        const table = index.own.table(token);
-        const slot = index.find(index.own, key, token);
-        if (slot >= 0) index.removeSlot(index.own, table, slot);
+        const table = index.ownSpace.table(token);
+        const slot = index.find(index.ownSpace, key, token);
+        if (slot >= 0) index.removeSlot(index.ownSpace, table, slot);
         staying.delete(10 * gone);
-        place(index, '', `new ${turns} ${change}`, second, 10 * change);
+        location(index, '', `new ${ticks} ${change}`, second, 10 * change);
       }
-      turns++;
+      ticks++;
       queueMicrotask(callback);
     },
   };
   const found =
-    (await liveOffsets(index, [first], { share: share(), clock })).get(first) ?? new Uint32Array();
-  assert.ok(turns >= 4, `${turns} turns`);
+    (await findLiveOffsets(index, [first], { throttle: share(), clock })).get(first) ?? new Uint32Array();
+  assert.ok(ticks >= 4, `${ticks} turns`);
   for (const offset of found) staying.delete(offset);
   assert.equal(staying.size, 0, 'all that stayed was found');
   assert.deepEqual(found, Uint32Array.from(found).sort());
@@ -94,7 +94,7 @@ test('a walk misses no remaining key, whichever keys are added and removed durin
 test('a walk finishes, however many keys share one token', async () => {
   const { index, segments } = await fixture();
   const [first] = segments;
-  const table = index.own.tables[0];
+  const table = index.ownSpace.tables[0];
   assert.ok(table !== undefined);
   const one = slotEntryOf({
     tokenHigh: 5,
@@ -103,13 +103,13 @@ test('a walk finishes, however many keys share one token', async () => {
     segmentOrdinal: first.ordinal,
     length: 10,
   });
-  const count = 2 * storageLimits.compactionSlotsSeenPerTurn;
+  const count = 2 * storageLimits.compactionScanSlotsPerTick;
   const single = new PartitionIndex({ partitionBits: 2 });
   single.insert(one);
   const slot = single.dump();
   const packed = new Uint32Array(count * slot.length);
   for (let at = 0; at < packed.length; at += slot.length) packed.set(slot, at);
   table.loadSorted(packed, count);
-  const found = await liveOffsets(index, [first], { share: share(), clock: testClock });
+  const found = await findLiveOffsets(index, [first], { throttle: share(), clock: testClock });
   assert.ok((found.get(first)?.length ?? 0) >= count);
 });

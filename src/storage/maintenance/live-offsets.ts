@@ -9,40 +9,40 @@ import { yieldToEventLoop, type Clock } from '../../ports/clock.ts';
 import type { LogIndex } from '../index/log-index.ts';
 import type { PartitionIndex } from '../index/partition-index.ts';
 import type { Segment } from '../log/segment.ts';
-import type { WorkShare } from '../upkeep/work-share.ts';
+import type { CpuThrottle } from './cpu-throttle.ts';
 
 /**
  * Returns the offsets of the live entries in each given segment, in ascending order. An offset may appear twice. The segments are sealed,
  * so no entry becomes live during the scan. An entry that is superseded during the scan may or may not be included.
  */
-export async function liveOffsets(
+export async function findLiveOffsets(
   index: LogIndex,
   segments: readonly Segment[],
-  { share, clock }: { readonly share: WorkShare; readonly clock: Pick<Clock, 'setImmediate'> },
+  { throttle, clock }: { readonly throttle: CpuThrottle; readonly clock: Pick<Clock, 'setImmediate'> },
 ): Promise<ReadonlyMap<Segment, Uint32Array>> {
-  const found = new FoundOffsets(segments);
-  if (segments.length === 0) return found.sorted();
+  const collector = new OffsetCollector(segments);
+  if (segments.length === 0) return collector.sorted();
   for (const space of index.spaces()) {
     for (const table of space.tables) {
       // Slots move as keys are added and removed, so the scan resumes from a token instead of a slot number.
       let from: Token | undefined = { high: 0, low: 0 };
       while (from !== undefined) {
         const start: Token = from;
-        await share.slice(() => {
-          from = found.look(table, start);
+        await throttle.runSlice(() => {
+          from = collector.scan(table, start);
         });
-        if (found.seenThisTurn < storageLimits.compactionSlotsSeenPerTurn) continue;
-        found.seenThisTurn = 0;
+        if (collector.visitedThisTick < storageLimits.compactionScanSlotsPerTick) continue;
+        collector.visitedThisTick = 0;
         await yieldToEventLoop(clock);
       }
     }
   }
-  return found.sorted();
+  return collector.sorted();
 }
 
-class FoundOffsets {
+class OffsetCollector {
   /** Slots visited since the last event-loop tick. */
-  seenThisTurn = 0;
+  visitedThisTick = 0;
   readonly #segments: readonly Segment[];
   /** The offsets found so far, indexed by segment ordinal. */
   readonly #offsets: (OffsetList | undefined)[] = [];
@@ -56,13 +56,13 @@ class FoundOffsets {
    * Scans slots, starting at token `from`, up to the limit for one tick. Returns the token to resume at, or undefined at the end of the
    * table.
    */
-  look(table: PartitionIndex, from: Token): Token | undefined {
+  scan(table: PartitionIndex, from: Token): Token | undefined {
     let slot = table.seek(from);
     for (; slot >= 0; slot = table.slotAfter(slot)) {
       // Don't stop at the starting token, or the scan may never advance.
-      if (this.seenThisTurn >= storageLimits.compactionSlotsSeenPerTurn && !table.isTokenAt(slot, from))
+      if (this.visitedThisTick >= storageLimits.compactionScanSlotsPerTick && !table.isTokenAt(slot, from))
         break;
-      this.seenThisTurn++;
+      this.visitedThisTick++;
       this.#offsets[table.segmentAt(slot)]?.add(table.offsetAt(slot));
     }
     return slot < 0 ? undefined : table.tokenAt(slot);

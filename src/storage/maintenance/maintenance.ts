@@ -26,15 +26,15 @@ import type { Checkpointer } from './checkpointer.ts';
 import {
   dueAfterBytes,
   isCheckpointDue,
-  mayRewriteMore,
-  type CheckpointFacts,
+  canRewriteMore,
+  type CheckpointSizes,
 } from './checkpoint-schedule.ts';
 import { compact } from './compaction.ts';
 import {
   compactionShare,
   planCompaction,
-  planForRoom,
-  runOf,
+  planForFullDisk,
+  createRun,
   type CompactionCandidate,
   type CompactionRun,
 } from './compaction-plan.ts';
@@ -45,7 +45,7 @@ import type { LogReserve } from '../log/log-reserve.ts';
 import type { Segment } from '../log/segment.ts';
 import type { SpareFiles } from '../log/spare-files.ts';
 import type { TombstoneFloors } from '../floor/tombstone-floors.ts';
-import { checkStopped } from '../upkeep/work-share.ts';
+import { throwIfStopped } from './cpu-throttle.ts';
 
 export interface MaintenanceOptions {
   readonly disk: Disk;
@@ -91,7 +91,7 @@ export class Maintenance {
   #dueAfterBytes: number;
   #bytesSinceReserve = 0;
   /** The earliest monotonic time at which compaction may be retried after it has failed on a full disk. */
-  #nextRoomMs = 0;
+  #reclaimRetryAtMs = 0;
   /** The number of dead bytes that remained after the last maintenance pass. */
   #deadBytesLeft = 0;
   #isPassQueued = false;
@@ -124,12 +124,12 @@ export class Maintenance {
   }
 
   /** Counts bytes appended to the log. Starts a maintenance pass if a checkpoint may be due or a segment has been sealed. */
-  appended(bytes: number): void {
+  onAppended(bytes: number): void {
     this.#bytesSinceCheckpoint += bytes;
     this.#bytesSinceReserve += bytes;
     if (this.#bytesSinceReserve >= storageLimits.reserveStepShare * this.#options.segmentBytesMax) {
       this.#bytesSinceReserve = 0;
-      this.#enqueue(async () => void (await this.#keepReserve())).catch(() => undefined);
+      this.#enqueue(async () => void (await this.#replenishReserve())).catch(() => undefined);
     }
     if (!this.#hasSealed && this.#bytesSinceCheckpoint < this.#dueAfterBytes) return;
     this.#hasSealed = false;
@@ -137,12 +137,12 @@ export class Maintenance {
   }
 
   /**
-   * Starts a maintenance pass if enough dead bytes have accumulated. Deletes and expiries barely grow the log, so `appended` alone would not
+   * Starts a maintenance pass if enough dead bytes have accumulated. Deletes and expiries barely grow the log, so `onAppended` alone would not
    * trigger a pass for them. Call this method about once a second.
    */
   checkDeadBytes(): void {
     const { segmentBytesMax, compactionDeadBytesMin } = this.#options;
-    if (this.expired.takeDueScan()) this.#enqueue(() => this.#scanExpired()).catch(() => undefined);
+    if (this.expired.shouldScanNow()) this.#enqueue(() => this.#scanExpired()).catch(() => undefined);
     const newBytes = this.#deadBytes - this.#deadBytesLeft;
     if (newBytes >= Math.max(segmentBytesMax, compactionDeadBytesMin)) this.#queuePass();
   }
@@ -158,7 +158,7 @@ export class Maintenance {
   }
 
   /** Notes that a segment was sealed, and may now be worth compacting. The next appended batch starts a maintenance pass. */
-  sealed(): void {
+  onSealed(): void {
     this.#hasSealed = true;
   }
 
@@ -168,22 +168,22 @@ export class Maintenance {
   }
 
   /** Copies the store to a new directory. Rejects with an I/O error or `BAD_REQUEST`. */
-  backup(...[path, beforeEnd]: Parameters<Store['backup']>): Promise<void> {
+  backup(...[path, beforeFinish]: Parameters<Store['backup']>): Promise<void> {
     return this.#enqueue(async () => {
       await this.#checkpoint();
       const { disk, index, checkpointer, floors, checksum } = this.#options;
       const segments = (): readonly Segment[] => index.segments.inOrder().filter(({ end }) => end > 0);
       const { number: checkpointNumber } = checkpointer;
-      const { cuts } = index;
+      const { cutoffs } = index;
       const { name: partitioner } = index.partitioner;
       await copyStore({
         disk,
         path,
         segments,
-        beforeEnd,
+        beforeFinish,
         checkpointNumber,
         floors,
-        cuts,
+        cutoffs,
         checksum,
         partitioner,
       });
@@ -195,34 +195,34 @@ export class Maintenance {
    * This order also removes the entries that were needed only to supersede versions in older segments.
    */
   compactNow(seal: () => Promise<void>): Promise<void> {
-    return this.#enqueue(() => this.#options.spares.without(() => this.#compactAll(seal)));
+    return this.#enqueue(() => this.#options.spares.withoutSpares(() => this.#compactAll(seal)));
   }
 
   /**
    * Reclaims dead bytes on a full disk, and returns whether any were freed. Calls `seal` to seal the last segment if most of that segment
    * is dead. Never rejects; a later call retries any failed work.
    */
-  async makeRoom(seal: () => Promise<void>): Promise<boolean> {
+  async reclaimSpace(seal: () => Promise<void>): Promise<boolean> {
     const { clock, spares, reserve } = this.#options;
-    if (clock.monotonicNow() < this.#nextRoomMs) return false;
-    const [before, wasHolding] = [this.#compactions, this.#replaced.length > 0];
-    await this.#attempt('compaction of a full disk', async () => {
+    if (clock.monotonicNow() < this.#reclaimRetryAtMs) return false;
+    const [before, hadReplaced] = [this.#compactions, this.#replaced.length > 0];
+    await this.#tryTask('compaction of a full disk', async () => {
       try {
-        await this.#enqueue(() => spares.without(() => this.#freeAll(seal)));
+        await this.#enqueue(() => spares.withoutSpares(() => this.#freeAll(seal)));
       } catch (error) {
-        this.#nextRoomMs = clock.monotonicNow() + storageLimits.diskTrialPauseMs;
+        this.#reclaimRetryAtMs = clock.monotonicNow() + storageLimits.diskProbeIntervalMs;
         throw error;
       }
     });
-    const hasFreed = this.#compactions > before || (wasHolding && this.#replaced.length === 0);
-    if (!hasFreed && reserve.isLent) reserve.shareWithDeletes();
+    const hasFreed = this.#compactions > before || (hadReplaced && this.#replaced.length === 0);
+    if (!hasFreed && reserve.isInUse) reserve.shareWithDeletes();
     return hasFreed;
   }
 
   async #freeAll(seal: () => Promise<void>): Promise<void> {
     const { index, reserve, segmentBytesMax } = this.#options;
     await this.#deleteReplaced();
-    if (this.expired.takeDueScan()) await this.#scanExpired();
+    if (this.expired.shouldScanNow()) await this.#scanExpired();
     const last = index.segments.inOrder().at(-1);
     if (last?.sealed === false && last.liveBytes - this.expired.bytesIn(last) < last.end / 2) await seal();
     for (;;) {
@@ -230,17 +230,17 @@ export class Maintenance {
       // Compacting a run is sure to succeed if its output fits into the reserve. If there is no such run, try a run whose output fits into
       // one disk block, since that much space may still be free.
       const plan =
-        planForRoom(candidates, Math.min(segmentBytesMax, reserve.bytes)) ??
-        planForRoom(candidates, storageLimits.diskPageBytes);
+        planForFullDisk(candidates, Math.min(segmentBytesMax, reserve.bytes)) ??
+        planForFullDisk(candidates, storageLimits.diskPageBytes);
       if (plan === undefined) return;
       await this.#compactRun(plan);
       await this.#deleteReplaced();
     }
   }
 
-  #keepReserve(): Promise<boolean> {
+  #replenishReserve(): Promise<boolean> {
     const { index, reserve } = this.#options;
-    return reserve.keep(index.segments.bytes);
+    return reserve.replenish(index.segments.bytes);
   }
 
   async #compactAll(seal: () => Promise<void>): Promise<void> {
@@ -261,22 +261,23 @@ export class Maintenance {
     const { index, segmentBytesMax, position } = this.#options;
     const segments = index.segments.inOrder();
     const isClean = (segment: Segment): boolean =>
-      segment.isSpotless && segment.cleanSequence > 0 && this.expired.bytesIn(segment) === 0;
+      segment.isFullyLive && segment.cleanSequence > 0 && this.expired.bytesIn(segment) === 0;
     // All entries of a clean segment are live, so no entry up to the current sequence supersedes any of them.
     for (const segment of segments) if (isClean(segment)) segment.cleanSequence = position().sequence;
     const candidates = this.#candidates();
     let from = -1;
-    let kept = 0;
+    let keptBytes = 0;
     for (const [at, segment] of segments.entries()) {
       if (segment.firstId <= doneId) continue;
-      kept += segment.liveBytes;
-      const isWanted = candidates[at]?.isEligible === true && !isClean(segment);
-      if (from >= 0 && (!isWanted || kept > segmentBytesMax)) return runOf(candidates, from, at - 1);
-      if (from >= 0 || !isWanted) continue;
+      keptBytes += segment.liveBytes;
+      const shouldCompact = candidates[at]?.isEligible === true && !isClean(segment);
+      if (from >= 0 && (!shouldCompact || keptBytes > segmentBytesMax))
+        return createRun(candidates, from, at - 1);
+      if (from >= 0 || !shouldCompact) continue;
       from = at;
-      kept = segment.liveBytes;
+      keptBytes = segment.liveBytes;
     }
-    return from < 0 ? undefined : runOf(candidates, from, segments.length - 1);
+    return from < 0 ? undefined : createRun(candidates, from, segments.length - 1);
   }
 
   /** Aborts the work that can be interrupted, and waits for the rest. */
@@ -292,7 +293,7 @@ export class Maintenance {
 
   #enqueue(task: () => Promise<void>): Promise<void> {
     const result = this.#queue.then(() => {
-      checkStopped(this.#stop.signal);
+      throwIfStopped(this.#stop.signal);
       return task();
     });
     this.#queue = result.catch(() => undefined);
@@ -303,17 +304,17 @@ export class Maintenance {
     if (this.#isPassQueued || this.#stop.signal.aborted) return;
     this.#isPassQueued = true;
     // A maintenance pass reports its own failures.
-    this.#enqueue(() => this.#pass()).catch(() => undefined);
+    this.#enqueue(() => this.#runPass()).catch(() => undefined);
   }
 
-  async #pass(): Promise<void> {
+  async #runPass(): Promise<void> {
     this.#isPassQueued = false;
-    await this.#attempt('checkpoint', async () => {
+    await this.#tryTask('checkpoint', async () => {
       if (this.#isCheckpointDue()) await this.#checkpoint();
     });
     for (let isWorking = true; isWorking;) {
       isWorking = false;
-      await this.#attempt('compaction', async () => {
+      await this.#tryTask('compaction', async () => {
         isWorking = await this.#compactOnce();
       });
     }
@@ -324,11 +325,11 @@ export class Maintenance {
 
   #isCheckpointDue(): boolean {
     const { reserve, checkpointAfterBytes } = this.#options;
-    if (reserve.isLent && this.#replaced.length > 0) return true;
-    return isCheckpointDue(this.#checkpointFacts(), checkpointAfterBytes);
+    if (reserve.isInUse && this.#replaced.length > 0) return true;
+    return isCheckpointDue(this.#checkpointSizes(), checkpointAfterBytes);
   }
 
-  #checkpointFacts(): CheckpointFacts {
+  #checkpointSizes(): CheckpointSizes {
     const bytesOf = (segments: readonly Segment[]): number => segments.reduce((sum, { end }) => sum + end, 0);
     return {
       indexBytes: this.#options.checkpointer.estimateBytes(),
@@ -353,19 +354,19 @@ export class Maintenance {
     // Reset the count even if the checkpoint fails. Otherwise, on a full disk, every batch would trigger another attempt.
     this.#bytesSinceCheckpoint = 0;
     const { checkpointer, observer, reserve } = this.#options;
-    if (reserve.isLent) {
+    if (reserve.isInUse) {
       await this.#freeReplaced();
       // A checkpoint only speeds up recovery, so it must not use the space that deletes and compaction need.
-      if (!(await this.#keepReserve()))
+      if (!(await this.#replenishReserve()))
         throw new StoreError('DISK_FULL', 'there is not enough disk space to write a checkpoint');
     }
-    await this.#withRoom({ frees: false }, () => checkpointer.write());
+    await this.#retryOnFullDisk({ freesSpace: false }, () => checkpointer.write());
     observer.log('debug', 'checkpoint.written', 'wrote a checkpoint of the index', { logBytes: bytes });
-    await this.#bury();
+    await this.#recycleReplaced();
   }
 
-  async #bury(): Promise<void> {
-    await this.#options.spares.bury(this.#replaced);
+  async #recycleReplaced(): Promise<void> {
+    await this.#options.spares.recycle(this.#replaced);
     this.#replaced = [];
     // Advance `cleanSequence` only now. Until this point, a crash could have brought back the replaced files and their superseded entries.
     for (const [segment, { cleanSequence }] of this.#pending) segment.cleanSequence = cleanSequence;
@@ -379,40 +380,43 @@ export class Maintenance {
   async #freeReplaced(): Promise<boolean> {
     if (this.#replaced.length === 0) return false;
     await this.#options.checkpointer.removeAll();
-    await this.#bury();
+    await this.#recycleReplaced();
     return true;
   }
 
   /**
    * Runs `work`. Each time it fails because the disk is full, removes expendable files and retries. Gives up when no such files are left.
    */
-  async #withRoom<Result>(use: { readonly frees: boolean }, work: () => Promise<Result>): Promise<Result> {
+  async #retryOnFullDisk<Result>(
+    purpose: { readonly freesSpace: boolean },
+    work: () => Promise<Result>,
+  ): Promise<Result> {
     for (;;) {
       try {
         return await work();
       } catch (error) {
-        if (errorCodeOf(error) === 'DISK_FULL' && (await this.#giveWay(use))) continue;
-        if (this.#options.reserve.isLent) await this.#keepReserve();
+        if (errorCodeOf(error) === 'DISK_FULL' && (await this.#freeExpendable(purpose))) continue;
+        if (this.#options.reserve.isInUse) await this.#replenishReserve();
         throw error;
       }
     }
   }
 
   /**
-   * Frees disk space by removing the most expendable files. If `frees` is set, the caller's work will free space, so the reserve and the
+   * Frees disk space by removing the most expendable files. If `freesSpace` is set, the caller's work will free space, so the reserve and the
    * last checkpoint may be given up too. Returns false if nothing is left to remove.
    */
-  async #giveWay({ frees }: { readonly frees: boolean }): Promise<boolean> {
+  async #freeExpendable({ freesSpace }: { readonly freesSpace: boolean }): Promise<boolean> {
     const { spares, checkpointer, reserve } = this.#options;
-    if ((await spares.removeAll()) || (await checkpointer.keep(1)) || (await this.#freeReplaced()))
+    if ((await spares.removeAll()) || (await checkpointer.retainNewest(1)) || (await this.#freeReplaced()))
       return true;
-    return frees && ((await reserve.lendAll()) || (await checkpointer.keep(0)));
+    return freesSpace && ((await reserve.releaseAll()) || (await checkpointer.retainNewest(0)));
   }
 
   /** Compacts the best run; returns false if none is worthwhile. */
   async #compactOnce(): Promise<boolean> {
     const { index, segmentBytesMax, compactionDeadBytesMin: deadBytesMin } = this.#options;
-    const isShortOfSpace = !mayRewriteMore(this.#checkpointFacts(), index.segments.bytes);
+    const isShortOfSpace = !canRewriteMore(this.#checkpointSizes(), index.segments.bytes);
     const plan = planCompaction(this.#candidates(), { segmentBytesMax, deadBytesMin, isShortOfSpace });
     if (plan === undefined) return false;
     await this.#compactRun(plan);
@@ -459,25 +463,27 @@ export class Maintenance {
       cleanSequence: plan.cleanSequence,
       endSequence: this.#endSequence(last),
       bytesPerSecond: compactionBytesPerSecond,
-      share: reserve.isLent
+      share: reserve.isInUse
         ? storageLimits.maintenanceShareMax
         : compactionShare(this.#candidates(), { deadBytesMin: compactionDeadBytesMin }),
       signal: this.#stop.signal,
     };
-    const result = await this.#withRoom({ frees: true }, () => compact(options)).catch((error: unknown) => {
-      // Log the corruption instead of throwing. The next compaction copies just the live entries of the corrupt segment, or skips that
-      // segment.
-      const code = errorCodeOf(error);
-      if (code === 'LOG_CORRUPT' || code === 'DISK_READ_FAILED') return this.#report('compaction', error);
-      throw error;
-    });
+    const result = await this.#retryOnFullDisk({ freesSpace: true }, () => compact(options)).catch(
+      (error: unknown) => {
+        // Log the corruption instead of throwing. The next compaction copies just the live entries of the corrupt segment, or skips that
+        // segment.
+        const code = errorCodeOf(error);
+        if (code === 'LOG_CORRUPT' || code === 'DISK_READ_FAILED') return this.#report('compaction', error);
+        throw error;
+      },
+    );
     if (result === undefined) return;
     const { segment, bytesRead } = result;
     assert(
       run.every(({ liveBytes }) => liveBytes === 0),
       'expected compaction to move every live entry before its input is deleted',
     );
-    this.expired.compacted(segment, options.expiryHorizonMs);
+    this.expired.onCompacted(segment, options.expiryHorizonMs);
     segment.cleanSequence = Math.min(...run.map(({ cleanSequence }) => cleanSequence));
     const replacesHints = run.some((replaced) => this.#mayHoldHints(replaced));
     this.#pending.set(segment, { cleanSequence: sequence, replacesHints });
@@ -493,17 +499,17 @@ export class Maintenance {
     return next?.sequence ?? this.#options.position().sequence;
   }
 
-  async #attempt(what: string, work: () => Promise<void>): Promise<void> {
+  async #tryTask(taskName: string, work: () => Promise<void>): Promise<void> {
     if (this.#stop.signal.aborted) return;
     try {
       await work();
     } catch (error) {
-      if (errorCodeOf(error) !== 'STORE_CLOSED') this.#report(what, error);
+      if (errorCodeOf(error) !== 'STORE_CLOSED') this.#report(taskName, error);
     }
   }
 
-  #report(what: string, error: unknown): void {
-    this.#options.observer.log('warn', 'maintenance.failed', `${what} failed and will be retried later`, {
+  #report(taskName: string, error: unknown): void {
+    this.#options.observer.log('warn', 'maintenance.failed', `${taskName} failed and will be retried later`, {
       error: errorMessageOf(error),
     });
   }

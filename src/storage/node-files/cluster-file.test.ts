@@ -6,7 +6,7 @@ import { crc32 } from '../../core/bytes/crc32.ts';
 import type { ClusterRecord } from '../../core/ring/cluster-record.ts';
 import { endsBeforeCut } from '../../../test/support/storage/power-cut.ts';
 import { SimDisk } from '../../sim/disk/sim-disk.ts';
-import { ClusterFile, clusterFilePath, keeping, type ClusterState } from './cluster-file.ts';
+import { ClusterFile, clusterFilePath, toStoredFields, type ClusterState } from './cluster-file.ts';
 
 const open = (disk: SimDisk): Promise<ClusterFile> => ClusterFile.open(disk.session());
 const n1 = 'n1' as NodeId;
@@ -69,8 +69,8 @@ describe('the state of a cluster', () => {
     for (const text of ['', '{"format":1,"crc":"00000000","state":{"vouched":"0-2"}}\n', '{"format":1']) {
       const disk = new SimDisk();
       disk.writeNow(clusterFilePath, new TextEncoder().encode(text));
-      const { state, isDamaged } = await open(disk);
-      assert.deepEqual([state, isDamaged], [{ vouched: new Set() }, true]);
+      const { state, isCorrupt } = await open(disk);
+      assert.deepEqual([state, isCorrupt], [{ vouched: new Set() }, true]);
     }
   });
 
@@ -83,7 +83,7 @@ describe('the state of a cluster', () => {
     const record = { ...recordOf(2), level: 2 };
     await file.update((state) => ({ ...state, vote: { promised: ballot, accepted: { ballot, record } } }));
     assert.equal(formatOnDisk(), '{"format":2,', 'its vote for a later level binds this node already');
-    await file.update(() => ({ vouched: new Set([1]), ...keeping({ ...record, followsFile: true }) }));
+    await file.update(() => ({ vouched: new Set([1]), ...toStoredFields({ ...record, followsFile: true }) }));
     assert.equal(formatOnDisk(), '{"format":2,');
     assert.deepEqual((await open(disk)).state, { vouched: new Set([1]), head: { version: 2, level: 2 } });
     disk.writeNow(clusterFilePath, new TextEncoder().encode('{"format":99,"new":"field"}'));

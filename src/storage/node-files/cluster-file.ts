@@ -34,19 +34,19 @@ import { parseClusterRecord, serializeClusterRecord } from '../../core/ring/clus
 import type { Disk } from '../../ports/disk.ts';
 import { storageLimits } from '../storage-limits.ts';
 import {
-  checksumText,
-  DamagedContent,
-  readSealed,
+  checksumHex,
+  CorruptFileError,
+  readChecksummed,
   readText,
-  writeSealed,
-  type SealedFile,
-} from './sealed-file.ts';
+  writeChecksummed,
+  type ChecksummedFile,
+} from './checksummed-file.ts';
 
 export const clusterFilePath = 'cluster.json';
 /** The newest format that this version reads. */
 export const clusterFileFormat = latestLevel;
-const formerPath = 'vouched-partitions.json';
-const clusterFile: SealedFile = {
+const legacyPath = 'vouched-partitions.json';
+const clusterFile: ChecksummedFile = {
   path: clusterFilePath,
   format: clusterFileFormat,
   formatMin: firstLevel,
@@ -72,22 +72,22 @@ export class ClusterFile {
   #saved = '';
   #saving: Promise<void> = Promise.resolve();
   /** Whether the file was corrupt when opened, in which case a Paxos vote may have been lost. */
-  readonly isDamaged: boolean;
+  readonly isCorrupt: boolean;
 
-  private constructor(disk: Disk, state: ClusterState | undefined, isDamaged: boolean) {
+  private constructor(disk: Disk, state: ClusterState | undefined, isCorrupt: boolean) {
     this.#disk = disk;
     this.#state = state;
-    this.isDamaged = isDamaged;
+    this.isCorrupt = isCorrupt;
   }
 
   /** Throws `FORMAT_UNSUPPORTED` if the file has the format of a newer release. Disk errors are rethrown. */
   static async open(disk: Disk): Promise<ClusterFile> {
     try {
-      const content = await readSealed(disk, clusterFile);
-      const state = content === undefined ? await readFormer(disk) : parse(content);
+      const content = await readChecksummed(disk, clusterFile);
+      const state = content === undefined ? await readLegacy(disk) : parse(content);
       return new ClusterFile(disk, state, false);
     } catch (error) {
-      if (!(error instanceof DamagedContent)) throw error;
+      if (!(error instanceof CorruptFileError)) throw error;
       if (error.format !== undefined && error.format > clusterFileFormat) {
         const message = `${clusterFilePath} ${error.message}, and this version reads up to format ${clusterFileFormat}`;
         throw new StoreError('FORMAT_UNSUPPORTED', `${message}: start a newer version`);
@@ -111,9 +111,9 @@ export class ClusterFile {
   update(change: (state: ClusterState) => ClusterState): Promise<void> {
     const save = async (): Promise<void> => {
       const state = change(this.#state ?? { vouched: new Set() });
-      const content = contentOf(state);
+      const content = serialize(state);
       if (content !== this.#saved) {
-        await writeSealed(this.#disk, { ...clusterFile, format: formatOf(state) }, content);
+        await writeChecksummed(this.#disk, { ...clusterFile, format: requiredFormat(state) }, content);
       }
       this.#saved = content;
       this.#state = state;
@@ -125,12 +125,12 @@ export class ClusterFile {
 }
 
 /** The id of the cluster to which a data directory belongs; undefined if it has none yet. */
-export function clusterIdIn(state: ClusterState | undefined): string | undefined {
+export function clusterIdOf(state: ClusterState | undefined): string | undefined {
   return (state?.record ?? state?.head)?.id;
 }
 
 /** Converts a cluster record to the fields of `ClusterState` that store it. */
-export function keeping(record: ClusterRecord): Pick<ClusterState, 'record' | 'head'> {
+export function toStoredFields(record: ClusterRecord): Pick<ClusterState, 'record' | 'head'> {
   if (!record.followsFile) return { record };
   const { version, id, level, settings } = record;
   if (version === initialVersion) return {};
@@ -148,15 +148,15 @@ export function keeping(record: ClusterRecord): Pick<ClusterState, 'record' | 'h
  * The file format is the highest compatibility level that the node uses or has voted for. A release that does not support that level then
  * refuses to start.
  */
-function formatOf({ record, head, vote }: ClusterState): number {
+function requiredFormat({ record, head, vote }: ClusterState): number {
   const levels = [record, head, vote?.accepted?.record].map((part) => part?.level ?? firstLevel);
   return Math.max(...levels);
 }
 
-function contentOf({ vouched, record, head, vote, gone }: ClusterState): string {
+function serialize({ vouched, record, head, vote, gone }: ClusterState): string {
   const accepted = vote?.accepted;
   const fields = [
-    `"vouched":"${rangesText([...vouched].toSorted((left, right) => left - right))}"`,
+    `"vouched":"${formatRanges([...vouched].toSorted((left, right) => left - right))}"`,
     ...(record === undefined ? [] : [`"record":${serializeClusterRecord(record)}`]),
     ...(head === undefined ? [] : [`"head":${JSON.stringify(head)}`]),
     ...(vote === undefined ? [] : [`"promised":${JSON.stringify(vote.promised)}`]),
@@ -172,7 +172,7 @@ function contentOf({ vouched, record, head, vote, gone }: ClusterState): string 
 }
 
 function parse(content: string): ClusterState {
-  // The checksum matches, so `contentOf` produced this content and the cast is safe.
+  // The checksum matches, so `serialize` produced this content and the cast is safe.
   const { vouched, record, head, promised, ballot, accepted, gone } = JSON.parse(content) as {
     readonly vouched: string;
     readonly record?: unknown;
@@ -182,29 +182,29 @@ function parse(content: string): ClusterState {
     readonly accepted?: unknown;
     readonly gone?: string;
   };
-  const recordIn = (value: unknown): ClusterRecord => parseClusterRecord(JSON.stringify(value));
+  const toRecord = (value: unknown): ClusterRecord => parseClusterRecord(JSON.stringify(value));
   return {
-    vouched: partitionsIn(vouched),
-    ...(record === undefined ? {} : { record: recordIn(record) }),
+    vouched: parseRanges(vouched),
+    ...(record === undefined ? {} : { record: toRecord(record) }),
     ...(head === undefined ? {} : { head }),
     ...(promised === undefined
       ? {}
-      : { vote: { promised, ...(ballot && { accepted: { ballot, record: recordIn(accepted) } }) } }),
+      : { vote: { promised, ...(ballot && { accepted: { ballot, record: toRecord(accepted) } }) } }),
     ...(gone === undefined ? {} : { gone }),
   };
 }
 
-async function readFormer(disk: Disk): Promise<ClusterState | undefined> {
-  const text = await readText(disk, formerPath, clusterFile.bytesMax);
+async function readLegacy(disk: Disk): Promise<ClusterState | undefined> {
+  const text = await readText(disk, legacyPath, clusterFile.bytesMax);
   if (text === undefined) return undefined;
   const match = /^\{"format":1,"crc":"([0-9a-f]{8})","partitions":"([0-9,-]*)"\}\n$/.exec(text);
   const [, crc, ranges = ''] = match ?? [];
-  if (crc !== checksumText(ranges)) throw new DamagedContent('does not match its checksum');
-  return { vouched: partitionsIn(ranges) };
+  if (crc !== checksumHex(ranges)) throw new CorruptFileError('does not match its checksum');
+  return { vouched: parseRanges(ranges) };
 }
 
 /** Parses a list of ranges such as `0-84,90`. */
-function partitionsIn(ranges: string): ReadonlySet<number> {
+function parseRanges(ranges: string): ReadonlySet<number> {
   const partitions = new Set<number>();
   for (const range of ranges.split(',').filter((part) => part !== '')) {
     const [first = Number.NaN, last = first] = range.split('-').map(Number);
@@ -214,7 +214,7 @@ function partitionsIn(ranges: string): ReadonlySet<number> {
 }
 
 /** Formats ascending numbers as `0-84,90`. */
-function rangesText(partitions: readonly number[]): string {
+function formatRanges(partitions: readonly number[]): string {
   const ranges: string[] = [];
   for (let index = 0; index < partitions.length;) {
     const first = partitions[index] ?? 0;

@@ -2,7 +2,7 @@
  * `known-peers.json`: the latest known incarnation (`life`) and log length of every other member. A node's incarnation increases each time
  * it starts. This file lets a node detect a peer that restarts on an empty disk or on an old copy of its disk.
  *
- * A connection opens only after each side has saved the other side's incarnation: the handshake awaits `remember` before the first frame. A
+ * A connection opens only after each side has saved the other side's incarnation: the handshake awaits `persist` before the first frame. A
  * peer acknowledges a write only over such a connection, or after other nodes have acknowledged it. So a node that relies on an
  * acknowledgement remembers which incarnation of the peer sent it, even after a crash. If the peer returns with a disk from before that
  * incarnation, the node notices. If incarnations were saved in the background, both nodes could lose power before the save, and the peer's
@@ -26,7 +26,7 @@
  *   {"format":2,"crc":"<8 hex digits>","peers":[["n2",7,523897276,"k3f9xa",0,81233],…]}
  *
  * The fields of a peer are: node id, incarnation, random id of that incarnation, disk generation, first incarnation of that generation, and
- * number of log entries. See sealed-file.ts for the envelope.
+ * number of log entries. See checksummed-file.ts for the envelope.
  */
 
 import { isNodeId, type NodeId } from '../../core/config.ts';
@@ -37,11 +37,16 @@ import { isSameIncarnation, logEntriesMax, type IncarnationWithLog } from '../..
 import type { Disk } from '../../ports/disk.ts';
 import type { Observer } from '../../ports/observer.ts';
 import type { PeerIdentity } from '../../ports/transport.ts';
-import { DamagedContent, readSealed, writeSealed, type SealedFile } from './sealed-file.ts';
+import {
+  CorruptFileError,
+  readChecksummed,
+  writeChecksummed,
+  type ChecksummedFile,
+} from './checksummed-file.ts';
 
 export const knownPeersPath = 'known-peers.json';
 export const knownPeersFormat = 2;
-const knownPeersFile: SealedFile = {
+const knownPeersFile: ChecksummedFile = {
   path: knownPeersPath,
   format: knownPeersFormat,
   field: 'peers',
@@ -68,13 +73,13 @@ export class KnownPeers {
   #nextSave: Promise<void> | undefined;
   /** When the growth of a peer's log last triggered a save. */
   #logsSavedMs = Number.NEGATIVE_INFINITY;
-  #isUnsaved = false;
+  #hasSaveFailed = false;
 
-  private constructor(disk: Disk, observer: Observer, lives: ReadonlyMap<NodeId, IncarnationWithLog>) {
+  private constructor(disk: Disk, observer: Observer, incarnations: ReadonlyMap<NodeId, IncarnationWithLog>) {
     this.#disk = disk;
     this.#observer = observer;
-    this.#newest = new Map(lives);
-    this.#durable = lives;
+    this.#newest = new Map(incarnations);
+    this.#durable = incarnations;
   }
 
   /** Loads the known incarnations, and marks the peers that are no longer in `members` as removed. Throws if the disk can't be read. */
@@ -83,16 +88,17 @@ export class KnownPeers {
     readonly members: readonly NodeId[];
     readonly observer: Observer;
     /** Called with the former members before they are marked as removed. It may throw to abort startup. */
-    readonly onGone?: (peers: readonly NodeId[]) => void;
+    readonly onRemoved?: (peers: readonly NodeId[]) => void;
   }): Promise<KnownPeers> {
-    const { disk, members, observer, onGone } = options;
-    const lives = new Map<NodeId, IncarnationWithLog>();
-    for (const [id, incarnation, life, generation, since, entries] of await load(disk, observer)) {
-      if (isNodeId(id)) lives.set(id, { incarnation, life, log: { generation, since, entries } });
+    const { disk, members, observer, onRemoved } = options;
+    const incarnations = new Map<NodeId, IncarnationWithLog>();
+    for (const [id, incarnation, nonce, generation, since, entries] of await load(disk, observer)) {
+      if (isNodeId(id))
+        incarnations.set(id, { incarnation, life: nonce, log: { generation, since, entries } });
     }
-    const peers = new KnownPeers(disk, observer, lives);
-    onGone?.(peers.#unmarked(members).map(([id]) => id));
-    if (peers.setMembers(members)) await peers.#saveSoon();
+    const peers = new KnownPeers(disk, observer, incarnations);
+    onRemoved?.(peers.#findUnmarked(members).map(([id]) => id));
+    if (peers.setMembers(members)) await peers.#scheduleSave();
     return peers;
   }
 
@@ -101,22 +107,22 @@ export class KnownPeers {
    * discarding the oldest. The next save persists the change. If the node restarts before then, `open` marks the former members again.
    */
   setMembers(members: readonly NodeId[]): boolean {
-    const gone = [...this.#newest].filter(([id]) => !members.includes(id));
-    const unmarked = this.#unmarked(members);
+    const departed = [...this.#newest].filter(([id]) => !members.includes(id));
+    const unmarked = this.#findUnmarked(members);
     for (const [id, { incarnation, life, log }] of unmarked) {
       this.#newest.set(id, { incarnation, life, log: { ...log, entries: logEntriesMax } });
     }
-    for (const [id] of gone.slice(0, -limits.membersMax)) this.#newest.delete(id);
+    for (const [id] of departed.slice(0, -limits.membersMax)) this.#newest.delete(id);
     return unmarked.length > 0;
   }
 
   /** Former members that are not yet marked as removed. */
-  #unmarked(members: readonly NodeId[]): [NodeId, IncarnationWithLog][] {
+  #findUnmarked(members: readonly NodeId[]): [NodeId, IncarnationWithLog][] {
     return [...this.#newest].filter(([id, { log }]) => !members.includes(id) && log.entries < logEntriesMax);
   }
 
   /** The latest known incarnation of a peer, saved or about to be saved. */
-  known(peer: NodeId): IncarnationWithLog | undefined {
+  get(peer: NodeId): IncarnationWithLog | undefined {
     return this.#newest.get(peer);
   }
 
@@ -124,14 +130,19 @@ export class KnownPeers {
    * Records the incarnation of a peer, unless a later incarnation is known. Returns undefined if it is already saved. Otherwise returns a
    * `Promise` that resolves once the save has succeeded or its failure has been logged.
    */
-  remember(peer: NodeId, life: IncarnationWithLog): Promise<void> | undefined {
+  persist(peer: NodeId, incarnationId: IncarnationWithLog): Promise<void> | undefined {
     const newest = this.#newest.get(peer);
-    if (newest === undefined || life.incarnation > newest.incarnation) {
-      this.#newest.set(peer, { incarnation: life.incarnation, life: life.life, log: life.log });
+    if (newest === undefined || incarnationId.incarnation > newest.incarnation) {
+      this.#newest.set(peer, {
+        incarnation: incarnationId.incarnation,
+        life: incarnationId.life,
+        log: incarnationId.log,
+      });
     }
     const durable = this.#durable.get(peer);
-    if (durable !== undefined && isSameIncarnation(durable, this.#newest.get(peer) ?? life)) return undefined;
-    return this.#saveSoon();
+    if (durable !== undefined && isSameIncarnation(durable, this.#newest.get(peer) ?? incarnationId))
+      return undefined;
+    return this.#scheduleSave();
   }
 
   /**
@@ -146,7 +157,7 @@ export class KnownPeers {
     const isDue = nowMs - this.#logsSavedMs >= storageLimits.knownPeersSaveMs;
     if (!isDue || this.#durable.get(peer.id)?.log.entries === log.entries) return;
     this.#logsSavedMs = nowMs;
-    void this.#saveSoon();
+    void this.#scheduleSave();
   }
 
   /** Saves the log lengths that are not on disk yet. Never rejects; a failure is logged. */
@@ -154,10 +165,11 @@ export class KnownPeers {
     const isSaved = (peer: NodeId, { log }: IncarnationWithLog): boolean =>
       this.#durable.get(peer)?.log.entries === log.entries;
     await this.#saving;
-    if (![...this.#newest].every(([peer, life]) => isSaved(peer, life))) await this.#saveSoon();
+    if (![...this.#newest].every(([peer, incarnationId]) => isSaved(peer, incarnationId)))
+      await this.#scheduleSave();
   }
 
-  #saveSoon(): Promise<void> {
+  #scheduleSave(): Promise<void> {
     this.#nextSave ??= this.#saving = this.#saving.then(() => this.#save());
     return this.#nextSave;
   }
@@ -165,14 +177,14 @@ export class KnownPeers {
   /** Writes the file. Never rejects; a failure is logged. */
   async #save(): Promise<void> {
     this.#nextSave = undefined;
-    const lives = new Map(this.#newest);
+    const incarnations = new Map(this.#newest);
     try {
-      await writeSealed(this.#disk, knownPeersFile, contentOf(lives));
-      this.#durable = lives;
-      this.#isUnsaved = false;
+      await writeChecksummed(this.#disk, knownPeersFile, serialize(incarnations));
+      this.#durable = incarnations;
+      this.#hasSaveFailed = false;
     } catch (error) {
-      if (this.#isUnsaved) return;
-      this.#isUnsaved = true;
+      if (this.#hasSaveFailed) return;
+      this.#hasSaveFailed = true;
       this.#observer.log(
         'warn',
         'known-peers.unsaved',
@@ -185,11 +197,11 @@ export class KnownPeers {
 
 async function load(disk: Disk, observer: Observer): Promise<readonly PeerRow[]> {
   try {
-    const content = await readSealed(disk, knownPeersFile);
-    // The checksum matches, so `contentOf` produced this content and the cast is safe.
+    const content = await readChecksummed(disk, knownPeersFile);
+    // The checksum matches, so `serialize` produced this content and the cast is safe.
     return content === undefined ? [] : (JSON.parse(content) as readonly PeerRow[]);
   } catch (error) {
-    if (!(error instanceof DamagedContent)) throw error;
+    if (!(error instanceof CorruptFileError)) throw error;
   }
   observer.log(
     'error',
@@ -199,8 +211,8 @@ async function load(disk: Disk, observer: Observer): Promise<readonly PeerRow[]>
   return [];
 }
 
-function contentOf(lives: ReadonlyMap<NodeId, IncarnationWithLog>): string {
-  const rows = Array.from(lives, ([id, { incarnation, life, log }]): PeerRow => {
+function serialize(incarnations: ReadonlyMap<NodeId, IncarnationWithLog>): string {
+  const rows = Array.from(incarnations, ([id, { incarnation, life, log }]): PeerRow => {
     return [id, incarnation, life, log.generation, log.since, log.entries];
   });
   return JSON.stringify(rows);

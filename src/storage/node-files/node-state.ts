@@ -6,7 +6,7 @@
  * directory), so a crash leaves either the old or the new content. A corrupt file is an error and is never treated as a first start,
  * because a node that has lost its identity could issue the same version id twice.
  *
- * The format is `{"format":1,"crc":"<8 hex digits>","state":{…}}`; see sealed-file.ts.
+ * The format is `{"format":1,"crc":"<8 hex digits>","state":{…}}`; see checksummed-file.ts.
  */
 
 import type { NodeId } from '../../core/config.ts';
@@ -15,7 +15,12 @@ import { storageLimits } from '../storage-limits.ts';
 import { incarnationMax } from '../../core/ring/incarnation.ts';
 import type { Disk } from '../../ports/disk.ts';
 import type { Random } from '../../ports/random.ts';
-import { DamagedContent, readSealed, writeSealed, type SealedFile } from './sealed-file.ts';
+import {
+  CorruptFileError,
+  readChecksummed,
+  writeChecksummed,
+  type ChecksummedFile,
+} from './checksummed-file.ts';
 
 export interface NodeState {
   readonly nodeId: NodeId;
@@ -32,7 +37,7 @@ export interface NodeState {
   readonly incarnation: number;
   /** An upper bound on all timestamps that the node's clock has issued. After a restart, the clock resumes from this time. */
   readonly clockBoundWallMs: number;
-  /** An upper bound on the Paxos ballots that were promised only in memory (see `Store.promise`); 0 if there were none. */
+  /** An upper bound on the Paxos ballots that were promised only in memory (see `Store.promiseInMemory`); 0 if there were none. */
   readonly promisedUntilWallMs: number;
   /** The latest time that has been confirmed by the clocks of a majority of nodes; absent before compatibility level 5. */
   readonly confirmedWallMs?: number;
@@ -42,7 +47,7 @@ export const nodeStatePath = 'node-state.json';
 const generationAlphabet = 'abcdefghijklmnopqrstuvwxyz0123456789';
 export const nodeStateFormat = 1;
 
-const nodeStateFile: SealedFile = {
+const nodeStateFile: ChecksummedFile = {
   path: nodeStatePath,
   format: nodeStateFormat,
   field: 'state',
@@ -52,11 +57,11 @@ const nodeStateFile: SealedFile = {
 /** Reads the state; undefined if there is no file yet. Throws `LOG_CORRUPT` or `FORMAT_UNSUPPORTED`. */
 export async function loadNodeState(disk: Disk): Promise<NodeState | undefined> {
   try {
-    const content = await readSealed(disk, nodeStateFile);
+    const content = await readChecksummed(disk, nodeStateFile);
     return content === undefined ? undefined : parseState(content);
   } catch (error) {
-    if (!(error instanceof DamagedContent)) throw error;
-    if (error.format === undefined) throw damaged(`it ${error.message}`);
+    if (!(error instanceof CorruptFileError)) throw error;
+    if (error.format === undefined) throw corruptStateError(`it ${error.message}`);
     const message = `${nodeStatePath} ${error.message}; this version reads format ${nodeStateFormat}`;
     throw new StoreError('FORMAT_UNSUPPORTED', message);
   }
@@ -64,7 +69,7 @@ export async function loadNodeState(disk: Disk): Promise<NodeState | undefined> 
 
 /** Replaces the state, and resolves once the new state is durable. */
 export async function saveNodeState(disk: Disk, state: NodeState): Promise<void> {
-  await writeSealed(disk, nodeStateFile, stateText(state));
+  await writeChecksummed(disk, nodeStateFile, serializeState(state));
 }
 
 /** Returns a random generation id of six lower-case letters and digits. */
@@ -88,7 +93,7 @@ export async function beginGeneration(disk: Disk, random: Random): Promise<void>
 type OptionalField = 'generationSince' | 'promisedUntilWallMs';
 
 function parseState(content: string): NodeState {
-  // The checksum matches, so `stateText` produced this content and the cast is safe.
+  // The checksum matches, so `serializeState` produced this content and the cast is safe.
   const state = JSON.parse(content) as Omit<NodeState, OptionalField> & Partial<NodeState>;
   const { generationSince = 0, promisedUntilWallMs = 0 } = state;
   return { ...state, generationSince, promisedUntilWallMs };
@@ -98,7 +103,7 @@ function parseState(content: string): NodeState {
  * Serialises the state. compat(0.1.0): that release computes the checksum over the fields in this order. The order must therefore not
  * change, and optional fields are omitted if they are 0.
  */
-function stateText(state: NodeState): string {
+function serializeState(state: NodeState): string {
   return JSON.stringify({
     nodeId: state.nodeId,
     clusterName: state.clusterName,
@@ -112,10 +117,10 @@ function stateText(state: NodeState): string {
   });
 }
 
-function damaged(what: string): StoreError {
+function corruptStateError(problem: string): StoreError {
   return new StoreError(
     'LOG_CORRUPT',
-    `${nodeStatePath} is corrupt: ${what}. Restore it from a backup, or move the whole data ` +
+    `${nodeStatePath} is corrupt: ${problem}. Restore it from a backup, or move the whole data ` +
       'directory aside and start with an empty one. The node then recovers its data from the other replicas.',
   );
 }

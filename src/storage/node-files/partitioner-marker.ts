@@ -8,7 +8,7 @@ import type { PartitionerName } from '../../core/ring/partitioner.ts';
 import type { Disk } from '../../ports/disk.ts';
 import { logDirectory } from '../log/segment-name.ts';
 import { nodeStatePath } from './node-state.ts';
-import { publishFile } from './publish-file.ts';
+import { writeAtomically } from './atomic-write.ts';
 
 export const partitionerMarkerPath = 'partitioner-redis-slots';
 
@@ -50,5 +50,5 @@ export async function markPartitioner(disk: Disk, configured: PartitionerName | 
 
 /** Writes the marker of `redis-slots`, and resolves once it is durable. */
 export function writeMarker(disk: Disk, path: string): Promise<void> {
-  return publishFile(disk, path, () => Promise.resolve());
+  return writeAtomically(disk, path, () => Promise.resolve());
 }

@@ -9,7 +9,7 @@
 
 import { errorCodeOf } from '../../core/errors.ts';
 import type { Disk } from '../../ports/disk.ts';
-import { cutLogReserve } from '../log/log-reserve.ts';
+import { shrinkLogReserve } from '../log/log-reserve.ts';
 import { storageLimits } from '../storage-limits.ts';
 
 const reservePath = 'reserve';
@@ -21,21 +21,21 @@ const borrowedBytesMin = 256;
 
 /** Runs `write`. If the disk is full, deletes the reserve file and retries. */
 export async function withReserve(disk: Disk, write: () => Promise<void>): Promise<void> {
-  if ((await fullDiskError(write)) === undefined) return;
+  if ((await catchDiskFull(write)) === undefined) return;
   await disk.remove(reservePath);
   try {
     for (let bytes = borrowedBytesMin; ; bytes *= 2) {
-      const error = await fullDiskError(write);
+      const error = await catchDiskFull(write);
       if (error === undefined) return;
-      if (bytes > storageLimits.reserveBytes || !(await cutLogReserve(disk, bytes))) throw error;
+      if (bytes > storageLimits.reserveBytes || !(await shrinkLogReserve(disk, bytes))) throw error;
     }
   } finally {
-    await keepReserve(disk);
+    await replenishReserve(disk);
   }
 }
 
 /** Runs `write`, and returns its error if the disk is full. Throws any other error. */
-async function fullDiskError(write: () => Promise<void>): Promise<Error | undefined> {
+async function catchDiskFull(write: () => Promise<void>): Promise<Error | undefined> {
   try {
     await write();
     return undefined;
@@ -46,11 +46,11 @@ async function fullDiskError(write: () => Promise<void>): Promise<Error | undefi
 }
 
 /** Creates or refills the reserve file, as far as free disk space allows. Never rejects. */
-export async function keepReserve(disk: Disk): Promise<void> {
+export async function replenishReserve(disk: Disk): Promise<void> {
   const { reserveBytes } = storageLimits;
   try {
-    const isThere = (await disk.list('')).some(({ name }) => name === reservePath);
-    const file = await disk.open(reservePath, isThere ? 'readwrite' : 'create');
+    const exists = (await disk.list('')).some(({ name }) => name === reservePath);
+    const file = await disk.open(reservePath, exists ? 'readwrite' : 'create');
     try {
       if ((await file.size()) < reserveBytes) await file.write([new Uint8Array(reserveBytes)], 0);
     } finally {

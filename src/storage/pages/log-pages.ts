@@ -45,7 +45,7 @@ export class LogPages implements PageStore {
     const [wallMs, counter] = [readUint48(id, 0), readUint16(id, 6)];
     for (let slot = table.find(token); slot >= 0; slot = table.findNext(slot)) {
       const isSameVersion = table.wallMsAt(slot) === wallMs && table.counterAt(slot) === counter;
-      if (isSameVersion && !table.isDamagedAt(slot)) return true;
+      if (isSameVersion && !table.isCorruptAt(slot)) return true;
     }
     return false;
   }
@@ -64,20 +64,20 @@ export class LogPages implements PageStore {
   }
 
   async roots(partition: number, from: Token = { high: 0, low: 0 }): Promise<RootListing> {
-    const table = this.#options.index.own.tables[partition];
+    const table = this.#options.index.ownSpace.tables[partition];
     const tokens: Token[] = [];
     let next: Token | undefined;
     let slotsVisited = 0;
     for (let slot = table?.seek(from) ?? -1; table !== undefined && slot >= 0; slot = table.slotAfter(slot)) {
       const token = table.tokenAt(slot);
       const isFull =
-        slotsVisited++ >= storageLimits.pageSlotsPerTurn || tokens.length >= storageLimits.treeRecordsMax;
+        slotsVisited++ >= storageLimits.pageSlotsPerTick || tokens.length >= storageLimits.rangeRecordsMax;
       if (isFull && !table.isTokenAt(slot, from)) {
         next = token;
         break;
       }
       // Only a version that was written through Paxos can be the root of a tree.
-      if (table.isAgreedAt(slot) && !table.isTombstoneAt(slot)) tokens.push(token);
+      if (table.isConsensusAt(slot) && !table.isTombstoneAt(slot)) tokens.push(token);
     }
     const { records, rest } = await this.#options.merkle.readTokens(tokens, storageLimits.hintReadBytesMax);
     return {
@@ -88,16 +88,16 @@ export class LogPages implements PageStore {
 
   stored(): readonly StoredTree[] {
     return [...this.#options.index.trees].flatMap(([tree, { keys, tables }]) =>
-      keys === 0 ? [] : [{ tree, pages: keys, corruptPages: tables[0]?.damaged ?? 0 }],
+      keys === 0 ? [] : [{ tree, pages: keys, corruptPages: tables[0]?.corruptCount ?? 0 }],
     );
   }
 
   rootFingerprint(tree: TreeName): string {
     const token = parseTreeToken(tree);
-    const table = this.#options.index.own.table(token);
+    const table = this.#options.index.ownSpace.table(token);
     let state = '';
     for (let slot = table.find(token); slot >= 0; slot = table.findNext(slot)) {
-      state += ` ${table.wallMsAt(slot)} ${table.checksumAt(slot)} ${table.isDamagedAt(slot)}`;
+      state += ` ${table.wallMsAt(slot)} ${table.checksumAt(slot)} ${table.isCorruptAt(slot)}`;
     }
     return state;
   }
@@ -120,7 +120,7 @@ export class LogPages implements PageStore {
       from = found.next;
       await yieldToEventLoop(clock);
     }
-    index.forgetEmptyTree(space);
+    index.removeEmptyTree(space);
     return deleted;
   }
 
@@ -135,7 +135,7 @@ export class LogPages implements PageStore {
     let slotsVisited = 0;
     for (let slot = table.seek(from); slot >= 0; slot = table.slotAfter(slot)) {
       const token = table.tokenAt(slot);
-      if (slotsVisited++ >= storageLimits.pageSlotsPerTurn && !table.isTokenAt(slot, from))
+      if (slotsVisited++ >= storageLimits.pageSlotsPerTick && !table.isTokenAt(slot, from))
         return { tokens, next: token };
       if (!liveTokens.has(tokenToNumber(token))) tokens.push(token);
     }

@@ -20,72 +20,72 @@ export async function listFiltered(
   ranges: readonly TokenRange[],
   { filter, limit }: { readonly filter: KeyFilter; readonly limit: number },
 ): Promise<VersionPage> {
-  const { filteredSlotsPerTurn, filteredSlotsMax } = storageLimits;
+  const { filteredSlotsPerTick, filteredSlotsMax } = storageLimits;
   const { prefixes, expiringFromMs } = filter;
   const tokens = [...filter.tokens, ...prefixes.map((prefix) => index.partitioner.tokenOf(prefix))];
-  const slotFilter = (): SlotFilter => ({ branches: index.branches.selectedBy(filter), expiringFromMs });
+  const slotFilter = (): SlotFilter => ({ branches: index.branches.buildSelection(filter), expiringFromMs });
   const versions: ListedVersion[] = [];
   let selected = slotFilter();
-  let [seen, seenBeforeTurn] = [0, 0];
+  let [slotsVisited, visitedBeforeYield] = [0, 0];
   for (const { first, last } of ranges) {
-    const table = index.own.table(first);
+    const table = index.ownSpace.table(first);
     for (let from: Token | undefined = first; from !== undefined;) {
-      if (versions.length >= limit || seen >= filteredSlotsMax) return { versions, next: from };
-      if (seen - seenBeforeTurn >= filteredSlotsPerTurn) {
+      if (versions.length >= limit || slotsVisited >= filteredSlotsMax) return { versions, next: from };
+      if (slotsVisited - visitedBeforeYield >= filteredSlotsPerTick) {
         await yieldToEventLoop(clock);
-        seenBeforeTurn = seen;
+        visitedBeforeYield = slotsVisited;
         selected = slotFilter();
       }
-      const part = walk(table, { first: from, last }, { selected, tokens, limit: limit - versions.length });
-      for (const token of part.found) {
+      const result = walk(table, { first: from, last }, { selected, tokens, limit: limit - versions.length });
+      for (const token of result.found) {
         for (let slot = table.find(token); slot >= 0; slot = table.findNext(slot)) {
-          if (table.isDamagedAt(slot) || table.wallMsAt(slot) < (expiringFromMs ?? 0)) continue;
+          if (table.isCorruptAt(slot) || table.wallMsAt(slot) < (expiringFromMs ?? 0)) continue;
           versions.push(versionAt(index, table, slot, token));
         }
       }
-      seen += part.seen;
-      from = part.next;
+      slotsVisited += result.slotsVisited;
+      from = result.next;
     }
   }
   return { versions, next: undefined };
 }
 
-interface Walked {
+interface WalkResult {
   /** The matching tokens, ascending and without duplicates. There are at most `limit` of them. */
   readonly found: readonly Token[];
   /** The token at which the next walk should resume; undefined at the end of the range. */
   readonly next: Token | undefined;
-  readonly seen: number;
+  readonly slotsVisited: number;
 }
 
 /** Walks a range from its start. Visits only as many slots as the budget of one event-loop tick allows. */
 function walk(
   table: PartitionIndex,
   range: TokenRange,
-  wanted: { readonly selected: SlotFilter; readonly tokens: readonly Token[]; readonly limit: number },
-): Walked {
+  query: { readonly selected: SlotFilter; readonly tokens: readonly Token[]; readonly limit: number },
+): WalkResult {
   const start = table.seek(range.first);
-  if (start < 0) return { found: [], next: undefined, seen: 0 };
-  let end = start + storageLimits.filteredSlotsPerTurn;
+  if (start < 0) return { found: [], next: undefined, slotsVisited: 0 };
+  let end = start + storageLimits.filteredSlotsPerTick;
   // Slots with the same token are never split between two calls.
   while (table.findNext(end - 1) >= 0) end++;
-  const all: Token[] = [];
-  let slot = findSelected(table.words, { from: start, to: end }, wanted.selected);
-  for (; slot >= 0 && all.length <= wanted.limit;) {
-    all.push(table.tokenAt(slot));
+  const matches: Token[] = [];
+  let slot = findSelected(table.words, { from: start, to: end }, query.selected);
+  for (; slot >= 0 && matches.length <= query.limit;) {
+    matches.push(table.tokenAt(slot));
     while (table.findNext(slot) >= 0) slot++;
-    slot = findSelected(table.words, { from: slot + 1, to: end }, wanted.selected);
+    slot = findSelected(table.words, { from: slot + 1, to: end }, query.selected);
   }
-  const behind = slot >= 0 ? slot : table.slotAfter(end - 1);
-  const following = behind < 0 ? undefined : table.tokenAt(behind);
-  const found = [...all, ...wanted.tokens]
-    .filter((token) => isInRange(token, range) && (!following || compareTokens(token, following) < 0))
+  const nextSlot = slot >= 0 ? slot : table.slotAfter(end - 1);
+  const nextToken = nextSlot < 0 ? undefined : table.tokenAt(nextSlot);
+  const found = [...matches, ...query.tokens]
+    .filter((token) => isInRange(token, range) && (!nextToken || compareTokens(token, nextToken) < 0))
     .sort(compareTokens)
     .filter((token, at, sorted) => at === 0 || compareTokens(token, sorted[at - 1] ?? token) !== 0);
-  const next = found[wanted.limit] ?? following;
+  const next = found[query.limit] ?? nextToken;
   return {
-    found: found.slice(0, wanted.limit),
+    found: found.slice(0, query.limit),
     next: next !== undefined && compareTokens(next, range.last) <= 0 ? next : undefined,
-    seen: (behind < 0 ? table.slotCount : behind) - start,
+    slotsVisited: (nextSlot < 0 ? table.slotCount : nextSlot) - start,
   };
 }

@@ -11,17 +11,17 @@ import type { Checksum } from '../../core/bytes/crc32.ts';
 import { Fingerprints, tokenWords } from '../../core/record/fingerprint.ts';
 import { errorCodeOf, outOfRange } from '../../core/errors.ts';
 import type { SiblingKeys } from '../../core/siblings/sibling-keys.ts';
-import { mergeHeld } from '../../core/siblings/sibling-record.ts';
+import { mergeOrJoin } from '../../core/siblings/sibling-record.ts';
 import { storageLimits } from '../storage-limits.ts';
 import { rejectWith, type MaybePromise } from '../../core/async/maybe-promise.ts';
 import type { StoredRecord, VersionDigest } from '../../core/record/record.ts';
 import { allTokens, compareTokens, partitionOf, type Token, type TokenRange } from '../../core/ring/token.ts';
-import type { EntryPlace, EntryReader } from '../log/entry-reader.ts';
+import type { EntryLocation, EntryReader } from '../log/entry-reader.ts';
 import type { KeySpace, LogIndex } from '../index/log-index.ts';
 import type { LogTail } from '../log/log-tail.ts';
 import { slotWords } from '../index/index-slot.ts';
 import type { PartitionIndex } from '../index/partition-index.ts';
-import { rememberedRecord } from './remembered-record.ts';
+import { decodeCachedRecord } from './cached-record.ts';
 import type { OldestHint } from '../store.ts';
 
 /** Cached in a constant because it is on the hot path of every read. */
@@ -34,7 +34,7 @@ export class LogReader {
   readonly #checksum: Checksum;
   readonly #siblingKeys: SiblingKeys;
   /** Whether any entry was ever unreadable. While this is false, a successful read need not clear the corruption mark of its slot. */
-  #hasDamage = false;
+  #hasCorruption = false;
 
   constructor(options: {
     readonly index: LogIndex;
@@ -64,63 +64,63 @@ export class LogReader {
 
   #get(space: KeySpace, key: Uint8Array, token: Token): MaybePromise<StoredRecord | undefined> {
     const table = space.table(token);
-    const first = this.#shown(space, table, table.find(token));
+    const first = this.#firstVisibleSlot(space, table, table.find(token));
     if (first < 0) return undefined;
     // The usual case: one small entry, read synchronously.
     if (table.lengthAt(first) <= synchronousReadBytesMax && table.findNext(first) < 0) {
-      const known = this.#fromMemory(space, key, token, first);
-      if (known !== undefined) return known;
-      const record = this.#fromDisk(space, token, first);
+      const cached = this.#readFromTail(space, key, token, first);
+      if (cached !== undefined) return cached;
+      const record = this.#readFromDisk(space, token, first);
       return record.hasKey(key) ? record : undefined;
     }
-    return this.#getOneOf(space, key, token, first);
+    return this.#getFromCandidates(space, key, token, first);
   }
 
-  async #getOneOf(
+  async #getFromCandidates(
     space: KeySpace,
     key: Uint8Array,
     token: Token,
     first: number,
   ): Promise<StoredRecord | undefined> {
     const table = space.table(token);
-    const places: EntryPlace[] = [];
-    for (let slot = first; slot >= 0; slot = this.#shown(space, table, table.findNext(slot))) {
-      places.push(this.#placeOf(table, slot));
+    const locations: EntryLocation[] = [];
+    for (let slot = first; slot >= 0; slot = this.#firstVisibleSlot(space, table, table.findNext(slot))) {
+      locations.push(this.#locationOf(table, slot));
     }
     let failure: unknown;
-    for (const place of places) place.segment.pin();
+    for (const location of locations) location.segment.pin();
     try {
-      for (const place of places) {
+      for (const location of locations) {
         try {
-          const record = await this.recordAt(space, token, place);
+          const record = await this.readRecordAt(space, token, location);
           if (record.hasKey(key)) return record;
         } catch (error) {
           failure = error;
         }
       }
     } finally {
-      for (const place of places) place.segment.release();
+      for (const location of locations) location.segment.release();
     }
     if (failure !== undefined) throw failure;
     return undefined;
   }
 
   /** Rereads an unreadable key in the background. If the read succeeds, the entry is no longer marked as corrupt. */
-  lookAgain(space: KeySpace, { key, token }: StoredRecord): void {
-    this.#getAgain(space, key, token).catch(() => undefined);
+  retryRead(space: KeySpace, { key, token }: StoredRecord): void {
+    this.#getAsync(space, key, token).catch(() => undefined);
   }
 
-  /** Whether the entry at `place` fails its checksum. Returns false on an I/O error. */
-  async isCorrupt(space: KeySpace, token: Token, place: EntryPlace): Promise<boolean> {
-    this.#hasDamage = true;
-    place.segment.pin();
+  /** Whether the entry at `location` fails its checksum. Returns false on an I/O error. */
+  async isCorrupt(space: KeySpace, token: Token, location: EntryLocation): Promise<boolean> {
+    this.#hasCorruption = true;
+    location.segment.pin();
     try {
-      await this.recordAt(space, token, place);
+      await this.readRecordAt(space, token, location);
       return false;
     } catch (error) {
       return errorCodeOf(error) === 'RECORD_CORRUPT';
     } finally {
-      place.segment.release();
+      location.segment.release();
     }
   }
 
@@ -133,8 +133,8 @@ export class LogReader {
     try {
       const slot = this.#index.find(space, key, token);
       const table = space.table(token);
-      if (slot < 0 || (space.isOwn && this.#index.isGoneAt(table, slot))) return undefined;
-      if (table.isDamagedAt(slot)) return this.#getAgain(space, key, token).then((record) => record?.version);
+      if (slot < 0 || (space.isOwn && this.#index.isEvictedAt(table, slot))) return undefined;
+      if (table.isCorruptAt(slot)) return this.#getAsync(space, key, token).then((record) => record?.version);
       return this.#index.digestOf(space, table, slot);
     } catch (error) {
       return rejectWith(error);
@@ -147,9 +147,9 @@ export class LogReader {
     for (let at = 0; at < tokens.length; at += tokenWords) {
       const token = { high: (tokens[at] ?? 0) >>> 0, low: (tokens[at + 1] ?? 0) >>> 0 };
       const table = space.table(token);
-      const slot = this.#shown(space, table, table.find(token));
+      const slot = this.#firstVisibleSlot(space, table, table.find(token));
       if (slot < 0) found.addNothing();
-      else if (table.isDamagedAt(slot) || table.findNext(slot) >= 0) found.addUnsure();
+      else if (table.isCorruptAt(slot) || table.findNext(slot) >= 0) found.addUnsure();
       else found.addWords(table.words, slot * slotWords + 2);
     }
     return found;
@@ -159,13 +159,13 @@ export class LogReader {
    * Returns the first slot, from `first` onwards, that has the same token and whose version has not been evicted from a cache. Returns -1
    * if there is none.
    */
-  #shown(space: KeySpace, table: PartitionIndex, first: number): number {
+  #firstVisibleSlot(space: KeySpace, table: PartitionIndex, first: number): number {
     let slot = first;
-    while (slot >= 0 && space.isOwn && this.#index.isGoneAt(table, slot)) slot = table.findNext(slot);
+    while (slot >= 0 && space.isOwn && this.#index.isEvictedAt(table, slot)) slot = table.findNext(slot);
     return slot;
   }
 
-  async #getAgain(space: KeySpace, key: Uint8Array, token: Token): Promise<StoredRecord | undefined> {
+  async #getAsync(space: KeySpace, key: Uint8Array, token: Token): Promise<StoredRecord | undefined> {
     return await this.get(space, key, token);
   }
 
@@ -179,20 +179,20 @@ export class LogReader {
     range: TokenRange = allTokens,
   ): Promise<readonly StoredRecord[]> {
     const space = this.#index.hints.get(target);
-    return space === undefined ? [] : await this.#recordsOf(space, limit, range);
+    return space === undefined ? [] : await this.#readRecords(space, limit, range);
   }
 
   async storedPromises(limit: number): Promise<readonly StoredRecord[]> {
-    return await this.#recordsOf(this.#index.storedPromises, limit, allTokens);
+    return await this.#readRecords(this.#index.storedPromises, limit, allTokens);
   }
 
   /** Finds the first `limit` entries of a key space in a token range. */
-  #placesIn(
+  #locationsIn(
     space: KeySpace,
     limit: number,
     range: TokenRange,
-  ): readonly { readonly token: Token; readonly place: EntryPlace }[] {
-    const places: { readonly token: Token; readonly place: EntryPlace }[] = [];
+  ): readonly { readonly token: Token; readonly location: EntryLocation }[] {
+    const locations: { readonly token: Token; readonly location: EntryLocation }[] = [];
     let bytes = 0;
     const { tables } = space;
     const first = partitionOf(range.first, tables.length);
@@ -201,32 +201,33 @@ export class LogReader {
       const start = number === first ? table.seek(range.first) : table.firstSlot();
       for (let slot = start; slot >= 0; slot = table.slotAfter(slot)) {
         const token = table.tokenAt(slot);
-        if (places.length >= limit || compareTokens(token, range.last) > 0) return places;
-        const place = this.#index.placeOf(table, slot);
-        if (places.length > 0 && bytes + place.length > storageLimits.hintReadBytesMax) return places;
-        bytes += place.length;
-        places.push({ token, place });
+        if (locations.length >= limit || compareTokens(token, range.last) > 0) return locations;
+        const location = this.#index.locationOf(table, slot);
+        if (locations.length > 0 && bytes + location.length > storageLimits.hintReadBytesMax)
+          return locations;
+        bytes += location.length;
+        locations.push({ token, location });
       }
     }
-    return places;
+    return locations;
   }
 
-  async #recordsOf(space: KeySpace, limit: number, range: TokenRange): Promise<readonly StoredRecord[]> {
+  async #readRecords(space: KeySpace, limit: number, range: TokenRange): Promise<readonly StoredRecord[]> {
     const records: StoredRecord[] = [];
     let failure: unknown;
-    const places = this.#placesIn(space, limit, range);
-    for (const { place } of places) place.segment.pin();
+    const locations = this.#locationsIn(space, limit, range);
+    for (const { location } of locations) location.segment.pin();
     try {
-      for (const { token, place } of places) {
+      for (const { token, location } of locations) {
         try {
-          records.push(await this.recordAt(space, token, place));
+          records.push(await this.readRecordAt(space, token, location));
         } catch (error) {
           failure = error;
-          if (errorCodeOf(error) === 'RECORD_CORRUPT') this.#forget(space, token, place);
+          if (errorCodeOf(error) === 'RECORD_CORRUPT') this.#removeEntry(space, token, location);
         }
       }
     } finally {
-      for (const { place } of places) place.segment.release();
+      for (const { location } of locations) location.segment.release();
     }
     if (records.length === 0 && failure !== undefined) throw failure;
     return records;
@@ -235,11 +236,12 @@ export class LogReader {
   /** The newest version of a key among the hints for `target`, or among all hints if `target` is omitted. */
   async findHinted(key: Uint8Array, token: Token, target?: NodeId): Promise<StoredRecord | undefined> {
     let newest: StoredRecord | undefined;
-    for (const [holder, space] of [...this.#index.hints]) {
-      if (target !== undefined && holder !== target) continue;
+    for (const [hintTarget, space] of [...this.#index.hints]) {
+      if (target !== undefined && hintTarget !== target) continue;
       const record = await this.get(space, key, token);
       if (record !== undefined)
-        newest = newest === undefined ? record : mergeHeld(newest, record, this.#checksum, this.#siblingKeys);
+        newest =
+          newest === undefined ? record : mergeOrJoin(newest, record, this.#checksum, this.#siblingKeys);
     }
     return newest;
   }
@@ -259,56 +261,56 @@ export class LogReader {
     return oldest;
   }
 
-  #forget(space: KeySpace, token: Token, place: EntryPlace): void {
+  #removeEntry(space: KeySpace, token: Token, location: EntryLocation): void {
     const table = space.table(token);
-    const slot = this.#index.slotAt(table, token, place);
+    const slot = this.#index.slotAt(table, token, location);
     if (slot >= 0) this.#index.removeSlot(space, table, slot);
   }
 
-  #placeOf(table: PartitionIndex, slot: number): EntryPlace {
+  #locationOf(table: PartitionIndex, slot: number): EntryLocation {
     // A slot may also have been marked as corrupt by a merge, by a scrub, or before a restart.
-    if (table.isDamagedAt(slot)) this.#hasDamage = true;
-    return this.#index.placeOf(table, slot);
+    if (table.isCorruptAt(slot)) this.#hasCorruption = true;
+    return this.#index.locationOf(table, slot);
   }
 
   /** Reads a slot's record from the in-memory log tail; undefined if it is not cached there or the cache is bypassed. */
-  #fromMemory(space: KeySpace, key: Uint8Array, token: Token, slot: number): StoredRecord | undefined {
+  #readFromTail(space: KeySpace, key: Uint8Array, token: Token, slot: number): StoredRecord | undefined {
     const table = space.table(token);
     // After any corruption, reads bypass the in-memory tail.
-    if (this.#hasDamage || table.isDamagedAt(slot)) return undefined;
+    if (this.#hasCorruption || table.isCorruptAt(slot)) return undefined;
     const length = table.lengthAt(slot);
     const segment = this.#index.segments.at(table.segmentAt(slot));
     const copy = this.#tail.copy(segment, table.offsetAt(slot), length);
     if (copy === undefined) return undefined;
-    const sought = { key, token, table, slot, nameLength: space.nameBytes.length };
-    return rememberedRecord(copy, sought, this.#reader.checksum);
+    const expected = { key, token, table, slot, nameLength: space.nameBytes.length };
+    return decodeCachedRecord(copy, expected, this.#reader.checksum);
   }
 
-  #fromDisk(space: KeySpace, token: Token, slot: number): StoredRecord {
-    const place = this.#placeOf(space.table(token), slot);
+  #readFromDisk(space: KeySpace, token: Token, slot: number): StoredRecord {
+    const location = this.#locationOf(space.table(token), slot);
     try {
-      const record = this.#reader.recordSync(place, space.nameBytes.length);
-      if (this.#hasDamage) this.#index.markIntact(space, token, place);
+      const record = this.#reader.readRecordSync(location, space.nameBytes.length);
+      if (this.#hasCorruption) this.#index.markIntact(space, token, location);
       return record;
     } catch (error) {
-      this.#hasDamage = true;
-      this.#index.markDamaged(space, token, place);
+      this.#hasCorruption = true;
+      this.#index.markCorrupt(space, token, location);
       throw error;
     }
   }
 
   /**
-   * Reads and verifies the record at `place`. If it is unreadable, marks it as corrupt and rejects. The caller must have pinned the
+   * Reads and verifies the record at `location`. If it is unreadable, marks it as corrupt and rejects. The caller must have pinned the
    * segment.
    */
-  async recordAt(space: KeySpace, token: Token, place: EntryPlace): Promise<StoredRecord> {
+  async readRecordAt(space: KeySpace, token: Token, location: EntryLocation): Promise<StoredRecord> {
     try {
-      const record = await this.#reader.record(place, space.nameBytes.length);
-      if (this.#hasDamage) this.#index.markIntact(space, token, place);
+      const record = await this.#reader.readRecord(location, space.nameBytes.length);
+      if (this.#hasCorruption) this.#index.markIntact(space, token, location);
       return record;
     } catch (error) {
-      this.#hasDamage = true;
-      this.#index.markDamaged(space, token, place);
+      this.#hasCorruption = true;
+      this.#index.markCorrupt(space, token, location);
       throw error;
     }
   }

@@ -18,22 +18,22 @@ import type { EntryReader } from '../log/entry-reader.ts';
 import { entryHeaderBytes } from '../log/segment-format.ts';
 import type { LogIndex } from '../index/log-index.ts';
 import type { PartitionIndex } from '../index/partition-index.ts';
-import type { PlacedToken, PlaceReader } from './place-reader.ts';
-import type { DamagedVersion, ListedVersion, RecordPage, VersionPage } from '../store.ts';
+import type { LocatedToken, BatchReader } from './batch-reader.ts';
+import type { CorruptVersion, ListedVersion, RecordPage, VersionPage } from '../store.ts';
 
 /** Visits all slots of one token synchronously; returns false to stop the walk before the next token. */
 type TokenVisitor = (table: PartitionIndex, first: number, token: Token) => boolean;
 
 export class MerkleReader {
   readonly #index: LogIndex;
-  readonly #entries: Pick<EntryReader, 'keySync'>;
-  readonly #batchReader: PlaceReader;
+  readonly #entries: Pick<EntryReader, 'readKeySync'>;
+  readonly #batchReader: BatchReader;
   readonly #clock: Clock;
 
   constructor(options: {
     readonly index: LogIndex;
-    readonly entries: Pick<EntryReader, 'keySync'>;
-    readonly batchReader: PlaceReader;
+    readonly entries: Pick<EntryReader, 'readKeySync'>;
+    readonly batchReader: BatchReader;
     readonly clock: Clock;
   }) {
     this.#index = options.index;
@@ -43,9 +43,9 @@ export class MerkleReader {
   }
 
   partitionHash(partition: number): RangeHash {
-    const table = this.#index.own.tables[partition];
+    const table = this.#index.ownSpace.tables[partition];
     if (table === undefined) throw badRequest(`partition ${partition} does not exist`);
-    return table.sum;
+    return table.hash;
   }
 
   async hashRanges(ranges: readonly TokenRange[], upToMs: number): Promise<readonly RangeHash[]> {
@@ -56,10 +56,10 @@ export class MerkleReader {
       budget.slots = limits.merkleSlotsPerSlice;
     };
     for (const range of ranges) {
-      const tableHash = this.#exactTable(range)?.sumUpTo(upToMs, storageLimits.recentSlotsMax);
+      const tableHash = this.#exactTable(range)?.hashUpTo(upToMs, storageLimits.recentSlotsMax);
       if (tableHash !== undefined) {
-        hashes.push(tableHash.sum);
-        budget.slots -= tableHash.seen;
+        hashes.push(tableHash.hash);
+        budget.slots -= tableHash.slotsVisited;
         if (budget.slots < 0) await yieldAndRefill();
         continue;
       }
@@ -85,7 +85,7 @@ export class MerkleReader {
     const next = this.#walk(range, (table, first, token) => {
       const tokenEntries: ListedVersion[] = [];
       for (let slot = first; slot >= 0; slot = table.findNext(slot)) {
-        if (!table.isDamagedAt(slot)) tokenEntries.push(versionAt(this.#index, table, slot, token));
+        if (!table.isCorruptAt(slot)) tokenEntries.push(versionAt(this.#index, table, slot, token));
       }
       if (versions.length > 0 && versions.length + tokenEntries.length > countMax) return false;
       versions.push(...tokenEntries);
@@ -94,16 +94,16 @@ export class MerkleReader {
     return { versions, next };
   }
 
-  listDamaged(range: TokenRange, limit: number): DamagedVersion[] {
-    const found: DamagedVersion[] = [];
+  listCorrupt(range: TokenRange, limit: number): CorruptVersion[] {
+    const found: CorruptVersion[] = [];
     const { recoveries } = this.#index;
     for (const { table, first } of this.#tablesOf(range)) {
-      if (table.damaged === 0) continue;
+      if (table.corruptCount === 0) continue;
       for (let slot = first; slot >= 0 && found.length < limit; slot = table.slotAfter(slot)) {
         const token = table.tokenAt(slot);
         if (compareTokens(token, range.last) > 0) break;
-        if (!table.isDamagedAt(slot)) continue;
-        const key = this.#entries.keySync(this.#index.placeOf(table, slot), 0, token);
+        if (!table.isCorruptAt(slot)) continue;
+        const key = this.#entries.readKeySync(this.#index.locationOf(table, slot), 0, token);
         found.push({ ...versionAt(this.#index, table, slot, token), recoveries, key });
       }
     }
@@ -111,25 +111,25 @@ export class MerkleReader {
   }
 
   async readRange(range: TokenRange, bytesMax: number): Promise<RecordPage> {
-    const found: PlacedToken[] = [];
+    const found: LocatedToken[] = [];
     let bytes = 0;
     const next = this.#walk(range, (table, first, token) => {
       const addedBytes = this.#collectToken(found, table, first, { token, bytesLeft: bytesMax - bytes });
       bytes += addedBytes ?? 0;
       return addedBytes !== undefined;
     });
-    return { records: await this.#batchReader.read(this.#index.own, found), next };
+    return { records: await this.#batchReader.read(this.#index.ownSpace, found), next };
   }
 
   async readTokens(
     tokens: readonly Token[],
     bytesMax: number,
   ): Promise<{ readonly records: readonly StoredRecord[]; readonly rest: readonly Token[] }> {
-    const found: PlacedToken[] = [];
+    const found: LocatedToken[] = [];
     let bytes = 0;
     let consumed = 0;
     for (const token of tokens) {
-      const table = this.#index.own.table(token);
+      const table = this.#index.ownSpace.table(token);
       const addedBytes = this.#collectToken(found, table, table.find(token), {
         token,
         bytesLeft: bytesMax - bytes,
@@ -138,12 +138,15 @@ export class MerkleReader {
       bytes += addedBytes;
       consumed++;
     }
-    return { records: await this.#batchReader.read(this.#index.own, found), rest: tokens.slice(consumed) };
+    return {
+      records: await this.#batchReader.read(this.#index.ownSpace, found),
+      rest: tokens.slice(consumed),
+    };
   }
 
   /** The index table of a partition, if `range` covers exactly that partition; otherwise undefined. */
   #exactTable(range: TokenRange): PartitionIndex | undefined {
-    const { tables } = this.#index.own;
+    const { tables } = this.#index.ownSpace;
     const partition = partitionOf(range.first, tables.length);
     const { first, last } = merkleRange(merkleRoot(partition), tables.length);
     const isExact = compareTokens(first, range.first) === 0 && compareTokens(last, range.last) === 0;
@@ -155,21 +158,21 @@ export class MerkleReader {
    * records would exceed `bytesLeft` bytes or the page's record limit, appends nothing and returns undefined.
    */
   #collectToken(
-    found: PlacedToken[],
+    found: LocatedToken[],
     table: PartitionIndex,
     first: number,
     options: { readonly token: Token; readonly bytesLeft: number },
   ): number | undefined {
     const { token, bytesLeft } = options;
-    const tokenEntries: PlacedToken[] = [];
+    const tokenEntries: LocatedToken[] = [];
     let bytes = 0;
     for (let slot = first; slot >= 0; slot = table.findNext(slot)) {
       // Include entries that are marked as corrupt, since the read error may have been transient.
-      const place = this.#index.placeOf(table, slot);
-      tokenEntries.push({ token, place });
-      bytes += place.length - entryHeaderBytes;
+      const location = this.#index.locationOf(table, slot);
+      tokenEntries.push({ token, location });
+      bytes += location.length - entryHeaderBytes;
     }
-    const isFull = bytes > bytesLeft || found.length + tokenEntries.length > storageLimits.treeRecordsMax;
+    const isFull = bytes > bytesLeft || found.length + tokenEntries.length > storageLimits.rangeRecordsMax;
     if (found.length > 0 && isFull) return undefined;
     found.push(...tokenEntries);
     return bytes;
@@ -192,7 +195,7 @@ export class MerkleReader {
 
   /** The tables that a range covers, each with its first slot in the range. */
   *#tablesOf(range: TokenRange): Generator<{ readonly table: PartitionIndex; readonly first: number }> {
-    const { tables } = this.#index.own;
+    const { tables } = this.#index.ownSpace;
     const firstPartition = partitionOf(range.first, tables.length);
     const lastPartition = partitionOf(range.last, tables.length);
     for (let partition = firstPartition; partition <= lastPartition; partition++) {
@@ -223,7 +226,7 @@ export function versionAt(
     counter: table.counterAt(slot),
     checksum: table.checksumAt(slot),
     tombstone: table.isTombstoneAt(slot),
-    expires: table.expiresAt(slot),
+    expires: table.hasExpiryAt(slot),
     hasSiblings: actors.at(table.actorAt(slot)) === joinedActor,
   };
 }

@@ -30,28 +30,28 @@ export interface ScanOptions {
 
 /** Reads one page. Unreadable entries are omitted, and reported separately as corruption. */
 export function scanPage(index: LogIndex, reader: EntryReader, options: ScanOptions): ScanPage {
-  const { tables } = index.own;
+  const { tables } = index.ownSpace;
   const limit = Math.max(1, Math.min(options.limit, storageLimits.scanPageMax));
   const entries: ScanEntry[] = [];
   let position = options.after === undefined ? undefined : parseCursor(options.after);
-  let resumed = position;
+  let resumeFrom = position;
   let partition = options.partition ?? 0;
   if (position !== undefined && options.partition === undefined) {
     partition = partitionOf(position.token, tables.length);
   }
   const end = options.partition === undefined ? tables.length : partition + 1;
-  let walked = 0;
+  let visited = 0;
   for (; partition < end; partition++) {
     const table = tables[partition];
     if (table === undefined) break;
-    let slot = resumed === undefined ? table.firstSlot() : slotBehind(table, resumed);
-    resumed = undefined;
+    let slot = resumeFrom === undefined ? table.firstSlot() : slotAfterPosition(table, resumeFrom);
+    resumeFrom = undefined;
     for (; slot >= 0; slot = table.slotAfter(slot)) {
-      if (walked === limit && position !== undefined) return { entries, next: formatCursor(position) };
-      walked++;
+      if (visited === limit && position !== undefined) return { entries, next: formatCursor(position) };
+      visited++;
       const token = table.tokenAt(slot);
-      const isSame = position?.token.high === token.high && position.token.low === token.low;
-      position = { token, passed: isSame ? (position?.passed ?? 0) + 1 : 1 };
+      const isSameToken = position?.token.high === token.high && position.token.low === token.low;
+      position = { token, passed: isSameToken ? (position?.passed ?? 0) + 1 : 1 };
       const entry = entryAt(index, reader, table, slot, token);
       if (entry !== undefined) entries.push(entry);
     }
@@ -66,22 +66,22 @@ function entryAt(
   slot: number,
   token: Token,
 ): ScanEntry | undefined {
-  const place = index.placeOf(table, slot);
-  const key = reader.keySync(place, 0, token);
+  const location = index.locationOf(table, slot);
+  const key = reader.readKeySync(location, 0, token);
   if (key === undefined) {
-    table.markDamaged(slot);
+    table.markCorrupt(slot);
     return undefined;
   }
   try {
-    const digest = index.digestOf(index.own, table, slot);
-    return { key, token, digest, recordBytes: place.length - entryHeaderBytes };
+    const digest = index.digestOf(index.ownSpace, table, slot);
+    return { key, token, digest, recordBytes: location.length - entryHeaderBytes };
   } catch (error) {
     if (errorCodeOf(error) === 'RECORD_CORRUPT') return undefined;
     throw error;
   }
 }
 
-function slotBehind(table: PartitionIndex, position: Position): number {
+function slotAfterPosition(table: PartitionIndex, position: Position): number {
   let slot = table.seek(position.token);
   for (let passed = 0; passed < position.passed && slot >= 0; passed++) {
     if (!table.isTokenAt(slot, position.token)) break;

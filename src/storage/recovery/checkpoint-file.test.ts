@@ -46,14 +46,14 @@ const segment: CheckpointSegment = {
   cleanSequence: 2 ** 40 + 5,
   sealed: true,
   mayHoldHints: false,
-  damaged: true,
+  isCorrupt: true,
 };
 
 const tail: CheckpointTail = {
   actors: ['n1.k3f9xa', 'n2.q8'],
   branches: [Uint8Array.of(0xff, 0x2f), new Uint8Array(255)],
-  segments: [segment, { ...segment, ordinal: 65_535, sealed: false, mayHoldHints: true, damaged: false }],
-  hasLost: true,
+  segments: [segment, { ...segment, ordinal: 65_535, sealed: false, mayHoldHints: true, isCorrupt: false }],
+  hasDataLoss: true,
 };
 
 function tableOf(spaceName: string, table: number, slots: number): CheckpointTable {
@@ -143,7 +143,7 @@ test('tables of any size come back, however they fall into sections', async () =
 });
 
 test('an empty index has a checkpoint too', async () => {
-  const nothing = { actors: [], branches: [], segments: [], hasLost: false };
+  const nothing = { actors: [], branches: [], segments: [], hasDataLoss: false };
   const { disk } = await written([], nothing);
   const { result, tables } = await load(disk);
   assert.equal(result.kind, 'loaded');
@@ -155,7 +155,7 @@ test('more actors and segments than one section holds come back in order', async
     branches: Array.from({ length: 2_000 }, (_, number) => new Uint8Array(200).fill(number)),
     actors: Array.from({ length: 1_500 }, (_, index) => `n${index}.${'x'.repeat(200)}`),
     segments: Array.from({ length: 5_000 }, (_, index) => ({ ...segment, ordinal: index, batchMark: index })),
-    hasLost: false,
+    hasDataLoss: false,
   };
   const { disk } = await written(smallTables, many);
   const { result } = await load(disk);
@@ -227,7 +227,7 @@ test('a table that claims more slots than the file could hold is not allocated',
 
 test('sections in another order, of another kind or in another number are rejected', async () => {
   const table = tableOf('', 0, 2);
-  const counts = { slots: 0, actors: 0, segments: 0, hasLost: false };
+  const counts = { slots: 0, actors: 0, segments: 0, hasDataLoss: false };
   const part = (writer: SectionWriter, slot: number): void =>
     writePart(writer.reserve(2, partOverheadBytes(table) + slotBytes), table, slot, slot + 1);
   const cases: readonly [RegExp, (writer: SectionWriter) => void][] = [

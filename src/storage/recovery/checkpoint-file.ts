@@ -39,7 +39,7 @@ import {
   type TailCounts,
 } from './checkpoint-records.ts';
 import { resizeSlots, slotWords } from '../index/index-slot.ts';
-import { publishFile } from '../node-files/publish-file.ts';
+import { writeAtomically } from '../node-files/atomic-write.ts';
 import { readSections, SectionWriter } from './section-file.ts';
 
 export const snapshotDirectory = 'snapshot';
@@ -58,8 +58,8 @@ type TableVisitor = (table: CheckpointTable) => void | Promise<void>;
 
 export const checkpointFormat = { magic: 0x4d44434b, format: 3 };
 /** compat(0.2.0): the checkpoint format of that release. */
-export const formerCheckpointFormat = 2;
-const formerSlotWords = 8;
+export const legacyCheckpointFormat = 2;
+const legacySlotWords = 8;
 const headKind = 1;
 const partKind = 2;
 const actorKind = 3;
@@ -99,9 +99,9 @@ export async function writeCheckpoint(
   },
 ): Promise<number> {
   const { checksum, format } = options;
-  const width = widthIn(format);
+  const width = slotWidth(format);
   let bytes = 0;
-  await publishFile(disk, checkpointPath(options.head.number), async (file) => {
+  await writeAtomically(disk, checkpointPath(options.head.number), async (file) => {
     const writer = new SectionWriter({ file, checksum, format: { ...checkpointFormat, format } });
     writer.append(headKind, encoded(headField, options.head));
     let slots = 0;
@@ -112,12 +112,12 @@ export async function writeCheckpoint(
       await writeTable(writer, { ...table, words }, width);
       if (words !== table.words) giveBack(words);
     }
-    const { actors, branches, segments, hasLost } = await options.finish();
+    const { actors, branches, segments, hasDataLoss } = await options.finish();
     for (const actor of actors) writer.append(actorKind, encoded(actorField, actor));
-    if (format > formerCheckpointFormat)
+    if (format > legacyCheckpointFormat)
       for (const name of branches) writer.append(branchKind, encoded(branchField, name));
     for (const segment of segments) writer.append(segmentKind, encoded(segmentField, segment));
-    const counts = { slots, actors: actors.length, segments: segments.length, hasLost };
+    const counts = { slots, actors: actors.length, segments: segments.length, hasDataLoss };
     writer.append(tailKind, encoded(tailField, counts));
     bytes = await writer.finish();
   });
@@ -138,8 +138,8 @@ export async function loadCheckpoint(
   const sections = await readSections(disk, path, {
     checksum: options.checksum,
     format: checkpointFormat,
-    formatMin: formerCheckpointFormat,
-    visit: (...section) => reader.section(...section),
+    formatMin: legacyCheckpointFormat,
+    visit: (...section) => reader.readSection(...section),
   });
   if (sections.kind === 'rejected') return sections;
   const { head, tail, format } = reader;
@@ -156,8 +156,8 @@ export async function loadCheckpoint(
 }
 
 /** The number of 32-bit words per index slot in the given checkpoint format. */
-function widthIn(format: number): number {
-  return format === formerCheckpointFormat ? formerSlotWords : slotWords;
+function slotWidth(format: number): number {
+  return format === legacyCheckpointFormat ? legacySlotWords : slotWords;
 }
 
 /** Splits a table across sections. Each full section is written to disk before the next is filled. */
@@ -165,9 +165,10 @@ async function writeTable(writer: SectionWriter, table: CheckpointTable, width: 
   const overhead = partOverheadBytes(table);
   const [slots, slotBytes] = [table.words.length / width, 4 * width];
   for (let start = 0; start < slots;) {
-    const room = Math.floor((writer.roomFor(partKind) - overhead) / slotBytes);
-    const most = room > 0 ? room : Math.floor((storageLimits.sectionBytesMax - overhead) / slotBytes);
-    const end = Math.min(slots, start + most);
+    const slotsLeft = Math.floor((writer.bytesLeftFor(partKind) - overhead) / slotBytes);
+    const slotsMax =
+      slotsLeft > 0 ? slotsLeft : Math.floor((storageLimits.sectionBytesMax - overhead) / slotBytes);
+    const end = Math.min(slots, start + slotsMax);
     writePart(writer.reserve(partKind, overhead + (end - start) * slotBytes), table, start, end, width);
     start = end;
     await writer.drain();
@@ -192,17 +193,17 @@ class CheckpointReader {
     this.#visit = visit;
   }
 
-  async section(kind: number, payload: Uint8Array, bytesLeft: number, format: number): Promise<void> {
+  async readSection(kind: number, payload: Uint8Array, bytesLeft: number, format: number): Promise<void> {
     this.format = format;
     if ((this.head === undefined) !== (kind === headKind) || this.tail !== undefined) {
       throw malformed(`section kind ${kind} is out of order`);
     }
-    const reader = new FieldReader(payload, 0, (fault) => malformed(`a section ${fault}`));
+    const reader = new FieldReader(payload, 0, (problem) => malformed(`a section ${problem}`));
     if (kind === headKind) this.head = headField.read(reader);
     else if (kind === tailKind) this.#readTail(tailField.read(reader));
     while (reader.restBytes > 0) {
       if (kind === partKind)
-        await this.#readPart(decodePart(reader, widthIn(format)), payload.length + bytesLeft);
+        await this.#readPart(decodePart(reader, slotWidth(format)), payload.length + bytesLeft);
       else if (kind === actorKind) this.#actors.push(actorField.read(reader));
       else if (kind === branchKind) this.#branches.push(branchField.read(reader));
       else if (kind === segmentKind) this.#segments.push(segmentField.read(reader));
@@ -212,9 +213,9 @@ class CheckpointReader {
 
   async #readPart(part: TablePart, bytesMax: number): Promise<void> {
     this.#table ??= this.#newTable(part, bytesMax);
-    const [table, width] = [this.#table, widthIn(this.format)];
-    const filled = this.#filled + part.slotsHere;
-    const isNext = table.spaceName === part.spaceName && table.table === part.table && part.slotsHere > 0;
+    const [table, width] = [this.#table, slotWidth(this.format)];
+    const filled = this.#filled + part.slotsInPart;
+    const isNext = table.spaceName === part.spaceName && table.table === part.table && part.slotsInPart > 0;
     if (!isNext || filled * width > table.words.length) {
       throw malformed(`a part of table ${part.table} does not follow on from the previous part`);
     }
@@ -231,7 +232,7 @@ class CheckpointReader {
 
   #newTable(part: TablePart, bytesMax: number): CheckpointTable {
     const { spaceName, table, slotsInTable } = part;
-    const width = widthIn(this.format);
+    const width = slotWidth(this.format);
     if (4 * slotsInTable * width > bytesMax) {
       throw malformed(`table ${table} declares ${slotsInTable} slots, which would be longer than the file`);
     }
@@ -252,11 +253,11 @@ class CheckpointReader {
       actors: this.#actors,
       branches: this.#branches,
       segments: this.#segments,
-      hasLost: counts.hasLost,
+      hasDataLoss: counts.hasDataLoss,
     };
   }
 }
 
-function malformed(what: string): StoreError {
-  return new StoreError('LOG_CORRUPT', what);
+function malformed(problem: string): StoreError {
+  return new StoreError('LOG_CORRUPT', problem);
 }

@@ -62,7 +62,7 @@ export interface CheckpointTail {
   readonly branches: readonly Uint8Array[];
   /** Every segment file that a slot may point to, or that replay needs. */
   readonly segments: readonly CheckpointSegment[];
-  readonly hasLost: boolean;
+  readonly hasDataLoss: boolean;
 }
 
 export interface CheckpointSegment {
@@ -80,7 +80,7 @@ export interface CheckpointSegment {
   readonly cleanSequence: number;
   readonly sealed: boolean;
   readonly mayHoldHints: boolean;
-  readonly damaged: boolean;
+  readonly isCorrupt: boolean;
 }
 
 /** The slots of one index table, packed by `PartitionIndex.dump`. */
@@ -97,7 +97,7 @@ export interface TablePart {
   readonly spaceName: string;
   readonly table: number;
   readonly slotsInTable: number;
-  readonly slotsHere: number;
+  readonly slotsInPart: number;
   /** The packed slots, as a view into the section's buffer. */
   readonly slots: Uint8Array;
 }
@@ -154,17 +154,17 @@ export function writePart(
 }
 
 export function decodePart(reader: FieldReader, width: number): TablePart {
-  const [table, slotsInTable, slotsHere] = [reader.uint32(), reader.uint32(), reader.uint32()];
+  const [table, slotsInTable, slotsInPart] = [reader.uint32(), reader.uint32(), reader.uint32()];
   const nameLength = reader.uint8();
   reader.skip(3);
   const spaceName = reader.ascii(nameLength);
-  return { spaceName, table, slotsInTable, slotsHere, slots: reader.bytes(4 * slotsHere * width) };
+  return { spaceName, table, slotsInTable, slotsInPart, slots: reader.bytes(4 * slotsInPart * width) };
 }
 
 export const actorField = shortText;
 export const branchField = shortBytes;
 
-type Flags = 'sealed' | 'mayHoldHints' | 'damaged';
+type Flags = 'sealed' | 'mayHoldHints' | 'isCorrupt';
 const segmentHead = group<
   Omit<CheckpointSegment, Flags | 'fileName'> & { readonly flags: number; readonly nameLength: number }
 >({
@@ -183,8 +183,8 @@ const segmentHead = group<
 export const segmentField: Field<CheckpointSegment> = {
   bytes: ({ fileName }) => 44 + fileName.length,
   write: (writer, segment) => {
-    const { fileName, sealed, mayHoldHints, damaged } = segment;
-    const flags = Number(sealed) | (Number(mayHoldHints) << 1) | (Number(damaged) << 2);
+    const { fileName, sealed, mayHoldHints, isCorrupt } = segment;
+    const flags = Number(sealed) | (Number(mayHoldHints) << 1) | (Number(isCorrupt) << 2);
     segmentHead.write(writer, { ...segment, flags, nameLength: fileName.length });
     writer.ascii(fileName);
   },
@@ -194,7 +194,7 @@ export const segmentField: Field<CheckpointSegment> = {
       ...head,
       sealed: (flags & 1) !== 0,
       mayHoldHints: (flags & 2) !== 0,
-      damaged: (flags & 4) !== 0,
+      isCorrupt: (flags & 4) !== 0,
       fileName: reader.ascii(nameLength),
     };
   },
@@ -205,12 +205,12 @@ export interface TailCounts {
   readonly slots: number;
   readonly actors: number;
   readonly segments: number;
-  readonly hasLost: boolean;
+  readonly hasDataLoss: boolean;
 }
 
 export const tailField = group<TailCounts>({
   slots: uint32,
   actors: uint32,
   segments: uint32,
-  hasLost: flag,
+  hasDataLoss: flag,
 });

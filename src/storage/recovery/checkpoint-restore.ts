@@ -24,7 +24,7 @@ interface SlotExtent {
 }
 
 /** A log segment that is listed in a checkpoint. */
-export interface NamedSegment extends CheckpointSegment {
+export interface ListedSegment extends CheckpointSegment {
   readonly name: SegmentName;
   readonly extent: SlotExtent;
 }
@@ -34,8 +34,8 @@ export interface RestoredCheckpoint {
   readonly bytes: number;
   readonly format: number;
   readonly position: AppliedPosition;
-  readonly segments: readonly NamedSegment[];
-  readonly hasLost: boolean;
+  readonly segments: readonly ListedSegment[];
+  readonly hasDataLoss: boolean;
 }
 
 /**
@@ -53,7 +53,7 @@ export async function restoreCheckpoint(
   const { checkpoint } = load;
   const reason = restoreNames(index, checkpoint, counts);
   if (reason !== undefined) return `${checkpointPath(number)} ${reason}`;
-  const segments: NamedSegment[] = [];
+  const segments: ListedSegment[] = [];
   for (const segment of checkpoint.segments) {
     const name = parseSegmentName(segment.fileName);
     if (name === undefined || segments.some((other) => other.ordinal === segment.ordinal)) {
@@ -62,8 +62,8 @@ export async function restoreCheckpoint(
     segments.push({ ...segment, name, extent: counts.take(segment.ordinal) });
   }
   if (counts.size > 0) return `${checkpointPath(number)} has index entries that refer to unlisted segments`;
-  const { bytes, format, sequence, hasLost } = checkpoint;
-  return { number, bytes, format, position: { ...checkpoint.position, sequence }, segments, hasLost };
+  const { bytes, format, sequence, hasDataLoss } = checkpoint;
+  return { number, bytes, format, position: { ...checkpoint.position, sequence }, segments, hasDataLoss };
 }
 
 /** Accumulates the `SlotExtent` of each segment, keyed by segment ordinal. */
@@ -75,7 +75,7 @@ class SlotCounts {
     return this.#byOrdinal.size;
   }
 
-  of(ordinal: number): SlotExtent {
+  get(ordinal: number): SlotExtent {
     let extent = this.#byOrdinal.get(ordinal);
     if (extent === undefined) {
       extent = { liveBytes: 0, end: 0 };
@@ -85,14 +85,14 @@ class SlotCounts {
   }
 
   take(ordinal: number): SlotExtent {
-    const extent = this.of(ordinal);
+    const extent = this.get(ordinal);
     this.#byOrdinal.delete(ordinal);
     return extent;
   }
 }
 
 function restoreNames(index: LogIndex, checkpoint: Checkpoint, counts: SlotCounts): string | undefined {
-  const partitions = index.own.tables.length;
+  const partitions = index.ownSpace.tables.length;
   if (checkpoint.partitions !== partitions) {
     return `has ${checkpoint.partitions} partitions, but the store has ${partitions}`;
   }
@@ -118,7 +118,7 @@ function loadTable(index: LogIndex, loaded: CheckpointTable, counts: SlotCounts)
   for (let slot = table.firstSlot(); slot >= 0; slot = table.slotAfter(slot)) {
     if (table.segmentAt(slot) !== ordinal) {
       ordinal = table.segmentAt(slot);
-      extent = counts.of(ordinal);
+      extent = counts.get(ordinal);
     }
     const length = table.lengthAt(slot);
     const end = table.offsetAt(slot) + length;
@@ -127,6 +127,6 @@ function loadTable(index: LogIndex, loaded: CheckpointTable, counts: SlotCounts)
     if (end > extent.end) extent.end = end;
     if (table.actorAt(slot) > counts.actorMax) counts.actorMax = table.actorAt(slot);
   }
-  space.account(table.count, bytes);
+  space.adjustCounts(table.count, bytes);
   giveBack(loaded.words);
 }

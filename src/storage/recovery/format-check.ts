@@ -19,24 +19,24 @@ import { nodeStateFormat, nodeStatePath } from '../node-files/node-state.ts';
 import { checkpointFormat, snapshotDirectory } from './checkpoint-file.ts';
 
 /** For each kind of file: its folder, its name suffix, and the newest format that this version can read. */
-const kinds: readonly { readonly folder: string; readonly ending: string; readonly format: number }[] = [
-  { folder: '', ending: nodeStatePath, format: nodeStateFormat },
-  { folder: '', ending: knownPeersPath, format: knownPeersFormat },
-  { folder: '', ending: clusterFilePath, format: clusterFileFormat },
-  { folder: '', ending: floorFileName, format: floorsFormat },
-  { folder: '', ending: cacheFile.path, format: cacheFile.format },
-  { folder: logDirectory, ending: '.seg', format: segmentFormat },
-  { folder: snapshotDirectory, ending: '.ckpt', format: checkpointFormat.format },
+const kinds: readonly { readonly folder: string; readonly suffix: string; readonly format: number }[] = [
+  { folder: '', suffix: nodeStatePath, format: nodeStateFormat },
+  { folder: '', suffix: knownPeersPath, format: knownPeersFormat },
+  { folder: '', suffix: clusterFilePath, format: clusterFileFormat },
+  { folder: '', suffix: floorFileName, format: floorsFormat },
+  { folder: '', suffix: cacheFile.path, format: cacheFile.format },
+  { folder: logDirectory, suffix: '.seg', format: segmentFormat },
+  { folder: snapshotDirectory, suffix: '.ckpt', format: checkpointFormat.format },
 ];
 
 /** Throws `FORMAT_UNSUPPORTED` if any file has a format that is too new. May also throw a disk error. */
 export async function refuseNewerFormats(disk: Disk): Promise<void> {
-  for (const { folder, ending, format } of kinds) {
+  for (const { folder, suffix, format } of kinds) {
     for (const { name } of await disk.list(folder)) {
-      if (!name.endsWith(ending)) continue;
+      if (!name.endsWith(suffix)) continue;
       const path = folder === '' ? name : `${folder}/${name}`;
-      const found = await formatOf(disk, path);
-      if (found > format) throw newerFormat(path, found, format);
+      const found = await readFormat(disk, path);
+      if (found > format) throw newerFormatError(path, found, format);
     }
   }
 }
@@ -45,7 +45,7 @@ export async function refuseNewerFormats(disk: Disk): Promise<void> {
  * Reads the format number at the start of a file. Returns 0 if the file is unreadable, or if a crash or corruption left it without a format
  * number.
  */
-async function formatOf(disk: Disk, path: string): Promise<number> {
+async function readFormat(disk: Disk, path: string): Promise<number> {
   const file = await disk.open(path, 'read');
   try {
     const bytes = new Uint8Array(32);
@@ -62,7 +62,7 @@ async function formatOf(disk: Disk, path: string): Promise<number> {
   }
 }
 
-function newerFormat(path: string, found: number, format: number): StoreError {
+function newerFormatError(path: string, found: number, format: number): StoreError {
   return new StoreError(
     'FORMAT_UNSUPPORTED',
     `${path} has format ${found}, but this version reads only up to format ${format}. A newer version has ` +

@@ -25,7 +25,7 @@ import { FileWindow } from '../log/file-window.ts';
 import { scanSegment, type SegmentScanResult } from '../log/segment-scan.ts';
 import { Segment } from '../log/segment.ts';
 import { isBefore, type AppliedPosition } from './applied-position.ts';
-import type { NamedSegment } from './checkpoint-restore.ts';
+import type { ListedSegment } from './checkpoint-restore.ts';
 
 export interface LogReplayOptions {
   readonly checksum: Checksum;
@@ -62,16 +62,16 @@ export async function replayLog(options: LogReplayOptions): Promise<number> {
       // written.
       isLast: opened.slice(position + 1).every((later) => later.size === 0),
     });
-    if (!isResumed && !hasHeader && size > 0) await noteHeader(options, position);
-    if (result.hasLost) await quarantine.tryRecordLoss('damaged');
-    if (result.isDamaged || (!hasHeader && !isResumed)) segment.damaged = true;
+    if (!isResumed && !hasHeader && size > 0) await reportCorruptHeader(options, position);
+    if (result.hasDataLoss) await quarantine.tryRecordLoss('damaged');
+    if (result.isCorrupt || (!hasHeader && !isResumed)) segment.isCorrupt = true;
     sequence = Math.max(sequence, result.sequence);
   }
   return sequence;
 }
 
 /** Reports a corrupt segment header. If the segment is the last one and has no batches, the damage is reported as a torn write. */
-async function noteHeader(options: LogReplayOptions, position: number): Promise<void> {
+async function reportCorruptHeader(options: LogReplayOptions, position: number): Promise<void> {
   const { opened, quarantine } = options;
   const file = opened[position];
   if (file === undefined) return;
@@ -112,7 +112,7 @@ async function replaySegment(options: SegmentReplayOptions): Promise<SegmentScan
       return await readSegment(options);
     } catch (error) {
       if (errorCodeOf(error) !== 'DISK_READ_FAILED') throw error;
-      if (attempt === readAttempts) return giveUp(options, error);
+      if (attempt === readAttempts) return skipUnreadable(options, error);
       // Restore the counters, because the next attempt replays and counts the same entries again.
       segment.batchMark = batchMark;
       segment.dropBytes = dropBytes;
@@ -122,7 +122,7 @@ async function replaySegment(options: SegmentReplayOptions): Promise<SegmentScan
 }
 
 /** Skips an unreadable segment and reports its data as lost, so that the node can still start with the remaining segments. */
-function giveUp(
+function skipUnreadable(
   { segment, size, quarantine, nextSequence }: SegmentReplayOptions,
   error: unknown,
 ): SegmentScanResult {
@@ -131,8 +131,8 @@ function giveUp(
   return {
     end: size,
     sequence: nextSequence ?? segment.sequence,
-    hasLost: true,
-    isDamaged: true,
+    hasDataLoss: true,
+    isCorrupt: true,
     endsEmpty: false,
     batchMark: segment.batchMark,
   };
@@ -154,16 +154,17 @@ async function readSegment(options: SegmentReplayOptions): Promise<SegmentScanRe
     nextSequence: options.nextSequence,
     isLast: options.isLast,
     onEntry: (entry, bytes, offset) => replayEntry(index, segment, entry, bytes, offset),
-    onDamage: async (damage) => {
+    onCorruption: async (corruption) => {
       const range = {
         file: segment.path,
-        offset: damage.offset,
-        bytes: damage.bytes,
-        reason: damage.reason,
+        offset: corruption.offset,
+        bytes: corruption.bytes,
+        reason: corruption.reason,
       };
       // A torn tail of only zeros is not worth quarantining. It is preallocated space, or an unacknowledged write lost in a power cut.
-      const isWorthless = damage.isTornTail && (await isAllZeros(segment.file, damage.offset, damage.bytes));
-      if (!isWorthless) await quarantine.preserve(range);
+      const isZeroTail =
+        corruption.isTornTail && (await isAllZeros(segment.file, corruption.offset, corruption.bytes));
+      if (!isZeroTail) await quarantine.preserve(range);
     },
   });
   segment.end = result.end;
@@ -171,7 +172,7 @@ async function readSegment(options: SegmentReplayOptions): Promise<SegmentScanRe
   if (isCompacted && !result.endsEmpty) {
     const reason = 'the compacted segment is truncated';
     quarantine.report({ file: segment.path, offset: result.end, bytes: 0, reason });
-    return { ...result, hasLost: true, isDamaged: true };
+    return { ...result, hasDataLoss: true, isCorrupt: true };
   }
   return result;
 }
@@ -184,14 +185,14 @@ function replayEntry(
   offset: number,
 ): void {
   const payload = bytes.subarray(entry.payloadStart, entry.start + entry.length);
-  const place = { segment, offset, length: entry.length };
+  const location = { segment, offset, length: entry.length };
   const space = index.space(entry.spaceName);
   if (entry.kind === recordKind) {
     const record = decodeRecord(payload, index.partitioner);
-    segment.note(recordKind, space, entry.length);
-    index.applyRecord(space, record, place);
+    segment.countEntry(recordKind, space, entry.length);
+    index.applyRecord(space, record, location);
     // Cache the key, since its next version often follows soon. B+tree pages are skipped, because each has only one version.
-    if (!space.isTree && !index.cuts.isEvicted(record)) index.rememberKey(space, record);
+    if (!space.isTree && !index.cutoffs.isEvicted(record)) index.cacheKey(space, record);
     return;
   }
   const drop = entry.kind === dropKind ? decodeDrop(payload) : undefined;
@@ -202,11 +203,11 @@ function replayEntry(
         'support; start the newer version that wrote it',
     );
   }
-  segment.note(dropKind, space, entry.length);
+  segment.countEntry(dropKind, space, entry.length);
   index.applyDrop(
     space,
     { ...keyBytes(drop.key), token: index.partitioner.tokenOf(drop.key), ...drop.dot },
-    place,
+    location,
   );
 }
 
@@ -217,7 +218,7 @@ export interface OpenedSegment {
   /** Whether the segment header is intact. */
   readonly hasHeader: boolean;
   /** The checkpoint's record for this segment; undefined if no checkpoint lists it. */
-  readonly named: NamedSegment | undefined;
+  readonly listed: ListedSegment | undefined;
 }
 
 /** Opens a segment file and reads its header. The segment is marked as sealed until recovery decides to append to it. */
@@ -227,34 +228,34 @@ export async function openSegment(
   options: {
     readonly checksum: Checksum;
     readonly mode: 'readwrite' | 'read';
-    readonly named: NamedSegment | undefined;
+    readonly listed: ListedSegment | undefined;
   },
 ): Promise<OpenedSegment> {
-  const { checksum, mode, named } = options;
+  const { checksum, mode, listed } = options;
   const file = await disk.open(segmentPath(name), mode);
   const size = await file.size();
   const header = await readHeader(file, size, checksum);
-  const own = header !== undefined && isOf(header, name) ? header : undefined;
+  const validHeader = header !== undefined && matchesName(header, name) ? header : undefined;
   // A checkpoint stores 0 if the segment's batch mark (the random id in its batch headers) is unknown.
-  const namedMark = named === undefined || named.batchMark === 0 ? undefined : named.batchMark;
+  const listedMark = listed === undefined || listed.batchMark === 0 ? undefined : listed.batchMark;
   const segment = new Segment({
     ...name,
-    batchMark: own?.batchMark ?? namedMark,
-    sequence: own?.sequence ?? named?.sequence ?? 0,
-    isReused: own?.isReused,
+    batchMark: validHeader?.batchMark ?? listedMark,
+    sequence: validHeader?.sequence ?? listed?.sequence ?? 0,
+    isReused: validHeader?.isReused,
     file,
-    end: named?.end ?? 0,
+    end: listed?.end ?? 0,
   });
   segment.sealed = true;
-  if (named !== undefined) {
-    segment.liveBytes = named.extent.liveBytes;
-    segment.dropBytes = named.dropBytes;
-    segment.collectedBytes = named.collectedBytes;
-    segment.cleanSequence = named.cleanSequence;
-    segment.mayHoldHints = named.mayHoldHints;
-    segment.damaged = named.damaged;
+  if (listed !== undefined) {
+    segment.liveBytes = listed.extent.liveBytes;
+    segment.dropBytes = listed.dropBytes;
+    segment.collectedBytes = listed.collectedBytes;
+    segment.cleanSequence = listed.cleanSequence;
+    segment.mayHoldHints = listed.mayHoldHints;
+    segment.isCorrupt = listed.isCorrupt;
   }
-  return { segment, size, hasHeader: own !== undefined, named };
+  return { segment, size, hasHeader: validHeader !== undefined, listed };
 }
 
 /** Reads a segment header. Returns undefined if it is corrupt or unreadable. */
@@ -275,7 +276,7 @@ async function readHeader(
   return undefined;
 }
 
-function isOf(header: SegmentHeader, name: SegmentName): boolean {
+function matchesName(header: SegmentHeader, name: SegmentName): boolean {
   return (
     header.firstId === name.firstId && header.lastId === name.lastId && header.generation === name.generation
   );

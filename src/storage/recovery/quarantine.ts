@@ -11,7 +11,7 @@ import { errorCodeOf, errorMessageOf } from '../../core/errors.ts';
 import { storageLimits } from '../storage-limits.ts';
 import type { Disk, DiskFile } from '../../ports/disk.ts';
 import type { Observer } from '../../ports/observer.ts';
-import { publishFile } from '../node-files/publish-file.ts';
+import { writeAtomically } from '../node-files/atomic-write.ts';
 import { withReserve } from '../node-files/reserve.ts';
 import { asciiBytes } from '../log/segment-format.ts';
 import type { LossReason, QuarantinedRange } from '../store.ts';
@@ -113,7 +113,7 @@ export class Quarantine {
     await withReserve(this.#disk, async () => {
       await this.#disk.makeDirectory(quarantineDirectory);
       await this.#disk.syncDirectory('');
-      await publishFile(this.#disk, markerPath, (file) => file.write([asciiBytes(reason)], 0));
+      await writeAtomically(this.#disk, markerPath, (file) => file.write([asciiBytes(reason)], 0));
     });
     this.#isMarked = true;
   }

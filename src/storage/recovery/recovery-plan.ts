@@ -32,21 +32,21 @@ export function planWithoutCheckpoint(found: readonly SegmentName[]): RecoveryPl
 }
 
 /**
- * Chooses the files to keep and to remove, given the segments that a checkpoint lists (`named`). Returns undefined if a listed segment is
+ * Chooses the files to keep and to remove, given the segments that a checkpoint lists (`listed`). Returns undefined if a listed segment is
  * missing.
  */
 export function planWithCheckpoint(
   found: readonly SegmentName[],
-  named: readonly SegmentName[],
+  listed: readonly SegmentName[],
 ): RecoveryPlan | undefined {
-  const isFound = (name: SegmentName): boolean => found.some((other) => isSame(other, name));
-  if (!named.every(isFound)) return undefined;
-  const lastNamed = named.reduce((last, name) => Math.max(last, name.lastId), 0);
-  const unnamed = found.filter((name) => !named.some((other) => isSame(other, name)));
-  const tail = planWithoutCheckpoint(unnamed.filter((name) => name.firstId > lastNamed));
+  const isFound = (name: SegmentName): boolean => found.some((other) => isSameSegment(other, name));
+  if (!listed.every(isFound)) return undefined;
+  const lastListedId = listed.reduce((last, name) => Math.max(last, name.lastId), 0);
+  const unlisted = found.filter((name) => !listed.some((other) => isSameSegment(other, name)));
+  const tail = planWithoutCheckpoint(unlisted.filter((name) => name.firstId > lastListedId));
   return {
-    keep: inLogOrder([...named, ...tail.keep]),
-    remove: [...unnamed.filter((name) => name.firstId <= lastNamed), ...tail.remove],
+    keep: inLogOrder([...listed, ...tail.keep]),
+    remove: [...unlisted.filter((name) => name.firstId <= lastListedId), ...tail.remove],
   };
 }
 
@@ -54,7 +54,7 @@ function inLogOrder(names: readonly SegmentName[]): SegmentName[] {
   return [...names].sort((left, right) => left.firstId - right.firstId || left.generation - right.generation);
 }
 
-function isSame(left: SegmentName, right: SegmentName): boolean {
+function isSameSegment(left: SegmentName, right: SegmentName): boolean {
   return (
     left.firstId === right.firstId && left.lastId === right.lastId && left.generation === right.generation
   );

@@ -124,20 +124,20 @@ class Recovery {
     const plan = planWithCheckpoint(found, names);
     if (plan === undefined) return 'a segment listed in the checkpoint is missing';
     const { segmentId } = checkpoint.position;
-    const isHidden = plan.keep.some((name) => name.lastId < segmentId && !names.includes(name));
-    if (isHidden) return "a segment before the checkpoint's log position is not listed in the checkpoint";
+    const hasUnlisted = plan.keep.some((name) => name.lastId < segmentId && !names.includes(name));
+    if (hasUnlisted) return "a segment before the checkpoint's log position is not listed in the checkpoint";
     const opened = await this.#open(plan, checkpoint);
     const attempt = { index, reader, plan, opened, checkpoint };
-    let cut = opened.find((file) => file.size < requiredBytes(file, checkpoint));
-    if (cut === undefined) {
+    let truncated = opened.find((file) => file.size < requiredBytes(file, checkpoint));
+    if (truncated === undefined) {
       const sequence = await this.#replay(attempt);
-      cut = opened.find((file) => file.segment.end < requiredBytes(file, checkpoint));
-      if (cut === undefined) return await this.#finish(attempt, sequence);
+      truncated = opened.find((file) => file.segment.end < requiredBytes(file, checkpoint));
+      if (truncated === undefined) return await this.#finish(attempt, sequence);
     }
     for (const { segment } of opened) await segment.file.close();
     // A checkpoint is published only after an fsync of the log, so the missing bytes were once durable.
     await quarantine.tryRecordLoss('damaged');
-    return `the end of ${cut.segment.path} is missing`;
+    return `the end of ${truncated.segment.path} is missing`;
   }
 
   #newIndex(): { readonly index: LogIndex; readonly reader: EntryReader } {
@@ -145,12 +145,12 @@ class Recovery {
     const reader = new EntryReader({
       checksum,
       partitioner: createPartitioner(this.#options),
-      onDamage: ({ segment, offset, length }, reason) =>
+      onCorruption: ({ segment, offset, length }, reason) =>
         quarantine.report({ file: segment.path, offset, bytes: length, reason }),
     });
     return {
       reader,
-      index: new LogIndex({ segments: new SegmentTable(), reader, partitions, cuts: caches?.cuts }),
+      index: new LogIndex({ segments: new SegmentTable(), reader, partitions, cutoffs: caches?.cuts }),
     };
   }
 
@@ -183,13 +183,13 @@ class Recovery {
 
   async #open(plan: RecoveryPlan, checkpoint: RestoredCheckpoint | undefined): Promise<OpenedSegment[]> {
     const { disk, checksum } = this.#options;
-    const named = new Map(checkpoint?.segments.map((segment) => [segmentPath(segment.name), segment]));
+    const listed = new Map(checkpoint?.segments.map((segment) => [segmentPath(segment.name), segment]));
     const opened: OpenedSegment[] = [];
     for (const name of plan.keep) {
-      const known = named.get(segmentPath(name));
+      const listedSegment = listed.get(segmentPath(name));
       // Segments that the checkpoint does not list must be fsynced before use, and some systems can fsync only writable files.
-      const mode = known === undefined || name === plan.keep.at(-1) ? 'readwrite' : 'read';
-      opened.push(await openSegment(disk, name, { checksum, mode, named: known }));
+      const mode = listedSegment === undefined || name === plan.keep.at(-1) ? 'readwrite' : 'read';
+      opened.push(await openSegment(disk, name, { checksum, mode, listed: listedSegment }));
     }
     return opened;
   }
@@ -198,9 +198,9 @@ class Recovery {
   async #replay({ index, opened, checkpoint }: Attempt): Promise<number> {
     // The checkpoint's index slots refer to segments by ordinal, so listed segments are added first, under their old ordinals. Unlisted
     // segments then get unused ordinals.
-    for (const { segment, named } of opened)
-      if (named !== undefined) index.segments.add(segment, named.ordinal);
-    for (const { segment, named } of opened) if (named === undefined) index.segments.add(segment);
+    for (const { segment, listed } of opened)
+      if (listed !== undefined) index.segments.add(segment, listed.ordinal);
+    for (const { segment, listed } of opened) if (listed === undefined) index.segments.add(segment);
     return await replayLog({ ...this.#options, index, opened, from: checkpoint?.position ?? startOfLog });
   }
 
@@ -217,14 +217,14 @@ class Recovery {
     await disk.syncDirectory(snapshotDirectory);
     const { index, reader, plan, opened, checkpoint } = attempt;
     const last = opened.at(-1);
-    for (const { segment, named } of opened) if (named === undefined) await segment.file.sync();
+    for (const { segment, listed } of opened) if (listed === undefined) await segment.file.sync();
     const active =
       last === undefined
         ? undefined
         : await this.#finishLast(last, index.segments, checkpoint?.position ?? startOfLog);
     for (const name of plan.remove) await disk.remove(segmentPath(name));
     await disk.syncDirectory(logDirectory);
-    if (checkpoint?.hasLost === true) await quarantine.tryRecordLoss('damaged');
+    if (checkpoint?.hasDataLoss === true) await quarantine.tryRecordLoss('damaged');
     this.#options.caches?.onRecovered({ index, entries: reader, isReplayed: checkpoint === undefined });
     return {
       index,
@@ -260,13 +260,13 @@ class Recovery {
     }
     // The checkpoint's position may be in a later, empty segment that was deleted. In that case the last remaining segment must be sealed.
     // Replay starts after it, and would miss any batches appended to it.
-    const isBehindCheckpoint = segment.firstId < position.segmentId;
-    let isFit = !segment.damaged && segment.generation === firstGeneration && !isBehindCheckpoint;
+    const isBeforeCheckpoint = segment.firstId < position.segmentId;
+    let isAppendable = !segment.isCorrupt && segment.generation === firstGeneration && !isBeforeCheckpoint;
     if (segment.end < size) {
       try {
         await segment.file.truncate(segment.end);
       } catch (error) {
-        isFit = false;
+        isAppendable = false;
         observer.log(
           'warn',
           'log.truncate-failed',
@@ -279,8 +279,8 @@ class Recovery {
     await rewriteTail(segment, durableEnd);
     await segment.file.sync();
     segment.syncedEnd = segment.end;
-    segment.sealed = !isFit;
-    return isFit ? segment : undefined;
+    segment.sealed = !isAppendable;
+    return isAppendable ? segment : undefined;
   }
 }
 
@@ -296,10 +296,10 @@ export function replayedBytes(recovered: RecoveredLog): number {
 }
 
 /** The minimum length that a segment must have to match a checkpoint. */
-function requiredBytes({ segment, named }: OpenedSegment, checkpoint: RestoredCheckpoint): number {
+function requiredBytes({ segment, listed }: OpenedSegment, checkpoint: RestoredCheckpoint): number {
   const { position } = checkpoint;
   const isPartlyBefore = segment.firstId === position.segmentId && !isBefore(segment, position);
-  return Math.max(named?.extent.end ?? 0, isPartlyBefore ? position.offset : 0);
+  return Math.max(listed?.extent.end ?? 0, isPartlyBefore ? position.offset : 0);
 }
 
 /**

@@ -5,7 +5,7 @@ import { crc32 } from '../../core/bytes/crc32.ts';
 import { storageLimits } from '../storage-limits.ts';
 import type { DiskFile } from '../../ports/disk.ts';
 import { SimDisk } from '../../sim/disk/sim-disk.ts';
-import { readSections, SectionWriter, type SectionsRead } from './section-file.ts';
+import { readSections, SectionWriter, type SectionReadResult } from './section-file.ts';
 
 const format = { magic: 0x54455354, format: 3 };
 const path = 'file';
@@ -19,7 +19,7 @@ async function writerOn(disk: SimDisk, ofFormat = format): Promise<SectionWriter
   return new SectionWriter({ file: await disk.open(path, 'create'), checksum: crc32, format: ofFormat });
 }
 
-async function readAll(disk: SimDisk): Promise<{ result: SectionsRead; sections: Section[] }> {
+async function readAll(disk: SimDisk): Promise<{ result: SectionReadResult; sections: Section[] }> {
   const sections: Section[] = [];
   const result = await readSections(disk, path, {
     checksum: crc32,
@@ -29,7 +29,7 @@ async function readAll(disk: SimDisk): Promise<{ result: SectionsRead; sections:
   return { result, sections };
 }
 
-function rejectionOf({ result }: { readonly result: SectionsRead }): string {
+function rejectionOf({ result }: { readonly result: SectionReadResult }): string {
   assert.equal(result.kind, 'rejected');
   return result.kind === 'rejected' ? result.reason : '';
 }
@@ -41,8 +41,8 @@ test('records of one kind share a section, which ends when it is full or the kin
   writer.append(1, Uint8Array.of(3));
   writer.append(2, Uint8Array.of(4));
   writer.append(1, Uint8Array.of(5));
-  assert.equal(writer.roomFor(1), storageLimits.sectionBytesMax - 1);
-  assert.equal(writer.roomFor(2), storageLimits.sectionBytesMax);
+  assert.equal(writer.bytesLeftFor(1), storageLimits.sectionBytesMax - 1);
+  assert.equal(writer.bytesLeftFor(2), storageLimits.sectionBytesMax);
   writer.append(1, new Uint8Array(storageLimits.sectionBytesMax));
   const bytes = await writer.finish();
   const { result, sections } = await readAll(disk);

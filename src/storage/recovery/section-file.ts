@@ -37,7 +37,7 @@ export interface SectionFormat {
 export class SectionWriter {
   readonly #file: Pick<DiskFile, 'write' | 'sync'>;
   readonly #checksum: Checksum;
-  #running: number;
+  #runningCrc: number;
   /** Chunks waiting to be written: the file header and completed sections. */
   #pending: Uint8Array[];
   #position = 0;
@@ -58,21 +58,21 @@ export class SectionWriter {
     const header = new Uint8Array(fileHeaderBytes);
     writeUint32(header, 0, options.format.magic);
     writeUint16(header, 4, options.format.format);
-    this.#running = options.checksum(header);
+    this.#runningCrc = options.checksum(header);
     this.#pending = [header];
   }
 
   /** Bytes left in the current section for a record of this kind. */
-  roomFor(kind: number): number {
-    const isUnderWay = kind === this.#kind && this.#used > 0;
-    return storageLimits.sectionBytesMax - (isUnderWay ? this.#used - sectionHeaderBytes : 0);
+  bytesLeftFor(kind: number): number {
+    const isSectionOpen = kind === this.#kind && this.#used > 0;
+    return storageLimits.sectionBytesMax - (isSectionOpen ? this.#used - sectionHeaderBytes : 0);
   }
 
   /** Reserves zeroed space for one record. The caller must fill it before the next call. A record never spans two sections. */
   reserve(kind: number, bytes: number): Uint8Array {
     assert(bytes <= storageLimits.sectionBytesMax, 'a record must fit into one section');
-    if (this.#used === 0 || kind !== this.#kind || bytes > this.roomFor(kind)) {
-      this.#complete();
+    if (this.#used === 0 || kind !== this.#kind || bytes > this.bytesLeftFor(kind)) {
+      this.#sealIfOpen();
       this.#kind = kind;
       this.#used = sectionHeaderBytes;
     }
@@ -104,7 +104,7 @@ export class SectionWriter {
 
   /** Writes the final section and resolves to the file's length. The caller must fsync the file. */
   async finish(): Promise<number> {
-    this.#complete();
+    this.#sealIfOpen();
     this.#kind = endKind;
     this.#used = sectionHeaderBytes;
     this.#seal();
@@ -114,7 +114,7 @@ export class SectionWriter {
   }
 
   /** Seals the current section, if there is one. */
-  #complete(): void {
+  #sealIfOpen(): void {
     if (this.#used > 0) this.#seal();
   }
 
@@ -122,8 +122,8 @@ export class SectionWriter {
     const section = this.#section.subarray(0, this.#used);
     writeUint32(section, 0, this.#kind);
     writeUint32(section, 4, this.#used - sectionHeaderBytes);
-    this.#running = continueChecksum(this.#checksum, this.#running, section);
-    writeUint32(section, 8, this.#running);
+    this.#runningCrc = continueChecksum(this.#checksum, this.#runningCrc, section);
+    writeUint32(section, 8, this.#runningCrc);
     if (this.#used > this.#section.length / 2) {
       this.#pending.push(section);
       this.#section = newSection();
@@ -141,11 +141,11 @@ function newSection(): Uint8Array {
 }
 
 /** The result of reading a file. `reason` includes the file's path. */
-export type SectionsRead =
+export type SectionReadResult =
   | { readonly kind: 'read'; readonly bytes: number }
   | { readonly kind: 'rejected'; readonly reason: string };
 
-export interface SectionReading {
+export interface SectionReadOptions {
   readonly checksum: Checksum;
   readonly format: SectionFormat;
   /** The oldest format to accept. By default, only the current format is accepted. */
@@ -166,7 +166,11 @@ export interface SectionReading {
  * Reads a whole file, section by section. Returns a reason if the file is unreadable or corrupt, or if `visit` throws a `StoreError`. In
  * that case, the sections already visited are valid, but others may be missing.
  */
-export async function readSections(disk: Disk, path: string, options: SectionReading): Promise<SectionsRead> {
+export async function readSections(
+  disk: Disk,
+  path: string,
+  options: SectionReadOptions,
+): Promise<SectionReadResult> {
   try {
     const file = await disk.open(path, 'read');
     try {
@@ -180,7 +184,7 @@ export async function readSections(disk: Disk, path: string, options: SectionRea
   }
 }
 
-async function readAll(file: DiskFile, options: SectionReading): Promise<SectionsRead> {
+async function readAll(file: DiskFile, options: SectionReadOptions): Promise<SectionReadResult> {
   const { checksum, format, formatMin = format.format, visit } = options;
   const size = await file.size();
   const window = new FileWindow(file, size, 2 * (sectionHeaderBytes + storageLimits.sectionBytesMax));
@@ -194,12 +198,12 @@ async function readAll(file: DiskFile, options: SectionReading): Promise<Section
   };
   const header = await next(fileHeaderBytes);
   if (header === undefined) return rejected(`${file.path} is truncated at offset ${size}, within its header`);
-  const found = readUint16(header, 4);
-  const isKnown = found >= formatMin && found <= format.format && readUint16(header, 6) === 0;
+  const foundFormat = readUint16(header, 4);
+  const isKnown = foundFormat >= formatMin && foundFormat <= format.format && readUint16(header, 6) === 0;
   if (readUint32(header, 0) !== format.magic || !isKnown) {
     return rejected(`${file.path} does not have a valid header of format ${format.format}`);
   }
-  let running = checksum(header);
+  let runningCrc = checksum(header);
   offset = fileHeaderBytes;
   for (;;) {
     const head = await next(sectionHeaderBytes);
@@ -214,23 +218,23 @@ async function readAll(file: DiskFile, options: SectionReading): Promise<Section
     const section = await next(sectionHeaderBytes + payloadBytes);
     if (section === undefined)
       return rejected(`${file.path} is truncated at offset ${size}, within the section at offset ${offset}`);
-    running = continueChecksum(checksum, running, section);
-    if (readUint32(section, 8) !== running)
+    runningCrc = continueChecksum(checksum, runningCrc, section);
+    if (readUint32(section, 8) !== runningCrc)
       return rejected(`${file.path} has a corrupt section at offset ${offset}`);
     offset += section.length;
     const kind = readUint32(section, 0);
     if (kind === endKind) break;
-    await visit(kind, section.subarray(sectionHeaderBytes), size - offset, found);
+    await visit(kind, section.subarray(sectionHeaderBytes), size - offset, foundFormat);
   }
   if (offset !== size)
     return rejected(`${file.path} has trailing bytes after its last section, at offset ${offset}`);
   return { kind: 'read', bytes: size };
 }
 
-function rejected(reason: string): SectionsRead {
+function rejected(reason: string): SectionReadResult {
   return { kind: 'rejected', reason };
 }
 
-function continueChecksum(checksum: Checksum, running: number, section: Uint8Array): number {
-  return checksum(section, checksum(section, running, 0, 8), sectionHeaderBytes);
+function continueChecksum(checksum: Checksum, runningCrc: number, section: Uint8Array): number {
+  return checksum(section, checksum(section, runningCrc, 0, 8), sectionHeaderBytes);
 }

@@ -63,11 +63,11 @@ export class AcceptorRules {
     return canProposeFast(this.#acceptorState(key), dot);
   }
 
-  /** See `Store.holdsAgreed`. */
+  /** See `Store.hasConsensusVersion`. */
   hasConsensusVersion(token: Token): boolean {
-    const table = this.#options.index.own.table(token);
+    const table = this.#options.index.ownSpace.table(token);
     const slot = table.find(token);
-    return slot >= 0 && table.isAgreedAt(slot);
+    return slot >= 0 && table.isConsensusAt(slot);
   }
 
   #throwIfNack(key: TokenKey, nack: Nack | undefined): void {
@@ -81,12 +81,12 @@ export class AcceptorRules {
     const partition = partitionOf(key.token, floors.partitions);
     const isRebuilding = !floors.isAuthoritative(partition);
     return {
-      stored: newestVersion(index.own, key),
+      stored: newestVersion(index.ownSpace, key),
       promised: this.#highestPromise(key),
       lostPromisesMs: isRebuilding ? 0 : this.promises.lostPromisesMs,
       isRebuilding,
       floorMs: floors.floorOf(partition),
-      cutoffMs: index.cuts.cutoffFor(key),
+      cutoffMs: index.cutoffs.cutoffFor(key),
     };
   }
 
@@ -130,7 +130,7 @@ function checkByPath(state: AcceptorState, record: StoredRecord, path: MergePath
     case 'read':
       return checkWriteBack(state, { dot, isConsensus: agreed });
     case 'handoff':
-    case 'return':
+    case 'hand-back':
       return checkRepair(state, { dot, isConsensus: agreed });
   }
 }

@@ -17,25 +17,25 @@ import { EntryReader } from '../log/entry-reader.ts';
 import { GroupCommit } from '../log/group-commit.ts';
 import { SegmentTable } from '../log/segment.ts';
 import { Appender } from './appender.ts';
-import { FreeingChanges } from './freeing-changes.ts';
+import { SpaceFreeingWrites } from './space-freeing-writes.ts';
 import type { StagedCommit } from './staging.ts';
 
 test('a full disk leaves no state in memory for new trees that it refused', async () => {
-  const reader = new EntryReader({ checksum: crc32, partitioner: murmur3, onDamage: () => undefined });
+  const reader = new EntryReader({ checksum: crc32, partitioner: murmur3, onCorruption: () => undefined });
   const index = new LogIndex({ segments: new SegmentTable(), reader, partitions: 4 });
   const commit: StagedCommit = new GroupCommit({
     clock: testClock,
     checksum: crc32,
-    syncsEach: true,
+    syncsEachBatch: true,
     segmentBytesMax: 2 ** 20,
     write: () => Promise.reject(new StoreError('DISK_FULL', 'no space')),
     onDurable: () => undefined,
-    onRefused: (batch, error) => appender.refuse(batch, error),
+    onFailed: (batch, error) => appender.onFailed(batch, error),
   });
   const appender = new Appender({
-    reserve: { isLent: false },
-    freeing: new FreeingChanges({ index, entries: reader }),
-    refuseForRoom: () => new StoreError('DISK_FULL', 'no space'),
+    reserve: { isInUse: false },
+    freeingWrites: new SpaceFreeingWrites({ index, entries: reader }),
+    diskFullError: () => new StoreError('DISK_FULL', 'no space'),
     index,
     commit,
     floors: new TombstoneFloors({ partitions: 4 }),
@@ -45,7 +45,7 @@ test('a full disk leaves no state in memory for new trees that it refused', asyn
     recordBytesMax: 1_000,
     hintBytesPerTargetMax: 0,
     hintBytesMax: 0,
-    lookAgain: () => undefined,
+    retryRead: () => undefined,
   });
   const { token } = recordOf({ key: 'list' });
   for (let wallMs = 1; wallMs < 4; wallMs++) {

@@ -1,5 +1,5 @@
 /**
- * Delivers the outcomes of merges (writes to the store) to their callers. `LoneMerge` serves a single merge, and `MergeGroup` serves
+ * Delivers the outcomes of merges (writes to the store) to their callers. `SingleMerge` serves a single merge, and `MergeGroup` serves
  * several merges that share one `Promise`.
  */
 
@@ -9,20 +9,20 @@ import { changed, type MergeResult } from '../store.ts';
 
 type Outcome = MergeResult | StoreError;
 
-/** Receives the outcomes of merges. `decide` is called at most once per merge. */
+/** Receives the outcomes of merges. `settle` is called at most once per merge. */
 export interface MergeWaiter {
-  decide(index: number, outcome: Outcome): void;
+  settle(index: number, outcome: Outcome): void;
 }
 
 export class MergeGroup implements MergeWaiter {
   /** Resolves to the outcomes of all merges, in order, once every merge has finished. */
   readonly outcomes: Promise<readonly Outcome[]>;
   readonly #outcomes: Outcome[];
-  #undecided: number;
+  #pending: number;
   #resolve: (outcomes: readonly Outcome[]) => void = () => undefined;
 
   constructor(count: number) {
-    this.#undecided = count;
+    this.#pending = count;
     // Prefill with `changed`, which is the outcome of nearly all merges.
     this.#outcomes = new Array<Outcome>(count).fill(changed);
     this.outcomes = new Promise((resolve) => {
@@ -31,20 +31,20 @@ export class MergeGroup implements MergeWaiter {
     if (count === 0) this.#resolve(this.#outcomes);
   }
 
-  decide(index: number, outcome: Outcome): void {
+  settle(index: number, outcome: Outcome): void {
     this.#outcomes[index] = outcome;
-    this.changed(1);
+    this.markChanged(1);
   }
 
-  /** Marks `count` more merges as finished, without changing their recorded outcome (`changed` by default). */
-  changed(count: number): void {
-    this.#undecided -= count;
-    if (this.#undecided === 0) this.#resolve(this.#outcomes);
+  /** Marks `count` more merges as finished, without changing their recorded outcome (`markChanged` by default). */
+  markChanged(count: number): void {
+    this.#pending -= count;
+    if (this.#pending === 0) this.#resolve(this.#outcomes);
   }
 }
 
 /** The waiter for a single merge. It rejects the caller's `Promise` if the merge fails. */
-export class LoneMerge implements MergeWaiter {
+export class SingleMerge implements MergeWaiter {
   readonly #resolve: (result: MergeResult) => void;
   readonly #reject: (error: StoreError) => void;
 
@@ -53,14 +53,14 @@ export class LoneMerge implements MergeWaiter {
     this.#reject = reject;
   }
 
-  decide(_index: number, outcome: Outcome): void {
+  settle(_index: number, outcome: Outcome): void {
     if (outcome instanceof StoreError) this.#reject(outcome);
     else this.#resolve(outcome);
   }
 }
 
 /** Calls `merge`. If it throws synchronously, returns that error as the outcome of every record. */
-export function eachRefused(
+export function failAllOnThrow(
   records: readonly StoredRecord[],
   merge: () => Promise<readonly Outcome[]>,
 ): Promise<readonly Outcome[]> {

@@ -29,7 +29,7 @@ function countsOf(store: LogStore): unknown {
   return {
     keys,
     liveBytes,
-    sums: Array.from({ length: 16 }, (_, partition) => store.partitionSum(partition)),
+    sums: Array.from({ length: 16 }, (_, partition) => store.partitionHash(partition)),
   };
 }
 
@@ -75,8 +75,8 @@ describe('a run that is not on the disk yet', () => {
   test('new keys move replaced versions to other slots, and each version replaces its own', async () => {
     const store = await openTestStore(new SimDisk().session());
     const keys = Array.from({ length: 300 }, (_, index) => `key ${index}`);
-    const held = keys.filter((_, index) => index % 3 === 0).map((key) => version(key, 1));
-    await store.mergeRun(runOf(held));
+    const stored = keys.filter((_, index) => index % 3 === 0).map((key) => version(key, 1));
+    await store.mergeRun(runOf(stored));
     await Promise.all([
       store.mergeRun(runOf(keys.map((key) => version(key, 2)))),
       store.mergeRun(runOf(keys.map((key) => version(`other ${key}`, 2)))),

@@ -8,10 +8,10 @@ import { errorCodeOf } from '../../core/errors.ts';
 import { runOf } from '../../core/record/entry-run.ts';
 import type { History } from '../../core/record/history.ts';
 import { encodeRecord, type StoredRecord } from '../../core/record/record.ts';
-import { joinSeen, nothingSeen, seenOne } from '../../core/siblings/seen.ts';
-import { encodeSiblings, siblingsType } from '../../core/siblings/sibling-bytes.ts';
+import { joinContexts, emptyContext, contextForDot } from '../../core/siblings/causal-context.ts';
+import { encodeSiblings, siblingsContentType } from '../../core/siblings/sibling-codec.ts';
 import { SiblingKeys } from '../../core/siblings/sibling-keys.ts';
-import { siblingsOf } from '../../core/siblings/sibling-record.ts';
+import { readSiblings } from '../../core/siblings/sibling-record.ts';
 import { murmur3 } from '../../core/ring/partitioner.ts';
 import type { LogStore } from '../log-store.ts';
 
@@ -23,12 +23,12 @@ const partitions = 16;
 
 /** A write with the timestamp of its coordinator. `sees` are the times of the writes that its client had read. */
 function writeAt(wallMs: number, value: string | undefined, sees: readonly number[] = []): StoredRecord {
-  const seen = sees.map((ms) => seenOne(dotAt(ms))).reduce(joinSeen, nothingSeen);
+  const causalContext = sees.map((ms) => contextForDot(dotAt(ms))).reduce(joinContexts, emptyContext);
   const written = { dot: dotAt(0), contentType: '', expiresAtMs: 0, value: encoder.encode(value ?? '') };
-  const bytes = encodeSiblings({ siblings: value === undefined ? [] : [written], seen }, true);
+  const bytes = encodeSiblings({ siblings: value === undefined ? [] : [written], causalContext }, true);
   const tombstone = value === undefined;
   return encodeRecord(
-    { key, dot: dotAt(wallMs), value: bytes, contentType: siblingsType, tombstone },
+    { key, dot: dotAt(wallMs), value: bytes, contentType: siblingsContentType, tombstone },
     crc32,
     murmur3,
   );
@@ -44,10 +44,10 @@ function dotAt(wallMs: number): {
 
 function valuesOf(record: StoredRecord | undefined): readonly string[] {
   if (record === undefined) return [];
-  return siblingsOf(record).siblings.map(({ value }) => new TextDecoder().decode(value));
+  return readSiblings(record).siblings.map(({ value }) => new TextDecoder().decode(value));
 }
 
-async function held(store: LogStore): Promise<readonly string[]> {
+async function stored(store: LogStore): Promise<readonly string[]> {
   return valuesOf(await store.get(key, writeAt(1, 'any').token));
 }
 
@@ -73,16 +73,16 @@ test('writes that arrive together are all kept, even after a restart from the lo
       [{ changed: true }, { changed: true }, { changed: true }],
       { changed: true },
     ]);
-    assert.deepEqual(await held(store), ['a', 'b', 'c']);
+    assert.deepEqual(await stored(store), ['a', 'b', 'c']);
     assert.deepEqual((await store.get(plain.key, plain.token))?.bytes, plain.bytes);
-    assert.deepEqual(await held(await harness.crash()), ['a', 'b', 'c']);
+    assert.deepEqual(await stored(await harness.crash()), ['a', 'b', 'c']);
   });
 });
 
 test('a write replaces what its client had read, and a repeated one changes nothing', async () => {
   await withStore(async (store) => {
     for (const write of [writeAt(1, 'a'), writeAt(2, 'b'), writeAt(3, 'c', [1])]) await store.merge(write);
-    assert.deepEqual(await held(store), ['b', 'c']);
+    assert.deepEqual(await stored(store), ['b', 'c']);
     const again = await store.merge(writeAt(1, 'a'));
     assert.equal(again.changed, false);
     await store.merge(writeAt(4, undefined, [2, 3]));
@@ -94,7 +94,7 @@ test('an earlier plain value becomes a sibling', async () => {
   await withStore(async (store) => {
     await store.merge(encodeRecord({ key, dot: dotAt(1), value: encoder.encode('old') }, crc32, murmur3));
     await store.merge(writeAt(2, 'new'));
-    assert.deepEqual(await held(store), ['old', 'new']);
+    assert.deepEqual(await stored(store), ['old', 'new']);
   });
 });
 
@@ -122,23 +122,25 @@ test('the record of replaced versions is forgotten below the tombstone floor', a
     await store.merge(writeAt(1, 'a'));
     await store.merge(writeAt(2, 'b', [1]));
     await store.merge(writeAt(3, 'c'));
-    const seenBefore = siblingsOf((await store.get(key, writeAt(1, 'a').token)) ?? writeAt(1, 'a')).seen;
+    const seenBefore = readSiblings(
+      (await store.get(key, writeAt(1, 'a').token)) ?? writeAt(1, 'a'),
+    ).causalContext;
     assert.equal(seenBefore.get('n1.test')?.length, 3);
     await raise(store, 10);
     await store.merge(writeAt(20, 'd', [2, 3]));
     await raise(store, 30);
     await store.merge(writeAt(40, 'e', [20]));
-    const { seen } = siblingsOf((await store.get(key, writeAt(1, 'a').token)) ?? writeAt(1, 'a'));
+    const { causalContext } = readSiblings((await store.get(key, writeAt(1, 'a').token)) ?? writeAt(1, 'a'));
     assert.deepEqual(
-      seen.get('n1.test')?.map(({ to }) => to.wallMs),
+      causalContext.get('n1.test')?.map(({ to }) => to.wallMs),
       [20, 40],
     );
     // The contexts of clients may still name them, and so grow for a long time.
     await raise(store, 50);
     await store.merge(writeAt(60, 'f', [1, 2, 3, 20, 40]));
-    const after = siblingsOf((await store.get(key, writeAt(1, 'a').token)) ?? writeAt(1, 'a'));
+    const after = readSiblings((await store.get(key, writeAt(1, 'a').token)) ?? writeAt(1, 'a'));
     assert.deepEqual(
-      after.seen.get('n1.test')?.map(({ to }) => to.wallMs),
+      after.causalContext.get('n1.test')?.map(({ to }) => to.wallMs),
       [40, 60],
     );
   });
@@ -150,7 +152,7 @@ test('versions from an old disk below the floor are replaced by the version of t
     await raise(store, 10);
     for (let partition = 0; partition < partitions; partition++) store.setAuthoritative(partition, false);
     await store.merge(writeAt(20, 'now'));
-    assert.deepEqual(await held(store), ['now']);
+    assert.deepEqual(await stored(store), ['now']);
   });
 });
 
@@ -162,7 +164,7 @@ test('a client that never reads is refused early enough to leave space for repai
     assert.deepEqual(taken, [{ changed: true }]);
     assert.equal(errorCodeOf(refused), 'LIMIT_EXCEEDED');
     await store.merge(writeAt(2, long));
-    assert.equal((await held(store)).length, 2);
+    assert.equal((await stored(store)).length, 2);
     const [resolved] = await store.mergeRun(runOf([writeAt(3, 'short', [1, 2])], crc32), 'write');
     assert.deepEqual(resolved, { changed: true });
   });
@@ -202,7 +204,7 @@ test('a key that begins to keep siblings is no longer bound by earlier consensus
     siblings.follow([{ prefix: 'cart/', redis: 'refuse' }]);
     const [taken] = await store.mergeRun(runOf([writeAt(20, 'sibling')], crc32), 'write');
     assert.deepEqual(taken, { changed: true });
-    assert.deepEqual(await held(store), ['agreed', 'sibling']);
+    assert.deepEqual(await stored(store), ['agreed', 'sibling']);
   });
 });
 
@@ -221,6 +223,6 @@ test('an earlier large collection stays whole until a writer has read it', async
     assert.equal(errorCodeOf(beside), 'LIMIT_EXCEEDED');
     assert.equal((await store.get(key, tree.token))?.isTree, true);
     await store.mergeRun(runOf([writeAt(30, 'instead', [5])], crc32), 'write');
-    assert.deepEqual(await held(store), ['instead']);
+    assert.deepEqual(await stored(store), ['instead']);
   });
 });

@@ -20,22 +20,22 @@ import { possibleRecords } from '../../core/record/write-intent.ts';
 import type { StoredRecord } from '../../core/record/record.ts';
 import { partitionOf } from '../../core/ring/token.ts';
 import type { SiblingKeys } from '../../core/siblings/sibling-keys.ts';
-import { siblingsCountMax } from '../../core/siblings/sibling-bytes.ts';
+import { siblingsCountMax } from '../../core/siblings/sibling-codec.ts';
 import {
-  dotOf,
-  holdsJust,
-  holdsSiblings,
+  deriveJoinedDot,
+  hasExactState,
+  hasSiblings,
   joinedActor,
   nextDot,
-  recordOf,
-  siblingsOf,
+  encodeSiblingRecord,
+  readSiblings,
 } from '../../core/siblings/sibling-record.ts';
-import { forgetReplaced, joinStates, type SiblingState } from '../../core/siblings/sibling-state.ts';
+import { pruneContext, joinStates, type SiblingState } from '../../core/siblings/sibling-state.ts';
 import type { TombstoneFloors } from '../floor/tombstone-floors.ts';
 import type { KeySpace } from '../index/log-index.ts';
 import { storageLimits } from '../storage-limits.ts';
 import type { LogReader } from '../read/log-reader.ts';
-import { countsHolders, type MergePath, type MergeResult } from '../store.ts';
+import { countsTowardQuorum, type MergePath, type MergeResult } from '../store.ts';
 import type { Appender } from './appender.ts';
 
 export interface SiblingMergerOptions {
@@ -57,62 +57,65 @@ export class SiblingMerger {
   }
 
   async merge(space: KeySpace, record: StoredRecord, path: MergePath): Promise<MergeResult> {
-    const name = `${space.name} ${keyText(record)}`;
-    const before = this.#queues.get(name) ?? Promise.resolve();
+    const queueKey = `${space.name} ${keyText(record)}`;
+    const previous = this.#queues.get(queueKey) ?? Promise.resolve();
     const merge = (): Promise<MergeResult> =>
       space.isOwn ? this.#mergeOwn(space, record, path) : this.#mergeHint(space, record);
-    const merged = before.then(merge, merge);
-    this.#queues.set(name, merged);
+    const merged = previous.then(merge, merge);
+    this.#queues.set(queueKey, merged);
     try {
       return await merged;
     } finally {
-      if (this.#queues.get(name) === merged) this.#queues.delete(name);
+      if (this.#queues.get(queueKey) === merged) this.#queues.delete(queueKey);
     }
   }
 
   async #mergeOwn(space: KeySpace, record: StoredRecord, path: MergePath): Promise<MergeResult> {
     const { floors, checksum, appender, keys } = this.#options;
-    const found = await this.#heldIn(space, record, path);
+    const found = await this.#readStored(space, record, path);
     const keepsSiblings = keys.has(record);
-    const isFirst = found === undefined || !holdsSiblings(found);
+    const hasNoStoredSiblings = found === undefined || !hasSiblings(found);
     // If neither record has siblings, the newest version wins as usual.
-    if (isFirst && !holdsSiblings(record)) return await appender.merge(space, record, path);
-    if (isFirst && !keepsSiblings) return await appender.merge(space, this.#asJoined(record), path);
-    const sinceMs = keys.plainUntilMs(record);
+    if (hasNoStoredSiblings && !hasSiblings(record)) return await appender.merge(space, record, path);
+    if (hasNoStoredSiblings && !keepsSiblings)
+      return await appender.merge(space, this.#withJoinedDot(record), path);
+    const sinceMs = keys.lwwCutoffMs(record);
     const floorMs = floors.floorFor(record.token);
-    const isSettled = found !== undefined && found.wallMs <= floorMs;
+    const isBelowFloor = found !== undefined && found.wallMs <= floorMs;
     // If this node may have lost writes in the partition, a stored record at or below the floor may hold siblings that were deleted and
     // purged elsewhere. Ignore that record: the other replicas resend all valid siblings from below the floor.
-    const isOutdated = isSettled && !floors.isAuthoritative(partitionOf(record.token, floors.partitions));
-    const held = isOutdated ? undefined : found;
+    const isOutdated = isBelowFloor && !floors.isAuthoritative(partitionOf(record.token, floors.partitions));
+    const stored = isOutdated ? undefined : found;
     // A stub (core/record/expired-stub.ts) lists no siblings, but it is the same version as its original, not a deletion of them.
-    if (record.isStub && held !== undefined && compareVersions(record.version, held.version) === 0)
-      return { changed: false, stored: held.version };
-    const arrived = siblingsOf(record);
-    if (held !== undefined && holdsJust(held, joinStates(siblingsOf(held), arrived, sinceMs))) {
+    if (record.isStub && stored !== undefined && compareVersions(record.version, stored.version) === 0)
+      return { changed: false, stored: stored.version };
+    const incoming = readSiblings(record);
+    if (stored !== undefined && hasExactState(stored, joinStates(readSiblings(stored), incoming, sinceMs))) {
       // Replicas that joined the same writes in a different order may have given the result different dots. All adopt the latest dot.
-      const isLater = record.actor === joinedActor && compareVersions(record.version, held.version) > 0;
-      if (isLater && holdsJust(record, siblingsOf(held))) return await appender.merge(space, record);
-      return { changed: false, stored: held.version };
+      const isLater = record.actor === joinedActor && compareVersions(record.version, stored.version) > 0;
+      if (isLater && hasExactState(record, readSiblings(stored))) return await appender.merge(space, record);
+      return { changed: false, stored: stored.version };
     }
     if (floors.admit(record, found !== undefined, path) === 'purged') {
       return { changed: false, stored: record.version };
     }
-    const settledUntilMs = isSettled ? floorMs : 0;
+    const pruneUpToMs = isBelowFloor ? floorMs : 0;
     const state =
-      held === undefined ? arrived : joinHeld(siblingsOf(held), arrived, { settledUntilMs, sinceMs });
+      stored === undefined
+        ? incoming
+        : joinWithStored(readSiblings(stored), incoming, { pruneUpToMs, sinceMs });
     if (hasTree(state, [found, record])) {
-      if (path === 'write') throw besideTree();
-      return await appender.merge(space, this.#asJoined(record), path);
+      if (path === 'write') throw treeSiblingError();
+      return await appender.merge(space, this.#withJoinedDot(record), path);
     }
     // Encoding a stub's state anew would give a tombstone, whose fingerprint differs from that of the version on the other replicas.
     const isStubLatest = record.isStub && (found === undefined || compareDots(record, found) > 0);
     const joined =
-      isStubLatest && holdsJust(record, state)
+      isStubLatest && hasExactState(record, state)
         ? record
-        : recordOf(record, state, dotOf(state, found?.version.dot), checksum);
-    if (path === 'write') this.#checkRoom(joined, state.siblings.length, found);
-    return await appender.merge(space, joined, keepsSiblings && path !== 'return' ? 'handoff' : path);
+        : encodeSiblingRecord(record, state, deriveJoinedDot(state, found?.version.dot), checksum);
+    if (path === 'write') this.#checkLimits(joined, state.siblings.length, found);
+    return await appender.merge(space, joined, keepsSiblings && path !== 'hand-back' ? 'handoff' : path);
   }
 
   /**
@@ -121,30 +124,30 @@ export class SiblingMerger {
    */
   async #mergeHint(space: KeySpace, record: StoredRecord): Promise<MergeResult> {
     const { checksum, appender, keys } = this.#options;
-    const held = await this.#heldIn(space, record, 'handoff');
-    const isFirst = held === undefined || !holdsSiblings(held);
-    if (isFirst && !holdsSiblings(record)) return await appender.merge(space, record);
-    if (held === undefined || (isFirst && !keys.has(record))) {
-      return await appender.merge(space, this.#asJoined(record));
+    const stored = await this.#readStored(space, record, 'handoff');
+    const hasNoStoredSiblings = stored === undefined || !hasSiblings(stored);
+    if (hasNoStoredSiblings && !hasSiblings(record)) return await appender.merge(space, record);
+    if (stored === undefined || (hasNoStoredSiblings && !keys.has(record))) {
+      return await appender.merge(space, this.#withJoinedDot(record));
     }
-    const state = joinStates(siblingsOf(held), siblingsOf(record), keys.plainUntilMs(record));
-    if (holdsJust(held, state)) return { changed: false, stored: held.version };
-    if (hasTree(state, [held, record])) return await appender.merge(space, this.#asJoined(record));
-    return await appender.merge(space, recordOf(record, state, nextDot(held), checksum));
+    const state = joinStates(readSiblings(stored), readSiblings(record), keys.lwwCutoffMs(record));
+    if (hasExactState(stored, state)) return { changed: false, stored: stored.version };
+    if (hasTree(state, [stored, record])) return await appender.merge(space, this.#withJoinedDot(record));
+    return await appender.merge(space, encodeSiblingRecord(record, state, nextDot(stored), checksum));
   }
 
   /** Gives a record with siblings the dot of a join result: the same timestamp and counter, with `joinedActor` as the writer. */
-  #asJoined(record: StoredRecord): StoredRecord {
-    if (!holdsSiblings(record) || record.actor === joinedActor) return record;
+  #withJoinedDot(record: StoredRecord): StoredRecord {
+    if (!hasSiblings(record) || record.actor === joinedActor) return record;
     const dot = { wallMs: record.wallMs, counter: record.counter, actor: joinedActor };
-    return recordOf(record, siblingsOf(record), dot, this.#options.checksum);
+    return encodeSiblingRecord(record, readSiblings(record), dot, this.#options.checksum);
   }
 
   /**
    * Reads the stored record of a key. A corrupt record can't be joined, so a client's write fails. For a repair, the corrupt record is
    * treated as absent and is replaced.
    */
-  async #heldIn(
+  async #readStored(
     space: KeySpace,
     { key, token }: StoredRecord,
     path: MergePath,
@@ -152,7 +155,7 @@ export class SiblingMerger {
     try {
       return await this.#options.reader.get(space, key, token);
     } catch (error) {
-      if (!countsHolders(path) && errorCodeOf(error) === 'RECORD_CORRUPT') return undefined;
+      if (!countsTowardQuorum(path) && errorCodeOf(error) === 'RECORD_CORRUPT') return undefined;
       throw error;
     }
   }
@@ -161,12 +164,12 @@ export class SiblingMerger {
    * Rejects a client's write if the key's siblings would exceed the count or size limit. These limits leave headroom for siblings that
    * other replicas have accepted concurrently.
    */
-  #checkRoom(joined: StoredRecord, siblings: number, held: StoredRecord | undefined): void {
+  #checkLimits(joined: StoredRecord, siblings: number, stored: StoredRecord | undefined): void {
     const { siblingWritersMax } = storageLimits;
     const countMax = Math.floor(siblingsCountMax / siblingWritersMax);
     const bytesMax = Math.floor(this.#options.recordBytesMax / siblingWritersMax);
-    const isTooLong = joined.length > bytesMax && joined.length > (held?.length ?? 0);
-    if (!isTooLong && siblings <= countMax) return;
+    const isTooLarge = joined.length > bytesMax && joined.length > (stored?.length ?? 0);
+    if (!isTooLarge && siblings <= countMax) return;
     throw new StoreError(
       'LIMIT_EXCEEDED',
       `this key would have ${siblings} siblings totalling ${joined.length} bytes, but the limits are ${countMax} siblings and ` +
@@ -185,7 +188,7 @@ function hasTree({ siblings }: SiblingState, records: readonly (StoredRecord | u
   return trees.some((tree) => siblings.some(({ dot }) => compareDots(dot, tree) === 0));
 }
 
-function besideTree(): StoreError {
+function treeSiblingError(): StoreError {
   return new StoreError(
     'LIMIT_EXCEEDED',
     'this key holds a large collection that was written before siblings were enabled, and a large collection cannot have siblings. ' +
@@ -197,12 +200,12 @@ function besideTree(): StoreError {
  * Joins an incoming record with the stored record. If the stored record is at or below the floor, no older versions can arrive. The
  * result's causal context can then omit versions that have already been replaced, even if the client's context lists those versions.
  */
-function joinHeld(
-  held: SiblingState,
-  arrived: SiblingState,
-  { settledUntilMs, sinceMs }: { readonly settledUntilMs: number; readonly sinceMs: number },
+function joinWithStored(
+  stored: SiblingState,
+  incoming: SiblingState,
+  { pruneUpToMs, sinceMs }: { readonly pruneUpToMs: number; readonly sinceMs: number },
 ): SiblingState {
-  const joined = joinStates(held, arrived, sinceMs);
-  const versions = [...held.siblings, ...arrived.siblings];
-  return settledUntilMs === 0 ? joined : forgetReplaced(joined, { floorMs: settledUntilMs, versions });
+  const joined = joinStates(stored, incoming, sinceMs);
+  const versions = [...stored.siblings, ...incoming.siblings];
+  return pruneUpToMs === 0 ? joined : pruneContext(joined, { floorMs: pruneUpToMs, versions });
 }

@@ -14,8 +14,8 @@ import type { EntryRun } from '../../core/record/entry-run.ts';
 import type { KeyBytes } from '../../core/record/key-bytes.ts';
 import type { StoredRecord } from '../../core/record/record.ts';
 import type { Token } from '../../core/ring/token.ts';
-import type { Batch, RunCopy } from '../log/batch.ts';
-import type { EntryPlace } from '../log/entry-reader.ts';
+import type { Batch, RunCopier } from '../log/batch.ts';
+import type { EntryLocation } from '../log/entry-reader.ts';
 import type { GroupCommit } from '../log/group-commit.ts';
 import type { IndexedVersion, KeySpace } from '../index/log-index.ts';
 import { rowWords } from '../index/index-row.ts';
@@ -23,10 +23,10 @@ import type { MergeGroup, MergeWaiter } from './merge-group.ts';
 
 /** The log's batching types, specialised for staged entries. */
 export type StagedBatch = Batch<StagedEntry, StagedRows>;
-export type StagedCopy = RunCopy<StagedEntry, StagedRows>;
+export type StagedRunCopier = RunCopier<StagedEntry, StagedRows>;
 export type StagedCommit = GroupCommit<StagedEntry, StagedRows>;
 
-export interface StagedEntryParts {
+export interface StagedEntryFields {
   readonly space: KeySpace;
   /** The record's key and version id. A drop has no other data. */
   readonly version: IndexedVersion;
@@ -37,18 +37,18 @@ export interface StagedEntryParts {
   readonly batchOffset: number;
   readonly length: number;
   /** The entry that this write supersedes: either its location in the log, or an earlier staged entry. */
-  readonly replaces: EntryPlace | StagedEntry | undefined;
+  readonly replaces: EntryLocation | StagedEntry | undefined;
   /** True if this entry replaces a newer but unreadable version. */
-  readonly supplants: boolean;
+  readonly replacesCorrupt: boolean;
   readonly waiter: MergeWaiter;
   /** The position of this write among the writes that share `waiter`. */
   readonly waiterIndex: number;
 }
 
 /**
- * A log entry that is not durable yet. It copies the fields of `parts` instead of keeping a reference, which saves one object per write.
+ * A log entry that is not durable yet. It copies the fields of `fields` instead of keeping a reference, which saves one object per write.
  */
-export class StagedEntry implements StagedEntryParts {
+export class StagedEntry implements StagedEntryFields {
   readonly space: KeySpace;
   readonly version: IndexedVersion;
   readonly record: StoredRecord | undefined;
@@ -59,35 +59,35 @@ export class StagedEntry implements StagedEntryParts {
    * The superseded entry. It is cleared once this entry is in the log, so that a frequently written key does not keep all its past entries
    * in memory.
    */
-  replaces: EntryPlace | StagedEntry | undefined;
-  readonly supplants: boolean;
+  replaces: EntryLocation | StagedEntry | undefined;
+  readonly replacesCorrupt: boolean;
   readonly waiter: MergeWaiter;
   readonly waiterIndex: number;
   /** The entry's location in the log, once it has been written. */
-  place: EntryPlace | undefined = undefined;
+  location: EntryLocation | undefined = undefined;
   /** The next entry in the same bucket of the staging map. */
   next: StagedEntry | undefined = undefined;
 
-  constructor(parts: StagedEntryParts) {
-    this.space = parts.space;
-    this.version = parts.version;
-    this.record = parts.record;
-    this.batch = parts.batch;
-    this.batchOffset = parts.batchOffset;
-    this.length = parts.length;
-    this.replaces = parts.replaces;
-    this.supplants = parts.supplants;
-    this.waiter = parts.waiter;
-    this.waiterIndex = parts.waiterIndex;
+  constructor(fields: StagedEntryFields) {
+    this.space = fields.space;
+    this.version = fields.version;
+    this.record = fields.record;
+    this.batch = fields.batch;
+    this.batchOffset = fields.batchOffset;
+    this.length = fields.length;
+    this.replaces = fields.replaces;
+    this.replacesCorrupt = fields.replacesCorrupt;
+    this.waiter = fields.waiter;
+    this.waiterIndex = fields.waiterIndex;
   }
 
   /**
    * The log location of the superseded entry. Batches complete in order, so by now an earlier staged entry either has a location or has
    * failed.
    */
-  get replacedPlace(): EntryPlace | undefined {
+  get replacedLocation(): EntryLocation | undefined {
     let replaced = this.replaces;
-    while (replaced instanceof StagedEntry) replaced = replaced.place ?? replaced.replaces;
+    while (replaced instanceof StagedEntry) replaced = replaced.location ?? replaced.replaces;
     return replaced;
   }
 }
@@ -105,30 +105,30 @@ export class StagingMap {
 
   find(space: KeySpace, key: KeyBytes & { readonly token: Token }): StagedEntry | undefined {
     let entry = this.#buckets[this.#bucketOf(key.token)];
-    while (entry !== undefined && !isOf(entry, space, key)) entry = entry.next;
+    while (entry !== undefined && !hasKey(entry, space, key)) entry = entry.next;
     return entry;
   }
 
   /** Adds an entry, and removes any earlier entry for the same key. */
   put(entry: StagedEntry): void {
     const earlier = this.find(entry.space, entry.version);
-    if (earlier !== undefined) this.settle(earlier);
+    if (earlier !== undefined) this.remove(earlier);
     if (this.#count >= 2 * this.#buckets.length) this.#grow();
     this.#link(entry);
     this.#count++;
   }
 
   /** Removes an entry whose batch has completed. Does nothing if a later entry for the same key has replaced it. */
-  settle(entry: StagedEntry): void {
+  remove(entry: StagedEntry): void {
     const bucket = this.#bucketOf(entry.version.token);
     const first = this.#buckets[bucket];
     if (first === entry) {
       this.#buckets[bucket] = entry.next;
     } else {
-      let before = first;
-      while (before !== undefined && before.next !== entry) before = before.next;
-      if (before === undefined) return;
-      before.next = entry.next;
+      let previous = first;
+      while (previous !== undefined && previous.next !== entry) previous = previous.next;
+      if (previous === undefined) return;
+      previous.next = entry.next;
     }
     entry.next = undefined;
     this.#count--;
@@ -161,17 +161,17 @@ function emptyBuckets(length: number): (StagedEntry | undefined)[] {
   return new Array<StagedEntry | undefined>(length).fill(undefined);
 }
 
-function isOf({ space, version }: StagedEntry, ofSpace: KeySpace, key: KeyBytes): boolean {
+function hasKey({ space, version }: StagedEntry, keySpace: KeySpace, key: KeyBytes): boolean {
   const { keyLength } = key;
   return (
-    space === ofSpace &&
+    space === keySpace &&
     version.keyLength === keyLength &&
     equalRanges(version.source, version.keyStart, key.source, key.keyStart, keyLength)
   );
 }
 
 /** Initial capacity, in rows. */
-const rowsAtFirst = 256;
+const initialRows = 256;
 
 /** A run, its waiter, and the number of its records that are staged as rows (see `StagedRows`). */
 export interface StagedRun {
@@ -190,13 +190,13 @@ export interface StagedRun {
  */
 export class StagedRows {
   /** All rows, stored consecutively. */
-  words = new Uint32Array(rowsAtFirst * rowWords);
+  words = new Uint32Array(initialRows * rowWords);
   /** Number of rows added, including those removed later. */
   count = 0;
   readonly #runs: StagedRun[] = [];
   batch: StagedBatch | undefined = undefined;
   /** A hash table with open addressing, keyed by token. Each bucket holds a row number plus one, or 0 if it is empty. */
-  #table = new Int32Array(4 * rowsAtFirst);
+  #table = new Int32Array(4 * initialRows);
 
   /** Reserves space for a row, and returns its offset in `words`. */
   reserve(): number {
@@ -236,8 +236,8 @@ export class StagedRows {
     const table = this.#table;
     const words = this.words;
     const mask = table.length - 1;
-    for (let place = low & mask; ; place = (place + 1) & mask) {
-      const row = table[place] ?? outOfRange();
+    for (let bucket = low & mask; ; bucket = (bucket + 1) & mask) {
+      const row = table[bucket] ?? outOfRange();
       if (row === 0) return -1;
       const at = (row - 1) * rowWords;
       if (words[at + 1] === low && words[at] === high && words[at + 7] !== 0) return at;
@@ -255,9 +255,9 @@ export class StagedRows {
   #link(row: number): void {
     const table = this.#table;
     const mask = table.length - 1;
-    let place = (this.words[row * rowWords + 1] ?? outOfRange()) & mask;
-    while (table[place] !== 0) place = (place + 1) & mask;
-    table[place] = row + 1;
+    let bucket = (this.words[row * rowWords + 1] ?? outOfRange()) & mask;
+    while (table[bucket] !== 0) bucket = (bucket + 1) & mask;
+    table[bucket] = row + 1;
   }
 
   #grow(): void {

@@ -9,7 +9,7 @@ import type { NodeId } from '../../core/config.ts';
 import { latestLevel } from '../../core/ring/cluster-level.ts';
 import { createInitialRecord } from '../../core/ring/cluster-record.ts';
 import { lockDirectory } from '../../platform/disk/directory-lock.ts';
-import { ownIdentity } from '../../platform/disk/process-identity.ts';
+import { currentProcessIdentity } from '../../platform/disk/process-identity.ts';
 import { beginManifest, noteNodeFolder, writeManifest } from './backup-manifest.ts';
 import { BackupSeries } from './backup-series.ts';
 import { clearInterrupted } from './interrupted-backup.ts';
@@ -89,7 +89,7 @@ test('a cluster without an id prunes the backups without an id that have its mem
 
 test('an unfinished backup is removed only once its writer is gone', async (context) => {
   const folder = await temporaryFolder(context);
-  const { pid, realm } = ownIdentity();
+  const { pid, realm } = currentProcessIdentity();
   const [killed, running, finished] = [
     await begin(folder, day(1)),
     await begin(folder, day(2)),

@@ -12,15 +12,15 @@ import { crc32 } from '../../core/bytes/crc32.ts';
 import { pageLimits } from '../../core/btree/btree.ts';
 import { nextHistory } from '../../core/record/history.ts';
 import { decodeRecord, encodeRecord } from '../../core/record/record.ts';
-import { seenOne } from '../../core/siblings/seen.ts';
-import { dotOf, recordOf as siblingRecord } from '../../core/siblings/sibling-record.ts';
+import { contextForDot } from '../../core/siblings/causal-context.ts';
+import { deriveJoinedDot, encodeSiblingRecord as siblingRecord } from '../../core/siblings/sibling-record.ts';
 import { murmur3 } from '../../core/ring/partitioner.ts';
 import { murmurHash } from '../../core/ring/token.ts';
 import { FileDisk } from '../../platform/disk/file-disk.ts';
 import { GroupTree } from '../../replica/groups/group-tree.ts';
 import type { KeyMutation } from '../../replica/requests/api/update-request.ts';
 import { cacheFile } from '../../storage/caches/store-caches.ts';
-import { writeSealed } from '../../storage/node-files/sealed-file.ts';
+import { writeChecksummed } from '../../storage/node-files/checksummed-file.ts';
 import { LongTask } from '../long-task.ts';
 import { mergeBackup } from './merge-backup.ts';
 import { RetryingClient } from '../retrying-client.ts';
@@ -87,12 +87,12 @@ test('the newest version of each key on any node is written, hints included, and
   ] as const) {
     const dot = { wallMs: 1_000, counter: 0, actor: `${value}.test` };
     const sibling = { dot, contentType: '', expiresAtMs: 0, value: Buffer.from(value) };
-    const state = { siblings: [sibling], seen: seenOne(dot) };
+    const state = { siblings: [sibling], causalContext: contextForDot(dot) };
     await store.merge(
       siblingRecord(
         { key: Buffer.from('cart/1'), token: murmurHash(Buffer.from('cart/1')) },
         state,
-        dotOf(state, undefined),
+        deriveJoinedDot(state, undefined),
         crc32,
       ),
     );
@@ -145,12 +145,12 @@ test('a key with one sibling is restored into a cluster without siblings, also o
   const source = await startStoredNode(t, { id: 'n1', folder });
   const dot = { wallMs: 1_000, counter: 0, actor: 'n1.test' };
   const sibling = { dot, contentType: 'text/x', expiresAtMs: 0, value: Buffer.from('milk') };
-  const state = { siblings: [sibling], seen: seenOne(dot) };
+  const state = { siblings: [sibling], causalContext: contextForDot(dot) };
   await source.store.merge(
     siblingRecord(
       { key: Buffer.from('cart/1'), token: murmurHash(Buffer.from('cart/1')) },
       state,
-      dotOf(state, undefined),
+      deriveJoinedDot(state, undefined),
       crc32,
     ),
   );
@@ -236,7 +236,7 @@ test('a version that the cache of any node has evicted is not merged, since its 
   await one.merge(recordOf({ key: 'kept', value: 'x', wallMs: 1_000 }));
   const { backup, manifest } = await backupOf(folder, nodes);
   const state = { cuts: [{ prefix: 'cache:', cutMs: 2_000 }], settings: { caches: [], setAtMs: 0 } };
-  await writeSealed(new FileDisk({ root: join(backup, 'n2') }), cacheFile, JSON.stringify(state));
+  await writeChecksummed(new FileDisk({ root: join(backup, 'n2') }), cacheFile, JSON.stringify(state));
 
   const { port, node: target } = await startHarness(t);
   using client = new RetryingClient({ host: '127.0.0.1', port });

@@ -8,7 +8,7 @@ import { isGroupRecord } from '../../core/groups/group-record.ts';
 import { formatDot } from '../../core/record/dot.ts';
 import { keyBytes } from '../../core/record/key-bytes.ts';
 import type { StoredRecord } from '../../core/record/record.ts';
-import { siblingsType } from '../../core/siblings/sibling-bytes.ts';
+import { siblingsContentType } from '../../core/siblings/sibling-codec.ts';
 import { SiblingKeys } from '../../core/siblings/sibling-keys.ts';
 import type { BackupRecords } from '../../replica/backup/backup-records.ts';
 import type { KeyContent } from '../../replica/groups/group-contents.ts';
@@ -72,7 +72,7 @@ export async function mergeBackup(options: MergeOptions): Promise<MergeResult> {
     try {
       // If a key keeps siblings (concurrent versions), its tombstone is written as a value, because the tombstone contains the causal
       // context.
-      const isDelete = tombstone && contentType !== siblingsType;
+      const isDelete = tombstone && contentType !== siblingsContentType;
       // When a key migrates into a key group (keys stored in one record), its former record becomes a tombstone. Restoring that tombstone
       // would delete the migrated key.
       if (isDelete && groupKeys.groupOf(keyBytes(key)) !== undefined) return;

@@ -16,7 +16,7 @@ import { FileDisk } from '../../platform/disk/file-disk.ts';
 import { syncFolder } from '../../platform/disk/sync-folder.ts';
 import type { ReleaseLock } from '../../ports/disk.ts';
 import { initialAuthority } from '../../replica/partition-authority.ts';
-import { ClusterFile, keeping } from '../../storage/node-files/cluster-file.ts';
+import { ClusterFile, toStoredFields } from '../../storage/node-files/cluster-file.ts';
 import { CommandFailure } from '../../program/command-failure.ts';
 import { checkFiles, type BackupManifest, type NodeBackup } from './backup-manifest.ts';
 import type { LongTask } from '../long-task.ts';
@@ -143,7 +143,7 @@ async function writeClusterFile(
     ? initialAuthority(undefined, toPlacement(record, replicas), node.id)
     : new Set<number>();
   const file = await ClusterFile.open(new FileDisk({ root: incoming }));
-  await file.update(() => ({ ...(record && keeping(record)), vouched }));
+  await file.update(() => ({ ...(record && toStoredFields(record)), vouched }));
 }
 
 /** The cluster record for the restored members; undefined if the cluster still had its initial record. */

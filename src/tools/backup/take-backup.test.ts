@@ -8,7 +8,7 @@ import { test } from 'node:test';
 import { unsupported } from '../../../test/support/skips.ts';
 import { backupOf, startStoredNode, temporaryFolder } from '../../../test/support/frontends/stored-node.ts';
 import { recordOf } from '../../../test/support/storage/store-contract-records.ts';
-import { copiesFolder, filesIn, StoreCopies } from '../../platform/disk/store-copies.ts';
+import { snapshotsFolder, listFiles, BackupSnapshots } from '../../platform/disk/backup-snapshots.ts';
 import type { NodeId } from '../../core/config.ts';
 import { StoreError } from '../../core/errors.ts';
 import type { ClusterRecord } from '../../core/ring/cluster-record.ts';
@@ -43,7 +43,7 @@ test('files are linked from a node on this machine, and fetched from one elsewhe
   const files = taken.nodes[0]?.files ?? [];
   assert.deepEqual(new Set(linked), new Set([0, files.length]));
   for (const { dataDirectory } of nodes)
-    assert.deepEqual(await readdir(join(dataDirectory, copiesFolder)), []);
+    assert.deepEqual(await readdir(join(dataDirectory, snapshotsFolder)), []);
   await using records = await openBackup([join(backup, 'n2')], 16);
   let found = 0;
   for (let partition = 0; partition < 16; partition++) {
@@ -117,7 +117,7 @@ test('where two addresses lead to one node its files stay as they are', async (t
   };
   const nodes = [await nodeNamed('here'), await nodeNamed('there')];
   const lengths = async (): Promise<readonly number[]> => {
-    const files = await Promise.all(nodes.map(({ dataDirectory }) => filesIn(join(dataDirectory, 'log'))));
+    const files = await Promise.all(nodes.map(({ dataDirectory }) => listFiles(join(dataDirectory, 'log'))));
     return files.flat().map(({ bytes }) => bytes);
   };
   const before = await lengths();
@@ -141,7 +141,7 @@ test('a copy that the node removes while checksums are made is in the backup', a
   for (const key of ['a', 'b', 'c']) await node.store.merge(recordOf({ key, value: 'x'.repeat(5_000) }));
   const read = fs.createReadStream;
   t.mock.method(fs, 'createReadStream', (...call: Parameters<typeof read>) => {
-    fs.rmSync(join(node.dataDirectory, copiesFolder), { recursive: true, force: true });
+    fs.rmSync(join(node.dataDirectory, snapshotsFolder), { recursive: true, force: true });
     return read(...call);
   });
   syncBuiltinESMExports();
@@ -226,12 +226,12 @@ test('a member that is not in a backup starts empty and does not vouch; read-onl
 });
 
 test('a piece of a file that a busy node refuses is fetched again', async (t) => {
-  const { read } = StoreCopies.prototype;
+  const { read } = BackupSnapshots.prototype;
   let asked = 0;
   t.mock.method(
-    StoreCopies.prototype,
+    BackupSnapshots.prototype,
     'read',
-    async function (this: StoreCopies, ...piece: Parameters<typeof read>) {
+    async function (this: BackupSnapshots, ...piece: Parameters<typeof read>) {
       if (asked++ === 0) throw new StoreError('OVERLOADED', 'busy');
       return await read.apply(this, piece);
     },

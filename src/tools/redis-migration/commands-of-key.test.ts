@@ -8,7 +8,7 @@ import { MemberSet } from '../../frontends/values/collections/member-set.ts';
 import { SortedSet } from '../../frontends/values/collections/sorted-set.ts';
 import { multibulk, startRedisHarness } from '../../../test/support/redis/test-harness.ts';
 import { StoreError } from '../../core/errors.ts';
-import { siblingsType } from '../../core/siblings/sibling-bytes.ts';
+import { siblingsContentType } from '../../core/siblings/sibling-codec.ts';
 import { decodeCollection, type Collection } from '../../frontends/values/collection-codec.ts';
 import { partsOf } from '../../frontends/values/collection-chunks.ts';
 import { jsonOf } from '../../frontends/values/json-value.ts';
@@ -128,6 +128,11 @@ test('function libraries become the commands that load them', async (t) => {
 });
 
 test('a key with siblings is refused, because a Redis key has one value', () => {
-  const part = { key: Buffer.from('a'), value: Buffer.from('x'), contentType: siblingsType, isLast: true };
+  const part = {
+    key: Buffer.from('a'),
+    value: Buffer.from('x'),
+    contentType: siblingsContentType,
+    isLast: true,
+  };
   assert.throws(() => new CommandWriter().commandsOf(part), StoreError);
 });

@@ -5,7 +5,7 @@
 
 import { equalBytes } from '../../core/bytes/bytes.ts';
 import { StoreError } from '../../core/errors.ts';
-import { siblingsType } from '../../core/siblings/sibling-bytes.ts';
+import { siblingsContentType } from '../../core/siblings/sibling-codec.ts';
 import { databases, toKeyName } from '../../frontends/redis/databases/database.ts';
 import {
   extractLibrarySources,
@@ -45,7 +45,7 @@ export class CommandWriter {
     const database = databases.find((each) => toKeyName(each, stored) !== undefined);
     const key = database && toKeyName(database, stored);
     if (database === undefined || key === undefined) return Buffer.alloc(0);
-    if (contentType === siblingsType) {
+    if (contentType === siblingsContentType) {
       throw new StoreError(
         'BAD_REQUEST',
         'the key has siblings (concurrent values), which Redis cannot store: merge them first',

@@ -46,9 +46,9 @@ test('a read finds a value, a tombstone, nothing, or no quorum', () => {
   assert.ok(found.kind === 'found');
   assert.equal(Buffer.from(found.version.value).toString(), 'value');
   const deleted = readOutcomeOf(answer(404, { etag }));
-  assert.ok(deleted.kind === 'missing' && deleted.digest?.tombstone === true);
+  assert.ok(deleted.kind === 'missing' && deleted.fingerprint?.tombstone === true);
   const nothing = readOutcomeOf(answer(404, {}));
-  assert.ok(nothing.kind === 'missing' && nothing.digest === undefined);
+  assert.ok(nothing.kind === 'missing' && nothing.fingerprint === undefined);
   const unavailable = readOutcomeOf(answer(503, {}, { code: 'QUORUM_NOT_MET', message: 'one of two' }));
   assert.ok(unavailable.kind === 'unavailable' && unavailable.code === 'QUORUM_NOT_MET');
 });

@@ -39,8 +39,8 @@ export function readOutcomeOf(reply: NodeReply): ReadOutcome | NoAnswer {
   }
   if (reply.status === 404) {
     // Nothing expires here, so a version without a value is a tombstone.
-    const digest = dot === undefined ? undefined : { dot, tombstone: true, ...untold };
-    return { kind: 'missing', digest, ...counts };
+    const fingerprint = dot === undefined ? undefined : { dot, tombstone: true, ...untold };
+    return { kind: 'missing', fingerprint, ...counts };
   }
   return { kind: 'unavailable', code: codeOf(reply), message: replyMessage(reply.body), ...counts };
 }

@@ -195,7 +195,7 @@ export class MemoryNode implements NodeApi {
     const record = this.records.get(textOf(request.key));
     const version = record?.version;
     if (record === undefined || version === undefined || readsAsDeleted(version, this.wallMs)) {
-      return { kind: 'missing', digest: version, record, answered: 2, required: 2 };
+      return { kind: 'missing', fingerprint: version, record, answered: 2, required: 2 };
     }
     return { kind: 'found', version, record, answered: 2, required: 2 };
   }
@@ -383,7 +383,7 @@ export class MemoryNode implements NodeApi {
     const entries = [...this.records.values()]
       .filter(({ token, version }) => !version.tombstone && compareTokens(token, from) >= 0)
       .sort((left, right) => compareTokens(left.token, right.token));
-    const page = entries.slice(0, limit).map(({ key, version }) => ({ key, digest: version }));
+    const page = entries.slice(0, limit).map(({ key, version }) => ({ key, fingerprint: version }));
     return { kind: 'page', entries: page, next: entries[limit]?.token };
   }
 
@@ -609,7 +609,7 @@ export class MemoryNode implements NodeApi {
     const names = [...this.records.keys()].sort().filter((name) => after === undefined || name > after);
     const entries = names.slice(0, limit).flatMap((name) => {
       const record = this.records.get(name);
-      return record === undefined ? [] : [{ key: record.key, digest: record.version }];
+      return record === undefined ? [] : [{ key: record.key, fingerprint: record.version }];
     });
     return { entries, next: names.length > limit ? cursor(names[limit - 1] ?? '') : undefined };
   }

@@ -9,7 +9,7 @@ import type { InspectedNode } from '../../../src/program/api-client/health-check
 import { readManifest, type BackupManifest } from '../../../src/tools/backup/backup-manifest.ts';
 import { takeBackup } from '../../../src/tools/backup/take-backup.ts';
 import { FileDisk } from '../../../src/platform/disk/file-disk.ts';
-import { StoreCopies } from '../../../src/platform/disk/store-copies.ts';
+import { BackupSnapshots } from '../../../src/platform/disk/backup-snapshots.ts';
 import type { CoordinatedBackup } from '../../../src/replica/transactions/ledger-freeze.ts';
 import type { Store } from '../../../src/storage/store.ts';
 import { openTestStore } from '../storage/log-store-harness-contract.ts';
@@ -62,15 +62,15 @@ export async function startStoredNode(
   const { id, folder, isRemote = false, segmentBytesMax = 4_000, partitioner } = options;
   const dataDirectory = join(folder, `data of ${id}`);
   const store = await openTestStore(new FileDisk({ root: dataDirectory }), { segmentBytesMax, partitioner });
-  const kept = new StoreCopies(dataDirectory);
+  const kept = new BackupSnapshots(dataDirectory);
   const copies = {
-    make: async (copyTo: (path: string) => Promise<void>) => {
-      const copy = await kept.make(copyTo);
+    create: async (copyTo: (path: string) => Promise<void>) => {
+      const copy = await kept.create(copyTo);
       return isRemote ? { ...copy, folder: '/elsewhere' } : copy;
     },
     read: kept.read.bind(kept),
     remove: kept.remove.bind(kept),
-    noteBackup: kept.noteBackup.bind(kept),
+    recordBackup: kept.recordBackup.bind(kept),
   };
   const node = new MemoryNode();
   Object.assign(node, { id }, options.members && { members: memoryMembers(options.members) });

@@ -23,7 +23,7 @@ export class RecordingAdmission implements PeerAdmission {
   keep: ((peer: NodeId) => Promise<void>) | undefined;
   readonly #lives = new Map<NodeId, IncarnationWithLog>();
 
-  known(peer: NodeId): IncarnationWithLog | undefined {
+  get(peer: NodeId): IncarnationWithLog | undefined {
     return this.#lives.get(peer);
   }
 

@@ -57,7 +57,7 @@ export function testTransportLives(name: string, withTransports: WithTransports)
       const isOfMemory = (step: string): boolean => step.endsWith('has') || step.includes('remembers');
       assert.deepEqual(steps.map(isOfMemory).slice(0, 5), [true, true, true, true, false], steps.join());
       assert.deepEqual(
-        [left.admission.known(right.id), right.admission.known(left.id)],
+        [left.admission.get(right.id), right.admission.get(left.id)],
         [right, left].map(({ incarnation, life, log }) => ({ incarnation, life, log })),
       );
     });
@@ -89,7 +89,7 @@ export function testTransportLives(name: string, withTransports: WithTransports)
             assert.deepEqual(atOld.events, []);
             assert.equal(old.transport.send(other.id, patterned(3, 1)), false);
             assert.equal(atOther.events.at(-1)?.kind, 'disconnected');
-            assert.deepEqual(other.admission.known(old.id), { incarnation: 5, life: 1, log });
+            assert.deepEqual(other.admission.get(old.id), { incarnation: 5, life: 1, log });
             const next = { generation: 'c', since: 7, entries: 3 };
             await old.restart({ incarnation: 7, life: 7, log: next });
             await connectAnew(old, atOther, 3);

@@ -137,7 +137,7 @@ export function kill(node: SimNode | undefined): void {
 export function areInSync({ cluster: { placement, nodes } }: Pick<Stage, 'cluster'>): boolean {
   return Array.from({ length: placement.partitions }).every((_, partition) => {
     const owners = nodes.filter(({ id }) => placement.replicaIds(partition).includes(id));
-    const [first, ...others] = owners.map(({ store }) => store?.partitionSum(partition));
+    const [first, ...others] = owners.map(({ store }) => store?.partitionHash(partition));
     return first !== undefined && others.every((sum) => sum !== undefined && equalHashes(sum, first));
   });
 }

@@ -36,9 +36,9 @@ export function found(wallMs: number, value: Uint8Array | number, expiresAtMs = 
 
 /** Builds the outcome of a read that found no value. If `wallMs` is given, the read found a tombstone with that timestamp. */
 export function missing(wallMs?: number, by?: string): ReadOutcome {
-  if (wallMs === undefined) return { kind: 'missing', digest: undefined, ...counted };
-  const digest = { dot: dot(wallMs, by), tombstone: true, expiresAtMs: 0, checksum: 0 };
-  return { kind: 'missing', digest, ...counted };
+  if (wallMs === undefined) return { kind: 'missing', fingerprint: undefined, ...counted };
+  const fingerprint = { dot: dot(wallMs, by), tombstone: true, expiresAtMs: 0, checksum: 0 };
+  return { kind: 'missing', fingerprint, ...counted };
 }
 
 export function write(

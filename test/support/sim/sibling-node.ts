@@ -8,8 +8,8 @@
 import type { ClientEnvironment } from '../../../src/client/failover.ts';
 import { crc32 } from '../../../src/core/bytes/crc32.ts';
 import { formatDot } from '../../../src/core/record/dot.ts';
-import { contextOf, seenOf } from '../../../src/core/siblings/causal-context.ts';
-import { joinSeen, nothingSeen, seenOne } from '../../../src/core/siblings/seen.ts';
+import { encodeContextToken, parseContextToken } from '../../../src/core/siblings/context-token.ts';
+import { joinContexts, emptyContext, contextForDot } from '../../../src/core/siblings/causal-context.ts';
 import { joinStates, type Sibling, type SiblingState } from '../../../src/core/siblings/sibling-state.ts';
 import { answer, lostConnection } from './simulated-fetch.ts';
 
@@ -18,7 +18,7 @@ export class SiblingNode {
   readonly done: string[] = [];
   readonly #random: () => number;
   readonly #failing: number;
-  #state: SiblingState = { siblings: [], seen: nothingSeen };
+  #state: SiblingState = { siblings: [], causalContext: emptyContext };
   #nowMs = 1_000;
 
   /** `failing` is the fraction of requests that fail. */
@@ -47,10 +47,10 @@ export class SiblingNode {
   }
 
   #read(key: Uint8Array): Response {
-    const { siblings, seen } = this.#state;
+    const { siblings, causalContext } = this.#state;
     const [first] = siblings;
     if (first === undefined) return answer(404, { 'X-Replicas-Answered': '2' }, '{"code":"NOT_FOUND"}');
-    const headers = { 'X-Causal-Context': contextOf(key, seen, crc32) };
+    const headers = { 'X-Causal-Context': encodeContextToken(key, causalContext, crc32) };
     if (siblings.length === 1) {
       const { contentType, dot, value } = first;
       const own = { ...headers, 'Content-Type': contentType, ETag: `"${formatDot(dot)}"` };
@@ -63,14 +63,14 @@ export class SiblingNode {
   #write(key: Uint8Array, { method, headers, body }: RequestInit): Response {
     const sent = new Headers(headers);
     const given = sent.get('x-causal-context') ?? '';
-    const read = given === '' ? nothingSeen : seenOf(key, given, crc32);
+    const read = given === '' ? emptyContext : parseContextToken(key, given, crc32);
     if (read === undefined) return answer(400, {}, '{"code":"BAD_REQUEST"}');
     const dot = { wallMs: ++this.#nowMs, counter: 0, actor: 'n1.a' };
     const value = typeof body === 'string' ? new TextEncoder().encode(body) : (body as Uint8Array);
     const sibling = { dot, contentType: sent.get('content-type') ?? '', expiresAtMs: 0, value };
-    const seen = joinSeen(read, seenOne(dot));
-    this.#state = joinStates(this.#state, { siblings: method === 'PUT' ? [sibling] : [], seen });
-    const context = contextOf(key, seen, crc32);
+    const causalContext = joinContexts(read, contextForDot(dot));
+    this.#state = joinStates(this.#state, { siblings: method === 'PUT' ? [sibling] : [], causalContext });
+    const context = encodeContextToken(key, causalContext, crc32);
     return answer(204, { 'X-Causal-Context': context, ETag: `"${formatDot(dot)}"` }, '');
   }
 }

@@ -106,7 +106,7 @@ export function areInSync({ eu, us }: TwoRegions): boolean {
     const sums = [eu, us].flatMap(({ nodes, placement }) =>
       nodes
         .filter(({ id }) => placement.replicaIds(partition).includes(id))
-        .map(({ store }) => store?.partitionSum(partition)),
+        .map(({ store }) => store?.partitionHash(partition)),
     );
     const [one] = sums;
     return one !== undefined && sums.every((sum) => sum !== undefined && equalHashes(sum, one));

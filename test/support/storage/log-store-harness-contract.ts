@@ -82,7 +82,7 @@ export async function openTestStore(disk: Disk, options: TestOptions = {}): Prom
     tailBytes: 0,
     ...options,
   });
-  store.followLevel(options.level ?? latestLevel);
+  store.setLevel(options.level ?? latestLevel);
   return store;
 }
 

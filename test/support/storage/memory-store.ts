@@ -22,13 +22,13 @@ export type ModelledStore = Pick<
   | 'merge'
   | 'mergeRun'
   | 'scan'
-  | 'partitionSum'
-  | 'sumRanges'
+  | 'partitionHash'
+  | 'hashRanges'
   | 'listVersions'
   | 'putHint'
   | 'readHints'
   | 'removeHint'
-  | 'findHinted'
+  | 'findHint'
   | 'checkpoint'
   | 'sync'
 >;
@@ -78,11 +78,11 @@ export class MemoryStore implements ModelledStore {
     return Promise.resolve({ entries, next });
   }
 
-  partitionSum(partition: number): RangeHash {
+  partitionHash(partition: number): RangeHash {
     return this.#sum(({ token }) => partitionOf(token, this.#partitions) === partition);
   }
 
-  sumRanges(ranges: readonly TokenRange[], upToMs: number): Promise<readonly RangeHash[]> {
+  hashRanges(ranges: readonly TokenRange[], upToMs: number): Promise<readonly RangeHash[]> {
     const sums = ranges.map((range) =>
       this.#sum(({ token, wallMs }) => isWithin(token, range) && wallMs <= upToMs),
     );
@@ -120,7 +120,7 @@ export class MemoryStore implements ModelledStore {
     return Promise.resolve();
   }
 
-  findHinted(key: Uint8Array): Promise<StoredRecord | undefined> {
+  findHint(key: Uint8Array): Promise<StoredRecord | undefined> {
     const found = [...this.#hints.values()].flatMap((space) => space.get(keyText(key)) ?? []);
     return Promise.resolve(found.toSorted((left, right) => compareVersions(right.version, left.version))[0]);
   }

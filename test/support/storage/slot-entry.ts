@@ -18,8 +18,8 @@ export function slotEntryOf(fields: Partial<SlotEntry>): SlotEntry {
     expires: false,
     expiresAtMs: 0,
     branchOrdinal: 0,
-    damaged: false,
-    agreed: false,
+    isCorrupt: false,
+    isConsensus: false,
     isIntent: false,
     ...fields,
   };

@@ -148,11 +148,11 @@ export function contractOfAgreement(withStore: WithStore): void {
       assert.equal(store.isNewest(held, timestampOf(4)), false, 'another version is held');
       assert.equal(store.isNewest(held, undefined), false, 'the key is not empty');
       assert.ok(store.isNewest(held, dot));
-      store.promise(held, timestampOf(9));
+      store.promiseInMemory(held, timestampOf(9));
       for (const path of ['write', 'change', 'handoff'] as const)
         assert.equal(await codeFor(path, 8), 'CLAIMED');
       assert.equal(codeOf((await store.prepare([recordOf({ key: 'a', wallMs: 8 })]))[0]), 'CLAIMED');
-      store.endPromise(held, timestampOf(9), false);
+      store.releasePromise(held, timestampOf(9), false);
       await store.sync();
       assert.deepEqual(
         (await store.storedPromises(10)).map(({ wallMs }) => wallMs),
@@ -163,10 +163,10 @@ export function contractOfAgreement(withStore: WithStore): void {
       assert.equal(store.isNewest(held, dot), false, 'a claim stands');
       assert.equal(await codeFor('write', 10), undefined);
       assert.ok(store.isNewest(held, timestampOf(10)));
-      store.promise(held, timestampOf(12));
+      store.promiseInMemory(held, timestampOf(12));
       const own = recordOf({ key: 'a', wallMs: 12, from: timestampOf(10) });
       assert.equal(codeOf((await store.mergeRun(runOf([own]), 'change'))[0]), undefined);
-      store.endPromise(held, timestampOf(12), true);
+      store.releasePromise(held, timestampOf(12), true);
       assert.equal(await codeFor('write', 13), undefined);
     },
   );
@@ -185,10 +185,10 @@ export function contractOfAgreement(withStore: WithStore): void {
   withStore('an update builds on a version that is not yet durable', async (store) => {
     const first = recordOf({ key: 'a', wallMs: 5, agreed: true });
     const writing = store.merge(first);
-    assert.equal(store.onItsWay(first)?.wallMs, 5);
+    assert.equal(store.stagedRecord(first)?.wallMs, 5);
     assert.ok(store.isNewest(first, first.version.dot));
     await writing;
-    assert.equal(store.onItsWay(first), undefined);
+    assert.equal(store.stagedRecord(first), undefined);
   });
 
   withStore(
@@ -196,7 +196,7 @@ export function contractOfAgreement(withStore: WithStore): void {
     async (store, harness) => {
       const held = recordOf({ key: 'a', wallMs: 5, agreed: true });
       await store.merge(held);
-      store.followPromises(20);
+      store.setLostPromiseBound(20);
       const from = held.version.dot;
       for (const path of ['write', 'change', 'read', 'handoff'] as const) {
         const record = recordOf({ key: 'a', wallMs: 10, from });
@@ -216,7 +216,7 @@ export function contractOfAgreement(withStore: WithStore): void {
         1,
         'so that a round writes again what repair has brought',
       );
-      // A version above the bound given to `followPromises` is accepted, because no lost promise can be that high.
+      // A version above the bound given to `setLostPromiseBound` is accepted, because no lost promise can be that high.
       const next = recordOf({ key: 'a', wallMs: 21, from });
       assert.equal(codeOf((await store.mergeRun(runOf([next]), 'write'))[0]), undefined);
       // While a partition is being rebuilt, the store accepts even versions below the bound.

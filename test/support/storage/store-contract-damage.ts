@@ -1,6 +1,6 @@
 /**
  * Store contract tests for corruption: the store lists a corrupt version and fails reads of its key. An older record replaces the corrupt
- * version only through `replaceDamaged`. These guarantees hold across restarts.
+ * version only through `replaceCorrupt`. These guarantees hold across restarts.
  */
 
 import assert from 'node:assert/strict';
@@ -10,7 +10,7 @@ import { emptyRangeHash } from '../../../src/core/merkle/range-hash.ts';
 import { recordOf, sumOfScan, wholeRing, wholeSum } from './store-contract-records.ts';
 import type { LogStoreHarness } from './log-store-harness-contract.ts';
 import type { WithStore } from './with-store.ts';
-import type { DamagedVersion, Store } from '../../../src/storage/store.ts';
+import type { CorruptVersion, Store } from '../../../src/storage/store.ts';
 
 const older = recordOf({ key: 'k', value: 'older', wallMs: 1_500 });
 const rotten = recordOf({ key: 'k', value: 'rotten', wallMs: 1_600 });
@@ -24,33 +24,33 @@ async function refuses(store: Store): Promise<void> {
   await assert.rejects(Promise.resolve(store.get(rotten.key, rotten.token)), { code: 'RECORD_CORRUPT' });
 }
 
-/** Writes two records and corrupts one of them. Returns the store and the corrupt version's entry from `listDamaged`. */
+/** Writes two records and corrupts one of them. Returns the store and the corrupt version's entry from `listCorrupt`. */
 async function damaged(
   store: Store,
   harness: LogStoreHarness,
-): Promise<{ readonly store: Store; readonly version: DamagedVersion }> {
+): Promise<{ readonly store: Store; readonly version: CorruptVersion }> {
   for (const record of [rotten, other]) await store.merge(record);
   // Take a checkpoint, so that a restart assumes the version is intact. Replaying the log would detect the corruption at startup.
   await store.checkpoint();
   const opened = await harness.rot(rotten);
   await refuses(opened);
-  const [version, ...more] = await opened.listDamaged(wholeRing, 10);
+  const [version, ...more] = await opened.listCorrupt(wholeRing, 10);
   assert.ok(version !== undefined && more.length === 0);
   return { store: opened, version };
 }
 
 export function contractOfDamage(withStore: WithStore): void {
   withStore('only corrupt versions are listed', async (store, harness) => {
-    assert.deepEqual(await store.listDamaged(wholeRing, 10), []);
+    assert.deepEqual(await store.listCorrupt(wholeRing, 10), []);
     const { store: opened, version } = await damaged(store, harness);
     const { token, wallMs, counter, checksum } = version;
     assert.deepEqual({ token, wallMs, counter }, { token: rotten.token, wallMs: 1_600, counter: 0 });
     assert.equal(checksum, rotten.version.checksum);
     const range = { first: other.token, last: other.token };
-    assert.deepEqual(await opened.listDamaged(range, 10), []);
-    assert.deepEqual(await opened.listDamaged(wholeRing, 0), []);
+    assert.deepEqual(await opened.listCorrupt(range, 10), []);
+    assert.deepEqual(await opened.listCorrupt(wholeRing, 0), []);
     await opened.merge(rotten);
-    assert.deepEqual(await opened.listDamaged(wholeRing, 10), []);
+    assert.deepEqual(await opened.listCorrupt(wholeRing, 10), []);
   });
 
   withStore(
@@ -58,21 +58,21 @@ export function contractOfDamage(withStore: WithStore): void {
     async (store, harness) => {
       const { store: opened } = await damaged(store, harness);
       const result = await opened.merge(older);
-      assert.ok(!result.changed && result.isDamaged === true);
+      assert.ok(!result.changed && result.isCorrupt === true);
       await refuses(opened);
       const other = await opened.merge(recordOf({ key: 'other', wallMs: 1_500 }));
-      assert.ok(other.changed || other.isDamaged !== true);
+      assert.ok(other.changed || other.isCorrupt !== true);
     },
   );
 
   withStore('an older record replaces a corrupt version on request', async (store, harness) => {
     const { store: opened, version } = await damaged(store, harness);
-    assert.equal(await opened.replaceDamaged(version, [older, other]), true);
+    assert.equal(await opened.replaceCorrupt(version, [older, other]), true);
     for (const life of [() => opened, () => harness.crash(), () => harness.reopen(), () => harness.crash()]) {
       const now: Store = await life();
       assert.equal(await held(now, older), 1_500);
       assert.equal(await held(now, other), 1_550);
-      assert.deepEqual(await now.listDamaged(wholeRing, 10), []);
+      assert.deepEqual(await now.listCorrupt(wholeRing, 10), []);
       assert.deepEqual(await wholeSum(now), await sumOfScan(now));
       assert.equal(now.status().keys, 2);
     }
@@ -83,7 +83,7 @@ export function contractOfDamage(withStore: WithStore): void {
 
   withStore('a corrupt version that nobody else holds is forgotten on request', async (store, harness) => {
     const { store: opened, version } = await damaged(store, harness);
-    assert.equal(await opened.replaceDamaged(version, []), true);
+    assert.equal(await opened.replaceCorrupt(version, []), true);
     for (const life of [() => opened, () => harness.crash(), () => harness.reopen(), () => harness.crash()]) {
       const now: Store = await life();
       assert.equal(await held(now, rotten), undefined);
@@ -98,7 +98,7 @@ export function contractOfDamage(withStore: WithStore): void {
     'the key is never "not found" while an older record replaces the corruption',
     async (store, harness) => {
       const { store: opened, version } = await damaged(store, harness);
-      const replaced = opened.replaceDamaged(version, [older]);
+      const replaced = opened.replaceCorrupt(version, [older]);
       let isOver = false;
       void replaced.finally(() => (isOver = true));
       const seen = new Set<string>();
@@ -123,21 +123,21 @@ export function contractOfDamage(withStore: WithStore): void {
     const { store: opened, version } = await damaged(store, harness);
     const newer = recordOf({ key: 'k', value: 'newer', wallMs: 1_700 });
     await opened.merge(newer);
-    assert.equal(await opened.replaceDamaged(version, [older]), false);
+    assert.equal(await opened.replaceCorrupt(version, [older]), false);
     assert.equal(await held(opened, newer), 1_700);
     assert.equal(await held(await harness.crash(), newer), 1_700);
   });
 
   withStore('a version that is repaired at the same time stays', async (store, harness) => {
     const { store: opened, version } = await damaged(store, harness);
-    await Promise.all([opened.merge(rotten), opened.replaceDamaged(version, [older])]);
+    await Promise.all([opened.merge(rotten), opened.replaceCorrupt(version, [older])]);
     assert.equal(await held(opened, rotten), 1_600);
   });
 
   withStore('a listed version that has become readable stays', async (store, harness) => {
     const { store: opened, version } = await damaged(store, harness);
     const since = { ...version, recoveries: version.recoveries - 1 };
-    assert.equal(await opened.replaceDamaged(since, [older]), false);
+    assert.equal(await opened.replaceCorrupt(since, [older]), false);
     await refuses(opened);
   });
 
@@ -147,7 +147,7 @@ export function contractOfDamage(withStore: WithStore): void {
       Array.from({ length: harness.partitions }, (_, partition) => ({ partition, floorMs: 1_550 })),
     );
     const tombstone = recordOf({ key: 'k', tombstone: true, wallMs: 1_500 });
-    assert.equal(await opened.replaceDamaged(version, [tombstone]), true);
+    assert.equal(await opened.replaceCorrupt(version, [tombstone]), true);
     assert.equal(await held(opened, tombstone), undefined);
   });
 }

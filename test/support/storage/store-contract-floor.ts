@@ -157,7 +157,7 @@ export function contractOfFloors(withStore: WithStore): void {
   withStore('a former owner returns versions from below the floor', async (store, harness) => {
     await raise(store, 2_000);
     const returned = runOf([value, tombstone]);
-    const outcomes = await store.mergeRun(returned, 'return');
+    const outcomes = await store.mergeRun(returned, 'hand-back');
     assert.deepEqual(
       outcomes.map((outcome) => 'changed' in outcome && outcome.changed),
       [true, false],

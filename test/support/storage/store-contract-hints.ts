@@ -36,7 +36,7 @@ export function contractOfHints(withStore: WithStore): void {
     const { key, token } = recordOf({ key: 'a' });
     assert.deepEqual(store.hints(), []);
     assert.deepEqual(await store.readHints(n2, 10), []);
-    assert.equal(await store.findHinted(key, token), undefined);
+    assert.equal(await store.findHint(key, token), undefined);
   });
 
   withStore('a hint is kept byte for byte, separate from the own records', async (store) => {
@@ -194,16 +194,16 @@ export function contractOfHints(withStore: WithStore): void {
     const older = recordOf({ key: 'a', value: 'older', wallMs: 1_000 });
     const newest = recordOf({ key: 'a', value: 'newest', wallMs: 2_000 });
     await Promise.all([store.putHint(n2, older), store.putHint(n3, newest)]);
-    const found = await store.findHinted(older.key, older.token);
+    const found = await store.findHint(older.key, older.token);
     assert.deepEqual(digestOf(found?.version ?? older.version), digestOf(newest.version));
-    const only = await store.findHinted(older.key, older.token, n2);
+    const only = await store.findHint(older.key, older.token, n2);
     assert.deepEqual(Buffer.from(only?.bytes ?? []), Buffer.from(older.bytes));
     await store.removeHint(n3, newest);
-    assert.equal(await store.findHinted(older.key, older.token, n3), undefined);
-    const left = await store.findHinted(older.key, older.token);
+    assert.equal(await store.findHint(older.key, older.token, n3), undefined);
+    const left = await store.findHint(older.key, older.token);
     assert.deepEqual(Buffer.from(left?.bytes ?? []), Buffer.from(older.bytes));
     const other = recordOf({ key: bytesOf('b') });
-    assert.equal(await store.findHinted(other.key, other.token), undefined);
+    assert.equal(await store.findHint(other.key, other.token), undefined);
   });
 
   withStore(

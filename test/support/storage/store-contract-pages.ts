@@ -106,10 +106,10 @@ export function contractOfPages(withStore: WithStore): void {
 
   withStore('pages are in no sum, no list and no hint', async (store) => {
     await store.mergeRun(runOf([recordOf({ key: 'a' })], crc32));
-    const sums = Array.from({ length: 16 }, (_, partition) => store.partitionSum(partition));
+    const sums = Array.from({ length: 16 }, (_, partition) => store.partitionHash(partition));
     await store.pages.put(runOf([], crc32, [pageOf(5, 0), pageOf(5, 1)]));
     assert.deepEqual(
-      Array.from({ length: 16 }, (_, partition) => store.partitionSum(partition)),
+      Array.from({ length: 16 }, (_, partition) => store.partitionHash(partition)),
       sums,
     );
     assert.deepEqual([store.status().keys, store.hints(), store.oldestHints()], [1, [], []]);

@@ -114,7 +114,7 @@ export async function sumOfScan(
 
 /** Returns the range hash that the store reports for the whole ring, which excludes hints. */
 export async function wholeSum(store: Store): Promise<RangeHash> {
-  const sums = await store.sumRanges([wholeRing], Number.POSITIVE_INFINITY);
+  const sums = await store.hashRanges([wholeRing], Number.POSITIVE_INFINITY);
   return sums[0] ?? emptyRangeHash;
 }
 

@@ -32,7 +32,7 @@ export function contractOfRemoval(withStore: WithStore): void {
       assert.equal(opened.status().keys, 2);
       let sum = emptyRangeHash;
       for (let partition = 0; partition < harness.partitions; partition++) {
-        sum = addHashes(sum, opened.partitionSum(partition));
+        sum = addHashes(sum, opened.partitionHash(partition));
       }
       assert.deepEqual(sum, await sumOfScan(opened));
     }

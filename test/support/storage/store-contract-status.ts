@@ -134,7 +134,7 @@ export function contractOfStatus(withStore: WithStore): void {
       () => store.putHint(target, record),
       () => store.readHints(target, 1),
       () => store.removeHint(target, record),
-      () => store.findHinted(record.key, record.token),
+      () => store.findHint(record.key, record.token),
       () => store.checkpoint(),
       () => store.sync(),
       () => store.backup('backup/late'),

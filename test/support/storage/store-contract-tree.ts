@@ -108,7 +108,7 @@ function keysOf(records: readonly StoredRecord[]): readonly string[] {
 async function checkSums(store: Store, partitions: number): Promise<void> {
   let total: RangeHash = emptyRangeHash;
   for (let partition = 0; partition < partitions; partition++) {
-    const sum = store.partitionSum(partition);
+    const sum = store.partitionHash(partition);
     assert.deepEqual(sum, await sumOfScan(store, { partition }), `partition ${partition}`);
     total = addHashes(total, sum);
   }
@@ -118,14 +118,14 @@ async function checkSums(store: Store, partitions: number): Promise<void> {
 export function contractOfTrees(withStore: WithStore): void {
   withStore('an empty store has empty sums and empty pages', async (store, { partitions }) => {
     await checkSums(store, partitions);
-    assert.deepEqual(store.partitionSum(0), emptyRangeHash);
+    assert.deepEqual(store.partitionHash(0), emptyRangeHash);
     assert.deepEqual(await store.listVersions(wholeRing, 10), { versions: [], next: undefined });
     assert.deepEqual(await store.readRange(wholeRing, 1_000), { records: [], next: undefined });
   });
 
   withStore('a partition that does not exist has no sum', async (store, { partitions }) => {
     for (const partition of [-1, partitions]) {
-      assert.throws(() => store.partitionSum(partition), { code: 'BAD_REQUEST' });
+      assert.throws(() => store.partitionHash(partition), { code: 'BAD_REQUEST' });
     }
   });
 
@@ -179,10 +179,10 @@ export function contractOfTrees(withStore: WithStore): void {
     for (let depth = 0; depth < 5; depth++) {
       const node = treeNodeOf(some.token, { depth, partitions });
       const ranges = [node, ...merkleChildren(node)].map((each) => merkleRange(each, partitions));
-      const [own, ...ofChildren] = await store.sumRanges(ranges, always);
+      const [own, ...ofChildren] = await store.hashRanges(ranges, always);
       assert.ok((own?.count ?? 0) > 0);
       assert.deepEqual(ofChildren.reduce(addHashes, emptyRangeHash), own);
-      if (depth === 0) assert.deepEqual(own, store.partitionSum(node.partition));
+      if (depth === 0) assert.deepEqual(own, store.partitionHash(node.partition));
     }
   });
 
@@ -193,7 +193,7 @@ export function contractOfTrees(withStore: WithStore): void {
       ...Array.from({ length: partitions }, (_, each) => merkleRange(merkleRoot(each), partitions)),
     ];
     for (const upToMs of [999, 1_000, 1_002, 1_004, 5_000]) {
-      const [whole, ...ofPartitions] = await store.sumRanges(ranges, upToMs);
+      const [whole, ...ofPartitions] = await store.hashRanges(ranges, upToMs);
       const expected = variedRecords().filter((record) => record.version.dot.wallMs <= upToMs).length;
       assert.equal(whole?.count, expected);
       assert.deepEqual(ofPartitions.reduce(addHashes, emptyRangeHash), whole);
@@ -245,7 +245,7 @@ export function contractOfTrees(withStore: WithStore): void {
       const inside = records.filter(({ token }) => isInRange(token, range));
       assert.deepEqual(keysOf(await readAll(store, range, 5_000)), keysOf(inside));
       assert.equal((await listAll(store, range, 3)).length, inside.length);
-      assert.equal((await store.sumRanges([range], always))[0]?.count, inside.length);
+      assert.equal((await store.hashRanges([range], always))[0]?.count, inside.length);
     }
   });
 

@@ -21,10 +21,10 @@ function basic(name: string, secret = `${name}-token`): string {
 type Ask = (method: string, target: string, authorization?: string) => Promise<Reply>;
 
 const noCopies: BackupSnapshotStore = {
-  make: () => Promise.resolve({ name: '', folder: '', files: [] }),
+  create: () => Promise.resolve({ name: '', folder: '', files: [] }),
   read: () => Promise.resolve(new Uint8Array(0)),
   remove: () => Promise.resolve(),
-  noteBackup: () => Promise.resolve(),
+  recordBackup: () => Promise.resolve(),
 };
 
 async function openDoor(

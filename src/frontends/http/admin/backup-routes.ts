@@ -29,10 +29,10 @@ interface BackupSnapshot {
 
 /** Manages the backup copies in the node's data directory. */
 export interface BackupSnapshotStore {
-  make(copyTo: (path: string) => Promise<void>): Promise<BackupSnapshot>;
+  create(copyTo: (path: string) => Promise<void>): Promise<BackupSnapshot>;
   read(name: string, path: string, from: number): Promise<Uint8Array>;
   remove(name: string): Promise<void>;
-  noteBackup(wallMs: number): Promise<void>;
+  recordBackup(wallMs: number): Promise<void>;
 }
 
 const cutBody = z.strictObject({ to: z.enum(cutRequests) });
@@ -67,7 +67,7 @@ export function backupRoutes(node: NodeApi, copies: BackupSnapshotStore): readon
     route('GET /debug/backup', 'admin', () => json(jobJson(job, copyJson))),
     routeWithBody('POST /debug/backup', 'admin', emptyBody, ({ query }) => {
       const activeCut = parseQuery(query)['moment'] === 'common' ? consistentCut : undefined;
-      job.start(() => copies.make((path) => activeCut?.copyTo(path) ?? operator.backup(path)));
+      job.start(() => copies.create((path) => activeCut?.copyTo(path) ?? operator.backup(path)));
       return json(jobJson(job, copyJson), 202);
     }),
     routeWithBody('POST /debug/backup/moment', 'admin', cutBody, async ({ body: { to }, query }) => {
@@ -75,7 +75,7 @@ export function backupRoutes(node: NodeApi, copies: BackupSnapshotStore): readon
       return json({ is: (await consistentCut?.handle(to, holdMs)) === true });
     }),
     routeWithBody('POST /debug/backup/done', 'admin', emptyBody, async () => {
-      await copies.noteBackup(Date.now());
+      await copies.recordBackup(Date.now());
       return { status: 204 };
     }),
     route('DELETE /debug/backup', 'admin', async ({ query }) => {

@@ -68,7 +68,7 @@ export function inspectionRoutes({ local, valueBytesMax }: InspectionOptions): r
       const page = await local.keys({ after: after === undefined ? undefined : toCursor(after), limit });
       // An object without a prototype treats `__proto__` as a key like any other.
       const keys = Object.create(null) as Record<string, unknown>;
-      for (const entry of page.entries) keys[keyNameOf(entry.key)] = versionMetadataJson(entry.digest);
+      for (const entry of page.entries) keys[keyNameOf(entry.key)] = versionMetadataJson(entry.fingerprint);
       return json({ keys, next: page.next ?? null });
     }),
   ];

@@ -67,8 +67,8 @@ export function keyTreeRoute(node: NodeApi): Route {
   return route('GET /keys/tree', 'user', async ({ query, reply: { user, reservation } }) => {
     const treeQuery = parseTreeQuery(query);
     const { from, prefix, pattern, type } = treeQuery;
-    const isVisible = ({ key, digest }: KeyEntry): boolean =>
-      !readsAsDeleted(digest, node.wallNow()) &&
+    const isVisible = ({ key, fingerprint }: KeyEntry): boolean =>
+      !readsAsDeleted(fingerprint, node.wallNow()) &&
       equalBytes(key.subarray(0, prefix.length), prefix) &&
       (pattern === undefined || matchesGlob(pattern, key)) &&
       user?.mayRead(key) !== false;

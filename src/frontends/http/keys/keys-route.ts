@@ -31,8 +31,8 @@ export function keysRoute(node: NodeApi): Route {
   return route('GET /keys', 'user', async ({ query, reply: { user } }) => {
     const { from, limit, prefix } = parseKeysQuery(query);
     const nowMs = node.wallNow();
-    const isVisible = ({ key, digest }: KeyEntry): boolean =>
-      !readsAsDeleted(digest, nowMs) &&
+    const isVisible = ({ key, fingerprint }: KeyEntry): boolean =>
+      !readsAsDeleted(fingerprint, nowMs) &&
       equalBytes(key.subarray(0, prefix.length), prefix) &&
       user?.mayRead(key) !== false;
     const page =

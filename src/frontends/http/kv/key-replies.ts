@@ -68,7 +68,7 @@ export function storedTypeHeader(contentType: string, isJson: boolean): string |
 /** Replies to a read that found no value or did not reach its quorum. */
 export function sendNoValue(
   reply: KeyExchange,
-  outcome: Omit<Missing, 'digest'> | Unavailable,
+  outcome: Omit<Missing, 'fingerprint'> | Unavailable,
   tombstoneDot?: Dot,
 ): void {
   const { answered, required } = outcome;

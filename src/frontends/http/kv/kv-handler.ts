@@ -15,7 +15,7 @@
  * are in `sibling-exchange.ts`.
  */
 
-import { holdsSiblings } from '../../../core/siblings/sibling-record.ts';
+import { hasSiblings } from '../../../core/siblings/sibling-record.ts';
 import { badRequest } from '../../../core/errors.ts';
 import { hasValueOf } from '../../../core/record/history.ts';
 import type { Token } from '../../../core/ring/token.ts';
@@ -160,7 +160,7 @@ export class KeyHandler {
           };
         }
         case 'missing':
-          return { outcome, hasChanged: ifNoneMatch !== undefined, version: outcome.digest };
+          return { outcome, hasChanged: ifNoneMatch !== undefined, version: outcome.fingerprint };
         case 'unavailable':
           return { outcome, hasChanged: true };
       }
@@ -383,9 +383,9 @@ function isSmallRawValue(version: Version): boolean {
 
 function sendRead(reply: KeyExchange, outcome: ShownRead): void {
   if (outcome.kind === 'unavailable') return sendNoValue(reply, outcome);
-  if (outcome.kind === 'missing') return sendNoValue(reply, outcome, outcome.digest?.dot);
+  if (outcome.kind === 'missing') return sendNoValue(reply, outcome, outcome.fingerprint?.dot);
   const { record } = outcome;
-  const wantsRawSiblings = record !== undefined && holdsSiblings(record) && isRawValueRequest(reply);
+  const wantsRawSiblings = record !== undefined && hasSiblings(record) && isRawValueRequest(reply);
   const version = wantsRawSiblings ? record.version : outcome.version;
   const { 'if-match': ifMatch } = reply.requestHeaders;
   if (ifMatch !== undefined && !matchesEntityTags(outcome, ifMatch)) {

@@ -12,8 +12,8 @@ import {
 import { connect } from '../../../client/client.ts';
 import { crc32 } from '../../../core/bytes/crc32.ts';
 import { encodeRecord } from '../../../core/record/record.ts';
-import { nothingSeen } from '../../../core/siblings/seen.ts';
-import { encodeSiblings, siblingsType } from '../../../core/siblings/sibling-bytes.ts';
+import { emptyContext } from '../../../core/siblings/causal-context.ts';
+import { encodeSiblings, siblingsContentType } from '../../../core/siblings/sibling-codec.ts';
 import { murmur3 } from '../../../core/ring/partitioner.ts';
 
 const siblings = [{ prefix: 'cart/', redis: 'refuse' }] as const;
@@ -221,9 +221,9 @@ test('a backup with a single sibling can be restored to a plain key', async (con
       expiresAtMs: 0,
       value: Buffer.from(value),
     }));
-    return encodeSiblings({ siblings, seen: nothingSeen });
+    return encodeSiblings({ siblings, causalContext: emptyContext });
   };
-  const headers = { 'X-Unless-Newer-Than': '"9-0-~siblings"', 'Content-Type': siblingsType };
+  const headers = { 'X-Unless-Newer-Than': '"9-0-~siblings"', 'Content-Type': siblingsContentType };
   const several = await request('PUT', path, { headers, body: Buffer.from(stateOf('milk', 'bread')) });
   assert.equal(several.status, 400);
   assert.match(String(several.body), /the value has 2 siblings.*mini-dynamo settings/);

@@ -8,9 +8,9 @@ import { equalBytes } from '../../../core/bytes/bytes.ts';
 import { badRequest } from '../../../core/errors.ts';
 import { keyBytes } from '../../../core/record/key-bytes.ts';
 import type { StoredRecord } from '../../../core/record/record.ts';
-import { latestSeen } from '../../../core/siblings/seen.ts';
-import { decodeSiblings, encodeSiblings, siblingsType } from '../../../core/siblings/sibling-bytes.ts';
-import { siblingsOf } from '../../../core/siblings/sibling-record.ts';
+import { latestTimestamp } from '../../../core/siblings/causal-context.ts';
+import { decodeSiblings, encodeSiblings, siblingsContentType } from '../../../core/siblings/sibling-codec.ts';
+import { readSiblings } from '../../../core/siblings/sibling-record.ts';
 import { joinStates } from '../../../core/siblings/sibling-state.ts';
 import type { NodeApi } from '../../../replica/node-api.ts';
 import type { PutRequest } from '../../../replica/requests/api/request-outcomes.ts';
@@ -21,7 +21,7 @@ import type { KeyExchange } from './key-exchange.ts';
 export function isRawValueRequest({ method, requestHeaders }: KeyExchange): boolean {
   const { accept, 'x-unless-newer-than': unlessNewerThan } = requestHeaders;
   return method === 'GET' || method === 'HEAD'
-    ? accept?.includes(siblingsType) === true
+    ? accept?.includes(siblingsContentType) === true
     : unlessNewerThan !== undefined;
 }
 
@@ -32,13 +32,15 @@ export function isRawValueRequest({ method, requestHeaders }: KeyExchange): bool
 export function createRestoreWriter(node: NodeApi, { key, value, contentType }: PutRequest): RestoreWriter {
   const { siblings } = node;
   if (!siblings.keys.has(keyBytes(key))) {
-    return contentType === siblingsType ? createSingleValueWriter(node) : node;
+    return contentType === siblingsContentType ? createSingleValueWriter(node) : node;
   }
   return {
     get: (request) => node.get(request),
-    ...(contentType === siblingsType ? { isAlreadyMerged: (stored) => isAlreadyMerged(stored, value) } : {}),
+    ...(contentType === siblingsContentType
+      ? { isAlreadyMerged: (stored) => isAlreadyMerged(stored, value) }
+      : {}),
     put: (request) => {
-      if (contentType === siblingsType) return node.put(withContext(request));
+      if (contentType === siblingsContentType) return node.put(withContext(request));
       // Store a single value as a sibling. Otherwise the next write through this node would overwrite it, even if that write's client had
       // never read it.
       const { context: _context, writtenAs: _originalVersion, ...write } = request;
@@ -52,7 +54,7 @@ export function createRestoreWriter(node: NodeApi, { key, value, contentType }: 
 function isAlreadyMerged(stored: StoredRecord, value: Uint8Array): boolean {
   const incoming = decodeSiblings(value);
   if (incoming === undefined) return false;
-  const state = siblingsOf(stored);
+  const state = readSiblings(stored);
   return equalBytes(encodeSiblings(joinStates(state, incoming)), encodeSiblings(state));
 }
 
@@ -82,7 +84,7 @@ function createSingleValueWriter(node: NodeApi): RestoreWriter {
  * in the future, where it would hide later writes.
  */
 function withContext(request: PutRequest): PutRequest {
-  const latest = latestSeen(decodeSiblings(request.value)?.seen ?? new Map());
-  if (latest === undefined) throw badRequest(`the body is not a valid ${siblingsType} value`);
+  const latest = latestTimestamp(decodeSiblings(request.value)?.causalContext ?? new Map());
+  if (latest === undefined) throw badRequest(`the body is not a valid ${siblingsContentType} value`);
   return { ...request, context: { ...latest, actor: '' } };
 }

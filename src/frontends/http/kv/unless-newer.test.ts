@@ -2,8 +2,8 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { keyOf, playOnStage, second } from '../../../../test/support/replica/stage-harness-contract.ts';
 import { startHarness } from '../../../../test/support/frontends/test-harness.ts';
-import { seenOne } from '../../../core/siblings/seen.ts';
-import { encodeSiblings, siblingsType } from '../../../core/siblings/sibling-bytes.ts';
+import { contextForDot } from '../../../core/siblings/causal-context.ts';
+import { encodeSiblings, siblingsContentType } from '../../../core/siblings/sibling-codec.ts';
 import { writeUnlessNewer } from './unless-newer.ts';
 
 const before = '"1600000000000-3-n9.other"';
@@ -68,8 +68,11 @@ test('a reply reports when its value expires', async (t) => {
 test('a deleted key that kept siblings is restored as deleted to a plain key', async (t) => {
   const { request, node } = await startHarness(t);
   await request('PUT', '/kv/a', { body: 'x' });
-  const headers = { 'X-Unless-Newer-Than': later, 'Content-Type': siblingsType };
-  const body = encodeSiblings({ siblings: [], seen: seenOne({ wallMs: 1, counter: 0, actor: 'n1.test' }) });
+  const headers = { 'X-Unless-Newer-Than': later, 'Content-Type': siblingsContentType };
+  const body = encodeSiblings({
+    siblings: [],
+    causalContext: contextForDot({ wallMs: 1, counter: 0, actor: 'n1.test' }),
+  });
   assert.equal((await request('PUT', '/kv/a', { headers, body })).status, 204);
   assert.equal(node.records.get('a')?.version.tombstone, true);
 });

@@ -55,7 +55,7 @@ test('each metric has its help, its type and then its samples, as Prometheus wan
 
 test('durations are histograms in seconds, by operation and outcome', () => {
   const node = new MemoryNode();
-  node.durations.forRead({ kind: 'missing', digest: undefined, answered: 2, required: 2 }).add(0.75);
+  node.durations.forRead({ kind: 'missing', fingerprint: undefined, answered: 2, required: 2 }).add(0.75);
   node.durations.forWrite({ kind: 'refused', code: 'CLOCK_SKEW', message: '' }).add(7_000);
   node.durations.forUpdate({ kind: 'done', result: 1, dot: undefined, acknowledged: 2, required: 2 }).add(20);
   const lines = linesOf(node);

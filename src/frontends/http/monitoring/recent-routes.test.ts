@@ -122,7 +122,7 @@ test('a slow request of either protocol is in SLOWLOG and in /debug/requests', a
   memory.recent.slowerThanMicros = 20_000;
   node.read = async () => {
     await new Promise((resolve) => setTimeout(resolve, 30));
-    return { kind: 'missing', digest: undefined, answered: 2, required: 2 };
+    return { kind: 'missing', fingerprint: undefined, answered: 2, required: 2 };
   };
   await http.request('GET', '/kv/slow', as('ops'));
   await redis.ask('GET', 'slow');

@@ -215,8 +215,8 @@ async function keysInSlot(session: Session, slot: number): Promise<readonly Uint
   const keys: Uint8Array[] = [];
   for await (const entries of scanKeyPages(session)) {
     const nowMs = session.server.wallNow();
-    for (const { key, digest } of entries) {
-      if (!readsAsDeleted(digest, nowMs) && slotOf(key) === slot) keys.push(key);
+    for (const { key, fingerprint } of entries) {
+      if (!readsAsDeleted(fingerprint, nowMs) && slotOf(key) === slot) keys.push(key);
     }
   }
   return keys;

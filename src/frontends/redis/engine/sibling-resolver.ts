@@ -66,7 +66,7 @@ export class SiblingResolver implements ClientRequests {
     const { keys } = this.#siblings;
     if (keys.prefixes.length === 0) return requests;
     return requests.filter((request) => {
-      const prefix = keys.prefixOf(request);
+      const prefix = keys.findPrefix(request);
       if (prefix !== undefined) handle(request, prefix);
       return prefix === undefined;
     });
@@ -74,13 +74,13 @@ export class SiblingResolver implements ClientRequests {
 
   async #read(request: SiblingRequest, { redis }: SiblingPrefix): Promise<ReadOutcome> {
     const outcome = await this.#siblings.read(request);
-    if (outcome.kind === 'missing') return { ...outcome, digest: undefined };
+    if (outcome.kind === 'missing') return { ...outcome, fingerprint: undefined };
     if (outcome.kind === 'unavailable') return outcome;
     // A large collection can only have been written before siblings were enabled for the key, so it is the key's only value.
     if (outcome.isLarge) return await this.#node.get(request);
     const { siblings, answered, required } = outcome;
     const newest = siblings.at(-1);
-    if (newest === undefined) return { kind: 'missing', digest: undefined, answered, required };
+    if (newest === undefined) return { kind: 'missing', fingerprint: undefined, answered, required };
     if (siblings.length > 1 && redis === 'refuse') {
       const message =
         `this key has ${siblings.length} values (siblings). Read them with GET /kv/<key> over HTTP, then PUT the merged value with the ` +

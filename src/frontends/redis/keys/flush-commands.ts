@@ -59,8 +59,8 @@ async function flush(session: Session, args: readonly Buffer[], name: string): P
   });
   let deleted = 0;
   const server = isAll ? getDefaultContext(session.server) : session.server;
-  const deleteKey = async ({ key, digest }: KeyEntry): Promise<void> => {
-    const request = { keys: [Buffer.from(key)], options: { context: digest.dot }, work: deleteCell };
+  const deleteKey = async ({ key, fingerprint }: KeyEntry): Promise<void> => {
+    const request = { keys: [Buffer.from(key)], options: { context: fingerprint.dot }, work: deleteCell };
     const reply = await runOperation(server, [session], { mode: 'plain write', ...request });
     if (reply.kind === 'error') throw new CommandError(reply.text);
     deleted++;
@@ -69,8 +69,8 @@ async function flush(session: Session, args: readonly Buffer[], name: string): P
     for await (const entries of scanKeyPages(session, { scope: isAll ? 'all' : 'database' })) {
       const nowMs = session.server.wallNow();
       const liveEntries = entries.filter(
-        ({ key, digest }) =>
-          !readsAsDeleted(digest, nowMs) &&
+        ({ key, fingerprint }) =>
+          !readsAsDeleted(fingerprint, nowMs) &&
           !(isAll && Buffer.from(key.subarray(0, internalPrefix.length)).equals(internalPrefix)),
       );
       // Limit the concurrent deletes to the maximum depth of a client pipeline, so that other clients are still served.

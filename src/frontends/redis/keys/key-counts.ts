@@ -22,12 +22,12 @@ export class KeyCounts {
    * Counts an entry unless it is deleted or expired. An entry that stands for a large key group (keys stored as one record) adds the
    * group's key count. When sampling, each entry represents `weight` entries.
    */
-  add({ digest, groupKeyCount = 1 }: KeyEntry, nowMs: number, weight = 1): void {
-    if (readsAsDeleted(digest, nowMs)) return;
+  add({ fingerprint, groupKeyCount = 1 }: KeyEntry, nowMs: number, weight = 1): void {
+    if (readsAsDeleted(fingerprint, nowMs)) return;
     this.keys += groupKeyCount * weight;
-    if (digest.expiresAtMs === 0) return;
+    if (fingerprint.expiresAtMs === 0) return;
     this.expires += weight;
-    this.#ttlSumMs += (digest.expiresAtMs - nowMs) * weight;
+    this.#ttlSumMs += (fingerprint.expiresAtMs - nowMs) * weight;
   }
 }
 

@@ -123,8 +123,8 @@ export function filterLiveKeys(
   pattern: Buffer | undefined,
 ): Uint8Array[] {
   const nowMs = session.server.wallNow();
-  return entries.flatMap(({ key, digest }) => {
-    if (readsAsDeleted(digest, nowMs)) return [];
+  return entries.flatMap(({ key, fingerprint }) => {
+    if (readsAsDeleted(fingerprint, nowMs)) return [];
     return pattern === undefined || matchesGlob(pattern, key) ? [key] : [];
   });
 }

@@ -71,7 +71,7 @@ test('keys at the same cursor position come in one page, and the scan continues 
   harness.node.scanning = () => {
     const entries = (pages.shift() ?? []).flatMap((name) => {
       const record = records.get(name);
-      return record === undefined ? [] : [{ key: record.key, digest: record.version }];
+      return record === undefined ? [] : [{ key: record.key, fingerprint: record.version }];
     });
     const next = pages.length > 0 ? { high: from.high, low: from.low + 1 } : undefined;
     return Promise.resolve({ kind: 'page', entries, next });

@@ -177,7 +177,7 @@ function createReadableScan(
     ...page,
     client: session,
     isVisible: (entry) => {
-      const [visible] = readsAsDeleted(entry.digest, nowMs) ? [] : filterVisible(session, [entry]);
+      const [visible] = readsAsDeleted(entry.fingerprint, nowMs) ? [] : filterVisible(session, [entry]);
       return visible !== undefined && session.mayRead(visible.key);
     },
   };

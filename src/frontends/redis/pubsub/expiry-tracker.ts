@@ -124,7 +124,7 @@ export class ExpiryTracker implements KeyChangeListener {
       this.#server.after(retryMs, () => void this.#confirmExpiry(name, atMs));
       return;
     }
-    const isExpired = read.kind === 'missing' && read.digest?.tombstone !== true;
+    const isExpired = read.kind === 'missing' && read.fingerprint?.tombstone !== true;
     if (!isExpired) {
       this.#due.delete(name);
       if (read.kind === 'found' && read.version.expiresAtMs !== 0) this.#track(key, read.version.expiresAtMs);
@@ -189,8 +189,9 @@ export class ExpiryTracker implements KeyChangeListener {
       const page: ScanOutcome = await this.#server.node.scan({ ...request, from });
       if (page.kind === 'page') {
         const nowMs = this.#server.wallNow();
-        for (const { key, digest } of page.entries) {
-          if (!digest.tombstone && digest.expiresAtMs > nowMs) this.#track(key, digest.expiresAtMs);
+        for (const { key, fingerprint } of page.entries) {
+          if (!fingerprint.tombstone && fingerprint.expiresAtMs > nowMs)
+            this.#track(key, fingerprint.expiresAtMs);
         }
         from = page.next;
       }

@@ -217,7 +217,8 @@ export class ClientTracking implements KeyChangeListener {
   async #scheduleExpiry(key: Uint8Array, readAtMs: number): Promise<void> {
     const read = await this.#server.node.get({ key });
     // The key may have expired since the client read it.
-    const version = read.kind === 'found' ? read.version : read.kind === 'missing' ? read.digest : undefined;
+    const version =
+      read.kind === 'found' ? read.version : read.kind === 'missing' ? read.fingerprint : undefined;
     const expiresAtMs = version?.expiresAtMs ?? 0;
     if (read.kind === 'unavailable') this.#invalidateAt(toMapKey(key), readAtMs);
     else if (expiresAtMs > readAtMs) this.#invalidateAt(toMapKey(key), expiresAtMs);

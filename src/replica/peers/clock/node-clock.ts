@@ -5,7 +5,7 @@
  * ahead, and is extended in the background when half a second is left. So minting a timestamp rarely waits for the disk. On a slow disk the
  * bound is set further ahead. Otherwise writes would wait for this disk, even when faster replicas could complete them.
  *
- * Another persisted bound limits the Paxos ballots that this node may promise in memory, without a disk write (`Store.promise`, F5 in
+ * Another persisted bound limits the Paxos ballots that this node may promise in memory, without a disk write (`Store.promiseInMemory`, F5 in
  * docs/internals/consensus.md). After a crash, all ballots up to this bound count as promised. So the bound advances only while the node
  * makes such promises.
  *

@@ -23,7 +23,7 @@ import type { ClusterAdmission, ClusterOffer, PeerInfo } from '../../../ports/tr
 import type { IncarnationStore } from './incarnation-check.ts';
 
 export class ClusterIdentity implements ClusterAdmission {
-  readonly #memory: Pick<IncarnationStore, 'known'>;
+  readonly #memory: Pick<IncarnationStore, 'get'>;
   readonly #observer: Observer;
   #id: string | undefined;
   /** The latest cluster id offered by each member, on inbound and on outbound connections. */
@@ -31,7 +31,7 @@ export class ClusterIdentity implements ClusterAdmission {
   /** Members whose cluster id this node has declined. Used to log the warning only once per member. */
   readonly #declined = new Set<NodeId>();
 
-  constructor(memory: Pick<IncarnationStore, 'known'>, observer: Observer) {
+  constructor(memory: Pick<IncarnationStore, 'get'>, observer: Observer) {
     this.#memory = memory;
     this.#observer = observer;
   }
@@ -46,13 +46,13 @@ export class ClusterIdentity implements ClusterAdmission {
   }
 
   knowsPeer({ id, log }: PeerInfo): boolean {
-    return this.#memory.known(id)?.log.generation === log.generation;
+    return this.#memory.get(id)?.log.generation === log.generation;
   }
 
   offerClusterId(peer: NodeId, offer: ClusterOffer, direction: 'inbound' | 'outbound'): boolean {
     if (this.#id !== undefined) return false;
     const { clusterId } = offer;
-    const knownDisk = this.#memory.known(peer)?.log.generation;
+    const knownDisk = this.#memory.get(peer)?.log.generation;
     if (!offer.knowsPeer && knownDisk !== offer.disk) {
       if (knownDisk !== undefined) {
         // Warn only on outbound connections, because an inbound handshake doesn't report whether the peer has met this node.

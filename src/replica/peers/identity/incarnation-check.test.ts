@@ -20,8 +20,8 @@ class Stage {
     self: own,
     monotonicNow: () => this.nowMs,
     store: {
-      known: (peer) => this.remembered.get(peer),
-      remember: (peer, life) => void this.remembered.set(peer, life),
+      get: (peer) => this.remembered.get(peer),
+      persist: (peer, life) => void this.remembered.set(peer, life),
       recordLogLength: (peer, entries, nowMs) => void this.told.push(`${peer.id} has ${entries} at ${nowMs}`),
     },
     events: {

@@ -34,9 +34,9 @@ import type {
 
 /** Remembers the latest incarnation of each peer; `storage/node-files/known-peers.ts` persists them across restarts. */
 export interface IncarnationStore {
-  known(peer: NodeId): IncarnationWithLog | undefined;
+  get(peer: NodeId): IncarnationWithLog | undefined;
   /** Stores a peer's incarnation, and resolves once it is durable. Returns undefined if no write is needed. Never rejects. */
-  remember(peer: NodeId, incarnationId: IncarnationWithLog): Promise<void> | undefined;
+  persist(peer: NodeId, incarnationId: IncarnationWithLog): Promise<void> | undefined;
   /** Records that a peer's log now has `entries` durable entries. `nowMs` is monotonic time. */
   recordLogLength(peer: PeerIdentity, entries: number, nowMs: number): void;
 }
@@ -79,7 +79,7 @@ export class IncarnationCheck implements PeerAdmission {
     peer: PeerInfo,
     isAlive: (knownIncarnation: IncarnationId) => boolean,
   ): IncarnationRefusal | undefined {
-    const knownIncarnation = this.#store.known(peer.id);
+    const knownIncarnation = this.#store.get(peer.id);
     if (knownIncarnation === undefined) return undefined;
     const verdict = checkIncarnation(peer, knownIncarnation, isAlive(knownIncarnation));
     if (verdict === 'welcome') return undefined;
@@ -87,7 +87,7 @@ export class IncarnationCheck implements PeerAdmission {
   }
 
   persist(peer: PeerInfo): Promise<void> | undefined {
-    return this.#store.remember(peer.id, peer);
+    return this.#store.persist(peer.id, peer);
   }
 
   /** Records the number of durable entries in a peer's log, from a heartbeat. */
@@ -139,11 +139,11 @@ export class IncarnationCheck implements PeerAdmission {
 class InMemoryIncarnationStore implements IncarnationStore {
   readonly #incarnations = new Map<NodeId, IncarnationWithLog>();
 
-  known(peer: NodeId): IncarnationWithLog | undefined {
+  get(peer: NodeId): IncarnationWithLog | undefined {
     return this.#incarnations.get(peer);
   }
 
-  remember(peer: NodeId, { incarnation, life: incarnationId, log }: IncarnationWithLog): undefined {
+  persist(peer: NodeId, { incarnation, life: incarnationId, log }: IncarnationWithLog): undefined {
     this.#incarnations.set(peer, { incarnation, life: incarnationId, log });
   }
 

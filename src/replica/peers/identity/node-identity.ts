@@ -18,7 +18,7 @@ import { incarnationMax, type IncarnationId } from '../../../core/ring/incarnati
 import type { Disk } from '../../../ports/disk.ts';
 import type { Random } from '../../../ports/random.ts';
 import type { PeerInfo } from '../../../ports/transport.ts';
-import { keepReserve } from '../../../storage/node-files/reserve.ts';
+import { replenishReserve } from '../../../storage/node-files/reserve.ts';
 import type { NodeClockOptions } from '../clock/node-clock.ts';
 import {
   loadNodeState,
@@ -98,7 +98,7 @@ export class NodeIdentity {
       confirmedWallMs: previous?.confirmedWallMs ?? 0,
     };
     await saveNodeState(disk, state);
-    await keepReserve(disk);
+    await replenishReserve(disk);
     return new NodeIdentity(disk, random, state, logEntries);
   }
 

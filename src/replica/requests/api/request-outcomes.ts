@@ -111,7 +111,7 @@ export type ReadOutcome =
       /** The R replicas that replied have no version of the key, or their newest version is a tombstone or has expired. */
       readonly kind: 'missing';
       /** The digest of the tombstone or expired version, if there is one. */
-      readonly digest: VersionDigest | undefined;
+      readonly fingerprint: VersionDigest | undefined;
       /** The stored record of the tombstone or expired version, if available. */
       readonly record?: StoredRecord | undefined;
       readonly answered: number;
@@ -127,13 +127,13 @@ export type ReadOutcome =
 
 /** The newest version that a read found, even if it is a tombstone or has expired. */
 export function newestVersionOf(read: ReadOutcome): VersionDigest | undefined {
-  return read.kind === 'found' ? read.version : read.kind === 'missing' ? read.digest : undefined;
+  return read.kind === 'found' ? read.version : read.kind === 'missing' ? read.fingerprint : undefined;
 }
 
 export interface KeyEntry {
   readonly key: Uint8Array;
   /** The version digest of the record that contains the key. All keys of a key group share one version. */
-  readonly digest: VersionDigest;
+  readonly fingerprint: VersionDigest;
   /**
    * For a key in a key group: the group's token (key hash), which determines the key's position in a scan. Absent for other keys, which are
    * ordered by their own tokens.

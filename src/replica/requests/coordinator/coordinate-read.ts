@@ -238,9 +238,9 @@ class CoordinatedReads {
   #toOutcome(record: StoredRecord | undefined, nowMs: number): ReadOutcome {
     const required = this.#batch.r;
     const answered = this.#replyCount;
-    if (record === undefined) return { kind: 'missing', digest: undefined, answered, required };
+    if (record === undefined) return { kind: 'missing', fingerprint: undefined, answered, required };
     if (readsAsDeleted(record, nowMs)) {
-      return { kind: 'missing', digest: record.version, record, answered, required };
+      return { kind: 'missing', fingerprint: record.version, record, answered, required };
     }
     return new FoundRecord(record, answered, required);
   }

@@ -76,7 +76,7 @@ test('a scan of nothing, and of what is deleted, is one page without a key', () 
     await node(2).delete({ key: keyOf(3) });
     const { entries } = await scanAll(node(3), 1_000);
     assert.deepEqual(
-      namesOf(entries.filter(({ digest }) => !digest.tombstone)),
+      namesOf(entries.filter(({ fingerprint }) => !fingerprint.tombstone)),
       names(0, 10).filter((name) => name !== 'key-3'),
     );
     for (let index = 0; index < 10; index++) await node(3).delete({ key: keyOf(index) });
@@ -108,7 +108,7 @@ test('a scan shows the newest version of keys that this node lacks', () =>
     await world.sleep(2 * second);
     const { entries } = await scanAll(node(3), 7);
     assert.deepEqual(
-      namesOf(entries.filter(({ digest }) => !digest.tombstone)),
+      namesOf(entries.filter(({ fingerprint }) => !fingerprint.tombstone)),
       names(0, 40).filter((name) => name !== 'key-5'),
     );
   }));
@@ -172,7 +172,7 @@ async function keysUnder(node: NodeApi, prefix: string, limit = 1_000): Promise<
   for (let from: Token | undefined = begin; from !== undefined;) {
     const page: ScanOutcome = await node.scan({ from, limit, prefix: bytes(prefix), splitsGroups: true });
     assert.ok(page.kind === 'page');
-    entries.push(...page.entries.filter(({ digest }) => !digest.tombstone));
+    entries.push(...page.entries.filter(({ fingerprint }) => !fingerprint.tombstone));
     from = page.next;
   }
   return namesOf(entries).filter((name) => name.startsWith(prefix));

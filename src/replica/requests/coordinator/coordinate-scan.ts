@@ -181,7 +181,12 @@ class PageScan {
   async #resolveIntents(records: readonly StoredRecord[]): Promise<readonly StoredRecord[]> {
     if (!records.some(({ isIntent }) => isIntent)) return records;
     const deadlineMs = this.#nodeContext.clock.monotonicNow() + this.#timeoutMs;
-    const answered = { kind: 'missing', digest: undefined, answered: this.#r, required: this.#r } as const;
+    const answered = {
+      kind: 'missing',
+      fingerprint: undefined,
+      answered: this.#r,
+      required: this.#r,
+    } as const;
     const resolved = await Promise.all(
       records.map(async (record) => {
         if (!record.isIntent) return record;
@@ -437,7 +442,7 @@ function newestPerKey(records: readonly StoredRecord[], next: Token | undefined)
 
 /** Copies the key and the digest, so that a listing does not keep the values in memory. */
 function toKeyEntry({ key, version: { dot, tombstone, expiresAtMs, checksum } }: StoredRecord): KeyEntry {
-  return { key: copyOf(key), digest: { dot, tombstone, expiresAtMs, checksum } };
+  return { key: copyOf(key), fingerprint: { dot, tombstone, expiresAtMs, checksum } };
 }
 
 function hasToken(record: StoredRecord | undefined, token: Token): boolean {

@@ -9,7 +9,7 @@ import type { NodeId } from '../../../core/config.ts';
 import type { GroupKeys } from '../../../core/groups/group-keys.ts';
 import type { TokenKey } from '../../../core/record/key-bytes.ts';
 import type { Token } from '../../../core/ring/token.ts';
-import { holdsSiblings, shownVersion } from '../../../core/siblings/sibling-record.ts';
+import { hasSiblings, visibleVersion } from '../../../core/siblings/sibling-record.ts';
 import type { LatencyHistogram } from '../../../core/latency/latency-histogram.ts';
 import type { MaybePromise } from '../../../core/async/maybe-promise.ts';
 import { limits } from '../../../core/limits.ts';
@@ -360,10 +360,10 @@ export class Coordinator implements ClientRequests {
    * all.
    */
   #chooseSibling(outcome: ReadOutcome): ReadOutcome {
-    if (outcome.kind !== 'found' || outcome.record === undefined || !holdsSiblings(outcome.record))
+    if (outcome.kind !== 'found' || outcome.record === undefined || !hasSiblings(outcome.record))
       return outcome;
     const { record, answered, required } = outcome;
-    const version = shownVersion(record.version, this.#nodeContext.clock.wallNow());
+    const version = visibleVersion(record.version, this.#nodeContext.clock.wallNow());
     return { kind: 'found', version, record, answered, required };
   }
 

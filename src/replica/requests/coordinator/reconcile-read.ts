@@ -14,7 +14,7 @@ import { Fingerprints } from '../../../core/record/fingerprint.ts';
 import type { TokenKey } from '../../../core/record/key-bytes.ts';
 import { runOf } from '../../../core/record/entry-run.ts';
 import { compareVersions } from '../../../core/record/merge.ts';
-import { mergeHeld } from '../../../core/siblings/sibling-record.ts';
+import { mergeOrJoin } from '../../../core/siblings/sibling-record.ts';
 import { ReadTally, type ReplicaSet } from '../../../core/ring/quorum.ts';
 import { readsAsDeleted, verifyRecord, type StoredRecord } from '../../../core/record/record.ts';
 import type { HeldRecords } from '../../../protocol/messages.ts';
@@ -174,7 +174,7 @@ class ReconciledRead {
   #mergeWithNewest(record: StoredRecord): StoredRecord {
     const newest = this.#newest;
     const { checksum, siblingKeys } = this.#nodeContext;
-    return newest === undefined ? record : mergeHeld(newest, record, checksum, siblingKeys);
+    return newest === undefined ? record : mergeOrJoin(newest, record, checksum, siblingKeys);
   }
 
   /** Sends the newest version to lagging replicas. Returns false if too few of them stored it in time. */
@@ -258,7 +258,13 @@ class ReconciledRead {
     const { authoritativeCount, required } = this.#tally;
     const record = this.#newest;
     if (record === undefined || readsAsDeleted(record, this.#nodeContext.clock.wallNow())) {
-      return { kind: 'missing', digest: record?.version, record, answered: authoritativeCount, required };
+      return {
+        kind: 'missing',
+        fingerprint: record?.version,
+        record,
+        answered: authoritativeCount,
+        required,
+      };
     }
     return { kind: 'found', version: record.version, record, answered: authoritativeCount, required };
   }

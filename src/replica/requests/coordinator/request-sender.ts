@@ -24,7 +24,7 @@ import { encodeRun, entryBytes } from '../../../core/record/entry-run.ts';
 import { formerDot, underWayMs } from '../../../core/record/former-dot.ts';
 import type { GroupKeys } from '../../../core/groups/group-keys.ts';
 import type { Token } from '../../../core/ring/token.ts';
-import { siblingsType } from '../../../core/siblings/sibling-bytes.ts';
+import { siblingsContentType } from '../../../core/siblings/sibling-codec.ts';
 import { LargeFetches } from '../admission/large-fetch-limiter.ts';
 import { ReadRepair } from '../../repair/read-repair.ts';
 import type {
@@ -252,8 +252,8 @@ export class RequestSender {
         return;
       }
       if (originalDot === undefined) batch[0]?.options?.onDotAssigned?.(dot);
-      const isPlain = ({ contentType }: WriteRequest): boolean => contentType !== siblingsType;
-      if (batch.some((write) => siblingKeys.has(write) && isPlain(write))) siblingKeys.writtenPlainly();
+      const isPlain = ({ contentType }: WriteRequest): boolean => contentType !== siblingsContentType;
+      if (batch.some((write) => siblingKeys.has(write) && isPlain(write))) siblingKeys.recordLwwWrite();
       coordinateWrites(contextFor(nodeContext, batch[0]?.span), {
         run: encodeRun(batch, dot, checksum),
         writes: batch,

@@ -6,7 +6,7 @@
  *            2  u16  number of actors in the causal context
  *            4  u16  number of siblings
  *            6  u64  new writes only: time of the coordinator's previous write to the key; 0 if unknown
- *           14       one `seen` entry per actor, then the siblings
+ *           14       one `causalContext` entry per actor, then the siblings
  *   seen     0  u8   length of the actor
  *            1  u16  number of spans
  *            3       actor; for each span u64 after, u64 to
@@ -17,7 +17,7 @@
  *           16  u32  length of the value
  *           20       actor, content type, value
  *
- * A dot is a version id: a time and an actor (the writer's id). The `seen` entries are the causal context (seen.ts). A time (u64) is u48
+ * A dot is a version id: a time and an actor (the writer's id). The `causalContext` entries are the causal context (causal-context.ts). A time (u64) is u48
  * wall milliseconds and u16 counter. The encoding is canonical: equal states give identical bytes.
  */
 
@@ -25,16 +25,16 @@ import { FieldReader, FieldWriter } from '../bytes/field-io.ts';
 import { lengthOf, type Field } from '../bytes/field-codecs.ts';
 import type { HlcTime } from '../clock/hybrid-logical-clock.ts';
 import { actorTexts, contentTypes } from '../record/record-text.ts';
-import type { Seen, Span } from './seen.ts';
+import type { CausalContext, Span } from './causal-context.ts';
 import type { Sibling, SiblingState } from './sibling-state.ts';
 
-export const siblingsType = 'application/vnd.mini-dynamo.siblings';
+export const siblingsContentType = 'application/vnd.mini-dynamo.siblings';
 
 /** Maximum number of siblings that the format can represent. */
 export const siblingsCountMax = 0xffff;
 
 const format = 1;
-const headBytes = 14;
+const headerBytes = 14;
 const afterOffset = 6;
 
 /** A decoded value. In a new write (`isWrite`), the sibling's dot is only a placeholder, and the record's dot must be used instead. */
@@ -44,38 +44,41 @@ export interface SiblingValue extends SiblingState {
   readonly after: HlcTime | undefined;
 }
 
-const time: Field<HlcTime> = {
+const timeField: Field<HlcTime> = {
   bytes: 8,
   write: (writer, { wallMs, counter }) => writer.uint48(wallMs).uint16(counter),
   read: (reader) => ({ wallMs: reader.uint48(), counter: reader.uint16() }),
 };
 
 /** Codec for one actor's entry in the causal context. */
-const seenOfActor: Field<readonly [actor: string, spans: readonly Span[]]> = {
+const actorSpansField: Field<readonly [actor: string, spans: readonly Span[]]> = {
   bytes: ([actor, spans]) => 3 + actor.length + 16 * spans.length,
   write: (writer, [actor, spans]) => {
     writer.uint8(actor.length).uint16(spans.length).ascii(actor);
     for (const { after, to } of spans) {
-      time.write(writer, after);
-      time.write(writer, to);
+      timeField.write(writer, after);
+      timeField.write(writer, to);
     }
   },
   read: (reader) => {
     const [actorLength, length] = [reader.uint8(), reader.uint16()];
     const actor = reader.text(actorTexts, actorLength);
-    return [actor, Array.from({ length }, (): Span => ({ after: time.read(reader), to: time.read(reader) }))];
+    return [
+      actor,
+      Array.from({ length }, (): Span => ({ after: timeField.read(reader), to: timeField.read(reader) })),
+    ];
   },
 };
 
-const sibling: Field<Sibling> = {
+const siblingField: Field<Sibling> = {
   bytes: ({ dot, contentType, value }) => 20 + dot.actor.length + contentType.length + value.length,
   write: (writer, { dot, contentType, expiresAtMs, value }) => {
-    time.write(writer, dot);
+    timeField.write(writer, dot);
     writer.uint48(expiresAtMs).uint8(dot.actor.length).uint8(contentType.length).uint32(value.length);
     writer.ascii(dot.actor).ascii(contentType).bytes(value);
   },
   read: (reader) => {
-    const timestamp = time.read(reader);
+    const timestamp = timeField.read(reader);
     const expiresAtMs = reader.uint48();
     const [actorLength, typeLength, valueBytes] = [reader.uint8(), reader.uint8(), reader.uint32()];
     const actor = reader.text(actorTexts, actorLength);
@@ -84,61 +87,64 @@ const sibling: Field<Sibling> = {
   },
 };
 
-export function encodeSiblings({ siblings, seen }: SiblingState, isWrite = false): Uint8Array {
-  const bytes = siblings.reduce((sum, each) => sum + lengthOf(sibling, each), headBytes + seenBytes(seen));
+export function encodeSiblings({ siblings, causalContext }: SiblingState, isWrite = false): Uint8Array {
+  const bytes = siblings.reduce(
+    (sum, each) => sum + lengthOf(siblingField, each),
+    headerBytes + contextBytes(causalContext),
+  );
   const writer = new FieldWriter(new Uint8Array(bytes)).uint8(format).uint8(Number(isWrite));
-  time.write(writer.uint16(seen.size).uint16(siblings.length), { wallMs: 0, counter: 0 });
-  writeSeen(writer, seen);
-  for (const each of siblings) sibling.write(writer, each);
+  timeField.write(writer.uint16(causalContext.size).uint16(siblings.length), { wallMs: 0, counter: 0 });
+  writeContext(writer, causalContext);
+  for (const each of siblings) siblingField.write(writer, each);
   return writer.frame;
 }
 
 /** Updates an already encoded write in place: sets the time of the coordinator's previous write to the key. */
-export function writeAfter(value: Uint8Array, after: HlcTime): void {
-  time.write(new FieldWriter(value, afterOffset), after);
+export function patchPreviousWriteTime(value: Uint8Array, after: HlcTime): void {
+  timeField.write(new FieldWriter(value, afterOffset), after);
 }
 
 /** Decodes the output of `encodeSiblings`; undefined if the bytes are malformed. */
 export function decodeSiblings(bytes: Uint8Array): SiblingValue | undefined {
   if (bytes[0] !== format) return undefined;
-  return wholeOf(bytes, (reader) => {
+  return decodeExactly(bytes, (reader) => {
     reader.skip(1);
     const isWrite = reader.uint8() === 1;
     const [actors, length] = [reader.uint16(), reader.uint16()];
-    const after = time.read(reader);
-    const seen = readSeen(reader, actors);
-    const siblings = Array.from({ length }, () => sibling.read(reader));
-    return { siblings, seen, isWrite, after: after.wallMs === 0 ? undefined : after };
+    const after = timeField.read(reader);
+    const causalContext = readContext(reader, actors);
+    const siblings = Array.from({ length }, () => siblingField.read(reader));
+    return { siblings, causalContext, isWrite, after: after.wallMs === 0 ? undefined : after };
   });
 }
 
-export function encodeSeen(seen: Seen): Uint8Array {
-  const writer = new FieldWriter(new Uint8Array(2 + seenBytes(seen))).uint16(seen.size);
-  writeSeen(writer, seen);
+export function encodeContext(causalContext: CausalContext): Uint8Array {
+  const writer = new FieldWriter(new Uint8Array(2 + contextBytes(causalContext))).uint16(causalContext.size);
+  writeContext(writer, causalContext);
   return writer.frame;
 }
 
-/** Decodes the output of `encodeSeen`; undefined if the bytes are malformed. */
-export function decodeSeen(bytes: Uint8Array): Seen | undefined {
-  return wholeOf(bytes, (reader) => readSeen(reader, reader.uint16()));
+/** Decodes the output of `encodeContext`; undefined if the bytes are malformed. */
+export function decodeContext(bytes: Uint8Array): CausalContext | undefined {
+  return decodeExactly(bytes, (reader) => readContext(reader, reader.uint16()));
 }
 
-function seenBytes(seen: Seen): number {
-  return [...seen].reduce((sum, each) => sum + lengthOf(seenOfActor, each), 0);
+function contextBytes(causalContext: CausalContext): number {
+  return [...causalContext].reduce((sum, each) => sum + lengthOf(actorSpansField, each), 0);
 }
 
-function writeSeen(writer: FieldWriter, seen: Seen): void {
-  const sorted = [...seen].sort(([left], [right]) => (left < right ? -1 : 1));
-  for (const each of sorted) seenOfActor.write(writer, each);
+function writeContext(writer: FieldWriter, causalContext: CausalContext): void {
+  const sorted = [...causalContext].sort(([left], [right]) => (left < right ? -1 : 1));
+  for (const each of sorted) actorSpansField.write(writer, each);
 }
 
-function readSeen(reader: FieldReader, length: number): Seen {
-  return new Map(Array.from({ length }, () => seenOfActor.read(reader)));
+function readContext(reader: FieldReader, length: number): CausalContext {
+  return new Map(Array.from({ length }, () => actorSpansField.read(reader)));
 }
 
 /** Decodes `bytes` with `read`; undefined if they are truncated or have trailing data. */
-function wholeOf<Value>(bytes: Uint8Array, read: (reader: FieldReader) => Value): Value | undefined {
-  const reader = new FieldReader(bytes, 0, invalid);
+function decodeExactly<Value>(bytes: Uint8Array, read: (reader: FieldReader) => Value): Value | undefined {
+  const reader = new FieldReader(bytes, 0, malformedError);
   try {
     const value = read(reader);
     return reader.restBytes === 0 ? value : undefined;
@@ -148,6 +154,6 @@ function wholeOf<Value>(bytes: Uint8Array, read: (reader: FieldReader) => Value)
   }
 }
 
-function invalid(fault: string): RangeError {
-  return new RangeError(`the value ${fault}`);
+function malformedError(problem: string): RangeError {
+  return new RangeError(`the value ${problem}`);
 }

@@ -28,17 +28,17 @@ const ways = 8;
 /** Initial number of slots. It is small because simulations start thousands of nodes. */
 const slotsMin = 256;
 
-export class KeyMemory {
+export class KeyCache {
   readonly #slotsMax: number;
   #mask: number;
   /** The cache slots. `#bytes` is a byte view of the same memory. */
   #words: Uint32Array;
   #bytes: Uint8Array;
-  #taken = 0;
-  #rotation = 0;
+  #usedSlots = 0;
+  #nextVictim = 0;
 
   /** `slotsMax` must be a power of two. */
-  constructor(slotsMax: number = storageLimits.keysRemembered) {
+  constructor(slotsMax: number = storageLimits.keyCacheSlots) {
     const slots = Math.min(slotsMin, slotsMax);
     this.#slotsMax = slotsMax;
     this.#mask = slots - 1;
@@ -47,12 +47,12 @@ export class KeyMemory {
   }
 
   /** Caches `key` for the index slot that starts at `slots[from]`. Long keys are ignored. */
-  remember(key: KeyBytes, slots: Uint32Array, from: number): void {
+  put(key: KeyBytes, slots: Uint32Array, from: number): void {
     const { source, keyStart, keyLength } = key;
     if (keyLength > keyBytesMax) return;
-    if (2 * this.#taken > this.#mask && this.#mask + 1 < this.#slotsMax) this.#grow();
-    const at = this.#slotFor(slots[from] ?? outOfRange(), slots[from + 1] ?? outOfRange()) * slotWords;
-    if (this.#words[at + 5] === 0) this.#taken++;
+    if (2 * this.#usedSlots > this.#mask && this.#mask + 1 < this.#slotsMax) this.#grow();
+    const at = this.#chooseSlot(slots[from] ?? outOfRange(), slots[from + 1] ?? outOfRange()) * slotWords;
+    if (this.#words[at + 5] === 0) this.#usedSlots++;
     this.#setVersion(at, slots, from, keyLength);
     copyShort(source, keyStart, keyLength, this.#bytes, 4 * at + keyOffset);
   }
@@ -63,19 +63,19 @@ export class KeyMemory {
   }
 
   /**
-   * Like `isKeyOf`, but on a hit it also reassigns the cached key to the newer version that starts at `later[laterFrom]`. This saves a
+   * Like `isKeyOf`, but on a hit it also reassigns the cached key to the newer version that starts at `newer[newerFrom]`. This saves a
    * second lookup and a copy of the key.
    */
-  renew(slots: Uint32Array, from: number, key: KeyBytes, later: Uint32Array, laterFrom: number): boolean {
+  reassign(slots: Uint32Array, from: number, key: KeyBytes, newer: Uint32Array, newerFrom: number): boolean {
     const at = this.#find(slots, from, key);
-    if (at >= 0) this.#setVersion(at, later, laterFrom, key.keyLength);
+    if (at >= 0) this.#setVersion(at, newer, newerFrom, key.keyLength);
     return at >= 0;
   }
 
   /** The word offset of the cache slot that holds this version and key, or -1. */
   #find(slots: Uint32Array, from: number, { source, keyStart, keyLength }: KeyBytes): number {
     if (keyLength > keyBytesMax) return -1;
-    const at = this.#slotOf(slots[from] ?? outOfRange(), slots[from + 1] ?? outOfRange()) * slotWords;
+    const at = this.#findSlot(slots[from] ?? outOfRange(), slots[from + 1] ?? outOfRange()) * slotWords;
     const words = this.#words;
     if (
       at < 0 ||
@@ -95,13 +95,13 @@ export class KeyMemory {
     words[at + 5] = lengthWord(slots[from + 5] ?? outOfRange(), keyLength);
   }
 
-  /** Reads a word of the first slot that a lookup of this token probes. `LogIndex.touch` uses this to prefetch the slot. */
+  /** Reads a word of the first slot that a lookup of this token probes. `LogIndex.prefetch` uses this to prefetch the slot. */
   homeWord({ high, low }: Token): number {
     return this.#words[((low & this.#mask & -ways) + (high & (ways - 1))) * slotWords] ?? outOfRange();
   }
 
   /** The slot that holds a token, or -1. */
-  #slotOf(high: number, low: number): number {
+  #findSlot(high: number, low: number): number {
     const words = this.#words;
     const first = low & this.#mask & -ways;
     for (let way = 0; way < ways; way++) {
@@ -116,16 +116,16 @@ export class KeyMemory {
    * Chooses the slot for a token: the slot that already holds it, else a free slot in its set, else a round-robin victim. Probing starts at
    * a slot derived from the token, so the first probe usually hits.
    */
-  #slotFor(high: number, low: number): number {
-    const known = this.#slotOf(high, low);
-    if (known >= 0) return known;
+  #chooseSlot(high: number, low: number): number {
+    const existing = this.#findSlot(high, low);
+    if (existing >= 0) return existing;
     const first = low & this.#mask & -ways;
     for (let way = 0; way < ways; way++) {
       const slot = first + ((high + way) & (ways - 1));
       if (this.#words[slot * slotWords + 5] === 0) return slot;
     }
-    this.#rotation = (this.#rotation + 1) & (ways - 1);
-    return first + this.#rotation;
+    this.#nextVictim = (this.#nextVictim + 1) & (ways - 1);
+    return first + this.#nextVictim;
   }
 
   /** Doubles the number of slots. Every set splits in two, so no key is evicted. */
@@ -137,7 +137,7 @@ export class KeyMemory {
     this.#bytes = new Uint8Array(this.#words.buffer);
     for (let at = 0; at < words.length; at += slotWords) {
       if (words[at + 5] === 0) continue;
-      const slot = this.#slotFor(words[at] ?? outOfRange(), words[at + 1] ?? outOfRange());
+      const slot = this.#chooseSlot(words[at] ?? outOfRange(), words[at + 1] ?? outOfRange());
       this.#words.set(words.subarray(at, at + slotWords), slot * slotWords);
     }
   }

@@ -11,23 +11,23 @@ import { storageLimits } from '../storage-limits.ts';
 import type { StoredRecord } from '../../core/record/record.ts';
 import type { Token } from '../../core/ring/token.ts';
 import { yieldToEventLoop, type Clock } from '../../ports/clock.ts';
-import type { EntryPlace, EntryReader } from '../log/entry-reader.ts';
+import type { EntryLocation, EntryReader } from '../log/entry-reader.ts';
 import type { LogReader } from './log-reader.ts';
 import { isLater } from '../log/segment.ts';
 import type { KeySpace } from '../index/log-index.ts';
 
 /** The location of a log entry, and its token in the index. */
-export interface PlacedToken {
+export interface LocatedToken {
   readonly token: Token;
-  readonly place: EntryPlace;
+  readonly location: EntryLocation;
 }
 
 /** A requested entry, with its position in the request. */
-interface Wanted extends PlacedToken {
-  readonly number: number;
+interface RequestedEntry extends LocatedToken {
+  readonly index: number;
 }
 
-export class PlaceReader {
+export class BatchReader {
   readonly #entries: EntryReader;
   readonly #reader: LogReader;
   readonly #clock: Clock;
@@ -42,51 +42,52 @@ export class PlaceReader {
    * Reads and verifies the records at these locations, and returns them in the given order. Unreadable records are omitted and marked as
    * corrupt.
    */
-  async read(space: KeySpace, places: readonly PlacedToken[]): Promise<readonly StoredRecord[]> {
-    return (await this.readEach(space, places)).filter((record) => record !== undefined);
+  async read(space: KeySpace, locations: readonly LocatedToken[]): Promise<readonly StoredRecord[]> {
+    return (await this.readEach(space, locations)).filter((record) => record !== undefined);
   }
 
   /** Like `read`, but returns undefined in place of each unreadable record. */
   async readEach(
     space: KeySpace,
-    places: readonly PlacedToken[],
+    locations: readonly LocatedToken[],
   ): Promise<readonly (StoredRecord | undefined)[]> {
-    const records: (StoredRecord | undefined)[] = Array.from(places, () => undefined);
-    for (const { place } of places) place.segment.pin();
+    const records: (StoredRecord | undefined)[] = Array.from(locations, () => undefined);
+    for (const { location } of locations) location.segment.pin();
     try {
-      let readInTurn = 0;
-      for (const run of runsOf(places)) {
-        if (readInTurn >= storageLimits.treeRecordsPerTurn) {
+      let readInTick = 0;
+      for (const run of groupAdjacent(locations)) {
+        if (readInTick >= storageLimits.rangeRecordsPerTick) {
           await yieldToEventLoop(this.#clock);
-          readInTurn = 0;
+          readInTick = 0;
         }
-        readInTurn += run.length;
+        readInTick += run.length;
         await this.#readRun(space, run, records);
       }
     } finally {
-      for (const { place } of places) place.segment.release();
+      for (const { location } of locations) location.segment.release();
     }
     return records;
   }
 
   async #readRun(
     space: KeySpace,
-    run: readonly Wanted[],
+    run: readonly RequestedEntry[],
     records: (StoredRecord | undefined)[],
   ): Promise<void> {
-    const bytes = run.length > 1 ? readTogether(run) : undefined;
-    const start = run[0]?.place.offset ?? 0;
-    for (const { number, token, place } of run) {
-      const from = place.offset - start;
-      const entry = bytes?.subarray(from, from + place.length);
-      const record = entry === undefined ? undefined : this.#entries.recordIn(entry, space.nameBytes.length);
-      records[number] = record ?? (await this.#readOne(space, token, place));
+    const bytes = run.length > 1 ? readSpan(run) : undefined;
+    const start = run[0]?.location.offset ?? 0;
+    for (const { index, token, location } of run) {
+      const from = location.offset - start;
+      const entry = bytes?.subarray(from, from + location.length);
+      const record =
+        entry === undefined ? undefined : this.#entries.decodeIfIntact(entry, space.nameBytes.length);
+      records[index] = record ?? (await this.#readOne(space, token, location));
     }
   }
 
-  async #readOne(space: KeySpace, token: Token, place: EntryPlace): Promise<StoredRecord | undefined> {
+  async #readOne(space: KeySpace, token: Token, location: EntryLocation): Promise<StoredRecord | undefined> {
     try {
-      return await this.#reader.recordAt(space, token, place);
+      return await this.#reader.readRecordAt(space, token, location);
     } catch (error) {
       const code = errorCodeOf(error);
       if (code === 'RECORD_CORRUPT' || code === 'DISK_READ_FAILED') return undefined;
@@ -96,12 +97,12 @@ export class PlaceReader {
 }
 
 /** Reads the whole byte range that a run of entries spans; undefined on an I/O error or a short read. */
-function readTogether(run: readonly Wanted[]): Uint8Array | undefined {
+function readSpan(run: readonly RequestedEntry[]): Uint8Array | undefined {
   const first = run[0];
   const last = run.at(-1);
   if (first === undefined || last === undefined) return undefined;
-  const { segment, offset } = first.place;
-  const bytes = new Uint8Array(last.place.offset + last.place.length - offset);
+  const { segment, offset } = first.location;
+  const bytes = new Uint8Array(last.location.offset + last.location.length - offset);
   try {
     return segment.file.readSync(bytes, offset) === bytes.length ? bytes : undefined;
   } catch {
@@ -111,26 +112,26 @@ function readTogether(run: readonly Wanted[]): Uint8Array | undefined {
 }
 
 /** Sorts entries by log position, and groups them into runs whose entries are close enough together for a single read. */
-function* runsOf(places: readonly PlacedToken[]): Generator<readonly Wanted[]> {
-  const sorted = places
-    .map((placed, number) => ({ ...placed, number }))
-    .sort((left, right) => (isLater(left.place, right.place) ? 1 : -1));
-  let run: Wanted[] = [];
-  for (const wanted of sorted) {
-    const first = run[0]?.place;
-    const previous = run.at(-1)?.place;
-    const { segment, offset, length } = wanted.place;
-    const belongs =
+function* groupAdjacent(locations: readonly LocatedToken[]): Generator<readonly RequestedEntry[]> {
+  const sorted = locations
+    .map((located, index) => ({ ...located, index }))
+    .sort((left, right) => (isLater(left.location, right.location) ? 1 : -1));
+  let run: RequestedEntry[] = [];
+  for (const entry of sorted) {
+    const first = run[0]?.location;
+    const previous = run.at(-1)?.location;
+    const { segment, offset, length } = entry.location;
+    const isAdjacent =
       first !== undefined &&
       previous !== undefined &&
       segment === previous.segment &&
       offset - (previous.offset + previous.length) <= storageLimits.readGapBytesMax &&
       offset + length - first.offset <= storageLimits.synchronousReadBytesMax;
-    if (!belongs && run.length > 0) {
+    if (!isAdjacent && run.length > 0) {
       yield run;
       run = [];
     }
-    run.push(wanted);
+    run.push(entry);
   }
   if (run.length > 0) yield run;
 }

@@ -8,7 +8,7 @@ import type { Disk, DiskFile } from '../../ports/disk.ts';
 import { withReserve } from './reserve.ts';
 
 /** Writes a temporary file, and renames it to `path` once it is durable. On failure, tries to remove the temporary file. */
-export async function publishFile(
+export async function writeAtomically(
   disk: Disk,
   path: string,
   write: (file: DiskFile) => Promise<void>,
@@ -32,6 +32,6 @@ export async function publishFile(
 }
 
 /** Atomically replaces a small file that the node needs in order to run. If the disk is full, uses the reserved space (reserve.ts). */
-export function publishVitalFile(disk: Disk, path: string, content: Uint8Array): Promise<void> {
-  return withReserve(disk, () => publishFile(disk, path, (file) => file.write([content], 0)));
+export function writeEssentialFile(disk: Disk, path: string, content: Uint8Array): Promise<void> {
+  return withReserve(disk, () => writeAtomically(disk, path, (file) => file.write([content], 0)));
 }

@@ -18,47 +18,51 @@ import type { LogIndex } from '../index/log-index.ts';
 import type { LogReader } from '../read/log-reader.ts';
 import type { PartitionIndex } from '../index/partition-index.ts';
 import type { TombstoneFloors } from '../floor/tombstone-floors.ts';
-import type { DamagedVersion } from '../store.ts';
+import type { CorruptVersion } from '../store.ts';
 
-/** See `Store.replaceDamaged`. The caller must write a checkpoint afterwards. */
-export async function replaceDamaged(
-  parts: {
+/** See `Store.replaceCorrupt`. The caller must write a checkpoint afterwards. */
+export async function replaceCorrupt(
+  dependencies: {
     readonly index: LogIndex;
     readonly reader: LogReader;
     readonly appender: Appender;
     readonly floors: TombstoneFloors;
   },
-  damaged: DamagedVersion,
+  corrupt: CorruptVersion,
   records: readonly StoredRecord[],
 ): Promise<boolean> {
-  const { index, reader, appender, floors } = parts;
-  const { token } = damaged;
-  const table = index.own.table(token);
-  const listed = slotOf(table, damaged);
-  if (listed < 0 || !(await reader.isCorrupt(index.own, token, index.placeOf(table, listed)))) return false;
-  const slot = slotOf(table, damaged);
-  if (slot < 0 || index.recoveries !== damaged.recoveries) return false;
+  const { index, reader, appender, floors } = dependencies;
+  const { token } = corrupt;
+  const table = index.ownSpace.table(token);
+  const initialSlot = findCorruptSlot(table, corrupt);
+  if (
+    initialSlot < 0 ||
+    !(await reader.isCorrupt(index.ownSpace, token, index.locationOf(table, initialSlot)))
+  )
+    return false;
+  const slot = findCorruptSlot(table, corrupt);
+  if (slot < 0 || index.recoveries !== corrupt.recoveries) return false;
   const floorMs = floors.floorFor(token);
   // A tombstone or expired value below the GC watermark reads like an absent key, so it need not be restored.
-  const kept = records.filter(
+  const candidates = records.filter(
     (record) => compareTokens(record.token, token) === 0 && !isCollectable(record.version, floorMs),
   );
   // Other keys with this token may be intact here. Only the lost key is replaced.
-  const missing = kept.filter((record) => index.find(index.own, record.key, token) === slot);
+  const missing = candidates.filter((record) => index.find(index.ownSpace, record.key, token) === slot);
   if (missing.length === 0) {
-    index.removeSlot(index.own, table, slot);
+    index.removeSlot(index.ownSpace, table, slot);
     return true;
   }
-  const place = index.placeOf(table, slot);
-  const supplanted = await Promise.all(missing.map((record) => appender.supplant(record, place)));
-  return supplanted.every(Boolean) && slotOf(table, damaged) < 0;
+  const location = index.locationOf(table, slot);
+  const replaced = await Promise.all(missing.map((record) => appender.replaceCorrupt(record, location)));
+  return replaced.every(Boolean) && findCorruptSlot(table, corrupt) < 0;
 }
 
 /** Finds the index slot of a version. Returns -1 if the version is gone or no longer marked as corrupt. */
-function slotOf(table: PartitionIndex, { token, wallMs, counter, checksum }: HashedVersion): number {
+function findCorruptSlot(table: PartitionIndex, { token, wallMs, counter, checksum }: HashedVersion): number {
   for (let slot = table.find(token); slot >= 0; slot = table.findNext(slot)) {
     const isSame = table.wallMsAt(slot) === wallMs && table.counterAt(slot) === counter;
-    if (isSame && table.checksumAt(slot) === checksum && table.isDamagedAt(slot)) return slot;
+    if (isSame && table.checksumAt(slot) === checksum && table.isCorruptAt(slot)) return slot;
   }
   return -1;
 }

@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import { errorCodeOf } from '../../core/errors.ts';
 import { storageLimits } from '../storage-limits.ts';
 import type { Clock } from '../../ports/clock.ts';
-import { WorkShare } from './work-share.ts';
+import { CpuThrottle } from './cpu-throttle.ts';
 
 /** A clock that advances during work and sleep, and measures them separately. */
 class WorkClock implements Clock {
@@ -33,35 +33,35 @@ const never = new AbortController().signal;
 
 test('work takes its share of the time and no more', async () => {
   const clock = new WorkClock();
-  const share = new WorkShare({ clock, signal: never });
-  for (let slice = 0; slice < 1_000; slice++) await share.slice(() => (clock.worked += 1));
+  const share = new CpuThrottle({ clock, signal: never });
+  for (let slice = 0; slice < 1_000; slice++) await share.runSlice(() => (clock.worked += 1));
   const taken = clock.worked / clock.monotonicNow();
   assert.ok(Math.abs(taken - storageLimits.maintenanceShare) < 0.01, `${taken} of the time`);
 });
 
 test('short slices of work accumulate before a pause', async () => {
   const clock = new WorkClock();
-  const share = new WorkShare({ clock, signal: never });
-  await share.slice(() => (clock.worked += 1));
+  const share = new CpuThrottle({ clock, signal: never });
+  await share.runSlice(() => (clock.worked += 1));
   assert.equal(clock.slept, 0);
-  for (let slice = 0; slice < 10; slice++) await share.slice(() => (clock.worked += 1));
+  for (let slice = 0; slice < 10; slice++) await share.runSlice(() => (clock.worked += 1));
   assert.ok(clock.slept > 0);
 });
 
 test('a process that stalled for an hour does not pause for ten hours', async () => {
   const clock = new WorkClock();
-  const share = new WorkShare({ clock, signal: never });
-  await share.slice(() => (clock.worked += 3_600_000));
+  const share = new CpuThrottle({ clock, signal: never });
+  await share.runSlice(() => (clock.worked += 3_600_000));
   assert.ok(clock.slept <= 1_000, `${clock.slept} ms`);
 });
 
 test('work is not begun after the stop signal', async () => {
   const stop = new AbortController();
   stop.abort();
-  const share = new WorkShare({ clock: new WorkClock(), signal: stop.signal });
+  const share = new CpuThrottle({ clock: new WorkClock(), signal: stop.signal });
   let begun = 0;
   await assert.rejects(
-    share.slice(() => void begun++),
+    share.runSlice(() => void begun++),
     (error) => errorCodeOf(error) === 'STORE_CLOSED',
   );
   assert.equal(begun, 0);
@@ -70,12 +70,12 @@ test('work is not begun after the stop signal', async () => {
 test('work that must not be left half done continues without pauses after the stop signal', async () => {
   const stop = new AbortController();
   const clock = new WorkClock();
-  const share = new WorkShare({ clock, signal: stop.signal });
-  await share.sliceToTheEnd(() => (clock.worked += 10));
+  const share = new CpuThrottle({ clock, signal: stop.signal });
+  await share.runSliceUnabortable(() => (clock.worked += 10));
   const { slept } = clock;
   assert.ok(slept > 0);
   stop.abort();
-  await share.sliceToTheEnd(() => (clock.worked += 10));
+  await share.runSliceUnabortable(() => (clock.worked += 10));
   assert.equal(clock.worked, 20);
   assert.equal(clock.slept, slept);
 });

@@ -16,10 +16,10 @@ import { StoreError } from '../../core/errors.ts';
 import { networkLimits } from '../network-limits.ts';
 import { diskError } from './disk-error.ts';
 
-export const copiesFolder = 'copies-for-backup';
+export const snapshotsFolder = 'copies-for-backup';
 const lastBackupName = 'last-backup';
 
-export interface StoreCopy {
+export interface BackupSnapshot {
   readonly name: string;
   /** The copy's absolute path on the node's machine. */
   readonly folder: string;
@@ -27,13 +27,13 @@ export interface StoreCopy {
   readonly files: readonly { readonly path: string; readonly bytes: number }[];
 }
 
-interface Kept extends StoreCopy {
+interface RetainedSnapshot extends BackupSnapshot {
   readonly expiry: NodeJS.Timeout;
 }
 
-export class StoreCopies {
+export class BackupSnapshots {
   readonly #dataDirectory: string;
-  readonly #kept = new Map<string, Kept>();
+  readonly #snapshots = new Map<string, RetainedSnapshot>();
 
   constructor(dataDirectory: string) {
     this.#dataDirectory = resolve(dataDirectory);
@@ -41,11 +41,11 @@ export class StoreCopies {
 
   /** Removes copies left behind by an earlier process. The caller must hold the data directory lock. */
   async removeAll(): Promise<void> {
-    await rm(join(this.#dataDirectory, copiesFolder), { recursive: true, force: true });
+    await rm(join(this.#dataDirectory, snapshotsFolder), { recursive: true, force: true });
   }
 
   /** Records the completion time of a backup. The file is not fsynced, since losing it can at worst cause a false alert. */
-  async noteBackup(wallMs: number): Promise<void> {
+  async recordBackup(wallMs: number): Promise<void> {
     const path = join(this.#dataDirectory, lastBackupName);
     try {
       await writeFile(`${path}.tmp`, `${new Date(wallMs).toISOString()}\n`);
@@ -55,7 +55,7 @@ export class StoreCopies {
     }
   }
 
-  /** The time most recently passed to `noteBackup`, even before a restart; undefined if the file is missing or unreadable. */
+  /** The time most recently passed to `recordBackup`, even before a restart; undefined if the file is missing or unreadable. */
   async lastBackupWallMs(): Promise<number | undefined> {
     const text = await readFile(join(this.#dataDirectory, lastBackupName), 'utf8').catch(() => '');
     const wallMs = Date.parse(text.trim());
@@ -63,18 +63,18 @@ export class StoreCopies {
   }
 
   /** Creates a copy. `copyTo` must copy the store to the given path, which is relative to the data directory. */
-  async make(copyTo: (path: string) => Promise<void>): Promise<StoreCopy> {
+  async create(copyTo: (path: string) => Promise<void>): Promise<BackupSnapshot> {
     const name = randomBytes(8).toString('hex');
-    const folder = join(this.#dataDirectory, copiesFolder, name);
+    const folder = join(this.#dataDirectory, snapshotsFolder, name);
     try {
-      await copyTo(`${copiesFolder}/${name}`);
-      const copy = { name, folder, files: await filesIn(folder) };
+      await copyTo(`${snapshotsFolder}/${name}`);
+      const snapshot = { name, folder, files: await listFiles(folder) };
       const expiry = setTimeout(
         () => void this.remove(name).catch(() => undefined),
         networkLimits.copyIdleMs,
       );
-      this.#kept.set(name, { ...copy, expiry: expiry.unref() });
-      return copy;
+      this.#snapshots.set(name, { ...snapshot, expiry: expiry.unref() });
+      return snapshot;
     } catch (error) {
       await rm(folder, { recursive: true, force: true });
       throw error;
@@ -86,43 +86,43 @@ export class StoreCopies {
    * the file is unknown.
    */
   async read(name: string, path: string, from: number): Promise<Uint8Array> {
-    const copy = this.#kept.get(name);
-    if (copy?.files.some((file) => file.path === path) !== true) {
+    const snapshot = this.#snapshots.get(name);
+    if (snapshot?.files.some((file) => file.path === path) !== true) {
       throw new StoreError(
         'NOT_FOUND',
         'no such file in the backup copy, or the copy expired because it was not being read',
       );
     }
-    copy.expiry.refresh();
-    const full = join(copy.folder, path);
+    snapshot.expiry.refresh();
+    const fullPath = join(snapshot.folder, path);
     try {
-      await using file = await open(full, 'r');
-      const piece = Buffer.allocUnsafeSlow(networkLimits.copyPieceBytes);
-      const { bytesRead } = await file.read(piece, 0, piece.length, from);
-      return piece.subarray(0, bytesRead);
+      await using file = await open(fullPath, 'r');
+      const chunk = Buffer.allocUnsafeSlow(networkLimits.copyPieceBytes);
+      const { bytesRead } = await file.read(chunk, 0, chunk.length, from);
+      return chunk.subarray(0, bytesRead);
     } catch (error) {
-      throw diskError('read', `read ${full}`, error);
+      throw diskError('read', `read ${fullPath}`, error);
     }
   }
 
   async remove(name: string): Promise<void> {
-    const copy = this.#kept.get(name);
-    if (copy === undefined) return;
-    clearTimeout(copy.expiry);
-    this.#kept.delete(name);
-    await rm(copy.folder, { recursive: true, force: true });
+    const snapshot = this.#snapshots.get(name);
+    if (snapshot === undefined) return;
+    clearTimeout(snapshot.expiry);
+    this.#snapshots.delete(name);
+    await rm(snapshot.folder, { recursive: true, force: true });
   }
 }
 
 /** Lists all files under a folder recursively, with their sizes, sorted by path. */
-export async function filesIn(folder: string): Promise<StoreCopy['files']> {
+export async function listFiles(folder: string): Promise<BackupSnapshot['files']> {
   const entries = await readdir(folder, { recursive: true, withFileTypes: true });
   const files = entries.filter((entry) => entry.isFile());
   const found = await Promise.all(
     files.map(async ({ parentPath, name }) => {
-      const full = join(parentPath, name);
-      const path = full.slice(folder.length + 1).replaceAll('\\', '/');
-      return { path, bytes: (await stat(full)).size };
+      const fullPath = join(parentPath, name);
+      const path = fullPath.slice(folder.length + 1).replaceAll('\\', '/');
+      return { path, bytes: (await stat(fullPath)).size };
     }),
   );
   return found.toSorted((left, right) => (left.path < right.path ? -1 : 1));

@@ -18,9 +18,9 @@ test('a corrupt record that becomes readable while an older one is being written
   const flip = (): void => harness.disk.corrupt(path, at + newer.bytes.length - 1, 1);
   flip();
   await assert.rejects(Promise.resolve(store.get(newer.key, newer.token)), { code: 'RECORD_CORRUPT' });
-  const [damaged] = await store.listDamaged(wholeRing, 1);
-  assert.ok(damaged !== undefined);
-  const replaced = store.replaceDamaged(damaged, [older]);
+  const [corrupt] = await store.listCorrupt(wholeRing, 1);
+  assert.ok(corrupt !== undefined);
+  const replaced = store.replaceCorrupt(corrupt, [older]);
   // The disk reads the entry again: after the last check, and before the older record is durable.
   for (let hop = 0; hop < 20; hop++) await Promise.resolve();
   flip();
@@ -41,10 +41,10 @@ test('another key of the same token stays, and each gets its own record', async 
   await store.merge(intact);
   await harness.rot(rotten);
   await assert.rejects(Promise.resolve(store.get(rotten.key, rotten.token)), { code: 'RECORD_CORRUPT' });
-  const [damaged] = await store.listDamaged(wholeRing, 1);
-  assert.ok(damaged !== undefined);
+  const [corrupt] = await store.listCorrupt(wholeRing, 1);
+  assert.ok(corrupt !== undefined);
   const theirs = [left, right].map((key) => recordOf({ key, value: 'older', wallMs: 1_500 }));
-  assert.equal(await store.replaceDamaged(damaged, theirs), true);
+  assert.equal(await store.replaceCorrupt(corrupt, theirs), true);
   assert.equal((await store.get(rotten.key, rotten.token))?.version.dot.wallMs, 1_500);
   assert.equal((await store.get(intact.key, intact.token))?.version.dot.wallMs, 1_600);
 });
@@ -57,12 +57,12 @@ test('a record that the disk cannot read stays, and is intact once the disk read
   await store.merge(newer);
   const recover = harness.disk.failNext({ operation: 'read', pathIncludes: 'log/', times: Infinity });
   await assert.rejects(Promise.resolve(store.get(newer.key, newer.token)), { code: 'DISK_READ_FAILED' });
-  const [damaged] = await store.listDamaged(wholeRing, 1);
-  assert.ok(damaged !== undefined);
-  assert.equal(await store.replaceDamaged(damaged, [older]), false);
-  assert.equal((await store.listDamaged(wholeRing, 1)).length, 1);
+  const [corrupt] = await store.listCorrupt(wholeRing, 1);
+  assert.ok(corrupt !== undefined);
+  assert.equal(await store.replaceCorrupt(corrupt, [older]), false);
+  assert.equal((await store.listCorrupt(wholeRing, 1)).length, 1);
   recover();
-  assert.equal(await store.replaceDamaged(damaged, [older]), false);
-  assert.deepEqual(await store.listDamaged(wholeRing, 1), []);
+  assert.equal(await store.replaceCorrupt(corrupt, [older]), false);
+  assert.deepEqual(await store.listCorrupt(wholeRing, 1), []);
   assert.equal((await store.get(newer.key, newer.token))?.version.dot.wallMs, 1_600);
 });

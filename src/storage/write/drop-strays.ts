@@ -14,7 +14,7 @@ import type { EntryReader } from '../log/entry-reader.ts';
 import type { LogIndex } from '../index/log-index.ts';
 import type { TombstoneFloors } from '../floor/tombstone-floors.ts';
 
-export interface StrayDropperOptions {
+export interface DropStraysOptions {
   readonly index: LogIndex;
   readonly entries: EntryReader;
   readonly appender: Appender;
@@ -23,7 +23,7 @@ export interface StrayDropperOptions {
 
 /** See `Store.dropStrays`. */
 export async function dropStrays(
-  options: StrayDropperOptions,
+  options: DropStraysOptions,
   partition: number,
   strays: readonly HashedVersion[],
 ): Promise<number> {
@@ -33,21 +33,21 @@ export async function dropStrays(
 }
 
 async function dropStray(
-  { index, entries, appender, floors }: StrayDropperOptions,
+  { index, entries, appender, floors }: DropStraysOptions,
   partition: number,
   stray: HashedVersion,
 ): Promise<boolean> {
   const { token } = stray;
-  const table = index.own.table(token);
-  const isOfPartition = partitionOf(token, floors.partitions) === partition;
-  for (let slot = table.find(token); isOfPartition && slot >= 0; slot = table.findNext(slot)) {
+  const table = index.ownSpace.table(token);
+  const isInPartition = partitionOf(token, floors.partitions) === partition;
+  for (let slot = table.find(token); isInPartition && slot >= 0; slot = table.findNext(slot)) {
     const dot = index.dotOf(table, slot);
     const isSame = dot.wallMs === stray.wallMs && dot.counter === stray.counter;
     if (!isSame || table.checksumAt(slot) !== stray.checksum) continue;
     if (!isBelowFloor({ dot }, floors.floorOf(partition))) return false;
-    const key = entries.keySync(index.placeOf(table, slot), 0, token);
+    const key = entries.readKeySync(index.locationOf(table, slot), 0, token);
     if (key === undefined) return false;
-    await appender.drop(index.own, { ...keyBytes(key), token, ...dot });
+    await appender.drop(index.ownSpace, { ...keyBytes(key), token, ...dot });
     return true;
   }
   return false;

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { SlowCommits } from './slow-commits.ts';
+import { SlowDiskDetector } from './slow-disk-detector.ts';
 
 /** Makes writes of these durations one after the other; returns the end of the last one. */
-function commit(commits: SlowCommits, durationsMs: readonly number[], fromMs = 0): number {
+function commit(commits: SlowDiskDetector, durationsMs: readonly number[], fromMs = 0): number {
   let nowMs = fromMs;
   for (const durationMs of durationsMs) {
     commits.begin(nowMs);
@@ -14,7 +14,7 @@ function commit(commits: SlowCommits, durationsMs: readonly number[], fromMs = 0
 }
 
 test('a disk is slow after several slow writes in a row, until a write is fast', () => {
-  const commits = new SlowCommits();
+  const commits = new SlowDiskDetector();
   let nowMs = commit(commits, [3_000, 20, 900, 900, 900, 900]);
   assert.equal(commits.slowMs(nowMs), undefined);
   nowMs = commit(commits, [1_500], nowMs);
@@ -24,7 +24,7 @@ test('a disk is slow after several slow writes in a row, until a write is fast',
 });
 
 test('a stuck write marks the disk as slow at once', () => {
-  const commits = new SlowCommits();
+  const commits = new SlowDiskDetector();
   commits.begin(0);
   assert.deepEqual([commits.slowMs(4_999), commits.slowMs(7_000)], [undefined, 7_000]);
 });

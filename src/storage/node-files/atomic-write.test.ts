@@ -4,7 +4,7 @@ import { equalBytes } from '../../core/bytes/bytes.ts';
 import { endsBeforeCut } from '../../../test/support/storage/power-cut.ts';
 import { SimDisk } from '../../sim/disk/sim-disk.ts';
 import { SimRandom } from '../../sim/kernel/sim-random.ts';
-import { publishFile } from './publish-file.ts';
+import { writeAtomically } from './atomic-write.ts';
 
 const oldContent = new Uint8Array(3_000).fill(1);
 const newContent = new Uint8Array(5_000).fill(2);
@@ -19,7 +19,7 @@ function withOldFile(seed: number): SimDisk {
 async function publishUntilCrash(disk: SimDisk, operation: number): Promise<'published' | 'crashed'> {
   disk.crashFate = 'tear';
   const publish = (): Promise<void> =>
-    publishFile(disk, 'folder/file', (file) => file.write([newContent], 0));
+    writeAtomically(disk, 'folder/file', (file) => file.write([newContent], 0));
   return (await endsBeforeCut(disk, operation, publish)) ? 'published' : 'crashed';
 }
 

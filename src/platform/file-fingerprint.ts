@@ -7,7 +7,7 @@ import { errorMessageOf } from '../core/errors.ts';
  * Returns a fingerprint of the files' metadata. It changes when a file is modified or a symlink is retargeted. A missing file also has a
  * fingerprint.
  */
-export function stampOf(paths: readonly string[]): string {
+export function fingerprintFiles(paths: readonly string[]): string {
   return paths
     .map((path) => {
       try {
@@ -24,6 +24,6 @@ export function stampOf(paths: readonly string[]): string {
  * Whether a file that is individually bind-mounted into a container has been replaced on the host. In that case the path is still readable
  * in the container, but shows the old content.
  */
-export function isReplacedOutside(path: string): boolean {
+export function isStaleBindMount(path: string): boolean {
   return statSync(path, { throwIfNoEntry: false })?.nlink === 0;
 }

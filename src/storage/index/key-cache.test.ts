@@ -4,7 +4,7 @@ import fc from 'fast-check';
 import { slotEntryOf } from '../../../test/support/storage/slot-entry.ts';
 import { keyBytes } from '../../core/record/key-bytes.ts';
 import { SimRandom } from '../../sim/kernel/sim-random.ts';
-import { KeyMemory } from './key-memory.ts';
+import { KeyCache } from './key-cache.ts';
 import { slotWords, writeSlot, type SlotEntry } from './index-slot.ts';
 
 const entry = slotEntryOf({
@@ -22,14 +22,14 @@ const key = new TextEncoder().encode('key');
 
 /** A key cache, and the lookups that an index makes in it. */
 function setUp(): {
-  memory: KeyMemory;
+  memory: KeyCache;
   remember: (entry: SlotEntry, key: Uint8Array) => void;
   knows: (entry: SlotEntry, key: Uint8Array) => boolean;
 } {
-  const memory = new KeyMemory(1_024);
+  const memory = new KeyCache(1_024);
   return {
     memory,
-    remember: (each, itsKey) => memory.remember(keyBytes(itsKey), slotOf(each), slotWords),
+    remember: (each, itsKey) => memory.put(keyBytes(itsKey), slotOf(each), slotWords),
     knows: (each, itsKey) => memory.isKeyOf(slotOf(each), slotWords, keyBytes(itsKey)),
   };
 }
@@ -53,7 +53,7 @@ test('after a renewal the key is known for the later version, and no longer for 
   const { memory, remember, knows } = setUp();
   const later = { ...entry, counter: 0, wallMs: entry.wallMs + 1, checksum: 3 };
   const renew = (itsKey: Uint8Array): boolean =>
-    memory.renew(slotOf(entry), slotWords, keyBytes(itsKey), slotOf(later), slotWords);
+    memory.reassign(slotOf(entry), slotWords, keyBytes(itsKey), slotOf(later), slotWords);
   assert.equal(renew(key), false, 'nothing is known');
   assert.equal(knows(later, key), false);
   remember(entry, key);

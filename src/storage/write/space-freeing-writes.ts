@@ -10,12 +10,12 @@ import { decodeTreeValue, countPages } from '../../core/btree/tree-value.ts';
 import type { StoredRecord } from '../../core/record/record.ts';
 import type { KeySpace, LogIndex } from '../index/log-index.ts';
 import { rowWords } from '../index/index-row.ts';
-import type { EntryPlace, EntryReader } from '../log/entry-reader.ts';
+import type { EntryLocation, EntryReader } from '../log/entry-reader.ts';
 import { entryHeaderBytes } from '../log/segment-format.ts';
 import { storageLimits } from '../storage-limits.ts';
-import { StagedEntry, type StagedBatch, type StagedEntryParts } from './staging.ts';
+import { StagedEntry, type StagedBatch, type StagedEntryFields } from './staging.ts';
 
-export class FreeingChanges {
+export class SpaceFreeingWrites {
   readonly #index: LogIndex;
   readonly #entries: EntryReader;
 
@@ -25,8 +25,8 @@ export class FreeingChanges {
   }
 
   /** Whether any write in the batch frees space. If so, the whole batch may use the reserved space. */
-  areIn({ entries, rows }: StagedBatch): boolean {
-    if (entries.some((entry) => this.has(entry))) return true;
+  batchFreesSpace({ entries, rows }: StagedBatch): boolean {
+    if (entries.some((entry) => this.freesSpace(entry))) return true;
     if (rows === undefined) return false;
     for (let at = 0; at < rows.count * rowWords; at += rowWords) {
       if (rows.words[at + 7] !== 0 && rows.recordAt(at)?.tombstone === true) return true;
@@ -34,20 +34,20 @@ export class FreeingChanges {
     return false;
   }
 
-  has({ space, record, replaces }: Pick<StagedEntryParts, 'space' | 'record' | 'replaces'>): boolean {
+  freesSpace({ space, record, replaces }: Pick<StagedEntryFields, 'space' | 'record' | 'replaces'>): boolean {
     if (record === undefined || record.tombstone || space === this.#index.storedPromises) return true;
     if (replaces === undefined) return false;
     const length = entryHeaderBytes + space.nameBytes.length + record.length;
     if (replaces.length > storageLimits.synchronousReadBytesMax) return length < replaces.length;
-    const held = replaces instanceof StagedEntry ? replaces.record : this.#read(space, replaces);
-    if (held === undefined || (!held.isTree && !record.isTree)) return length < replaces.length;
-    const [before, after] = [contentOf(held), contentOf(record)];
+    const stored = replaces instanceof StagedEntry ? replaces.record : this.#read(space, replaces);
+    if (stored === undefined || (!stored.isTree && !record.isTree)) return length < replaces.length;
+    const [before, after] = [measureTrees(stored), measureTrees(record)];
     return after.pages < before.pages || (after.pages === before.pages && after.entries < before.entries);
   }
 
-  #read(space: KeySpace, place: EntryPlace): StoredRecord | undefined {
+  #read(space: KeySpace, location: EntryLocation): StoredRecord | undefined {
     try {
-      return this.#entries.recordSync(place, space.nameBytes.length);
+      return this.#entries.readRecordSync(location, space.nameBytes.length);
     } catch {
       // Ignore the error here. A later read of the key will detect the corruption.
       return undefined;
@@ -56,7 +56,10 @@ export class FreeingChanges {
 }
 
 /** Counts the pages and entries of a record's B+trees. Both counts are 0 if the record is not a B+tree root. */
-function contentOf({ isTree, version }: StoredRecord): { readonly pages: number; readonly entries: number } {
+function measureTrees({ isTree, version }: StoredRecord): {
+  readonly pages: number;
+  readonly entries: number;
+} {
   if (!isTree) return { pages: 0, entries: 0 };
   const tree = decodeTreeValue(version.value);
   const entries = tree.roots.reduce((sum, root) => sum + new BTree(root, noPages).length, 0);

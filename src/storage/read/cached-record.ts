@@ -26,21 +26,21 @@ export interface IndexedKey {
 }
 
 /** Decodes a cached log entry; undefined unless it is the version that the index points to. */
-export function rememberedRecord(
+export function decodeCachedRecord(
   copy: CopiedBytes,
-  sought: IndexedKey,
+  expected: IndexedKey,
   checksum: Checksum,
 ): StoredRecord | undefined {
-  const { key, token, table, slot, nameLength } = sought;
+  const { key, token, table, slot, nameLength } = expected;
   const { bytes, start } = copy;
   const length = table.lengthAt(slot);
   if (readUint32(bytes, start) !== length) return undefined;
-  const record = decoded(bytes, start + entryHeaderBytes + nameLength, start + length, token);
-  if (record?.hasKey(key) !== true || !holdsVersionOf(record, table, slot)) return undefined;
+  const record = tryDecode(bytes, start + entryHeaderBytes + nameLength, start + length, token);
+  if (record?.hasKey(key) !== true || !matchesSlot(record, table, slot)) return undefined;
   return verifyRecord(record, checksum) ? record : undefined;
 }
 
-function decoded(bytes: Uint8Array, start: number, end: number, token: Token): StoredRecord | undefined {
+function tryDecode(bytes: Uint8Array, start: number, end: number, token: Token): StoredRecord | undefined {
   try {
     return decodeRecord(bytes, token, start, end);
   } catch (error) {
@@ -50,7 +50,7 @@ function decoded(bytes: Uint8Array, start: number, end: number, token: Token): S
 }
 
 /** Whether a record has the same version as the index slot of its key. */
-function holdsVersionOf(record: StoredRecord, table: PartitionIndex, slot: number): boolean {
+function matchesSlot(record: StoredRecord, table: PartitionIndex, slot: number): boolean {
   return (
     record.checksum === table.checksumAt(slot) &&
     record.counter === table.counterAt(slot) &&

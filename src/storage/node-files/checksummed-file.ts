@@ -6,9 +6,9 @@
 
 import { crc32 } from '../../core/bytes/crc32.ts';
 import type { Disk } from '../../ports/disk.ts';
-import { publishVitalFile } from './publish-file.ts';
+import { writeEssentialFile } from './atomic-write.ts';
 
-export interface SealedFile {
+export interface ChecksummedFile {
   readonly path: string;
   readonly format: number;
   /** The oldest format that can be read. Defaults to `format`. */
@@ -20,7 +20,7 @@ export interface SealedFile {
 }
 
 /** Thrown if a file is corrupt or has an unsupported format. The message has no subject: the caller prepends the file name. */
-export class DamagedContent extends Error {
+export class CorruptFileError extends Error {
   /** The file's format number if that format is unsupported; undefined if the file is corrupt. */
   readonly format: number | undefined;
 
@@ -31,32 +31,32 @@ export class DamagedContent extends Error {
 }
 
 /**
- * Reads and verifies a file, and returns its content as JSON text; undefined if it doesn't exist. Throws `DamagedContent` or a disk error.
+ * Reads and verifies a file, and returns its content as JSON text; undefined if it doesn't exist. Throws `CorruptFileError` or a disk error.
  */
-export async function readSealed(disk: Disk, sealed: SealedFile): Promise<string | undefined> {
-  const text = await readText(disk, sealed.path, sealed.bytesMax);
+export async function readChecksummed(disk: Disk, spec: ChecksummedFile): Promise<string | undefined> {
+  const text = await readText(disk, spec.path, spec.bytesMax);
   if (text === undefined) return undefined;
-  const format = Number(/^\{"format":(\d+)/.exec(text)?.[1] ?? sealed.format);
-  const { formatMin = sealed.format } = sealed;
-  if (format < formatMin || format > sealed.format) throw new DamagedContent(`has format ${format}`, format);
+  const format = Number(/^\{"format":(\d+)/.exec(text)?.[1] ?? spec.format);
+  const { formatMin = spec.format } = spec;
+  if (format < formatMin || format > spec.format) throw new CorruptFileError(`has format ${format}`, format);
   const start = `{"format":${format},"crc":"`;
-  const middle = `","${sealed.field}":`;
+  const middle = `","${spec.field}":`;
   const contentAt = start.length + 8 + middle.length;
   const content = text.slice(contentAt, text.lastIndexOf('}'));
-  if (text !== `${start}${checksumText(content)}${middle}${content}}\n`) {
-    throw new DamagedContent('does not match its checksum');
+  if (text !== `${start}${checksumHex(content)}${middle}${content}}\n`) {
+    throw new CorruptFileError('does not match its checksum');
   }
   return content;
 }
 
 /** Replaces the file, and resolves once the new content is durable. */
-export async function writeSealed(
+export async function writeChecksummed(
   disk: Disk,
-  { path, format, field }: SealedFile,
+  { path, format, field }: ChecksummedFile,
   content: string,
 ): Promise<void> {
-  const text = `{"format":${format},"crc":"${checksumText(content)}","${field}":${content}}\n`;
-  await publishVitalFile(disk, path, new TextEncoder().encode(text));
+  const text = `{"format":${format},"crc":"${checksumHex(content)}","${field}":${content}}\n`;
+  await writeEssentialFile(disk, path, new TextEncoder().encode(text));
 }
 
 /** The text of a file in the data directory; undefined if the file doesn't exist. */
@@ -65,7 +65,7 @@ export async function readText(disk: Disk, path: string, bytesMax: number): Prom
   const file = await disk.open(path, 'read');
   try {
     const length = await file.size();
-    if (length > bytesMax) throw new DamagedContent(`is too large (${length} bytes)`);
+    if (length > bytesMax) throw new CorruptFileError(`is too large (${length} bytes)`);
     const bytes = new Uint8Array(length);
     return new TextDecoder().decode(bytes.subarray(0, await file.read(bytes, 0)));
   } finally {
@@ -74,6 +74,6 @@ export async function readText(disk: Disk, path: string, bytesMax: number): Prom
 }
 
 /** The CRC-32 of a string, as eight hexadecimal digits. */
-export function checksumText(text: string): string {
+export function checksumHex(text: string): string {
   return crc32(new TextEncoder().encode(text)).toString(16).padStart(8, '0');
 }

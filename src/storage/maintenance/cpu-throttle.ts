@@ -10,18 +10,18 @@ import { storageLimits } from '../storage-limits.ts';
 import { StoreError } from '../../core/errors.ts';
 
 /** The minimum length of a pause. Timers are coarse, so many short pauses would take much longer than requested. */
-const restMsMin = 10;
+const pauseMsMin = 10;
 /**
  * Upper limit on the measured duration of a slice. Slices take a millisecond or two, so a longer duration means that the process stalled.
  * Counting the stall would make the next pause too long.
  */
 const sliceMsMax = 50;
 
-export class WorkShare {
+export class CpuThrottle {
   readonly #clock: Clock;
   readonly #signal: AbortSignal;
   readonly #share: number;
-  #owedMs = 0;
+  #pauseDebtMs = 0;
 
   /** `signal` is aborted when the store closes. `share` is between 0 and 1, and defaults to `storageLimits.maintenanceShare`. */
   constructor(options: { readonly clock: Clock; readonly signal: AbortSignal; readonly share?: number }) {
@@ -31,26 +31,26 @@ export class WorkShare {
   }
 
   /** Runs a slice of work, then pauses if enough pause time has accumulated. Throws `STORE_CLOSED` if the store is closing. */
-  async slice(work: () => void): Promise<void> {
-    checkStopped(this.#signal);
-    await this.sliceToTheEnd(work);
-    checkStopped(this.#signal);
+  async runSlice(work: () => void): Promise<void> {
+    throwIfStopped(this.#signal);
+    await this.runSliceUnabortable(work);
+    throwIfStopped(this.#signal);
   }
 
-  /** Like `slice`, but for work that must run to completion. If the store is closing, the work continues without pauses. */
-  async sliceToTheEnd(work: () => void): Promise<void> {
+  /** Like `runSlice`, but for work that must run to completion. If the store is closing, the work continues without pauses. */
+  async runSliceUnabortable(work: () => void): Promise<void> {
     const startMs = this.#clock.monotonicNow();
     work();
     const workMs = Math.min(sliceMsMax, this.#clock.monotonicNow() - startMs);
-    this.#owedMs += (workMs * (1 - this.#share)) / this.#share;
-    if (this.#owedMs < restMsMin) return;
-    const restMs = this.#owedMs;
-    this.#owedMs = 0;
-    await sleep(this.#clock, restMs, this.#signal);
+    this.#pauseDebtMs += (workMs * (1 - this.#share)) / this.#share;
+    if (this.#pauseDebtMs < pauseMsMin) return;
+    const pauseMs = this.#pauseDebtMs;
+    this.#pauseDebtMs = 0;
+    await sleep(this.#clock, pauseMs, this.#signal);
   }
 }
 
 /** Throws `STORE_CLOSED` once the signal is aborted. */
-export function checkStopped(signal: AbortSignal): void {
+export function throwIfStopped(signal: AbortSignal): void {
   if (signal.aborted) throw new StoreError('STORE_CLOSED', 'the store is being closed');
 }

@@ -1,7 +1,7 @@
 /** Promise wrappers for the callback API of `node:fs`. With concurrent reads, that API uses up to 40% less CPU than `FileHandle`. */
 
 /** Promisifies a call whose callback receives a result. */
-export function promised<Result>(
+export function fromCallback<Result>(
   call: (done: (error: Error | null, result: Result) => void) => void,
 ): Promise<Result> {
   return new Promise((resolve, reject) => {
@@ -13,7 +13,7 @@ export function promised<Result>(
 }
 
 /** Promisifies a call whose callback receives no result. */
-export function completed(call: (done: (error: Error | null) => void) => void): Promise<void> {
+export function fromVoidCallback(call: (done: (error: Error | null) => void) => void): Promise<void> {
   return new Promise((resolve, reject) => {
     call((error) => {
       if (error === null) resolve();

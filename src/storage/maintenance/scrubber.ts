@@ -13,19 +13,19 @@ import { yieldToEventLoop, sleep, type Clock } from '../../ports/clock.ts';
 import type { Observer } from '../../ports/observer.ts';
 import type { KeySpace, LogIndex } from '../index/log-index.ts';
 import type { PartitionIndex } from '../index/partition-index.ts';
-import type { PlacedToken, PlaceReader } from '../read/place-reader.ts';
+import type { LocatedToken, BatchReader } from '../read/batch-reader.ts';
 import type { Quarantine } from '../recovery/quarantine.ts';
 import { entryHeaderBytes } from '../log/segment-format.ts';
 import type { ScrubOptions, ScrubReport } from '../store.ts';
 
-interface Suspect extends PlacedToken {
+interface ScrubEntry extends LocatedToken {
   /** The version's checksum in the index. */
   readonly checksum: number;
 }
 
 export interface ScrubberOptions {
   readonly index: LogIndex;
-  readonly places: PlaceReader;
+  readonly batchReader: BatchReader;
   readonly quarantine: Quarantine;
   readonly clock: Clock;
   readonly observer: Observer;
@@ -34,7 +34,7 @@ export interface ScrubberOptions {
 export class Scrubber {
   readonly #options: ScrubberOptions;
   readonly #stopping = new AbortController();
-  #underWay: Promise<ScrubReport> | undefined;
+  #inFlight: Promise<ScrubReport> | undefined;
 
   constructor(options: ScrubberOptions) {
     this.#options = options;
@@ -42,15 +42,15 @@ export class Scrubber {
 
   /** See `Store.scrub`. */
   async run(options: ScrubOptions): Promise<ScrubReport> {
-    if (this.#underWay !== undefined) {
+    if (this.#inFlight !== undefined) {
       throw new StoreError('OVERLOADED', 'a scrub is already running', { retryable: true });
     }
     const progress = new ScrubProgress(options, this.#options.clock, this.#stopping.signal);
-    this.#underWay = this.#run(progress);
+    this.#inFlight = this.#run(progress);
     try {
-      return await this.#underWay;
+      return await this.#inFlight;
     } finally {
-      this.#underWay = undefined;
+      this.#inFlight = undefined;
     }
   }
 
@@ -58,7 +58,7 @@ export class Scrubber {
   async stop(): Promise<void> {
     this.#stopping.abort();
     // The caller of `run` gets the error.
-    await this.#underWay?.catch(() => undefined);
+    await this.#inFlight?.catch(() => undefined);
   }
 
   async #run(progress: ScrubProgress): Promise<ScrubReport> {
@@ -66,10 +66,10 @@ export class Scrubber {
       for (const [partition, table] of space.tables.entries()) {
         await this.#scrubTable(space, table, progress);
         if (progress.isStopped) return progress.report();
-        if (table.recountSum()) continue;
+        if (table.recomputeHash()) continue;
         progress.sumMismatches++;
-        const sum = `the Merkle hash of partition ${partition}`;
-        const message = `${sum} did not match the partition's index entries, and has been recomputed`;
+        const subject = `the Merkle hash of partition ${partition}`;
+        const message = `${subject} did not match the partition's index entries, and has been recomputed`;
         this.#options.observer.log('error', 'scrub.sum-mismatch', message, { partition });
       }
     }
@@ -83,7 +83,7 @@ export class Scrubber {
       await this.#scrubPage(space, page, progress);
       await progress.pause();
       if (progress.isStopped) return;
-      slot = slotBehind(table, page);
+      slot = slotAfterPage(table, page);
     }
   }
 
@@ -91,44 +91,44 @@ export class Scrubber {
    * Collects the next batch (page) of entries to verify, starting at slot `first`. Entries with the same token are never split across
    * pages.
    */
-  #pageFrom(table: PartitionIndex, first: number): readonly Suspect[] {
-    const page: Suspect[] = [];
+  #pageFrom(table: PartitionIndex, first: number): readonly ScrubEntry[] {
+    const page: ScrubEntry[] = [];
     let bytes = 0;
     for (let slot = first; slot >= 0; slot = table.slotAfter(slot)) {
       const token = table.tokenAt(slot);
       const last = page.at(-1)?.token;
       const isSameToken = last?.high === token.high && last.low === token.low;
       if (bytes >= storageLimits.scrubPageBytes && !isSameToken) break;
-      const place = this.#options.index.placeOf(table, slot);
-      page.push({ token, place, checksum: table.checksumAt(slot) });
-      bytes += place.length;
+      const location = this.#options.index.locationOf(table, slot);
+      page.push({ token, location, checksum: table.checksumAt(slot) });
+      bytes += location.length;
     }
     return page;
   }
 
-  async #scrubPage(space: KeySpace, page: readonly Suspect[], progress: ScrubProgress): Promise<void> {
-    const { index, places, quarantine } = this.#options;
-    for (const { place } of page) place.segment.pin();
+  async #scrubPage(space: KeySpace, page: readonly ScrubEntry[], progress: ScrubProgress): Promise<void> {
+    const { index, batchReader, quarantine } = this.#options;
+    for (const { location } of page) location.segment.pin();
     try {
-      const records = await places.readEach(space, page);
-      for (const [number, { token, place, checksum }] of page.entries()) {
+      const records = await batchReader.readEach(space, page);
+      for (const [position, { token, location, checksum }] of page.entries()) {
         progress.records++;
-        progress.bytes += place.length - entryHeaderBytes - space.nameBytes.length;
-        if (records[number]?.version.checksum === checksum) continue;
+        progress.bytes += location.length - entryHeaderBytes - space.nameBytes.length;
+        if (records[position]?.version.checksum === checksum) continue;
         progress.corrupt++;
-        index.markDamaged(space, token, place);
-        const { segment, offset, length } = place;
+        index.markCorrupt(space, token, location);
+        const { segment, offset, length } = location;
         const reason = 'a scrub found that the entry is corrupt';
         await quarantine.preserve({ file: segment.path, offset, bytes: length, reason }, segment.file);
       }
     } finally {
-      for (const { place } of page) place.segment.release();
+      for (const { location } of page) location.segment.release();
     }
   }
 }
 
 /** Returns the first slot after a page of entries. Slots may have moved, so the search uses the page's last token. */
-function slotBehind(table: PartitionIndex, page: readonly Suspect[]): number {
+function slotAfterPage(table: PartitionIndex, page: readonly ScrubEntry[]): number {
   const last = page.at(-1)?.token;
   if (last === undefined) return -1;
   let slot = table.seek(last);
