@@ -20,7 +20,7 @@ import { parseArgs } from 'node:util';
 
 import { freePorts } from '../src/server/local-cluster/free-ports.ts';
 import { defaultVnodes, choosePartitionCount } from '../src/core/config.ts';
-import { runOf } from '../src/core/record/entry-run.ts';
+import { buildRun } from '../src/core/record/entry-run.ts';
 import { encodeRecord } from '../src/core/record/record.ts';
 import { latestLevel } from '../src/core/ring/cluster-level.ts';
 import { murmur3 } from '../src/core/ring/partitioner.ts';
@@ -79,7 +79,7 @@ async function fill(dataDirectory: string): Promise<void> {
         murmur3,
       );
     });
-    await store.mergeRun(runOf(records, zlibChecksum));
+    await store.mergeRun(buildRun(records, zlibChecksum));
   }
   await store.close();
 }

@@ -5,7 +5,7 @@
 
 import * as z from 'zod';
 
-import { ambiguousNumber, unambiguousForm } from '../core/text/ambiguous-number.ts';
+import { parseAmbiguousNumber, describeAmbiguity } from '../core/text/ambiguous-number.ts';
 import { defaultTiming, isNodeId, type NodeId } from '../core/config.ts';
 import { programLimits } from '../program/program-limits.ts';
 import { clientLimits } from '../frontends/client-limits.ts';
@@ -39,9 +39,9 @@ function numberIn(written: unknown): unknown {
 function integer(min: number, max: number) {
   const error = `must be an integer from ${min} to ${max}`;
   const unambiguous = (written: unknown, context: z.core.$RefinementCtx): unknown => {
-    const number = typeof written === 'string' ? ambiguousNumber(written) : undefined;
+    const number = typeof written === 'string' ? parseAmbiguousNumber(written) : undefined;
     if (number === undefined || number.grouped > max) return numberIn(written);
-    context.addIssue({ code: 'custom', message: `must be ${unambiguousForm(number)}` });
+    context.addIssue({ code: 'custom', message: `must be ${describeAmbiguity(number)}` });
     return z.NEVER;
   };
   return z.preprocess(unambiguous, z.int({ error }).min(min, { error }).max(max, { error }));

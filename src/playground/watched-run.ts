@@ -155,7 +155,7 @@ export class WatchedRun {
     const found = store?.fingerprints(tokens);
     if (found === undefined || found instanceof Promise) return [];
     return keys.flatMap((key, index) => {
-      const { wallMs, counter } = found.timeOf(index);
+      const { wallMs, counter } = found.timeAt(index);
       return wallMs === 0 ? [] : [{ key, time: timeText(wallMs, counter) }];
     });
   }

@@ -13,12 +13,12 @@ import { compareTokens, type Token, type TokenRange } from '../core/ring/token.t
 import type { HashedVersion, RangeHash } from '../core/merkle/range-hash.ts';
 import type { StoredRecord } from '../core/record/record.ts';
 import type { KeyTraceReply, TraceKeyRequest } from './key-trace-messages.ts';
-import { formsOf, record, sum, timeoutMs, token } from './message-form.ts';
+import { defineCodecs, record, rangeHashField, timeoutMs, token } from './codec-table.ts';
 import { invalidFrame } from './message-frame.ts';
 import {
   flag,
-  group,
-  items,
+  struct,
+  listOf,
   oneOf,
   shortBytes,
   uint16,
@@ -167,7 +167,7 @@ const upToMs: Field<number | undefined> = {
     return value === wallMsMax ? undefined : value;
   },
 };
-const range = group<TokenRange>({ first: token, last: token });
+const range = struct<TokenRange>({ first: token, last: token });
 /** Encodes the cursor of a paged reply: a flag for whether more pages follow, then the token at which the next page starts. */
 const next: Field<Token | undefined> = {
   bytes: 9,
@@ -191,53 +191,60 @@ const version: Field<HashedVersion> = {
     checksum: reader.uint32(),
   }),
 };
-export const partitionFloorField = group<PartitionFloor>({ partition: uint32, floorMs: uint48 });
-const state = group<PartitionState>({ authority: oneOf(['yes', 'fresh', 'no']), floorMs: uint48, hash: sum });
-const tokenSummaryField = group<TokenSummary>({
+export const partitionFloorField = struct<PartitionFloor>({ partition: uint32, floorMs: uint48 });
+const state = struct<PartitionState>({
+  authority: oneOf(['yes', 'fresh', 'no']),
+  floorMs: uint48,
+  hash: rangeHashField,
+});
+const tokenSummaryField = struct<TokenSummary>({
   isAuthoritative: flag,
-  newest: group<HlcTime>({ wallMs: uint48, counter: uint16 }),
-  hash: sum,
+  newest: struct<HlcTime>({ wallMs: uint48, counter: uint16 }),
+  hash: rangeHashField,
 });
 const prefix: Field<Uint8Array> = {
   bytes: ({ length }) => 2 + length,
   write: (writer, bytes) => writer.uint16(bytes.length).bytes(bytes),
   read: (reader) => new Uint8Array(reader.bytes(reader.uint16())),
 };
-const filter = group<KeyFilter>({
+const filter = struct<KeyFilter>({
   prefixes: shortList(prefix, ({ length }) => 2 + length),
   hasTags: flag,
   tokens: shortList(token, () => 8),
   expiringFromMs: upToMs,
 });
-const branch = group<BranchCount>({ name: shortBytes, keys: uint32 });
-const ranges = items(range, limits.merkleRangesPerRequest, assertDisjoint);
-const tokens = items(token, limits.merkleTokensPerRequest, (list) =>
+const branch = struct<BranchCount>({ name: shortBytes, keys: uint32 });
+const ranges = listOf(range, limits.merkleRangesPerRequest, assertDisjoint);
+const tokens = listOf(token, limits.merkleTokensPerRequest, (list) =>
   assertDisjoint(list.map((each) => ({ first: each, last: each }))),
 );
 
-export const antiEntropyRequestCodecs = formsOf<Exclude<AntiEntropyRequest, TraceKeyRequest>>({
-  'partition-sums': [16, { timeoutMs, upToMs, partitions: items(partitionFloorField, limits.partitionsMax) }],
+export const antiEntropyRequestCodecs = defineCodecs<Exclude<AntiEntropyRequest, TraceKeyRequest>>({
+  'partition-sums': [
+    16,
+    { timeoutMs, upToMs, partitions: listOf(partitionFloorField, limits.partitionsMax) },
+  ],
   'range-sums': [17, { timeoutMs, upToMs, ranges }],
   'list-versions': [18, { timeoutMs, ranges }],
   'fetch-range': [19, { timeoutMs, range }],
   'fetch-tokens': [20, { timeoutMs, tokens }],
-  'compare-now': [21, { timeoutMs, session: uint32, partitions: items(uint32, limits.partitionsMax) }],
+  'compare-now': [21, { timeoutMs, session: uint32, partitions: listOf(uint32, limits.partitionsMax) }],
   testify: [23, { timeoutMs, tokens }],
   'list-filtered': [28, { timeoutMs, filter, ranges }],
   'list-branches': [29, { timeoutMs, atMs: uint48 }],
 });
 
-export const antiEntropyReplyCodecs = formsOf<Exclude<AntiEntropyReply, KeyTraceReply>>({
-  'partition-sums': [144, { states: items(state, limits.partitionsMax) }],
-  'range-sums': [145, { hashes: items(sum, limits.merkleRangesPerRequest) }],
-  versions: [146, { next, versions: items(version, limits.merkleVersionsPerReply) }],
-  records: [147, { next, records: items(record, Infinity) }],
+export const antiEntropyReplyCodecs = defineCodecs<Exclude<AntiEntropyReply, KeyTraceReply>>({
+  'partition-sums': [144, { states: listOf(state, limits.partitionsMax) }],
+  'range-sums': [145, { hashes: listOf(rangeHashField, limits.merkleRangesPerRequest) }],
+  versions: [146, { next, versions: listOf(version, limits.merkleVersionsPerReply) }],
+  records: [147, { next, records: listOf(record, Infinity) }],
   'compare-progress': [
     148,
     { state: oneOf(['running', 'done', 'failed']), compared: uint32, fetched: uint32 },
   ],
-  testimonies: [150, { testimonies: items(tokenSummaryField, limits.merkleTokensPerRequest) }],
-  branches: [157, { isComplete: flag, branches: items(branch, limits.branchesMax) }],
+  testimonies: [150, { testimonies: listOf(tokenSummaryField, limits.merkleTokensPerRequest) }],
+  branches: [157, { isComplete: flag, branches: listOf(branch, limits.branchesMax) }],
 });
 
 /** A codec for a list of up to 255 items, prefixed with a one-byte count. */

@@ -15,7 +15,7 @@ import { firstLevel } from '../core/ring/cluster-level.ts';
 import type { ClusterRecord } from '../core/ring/cluster-record.ts';
 import { parseClusterRecord, serializeClusterRecord } from '../core/ring/cluster-record-json.ts';
 import { isNodeId } from '../core/config.ts';
-import { formOf, jsonIn } from './message-form.ts';
+import { defineCodec, readJsonObject } from './codec-table.ts';
 import { beginFrame, bodyReader, invalidFrame, type MessageHeader } from './message-frame.ts';
 
 /**
@@ -67,7 +67,7 @@ function encodeRecordRequest(header: MessageHeader, request: ClusterRecordReques
 function decodeRecordRequest(bytes: Uint8Array): ClusterRecordRequest {
   const reader = bodyReader(bytes);
   const timeoutMs = reader.uint32();
-  const fields = jsonIn(reader);
+  const fields = readJsonObject(reader);
   const { step, version, ballot, record } = fields;
   const base = { kind: 'record', timeoutMs } as const;
   if (step === 'ask') return { ...base, step };
@@ -93,7 +93,7 @@ function encodeRecordReply(header: MessageHeader, reply: ClusterRecordReply): Ui
 
 /** Throws `FRAME_INVALID` or `RECORD_INVALID`. */
 function decodeRecordReply(bytes: Uint8Array): ClusterRecordReply {
-  const fields = jsonIn(bodyReader(bytes));
+  const fields = readJsonObject(bodyReader(bytes));
   const { record, disk, isFirstDisk, isTaken, hears, program, awaitsOperator } = fields;
   const { promised, ballot, accepted } = fields;
   if (typeof disk !== 'string') throw invalidFrame('a cluster record reply has no disk id');
@@ -113,13 +113,13 @@ function decodeRecordReply(bytes: Uint8Array): ClusterRecordReply {
   };
 }
 
-export const clusterRecordRequestCodec = formOf(
+export const clusterRecordRequestCodec = defineCodec(
   'record',
   clusterRecordKinds.request,
   encodeRecordRequest,
   decodeRecordRequest,
 );
-export const clusterRecordReplyCodec = formOf(
+export const clusterRecordReplyCodec = defineCodec(
   'record',
   clusterRecordKinds.reply,
   encodeRecordReply,

@@ -10,8 +10,8 @@
 import type { NodeId } from '../core/config.ts';
 import { limits } from '../core/limits.ts';
 import { partitionFloorField, type PartitionFloor } from './anti-entropy-messages.ts';
-import { formsOf, nodeIdIn, timeoutMs } from './message-form.ts';
-import { items, shortText, uint32, uint48, type Field } from '../core/bytes/field-codecs.ts';
+import { defineCodecs, parseNodeId, timeoutMs } from './codec-table.ts';
+import { listOf, shortText, uint32, uint48, type Field } from '../core/bytes/field-codecs.ts';
 
 export type FloorRequest =
   | { readonly kind: 'floor-report'; readonly timeoutMs: number }
@@ -44,19 +44,19 @@ const oldestHint: Field<FloorReport['oldestHint']> = {
   read: (reader) => {
     const wallMs = reader.uint48();
     const target = shortText.read(reader);
-    return target === '' ? undefined : { target: nodeIdIn(target), wallMs };
+    return target === '' ? undefined : { target: parseNodeId(target), wallMs };
   },
 };
 
-export const floorRequestCodecs = formsOf<FloorRequest>({
+export const floorRequestCodecs = defineCodecs<FloorRequest>({
   'floor-report': [24, { timeoutMs }],
-  'raise-floors': [25, { timeoutMs, floors: items(partitionFloorField, limits.floorsPerMessage) }],
+  'raise-floors': [25, { timeoutMs, floors: listOf(partitionFloorField, limits.floorsPerMessage) }],
 });
 
-export const floorReplyCodecs = formsOf<FloorReply>({
+export const floorReplyCodecs = defineCodecs<FloorReply>({
   'floor-report': [
     152,
-    { closedTimestampMs: uint48, oldestHint, foreignPartitions: items(uint32, limits.partitionsMax) },
+    { closedTimestampMs: uint48, oldestHint, foreignPartitions: listOf(uint32, limits.partitionsMax) },
   ],
   'floors-raised': [153, { dropped: uint32 }],
 });

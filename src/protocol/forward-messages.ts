@@ -11,7 +11,7 @@
  */
 
 import { shortText, uint32, type Field } from '../core/bytes/field-codecs.ts';
-import { formsOf, timeoutMs } from './message-form.ts';
+import { defineCodecs, timeoutMs } from './codec-table.ts';
 
 export interface ForwardRequest {
   readonly kind: 'forward';
@@ -26,7 +26,7 @@ export interface ForwardRequest {
 }
 
 /** Reports that the client of a request has disconnected. */
-export interface ForwardEnd {
+export interface ForwardCancel {
   readonly kind: 'forward-end';
   readonly number: number;
 }
@@ -46,15 +46,15 @@ export interface DeclinedReply {
 const content: Field<Uint8Array> = {
   bytes: ({ length }) => length,
   write: (writer, value) => writer.bytes(value),
-  read: (reader) => reader.bytes(reader.restBytes),
+  read: (reader) => reader.bytes(reader.remainingBytes),
 };
 
-export const forwardRequests = formsOf<ForwardRequest | ForwardEnd>({
+export const forwardRequestCodecs = defineCodecs<ForwardRequest | ForwardCancel>({
   forward: [48, { timeoutMs, number: uint32, service: shortText, content }],
   'forward-end': [49, { number: uint32 }],
 });
 
-export const forwardReplies = formsOf<ForwardedReply | DeclinedReply>({
+export const forwardReplyCodecs = defineCodecs<ForwardedReply | DeclinedReply>({
   forwarded: [176, { content }],
   declined: [177, {}],
 });

@@ -6,10 +6,10 @@
 import type { NodeId } from '../core/config.ts';
 import { isErrorCode, type ErrorCode } from '../core/errors.ts';
 import { limits } from '../core/limits.ts';
-import type { VersionDigest } from '../core/record/record.ts';
-import { formsOf, key, nodeIdIn, timeoutMs, type MessageForm } from './message-form.ts';
+import type { VersionFingerprint } from '../core/record/record.ts';
+import { defineCodecs, keyField, parseNodeId, timeoutMs, type MessageCodec } from './codec-table.ts';
 import { beginFrame, bodyReader, invalidFrame } from './message-frame.ts';
-import { lengthOf, group, items, shortText, type Field } from '../core/bytes/field-codecs.ts';
+import { encodedLength, struct, listOf, shortText, type Field } from '../core/bytes/field-codecs.ts';
 
 /**
  * How a version reached a node.
@@ -29,7 +29,7 @@ export interface Arrival {
 }
 
 export interface TracedCopy {
-  readonly digest: VersionDigest;
+  readonly fingerprint: VersionFingerprint;
   readonly valueBytes: number;
   /** How the version arrived. Undefined if it was already on disk when the node started, or if the node no longer remembers its arrival. */
   readonly arrival: Arrival | undefined;
@@ -49,7 +49,7 @@ export interface TraceKeyRequest {
 export interface KeyTraceReply {
   readonly kind: 'key-trace';
   /** Whether the sender still has every write that it acknowledged in the key's partition. */
-  readonly vouches: boolean;
+  readonly isAuthoritative: boolean;
   /** The error code if the copy could not be read, such as `RECORD_CORRUPT`. */
   readonly failure: ErrorCode | undefined;
   readonly copy: TracedCopy | undefined;
@@ -57,7 +57,9 @@ export interface KeyTraceReply {
   readonly hints: readonly { readonly target: NodeId; readonly copy: TracedCopy }[];
 }
 
-export const keyTraceRequests = formsOf<TraceKeyRequest>({ 'trace-key': [22, { timeoutMs, key }] });
+export const keyTraceRequestCodecs = defineCodecs<TraceKeyRequest>({
+  'trace-key': [22, { timeoutMs, key: keyField }],
+});
 
 type TracedVersion = Omit<TracedCopy, 'siblings'>;
 
@@ -65,9 +67,10 @@ const versionFixedBytes = 32;
 
 /** Encodes one version. An unknown arrival is encoded as path 0. */
 const version: Field<TracedVersion> = {
-  bytes: ({ digest, arrival }) => versionFixedBytes + (arrival?.from ?? '').length + digest.dot.actor.length,
-  write: (writer, { digest, valueBytes, arrival }) => {
-    const { dot, expiresAtMs, tombstone, checksum } = digest;
+  bytes: ({ fingerprint, arrival }) =>
+    versionFixedBytes + (arrival?.from ?? '').length + fingerprint.dot.actor.length,
+  write: (writer, { fingerprint, valueBytes, arrival }) => {
+    const { dot, expiresAtMs, tombstone, checksum } = fingerprint;
     writer
       .uint48(dot.wallMs)
       .uint16(dot.counter)
@@ -94,19 +97,19 @@ const version: Field<TracedVersion> = {
     const path = arrivalPaths[pathNumber - 1];
     if (pathNumber > 0 && path === undefined) throw invalidFrame(`unknown arrival path ${pathNumber}`);
     return {
-      digest: { dot: { ...time, actor }, expiresAtMs, tombstone, checksum },
+      fingerprint: { dot: { ...time, actor }, expiresAtMs, tombstone, checksum },
       valueBytes,
-      arrival: path === undefined ? undefined : { path, from: nodeIdIn(from), atWallMs },
+      arrival: path === undefined ? undefined : { path, from: parseNodeId(from), atWallMs },
     };
   },
 };
 
 /** Layout: the version, the number of siblings, and the siblings. */
 const copy: Field<TracedCopy> = {
-  bytes: ({ siblings, ...held }) =>
-    [held, ...siblings].reduce((total, each) => total + lengthOf(version, each), 2),
-  write: (writer, { siblings, ...held }) => {
-    version.write(writer, held);
+  bytes: ({ siblings, ...stored }) =>
+    [stored, ...siblings].reduce((total, each) => total + encodedLength(version, each), 2),
+  write: (writer, { siblings, ...stored }) => {
+    version.write(writer, stored);
     writer.uint16(siblings.length);
     for (const sibling of siblings) version.write(writer, sibling);
   },
@@ -116,26 +119,26 @@ const copy: Field<TracedCopy> = {
   }),
 };
 
-const hints = items(
-  group<KeyTraceReply['hints'][number]>({
-    target: { ...shortText, read: (reader) => nodeIdIn(shortText.read(reader)) },
+const hints = listOf(
+  struct<KeyTraceReply['hints'][number]>({
+    target: { ...shortText, read: (reader) => parseNodeId(shortText.read(reader)) },
     copy,
   }),
   limits.membersMax,
 );
 
-/** Layout: flags (1: `vouches`, 2: a copy follows), the failure, the copy if there is one, and the hints. */
-export const keyTraceReply: MessageForm<KeyTraceReply> = {
+/** Layout: flags (1: `isAuthoritative`, 2: a copy follows), the failure, the copy if there is one, and the hints. */
+export const keyTraceReplyCodec: MessageCodec<KeyTraceReply> = {
   kind: 'key-trace',
   number: 149,
-  encode: (header, { vouches, failure = '', copy: held, hints: kept }) => {
-    const heldBytes = held === undefined ? 0 : lengthOf(copy, held);
-    const bytes = 1 + lengthOf(shortText, failure) + heldBytes + lengthOf(hints, kept);
+  encode: (header, { isAuthoritative, failure = '', copy: stored, hints: hintCopies }) => {
+    const copyBytes = stored === undefined ? 0 : encodedLength(copy, stored);
+    const bytes = 1 + encodedLength(shortText, failure) + copyBytes + encodedLength(hints, hintCopies);
     const writer = beginFrame(header, 149, bytes);
-    writer.uint8(Number(vouches) | (held === undefined ? 0 : 2));
+    writer.uint8(Number(isAuthoritative) | (stored === undefined ? 0 : 2));
     shortText.write(writer, failure);
-    if (held !== undefined) copy.write(writer, held);
-    hints.write(writer, kept);
+    if (stored !== undefined) copy.write(writer, stored);
+    hints.write(writer, hintCopies);
     return writer.frame;
   },
   decode: (frame) => {
@@ -144,7 +147,7 @@ export const keyTraceReply: MessageForm<KeyTraceReply> = {
     const code = shortText.read(reader);
     return {
       kind: 'key-trace',
-      vouches: (flags & 1) !== 0,
+      isAuthoritative: (flags & 1) !== 0,
       failure: code === '' ? undefined : isErrorCode(code) ? code : 'INTERNAL',
       copy: (flags & 2) === 0 ? undefined : copy.read(reader),
       hints: hints.read(reader),

@@ -6,7 +6,7 @@ import type { NodeId } from '../core/config.ts';
 import { crc32 } from '../core/bytes/crc32.ts';
 import { StoreError } from '../core/errors.ts';
 import { fingerprintWords, Fingerprints, tokenWords } from '../core/record/fingerprint.ts';
-import { keyBytes, keyOf, keyText, type TokenKey } from '../core/record/key-bytes.ts';
+import { keyBytes, keyOf, keyToString, type TokenKey } from '../core/record/key-bytes.ts';
 import { runOf } from '../../test/support/core/entry-run-contract.ts';
 import { limits } from '../core/limits.ts';
 import { encodeRecord, StoredRecord } from '../core/record/record.ts';
@@ -16,7 +16,7 @@ import { arrivalPaths } from './key-trace-messages.ts';
 import { decodeMessage, encodeReply, encodeRequest } from './message-codec.ts';
 import type { MessageHeader } from './message-frame.ts';
 import type { Reply, Request } from './messages.ts';
-import { longTailOf } from './request-codec.ts';
+import { largeTail } from './request-codec.ts';
 
 const uint32 = fc.integer({ min: 0, max: 0xffff_ffff });
 const headers: fc.Arbitrary<MessageHeader> = fc.record({
@@ -93,7 +93,7 @@ const healingRequests: fc.Arbitrary<Request> = fc.oneof(
 
 const nodeIds = fc.constantFrom('n1' as NodeId, 'node-2' as NodeId);
 const versions = {
-  digest: fc.record({ dot: dots, tombstone: fc.boolean(), expiresAtMs: wallTimes, checksum: uint32 }),
+  fingerprint: fc.record({ dot: dots, tombstone: fc.boolean(), expiresAtMs: wallTimes, checksum: uint32 }),
   valueBytes: uint32,
   arrival: fc.option(
     fc.record({ path: fc.constantFrom(...arrivalPaths), from: nodeIds, atWallMs: wallTimes }),
@@ -105,7 +105,7 @@ const copies = fc.record({ ...versions, siblings: fc.array(fc.record(versions), 
 const healingReplies: fc.Arbitrary<Reply> = fc.oneof(
   fc.record({
     kind: fc.constant('key-trace' as const),
-    vouches: fc.boolean(),
+    isAuthoritative: fc.boolean(),
     failure: fc.constantFrom(undefined, 'RECORD_CORRUPT' as const),
     copy: fc.option(copies, { nil: undefined }),
     hints: fc.array(fc.record({ target: nodeIds, copy: copies }), { maxLength: 3 }),
@@ -159,7 +159,7 @@ const healingReplies: fc.Arbitrary<Reply> = fc.oneof(
   }),
 );
 
-const names = keys.map((key) => keyText(keyBytes(key)));
+const names = keys.map((key) => keyToString(keyBytes(key)));
 const channelRequests: fc.Arbitrary<Request> = fc.oneof(
   fc.record({
     kind: fc.constant('publish' as const),
@@ -187,13 +187,13 @@ const requests: fc.Arbitrary<Request> = fc.oneof(
   wallTimes.map((logEntries): Request => ({ kind: 'ping', logEntries })),
   fc
     .tuple(wallTimes, sums)
-    .map(([logEntries, sharedSum]): Request => ({ kind: 'ping', logEntries, sharedSum })),
+    .map(([logEntries, sharedHash]): Request => ({ kind: 'ping', logEntries, sharedHash })),
   fc.record(
     {
       kind: fc.constant('ping' as const),
       logEntries: wallTimes,
-      sharedSum: sums,
-      rumours: fc.subarray(['n1', 'n22'] as NodeId[]),
+      sharedHash: sums,
+      suspects: fc.subarray(['n1', 'n22'] as NodeId[]),
     },
     { requiredKeys: ['kind', 'logEntries', 'suspects'] },
   ),
@@ -256,7 +256,7 @@ const got = fc
   .map((answers): Reply => ({
     kind: 'got',
     records: answers.map(({ record }) => record),
-    unsure: new Set(answers.flatMap(({ isSure }, index) => (isSure ? [] : [index]))),
+    nonAuthoritative: new Set(answers.flatMap(({ isSure }, index) => (isSure ? [] : [index]))),
   }));
 /** Lists of items of `wordsEach` words, which may be any signed numbers. */
 function signedWords(wordsEach: number): fc.Arbitrary<number[]> {
@@ -267,12 +267,12 @@ function signedWords(wordsEach: number): fc.Arbitrary<number[]> {
 const conditions = fc
   .record({
     wallMs: wallTimes,
-    vouches: fc.boolean(),
-    takesRecords: fc.boolean(),
-    takesMessages: fc.boolean(),
+    isAuthoritative: fc.boolean(),
+    isWritable: fc.boolean(),
+    supportsPubSub: fc.boolean(),
     epoch: uint32,
-    toFetch: uint32,
-    toHandOver: uint32,
+    partitionsToFetch: uint32,
+    recordsToHandOff: uint32,
   })
   .chain((condition) =>
     fc.constantFrom(
@@ -284,7 +284,7 @@ const conditions = fc
       ...[0, 4_000, Infinity].map((ms) => ({ ...condition, regionLag: { ms, partitions: 7 } })),
       { ...condition, confirmedMs: 2 ** 47 },
       ...[undefined, 'a' as NodeId, 'n1-2' as NodeId].flatMap((master, index) => {
-        const naming = {
+        const masterView = {
           term: 2 ** 40 * index,
           master,
           seesMaster: index === 0,
@@ -292,10 +292,10 @@ const conditions = fc
           isQueried: index === 2,
         };
         return [
-          { ...condition, naming },
-          { ...condition, naming: { ...naming, isForced: true, sentinelPort: 65_535 } },
-          { ...condition, naming: { ...naming, reachesHome: true } },
-          { ...condition, naming, confirmedMs: 1, regionLag: { ms: 5, partitions: 7 } },
+          { ...condition, masterView },
+          { ...condition, masterView: { ...masterView, isForced: true, sentinelPort: 65_535 } },
+          { ...condition, masterView: { ...masterView, reachesHome: true } },
+          { ...condition, masterView, confirmedMs: 1, regionLag: { ms: 5, partitions: 7 } },
         ];
       }),
       { ...condition, confirmedMs: 1, regionLag: { ms: 5, partitions: 7 } },
@@ -314,9 +314,9 @@ const replies: fc.Arbitrary<Reply> = fc.oneof(
     .map(([held, words]): Reply =>
       held.kind === 'got' ? { ...held, kind: 'got-mixed', fingerprints: new Fingerprints(words) } : held,
     ),
-  sums.map((sharedSum): Reply => ({ kind: 'pong', sharedSum })),
-  conditions.map((condition): Reply => ({ kind: 'pong', condition })),
-  fc.tuple(sums, conditions).map(([sharedSum, condition]): Reply => ({ kind: 'pong', sharedSum, condition })),
+  sums.map((sharedHash): Reply => ({ kind: 'pong', sharedHash })),
+  conditions.map((status): Reply => ({ kind: 'pong', status })),
+  fc.tuple(sums, conditions).map(([sharedHash, status]): Reply => ({ kind: 'pong', sharedHash, status })),
   healingReplies,
   fc.record({
     kind: fc.constant('floor-report' as const),
@@ -433,10 +433,10 @@ test('a truncated or random frame is decoded or refused, and never crashes the d
 test('a digest whose actor is not printable is refused: it would end up in a header', () => {
   const bytes = encodeReply(header, {
     kind: 'key-trace',
-    vouches: true,
+    isAuthoritative: true,
     failure: undefined,
     copy: {
-      digest: {
+      fingerprint: {
         dot: { wallMs: 1, counter: 0, actor: 'a\r\nb' },
         tombstone: false,
         expiresAtMs: 0,
@@ -490,7 +490,7 @@ test('lists that exceed their limit are refused before they are decoded', () => 
       encodeReply(header, {
         kind: 'got',
         records: many(limits.keysPerMessageMax + excess, () => undefined),
-        unsure: new Set(),
+        nonAuthoritative: new Set(),
       }),
       encodeReply(header, {
         kind: 'fingerprints',
@@ -551,14 +551,18 @@ test('a large record is sent without a copy: frame and tail together are the mes
     hintFor: undefined,
     run: runOf([record]),
   });
-  const replyOf = (record: StoredRecord): Reply => ({ kind: 'got', records: [record], unsure: new Set() });
+  const replyOf = (record: StoredRecord): Reply => ({
+    kind: 'got',
+    records: [record],
+    nonAuthoritative: new Set(),
+  });
   for (const record of [short, long]) {
     const [put, got] = [putOf(record), replyOf(record)];
     for (const [message, frame] of [
       [put, encodeRequest(header, put)],
       [got, encodeReply(header, got)],
     ] as const) {
-      const tail = longTailOf(message);
+      const tail = largeTail(message);
       assert.equal(tail !== undefined, record === long);
       const whole = Buffer.concat(tail === undefined ? [frame] : [frame, tail]);
       const decoded = decodeMessage(new Uint8Array(whole), murmur3);
@@ -568,5 +572,5 @@ test('a large record is sent without a copy: frame and tail together are the mes
       assert.ok(arrived !== undefined && Buffer.compare(arrived.bytes, record.bytes) === 0);
     }
   }
-  assert.equal(longTailOf({ kind: 'pong' }), undefined);
+  assert.equal(largeTail({ kind: 'pong' }), undefined);
 });

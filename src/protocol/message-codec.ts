@@ -15,8 +15,8 @@
  *                 u8 1 if the sender has no sum, and sent an empty one as padding · for each node to probe (rumour): u8 length · node id
  *   pong (129)    optional sum · optional condition (only after a sum)
  *   sum           Merkle hash of the partitions that both nodes own: u32 high · u32 low · u32 count
- *   condition     the sender's status: u48 system time in ms · u8 flags: 1 `vouches`, 2 `takesRecords`, 4 the sum is only
- *                 padding, 8 `takesMessages`, 16 `isNew`, 32 `isMovingHomes`, 64 `lacksRegion`, 128 `hasSlowDisk`
+ *   condition     the sender's status: u48 system time in ms · u8 flags: 1 `isAuthoritative`, 2 `isWritable`, 4 the sum is only
+ *                 padding, 8 `supportsPubSub`, 16 `isNew`, 32 `isMovingHomes`, 64 `isRegionUnreachable`, 128 `hasSlowDisk`
  *                 (a node ignores flags that it doesn't know) · u32 its epoch · u32 partitions to fetch ·
  *                 u32 records to hand over · optionally `lag` or, from level 5, `parts` (told apart by their length)
  *   lag           replication lag behind another region: u32 ms · u32 number of lagging partitions
@@ -26,7 +26,7 @@
  *                 (nodes that don't know the last three flags ignore them, and the port)
  *   refused (134) u8 code length · code · message (UTF-8)
  *
- * `Ping`, `NodeCondition` and `Naming` in messages.ts explain the fields and flags. The other message kinds
+ * `Ping`, `NodeStatus` and `MasterView` in messages.ts explain the fields and flags. The other message kinds
  * are described in the files that encode them. Requests have kind numbers below 128.
  *
  * Records use their on-disk encoding, and are not copied on receipt. Every length is checked before use. Invalid bytes throw
@@ -44,12 +44,12 @@ import {
   subscriptionsReplyCodec,
   subscriptionsRequestCodec,
 } from './pubsub-messages.ts';
-import { promiseReply, prepareRequest, leaseReplies, leaseRequests } from './prepare-codec.ts';
+import { promiseCodec, prepareCodec, leaseReplyCodecs, leaseRequestCodecs } from './prepare-codec.ts';
 import { floorReplyCodecs, floorRequestCodecs } from './floor-messages.ts';
-import { forwardReplies, forwardRequests } from './forward-messages.ts';
+import { forwardReplyCodecs, forwardRequestCodecs } from './forward-messages.ts';
 import { antiEntropyReplyCodecs, antiEntropyRequestCodecs } from './anti-entropy-messages.ts';
-import { keyTraceReply, keyTraceRequests } from './key-trace-messages.ts';
-import { formOf, FormTable, nodeIdIn, sum } from './message-form.ts';
+import { keyTraceReplyCodec, keyTraceRequestCodecs } from './key-trace-messages.ts';
+import { defineCodec, CodecTable, parseNodeId, rangeHashField } from './codec-table.ts';
 import {
   beginFrame,
   bodyReader,
@@ -58,22 +58,31 @@ import {
   readHeader,
   type MessageHeader,
 } from './message-frame.ts';
-import type { Naming, NodeCondition, Message, Ping, RegionLag, Reply, Request, Traced } from './messages.ts';
-import { pageReplies, pageRequests } from './page-messages.ts';
+import type {
+  MasterView,
+  NodeStatus,
+  Message,
+  Ping,
+  RegionLag,
+  Reply,
+  Request,
+  TraceContext,
+} from './messages.ts';
+import { pageReplyCodecs, pageRequestCodecs } from './page-messages.ts';
 import { clusterRecordReplyCodec, clusterRecordRequestCodec } from './cluster-record-messages.ts';
-import { clientReplies, clientRequests } from './request-codec.ts';
+import { dataReplyCodecs, dataRequestCodecs } from './request-codec.ts';
 import { isTraced, withoutTraceparent, withTraceparent } from './traced-frame.ts';
-import { watchRequests } from './watch-message.ts';
+import { watchRequestCodecs } from './watch-message.ts';
 import type { FieldReader } from '../core/bytes/field-io.ts';
 import type { Partitioner } from '../core/ring/partitioner.ts';
 
 const messageTextMax = 512;
 const pingFixedBytes = 6;
-const sumBytes = 12;
-const conditionBytes = 19;
+const hashBytes = 12;
+const statusBytes = 19;
 const regionLagBytes = 8;
 const confirmedBytes = 6;
-const namingFixedBytes = 8;
+const masterViewFixedBytes = 8;
 const portBytes = 2;
 /** The lag that is sent for a region whose initial sync has not finished. Longer lags are capped at this value. */
 const unknownLagMs = 0xffff_ffff;
@@ -85,47 +94,47 @@ type Refused = Reply & { readonly kind: 'refused' };
 const encoder = new TextEncoder();
 const decoder = new TextDecoder();
 
-const requests = new FormTable<Request>([
-  ...clientRequests,
-  formOf('ping', kinds.ping, encodePing, decodePing),
-  prepareRequest,
-  ...leaseRequests,
+const requestCodecs = new CodecTable<Request>([
+  ...dataRequestCodecs,
+  defineCodec('ping', kinds.ping, encodePing, decodePing),
+  prepareCodec,
+  ...leaseRequestCodecs,
   ...antiEntropyRequestCodecs,
-  ...keyTraceRequests,
+  ...keyTraceRequestCodecs,
   ...floorRequestCodecs,
   clusterRecordRequestCodec,
   publishRequestCodec,
   subscriptionsRequestCodec,
-  ...watchRequests,
-  ...pageRequests,
-  ...forwardRequests,
+  ...watchRequestCodecs,
+  ...pageRequestCodecs,
+  ...forwardRequestCodecs,
 ]);
 
-const replies = new FormTable<Reply>([
-  ...clientReplies,
-  formOf('pong', kinds.pong, encodePong, decodePong),
-  formOf('refused', kinds.refused, encodeRefused, decodeRefused),
-  promiseReply,
-  ...leaseReplies,
+const replyCodecs = new CodecTable<Reply>([
+  ...dataReplyCodecs,
+  defineCodec('pong', kinds.pong, encodePong, decodePong),
+  defineCodec('refused', kinds.refused, encodeRefused, decodeRefused),
+  promiseCodec,
+  ...leaseReplyCodecs,
   ...antiEntropyReplyCodecs,
-  keyTraceReply,
+  keyTraceReplyCodec,
   ...floorReplyCodecs,
   clusterRecordReplyCodec,
   ...publishReplyCodecs,
   subscriptionsReplyCodec,
-  ...pageReplies,
-  ...forwardReplies,
+  ...pageReplyCodecs,
+  ...forwardReplyCodecs,
 ]);
 
-/** Encodes a request as one frame. A large payload (`longTailOf`) is omitted, and must be sent after the frame. */
-export function encodeRequest(header: MessageHeader, request: Request & Traced): Uint8Array {
-  const frame = requests.encode(header, request);
+/** Encodes a request as one frame. A large payload (`largeTail`) is omitted, and must be sent after the frame. */
+export function encodeRequest(header: MessageHeader, request: Request & TraceContext): Uint8Array {
+  const frame = requestCodecs.encode(header, request);
   return request.traceparent === undefined ? frame : withTraceparent(frame, request.traceparent);
 }
 
-/** Encodes a reply as one frame. A large payload (`longTailOf`) is omitted, and must be sent after the frame. */
+/** Encodes a reply as one frame. A large payload (`largeTail`) is omitted, and must be sent after the frame. */
 export function encodeReply(header: MessageHeader, reply: Reply): Uint8Array {
-  return replies.encode(header, reply);
+  return replyCodecs.encode(header, reply);
 }
 
 /** Decodes one frame. Records in the result are views into the frame, not copies. */
@@ -134,135 +143,143 @@ export function decodeMessage(bytes: Uint8Array, partitioner: Partitioner): Mess
   const kind = bytes[1] ?? 0;
   if (isTraced(kind)) {
     const { frame, traceparent } = withoutTraceparent(bytes);
-    return { type: 'request', header, request: requests.decode(frame, partitioner), traceparent };
+    return { type: 'request', header, request: requestCodecs.decode(frame, partitioner), traceparent };
   }
-  if (kind < 128) return { type: 'request', header, request: requests.decode(bytes, partitioner) };
-  return { type: 'reply', header, reply: replies.decode(bytes, partitioner) };
+  if (kind < 128) return { type: 'request', header, request: requestCodecs.decode(bytes, partitioner) };
+  return { type: 'reply', header, reply: replyCodecs.decode(bytes, partitioner) };
 }
 
-function encodePing(header: MessageHeader, { logEntries, sharedSum, rumours }: Ping): Uint8Array {
-  const rumourBytes = rumours?.reduce((bytes, id) => bytes + 1 + id.length, 1) ?? 0;
-  const hasSum = sharedSum !== undefined || rumours !== undefined;
-  const writer = beginFrame(header, kinds.ping, pingFixedBytes + (hasSum ? sumBytes : 0) + rumourBytes);
+function encodePing(header: MessageHeader, { logEntries, sharedHash, suspects }: Ping): Uint8Array {
+  const suspectBytes = suspects?.reduce((bytes, id) => bytes + 1 + id.length, 1) ?? 0;
+  const hasHash = sharedHash !== undefined || suspects !== undefined;
+  const writer = beginFrame(header, kinds.ping, pingFixedBytes + (hasHash ? hashBytes : 0) + suspectBytes);
   writer.uint48(logEntries);
-  if (hasSum) sum.write(writer, sharedSum ?? emptyRangeHash);
-  if (rumours !== undefined) writer.uint8(Number(sharedSum === undefined));
-  for (const id of rumours ?? []) shortText.write(writer, id);
+  if (hasHash) rangeHashField.write(writer, sharedHash ?? emptyRangeHash);
+  if (suspects !== undefined) writer.uint8(Number(sharedHash === undefined));
+  for (const id of suspects ?? []) shortText.write(writer, id);
   return writer.frame;
 }
 
 function decodePing(bytes: Uint8Array): Ping {
   const reader = bodyReader(bytes);
   const ping = { kind: 'ping', logEntries: reader.uint48() } as const;
-  const shared = decodeSharedSum(reader);
-  if (reader.restBytes === 0) return { ...ping, ...shared };
-  const hasSum = reader.uint8() === 0;
-  const rumours: NodeId[] = [];
-  while (reader.restBytes > 0) {
-    if (rumours.length > limits.membersMax)
+  const shared = decodeSharedHash(reader);
+  if (reader.remainingBytes === 0) return { ...ping, ...shared };
+  const hasHash = reader.uint8() === 0;
+  const suspects: NodeId[] = [];
+  while (reader.remainingBytes > 0) {
+    if (suspects.length > limits.membersMax)
       throw invalidFrame('a heartbeat lists more nodes to probe than a cluster can have');
-    rumours.push(nodeIdIn(shortText.read(reader)));
+    suspects.push(parseNodeId(shortText.read(reader)));
   }
-  return { ...ping, ...(hasSum ? shared : {}), rumours };
+  return { ...ping, ...(hasHash ? shared : {}), suspects };
 }
 
-function encodePong(header: MessageHeader, { sharedSum, condition }: Pong): Uint8Array {
-  if (condition === undefined && sharedSum === undefined) return newFrame(header, kinds.pong, 0);
-  const bytes = sumBytes + (condition === undefined ? 0 : conditionBytes + optionalBytesOf(condition));
+function encodePong(header: MessageHeader, { sharedHash, status }: Pong): Uint8Array {
+  if (status === undefined && sharedHash === undefined) return newFrame(header, kinds.pong, 0);
+  const bytes = hashBytes + (status === undefined ? 0 : statusBytes + optionalFieldBytes(status));
   const writer = beginFrame(header, kinds.pong, bytes);
-  sum.write(writer, sharedSum ?? emptyRangeHash);
-  if (condition === undefined) return writer.frame;
-  const { wallMs, vouches, takesRecords, takesMessages, epoch, toFetch, toHandOver } = condition;
+  rangeHashField.write(writer, sharedHash ?? emptyRangeHash);
+  if (status === undefined) return writer.frame;
+  const { wallMs, isAuthoritative, isWritable, supportsPubSub, epoch, partitionsToFetch, recordsToHandOff } =
+    status;
   const flags =
-    Number(vouches) |
-    (Number(takesRecords) << 1) |
-    (Number(sharedSum === undefined) << 2) |
-    (Number(takesMessages) << 3) |
-    (Number(condition.isNew === true) << 4) |
-    (Number(condition.isMovingHomes === true) << 5) |
-    (Number(condition.lacksRegion === true) << 6) |
-    (Number(condition.hasSlowDisk === true) << 7);
-  writer.uint48(wallMs).uint8(flags).uint32(epoch).uint32(toFetch).uint32(toHandOver);
-  const { regionLag, confirmedMs, naming } = condition;
-  if (hasParts(condition)) {
-    writer.uint8(bitsOf(regionLag !== undefined, confirmedMs !== undefined, naming !== undefined));
+    Number(isAuthoritative) |
+    (Number(isWritable) << 1) |
+    (Number(sharedHash === undefined) << 2) |
+    (Number(supportsPubSub) << 3) |
+    (Number(status.isNew === true) << 4) |
+    (Number(status.isMovingHomes === true) << 5) |
+    (Number(status.isRegionUnreachable === true) << 6) |
+    (Number(status.hasSlowDisk === true) << 7);
+  writer.uint48(wallMs).uint8(flags).uint32(epoch).uint32(partitionsToFetch).uint32(recordsToHandOff);
+  const { regionLag, confirmedMs, masterView } = status;
+  if (hasOptionalFields(status)) {
+    writer.uint8(packFlags(regionLag !== undefined, confirmedMs !== undefined, masterView !== undefined));
   }
   if (regionLag !== undefined) {
     writer.uint32(Math.min(Math.round(regionLag.ms), unknownLagMs)).uint32(regionLag.partitions);
   }
   if (confirmedMs !== undefined) writer.uint48(confirmedMs);
-  if (naming !== undefined) {
-    const { seesMaster, isEligible, isQueried, isForced = false, reachesHome = false, sentinelPort } = naming;
+  if (masterView !== undefined) {
+    const {
+      seesMaster,
+      isEligible,
+      isQueried,
+      isForced = false,
+      reachesHome = false,
+      sentinelPort,
+    } = masterView;
     writer.uint8(
-      bitsOf(seesMaster, isEligible, isQueried, isForced, reachesHome, sentinelPort !== undefined),
+      packFlags(seesMaster, isEligible, isQueried, isForced, reachesHome, sentinelPort !== undefined),
     );
-    shortText.write(writer.uint48(naming.term), naming.master ?? '');
+    shortText.write(writer.uint48(masterView.term), masterView.master ?? '');
     if (sentinelPort !== undefined) writer.uint16(sentinelPort);
   }
   return writer.frame;
 }
 
-function hasParts({ confirmedMs, naming }: NodeCondition): boolean {
-  return confirmedMs !== undefined || naming !== undefined;
+function hasOptionalFields({ confirmedMs, masterView }: NodeStatus): boolean {
+  return confirmedMs !== undefined || masterView !== undefined;
 }
 
-function optionalBytesOf(condition: NodeCondition): number {
-  const { regionLag, confirmedMs, naming } = condition;
+function optionalFieldBytes(status: NodeStatus): number {
+  const { regionLag, confirmedMs, masterView } = status;
   return (
-    Number(hasParts(condition)) +
+    Number(hasOptionalFields(status)) +
     (regionLag === undefined ? 0 : regionLagBytes) +
     (confirmedMs === undefined ? 0 : confirmedBytes) +
-    (naming === undefined ? 0 : namingFixedBytes + (naming.master?.length ?? 0)) +
-    (naming?.sentinelPort === undefined ? 0 : portBytes)
+    (masterView === undefined ? 0 : masterViewFixedBytes + (masterView.master?.length ?? 0)) +
+    (masterView?.sentinelPort === undefined ? 0 : portBytes)
   );
 }
 
 /** Packs flags into a bit field, with the first flag in the lowest bit. */
-function bitsOf(...flags: readonly boolean[]): number {
+function packFlags(...flags: readonly boolean[]): number {
   return flags.reduce((bits, flag, index) => bits | (Number(flag) << index), 0);
 }
 
 function decodePong(bytes: Uint8Array): Pong {
   const reader = bodyReader(bytes);
-  const shared = decodeSharedSum(reader);
-  if (reader.restBytes === 0) return { kind: 'pong', ...shared };
+  const shared = decodeSharedHash(reader);
+  if (reader.remainingBytes === 0) return { kind: 'pong', ...shared };
   const wallMs = reader.uint48();
   const flags = reader.uint8();
-  const condition = {
+  const status = {
     wallMs,
-    vouches: (flags & 1) !== 0,
-    takesRecords: (flags & 2) !== 0,
-    takesMessages: (flags & 8) !== 0,
+    isAuthoritative: (flags & 1) !== 0,
+    isWritable: (flags & 2) !== 0,
+    supportsPubSub: (flags & 8) !== 0,
     epoch: reader.uint32(),
-    toFetch: reader.uint32(),
-    toHandOver: reader.uint32(),
+    partitionsToFetch: reader.uint32(),
+    recordsToHandOff: reader.uint32(),
     ...((flags & 16) === 0 ? {} : { isNew: true }),
     ...((flags & 32) === 0 ? {} : { isMovingHomes: true }),
-    ...((flags & 64) === 0 ? {} : { lacksRegion: true }),
+    ...((flags & 64) === 0 ? {} : { isRegionUnreachable: true }),
     ...((flags & 128) === 0 ? {} : { hasSlowDisk: true }),
-    ...decodeOptionalParts(reader),
+    ...decodeOptionalFields(reader),
   };
-  return (flags & 4) === 0 ? { kind: 'pong', ...shared, condition } : { kind: 'pong', condition };
+  return (flags & 4) === 0 ? { kind: 'pong', ...shared, status } : { kind: 'pong', status };
 }
 
-function decodeOptionalParts(
+function decodeOptionalFields(
   reader: FieldReader,
-): Pick<NodeCondition, 'regionLag' | 'confirmedMs' | 'naming'> {
-  if (reader.restBytes === 0) return {};
-  const parts = reader.restBytes === regionLagBytes ? 1 : reader.uint8();
+): Pick<NodeStatus, 'regionLag' | 'confirmedMs' | 'masterView'> {
+  if (reader.remainingBytes === 0) return {};
+  const presentFields = reader.remainingBytes === regionLagBytes ? 1 : reader.uint8();
   return {
-    ...((parts & 1) === 0 ? {} : { regionLag: decodeRegionLag(reader) }),
-    ...((parts & 2) === 0 ? {} : { confirmedMs: reader.uint48() }),
-    ...((parts & 4) === 0 ? {} : { naming: decodeNaming(reader) }),
+    ...((presentFields & 1) === 0 ? {} : { regionLag: decodeRegionLag(reader) }),
+    ...((presentFields & 2) === 0 ? {} : { confirmedMs: reader.uint48() }),
+    ...((presentFields & 4) === 0 ? {} : { masterView: decodeMasterView(reader) }),
   };
 }
 
-function decodeNaming(reader: FieldReader): Naming {
+function decodeMasterView(reader: FieldReader): MasterView {
   const [flags, term, id] = [reader.uint8(), reader.uint48(), shortText.read(reader)];
-  const named = id === '' ? undefined : nodeIdIn(id);
+  const master = id === '' ? undefined : parseNodeId(id);
   return {
     term,
-    master: named,
+    master,
     seesMaster: (flags & 1) !== 0,
     isEligible: (flags & 2) !== 0,
     isQueried: (flags & 4) !== 0,
@@ -277,8 +294,8 @@ function decodeRegionLag(reader: FieldReader): RegionLag {
   return { ms: ms === unknownLagMs ? Infinity : ms, partitions: reader.uint32() };
 }
 
-function decodeSharedSum(reader: FieldReader): { readonly sharedSum?: RangeHash } {
-  return reader.restBytes === 0 ? {} : { sharedSum: sum.read(reader) };
+function decodeSharedHash(reader: FieldReader): { readonly sharedHash?: RangeHash } {
+  return reader.remainingBytes === 0 ? {} : { sharedHash: rangeHashField.read(reader) };
 }
 
 function encodeRefused(header: MessageHeader, reply: Refused): Uint8Array {
@@ -291,6 +308,6 @@ function encodeRefused(header: MessageHeader, reply: Refused): Uint8Array {
 function decodeRefused(bytes: Uint8Array): Refused {
   const reader = bodyReader(bytes);
   const code = decoder.decode(reader.bytes(reader.uint8()));
-  const message = decoder.decode(reader.bytes(Math.min(reader.restBytes, messageTextMax)));
+  const message = decoder.decode(reader.bytes(Math.min(reader.remainingBytes, messageTextMax)));
   return { kind: 'refused', code: isErrorCode(code) ? code : 'INTERNAL', message };
 }

@@ -11,7 +11,7 @@ import {
   writeUint32,
   writeUint48,
 } from '../core/bytes/bytes.ts';
-import { takeBytes } from '../core/bytes/byte-pool.ts';
+import { allocateBytes } from '../core/bytes/byte-pool.ts';
 import { FieldReader, FieldWriter } from '../core/bytes/field-io.ts';
 import { StoreError } from '../core/errors.ts';
 import type { HlcTime } from '../core/clock/hybrid-logical-clock.ts';
@@ -32,7 +32,7 @@ export interface MessageHeader {
 
 /** Allocates a frame with `fieldBytes` bytes after the header, and writes the header. */
 export function newFrame(header: MessageHeader, kind: number, fieldBytes: number): Uint8Array {
-  const bytes = takeBytes(headerBytes + fieldBytes);
+  const bytes = allocateBytes(headerBytes + fieldBytes);
   bytes[0] = protocolVersion;
   bytes[1] = kind;
   writeUint16(bytes, 2, header.sentTick);
@@ -69,11 +69,11 @@ export function invalidFrame(message: string): StoreError {
 
 /** Returns a reader for the fields after the header. */
 export function bodyReader(frame: Uint8Array): FieldReader {
-  return new FieldReader(frame, headerBytes, invalidFields);
+  return new FieldReader(frame, headerBytes, invalidFieldsError);
 }
 
-export function invalidFields(fault: string, frame: Uint8Array): StoreError {
-  return invalidFrame(`message kind ${frame[1]} ${fault}`);
+export function invalidFieldsError(problem: string, frame: Uint8Array): StoreError {
+  return invalidFrame(`message kind ${frame[1]} ${problem}`);
 }
 
 /** Like `newFrame`, but returns a writer for the fields after the header. */

@@ -6,9 +6,9 @@
 import { pageIdBytes, type PageId } from '../core/btree/page-id.ts';
 import { isTreeName, type TreeName } from '../core/btree/tree-name.ts';
 import type { StoredRecord } from '../core/record/record.ts';
-import { formsOf, record, timeoutMs } from './message-form.ts';
+import { defineCodecs, record, timeoutMs } from './codec-table.ts';
 import { invalidFrame } from './message-frame.ts';
-import { items, shortText, type Field } from '../core/bytes/field-codecs.ts';
+import { listOf, shortText, type Field } from '../core/bytes/field-codecs.ts';
 
 export interface GetPagesRequest {
   readonly kind: 'get-pages';
@@ -35,16 +35,16 @@ const tree: Field<TreeName> = {
     return text;
   },
 };
-const name: Field<PageId> = {
+const pageIdField: Field<PageId> = {
   bytes: pageIdBytes,
   write: (writer, value) => writer.bytes(value),
   read: (reader) => reader.bytes(pageIdBytes),
 };
 
-export const pageRequests = formsOf<GetPagesRequest>({
-  'get-pages': [40, { timeoutMs, tree, names: items(name, pagesPerRequest) }],
+export const pageRequestCodecs = defineCodecs<GetPagesRequest>({
+  'get-pages': [40, { timeoutMs, tree, names: listOf(pageIdField, pagesPerRequest) }],
 });
 
-export const pageReplies = formsOf<PagesReply>({
-  pages: [168, { records: items(record, pagesPerRequest) }],
+export const pageReplyCodecs = defineCodecs<PagesReply>({
+  pages: [168, { records: listOf(record, pagesPerRequest) }],
 });

@@ -1,5 +1,5 @@
 /**
- * The encoding of Paxos prepare (`claim`) and promise (`claimed`) messages. Their header is described in message-codec.ts. Big-endian.
+ * The encoding of Paxos prepare (`claim`) and promise (`promise`) messages. Their header is described in message-codec.ts. Big-endian.
  *
  *   5    claim      u32 timeout ms · u32 CRC-32 of the run · run of prepares (core/record/entry-run.ts)
  *   133  claimed    for each prepare: u48 floor of its partition · u8 flags (1 a record follows, 2 fetch the
@@ -13,23 +13,23 @@ import { decodeRun } from '../core/record/entry-run.ts';
 import type { StoredRecord } from '../core/record/record.ts';
 import { limits } from '../core/limits.ts';
 import type { Partitioner } from '../core/ring/partitioner.ts';
-import { formOf, formsOf, timeoutMs, tokenKey } from './message-form.ts';
+import { defineCodec, defineCodecs, timeoutMs, tokenKey } from './codec-table.ts';
 import { beginFrame, bodyReader, invalidFrame, type MessageHeader } from './message-frame.ts';
 import type { PromiseReply, PrepareRequest, RefusedRecord, LeaseRequest, LeaseReply } from './messages.ts';
-import { longTailOf, readRecord, readRefusal, refusalBytes } from './request-codec.ts';
+import { largeTail, readRecord, readRefusal, encodeRefusal } from './request-codec.ts';
 import { flag } from '../core/bytes/field-codecs.ts';
 
-const kinds = { claim: 5, claimed: 133 } as const;
+const kinds = { prepare: 5, promise: 133 } as const;
 
 const recordFollows = 1;
-const askForRecord = 2;
+const fetchSeparately = 2;
 const refusalFollows = 4;
 const cutoffFollows = 8;
 const cutoffBytes = 6;
-const answerBytes = 7;
+const entryBytes = 7;
 
 function encodePrepare(header: MessageHeader, { timeoutMs, run }: PrepareRequest): Uint8Array {
-  const writer = beginFrame(header, kinds.claim, 8 + run.end - run.start);
+  const writer = beginFrame(header, kinds.prepare, 8 + run.end - run.start);
   return writer.uint32(Math.ceil(timeoutMs)).uint32(run.checksum).range(run).frame;
 }
 
@@ -40,7 +40,7 @@ function decodePrepare(bytes: Uint8Array, partitioner: Partitioner): PrepareRequ
   const run = decodeRun(
     bytes,
     partitioner,
-    bytes.length - reader.restBytes,
+    bytes.length - reader.remainingBytes,
     checksum,
     limits.keysPerMessageMax,
   );
@@ -48,22 +48,25 @@ function decodePrepare(bytes: Uint8Array, partitioner: Partitioner): PrepareRequ
 }
 
 function encodePromise(header: MessageHeader, reply: PromiseReply): Uint8Array {
-  const { records, unsure, refusals, floorsMs, cutoffsMs } = reply;
-  const refused = new Map(refusals.map(({ index, code, message }) => [index, refusalBytes(code, message)]));
-  const isCutOff = longTailOf(reply) !== undefined;
-  let length = records.length * (answerBytes + (cutoffsMs === undefined ? 0 : cutoffBytes));
-  for (const refusal of refused.values()) length += refusal.length;
-  if (!isCutOff) for (const record of records) length += record?.length ?? 0;
-  const writer = beginFrame(header, kinds.claimed, length);
+  const { records, nonAuthoritative, refusals, floorsMs, cutoffsMs } = reply;
+  const encodedRefusals = new Map(
+    refusals.map(({ index, code, message }) => [index, encodeRefusal(code, message)]),
+  );
+  const hasLargeTail = largeTail(reply) !== undefined;
+  let length = records.length * (entryBytes + (cutoffsMs === undefined ? 0 : cutoffBytes));
+  for (const refusal of encodedRefusals.values()) length += refusal.length;
+  if (!hasLargeTail) for (const record of records) length += record?.length ?? 0;
+  const writer = beginFrame(header, kinds.promise, length);
   for (const [index, record] of records.entries()) {
     writer.uint48(floorsMs[index] ?? 0);
-    const refusal = refused.get(index);
-    const ofRecord = record === undefined ? (unsure.has(index) ? askForRecord : 0) : recordFollows;
-    const what = refusal === undefined ? ofRecord : refusalFollows;
-    if (cutoffsMs === undefined) writer.uint8(what);
-    else writer.uint8(what | cutoffFollows).uint48(cutoffsMs[index] ?? 0);
+    const refusal = encodedRefusals.get(index);
+    const recordFlag =
+      record === undefined ? (nonAuthoritative.has(index) ? fetchSeparately : 0) : recordFollows;
+    const entryKind = refusal === undefined ? recordFlag : refusalFollows;
+    if (cutoffsMs === undefined) writer.uint8(entryKind);
+    else writer.uint8(entryKind | cutoffFollows).uint48(cutoffsMs[index] ?? 0);
     if (refusal !== undefined) writer.bytes(refusal);
-    else if (record !== undefined && !isCutOff) writer.range(record);
+    else if (record !== undefined && !hasLargeTail) writer.range(record);
   }
   return writer.frame;
 }
@@ -73,32 +76,33 @@ function decodePromise(bytes: Uint8Array, partitioner: Partitioner): PromiseRepl
   const records: (StoredRecord | undefined)[] = [];
   const floorsMs: number[] = [];
   const cutoffsMs: number[] = [];
-  const unsure = new Set<number>();
+  const nonAuthoritative = new Set<number>();
   const refusals: RefusedRecord[] = [];
-  while (reader.restBytes > 0) {
+  while (reader.remainingBytes > 0) {
     const index = records.length;
     if (index >= limits.keysPerMessageMax)
       throw invalidFrame(`a Paxos promise has more than ${index} entries`);
     floorsMs.push(reader.uint48());
     const flags = reader.uint8();
-    const what = flags & ~cutoffFollows;
-    cutoffsMs.push(flags === what ? 0 : reader.uint48());
-    if (what > refusalFollows || what === 3) throw invalidFrame(`a Paxos promise has invalid flags ${what}`);
-    if (what === refusalFollows) refusals.push({ index, ...readRefusal(reader) });
-    if (what === askForRecord) unsure.add(index);
-    records.push(what === recordFollows ? readRecord(bytes, reader, partitioner) : undefined);
+    const entryKind = flags & ~cutoffFollows;
+    cutoffsMs.push(flags === entryKind ? 0 : reader.uint48());
+    if (entryKind > refusalFollows || entryKind === 3)
+      throw invalidFrame(`a Paxos promise has invalid flags ${entryKind}`);
+    if (entryKind === refusalFollows) refusals.push({ index, ...readRefusal(reader) });
+    if (entryKind === fetchSeparately) nonAuthoritative.add(index);
+    records.push(entryKind === recordFollows ? readRecord(bytes, reader, partitioner) : undefined);
   }
-  const reply = { kind: 'claimed', records, unsure, refusals, floorsMs } as const;
+  const reply = { kind: 'claimed', records, nonAuthoritative, refusals, floorsMs } as const;
   return cutoffsMs.some((cutoffMs) => cutoffMs > 0) ? { ...reply, cutoffsMs } : reply;
 }
 
-export const prepareRequest = formOf('claim', kinds.claim, encodePrepare, decodePrepare);
-export const promiseReply = formOf('claimed', kinds.claimed, encodePromise, decodePromise);
+export const prepareCodec = defineCodec('claim', kinds.prepare, encodePrepare, decodePrepare);
+export const promiseCodec = defineCodec('claimed', kinds.promise, encodePromise, decodePromise);
 
 const leaseFields = { timeoutMs, key: tokenKey };
 
-export const leaseRequests = formsOf<LeaseRequest>({
+export const leaseRequestCodecs = defineCodecs<LeaseRequest>({
   'take-turn': [6, leaseFields],
   'end-turn': [7, leaseFields],
 });
-export const leaseReplies = formsOf<LeaseReply>({ turn: [135, { isWanted: flag }] });
+export const leaseReplyCodecs = defineCodecs<LeaseReply>({ turn: [135, { isContended: flag }] });

@@ -1,6 +1,6 @@
 /**
  * The pub/sub RPCs: forwarding published messages, and counting subscribers. They are independent of the configuration epoch, so their
- * header has epoch 0. They are sent only to nodes that report `takesMessages` in their heartbeat replies.
+ * header has epoch 0. They are sent only to nodes that report `supportsPubSub` in their heartbeat replies.
  *
  *   32 publish        u32 stream · u32 number · u8 1 if sharded, 3 if internal · u16 length of the channel · channel · content
  *   33 subscriptions  u32 timeout ms · JSON: {"of":"channels","names":["news"]}
@@ -11,7 +11,7 @@
  */
 
 import { limits } from '../core/limits.ts';
-import { formsOf, jsonIn, type MessageForm } from './message-form.ts';
+import { defineCodecs, readJsonObject, type MessageCodec } from './codec-table.ts';
 import { beginFrame, bodyReader, invalidFrame } from './message-frame.ts';
 import { uint32 } from '../core/bytes/field-codecs.ts';
 
@@ -89,7 +89,7 @@ export function largeContent({ content }: ChannelMessage): Uint8Array | undefine
   return content.length > limits.peerFragmentBytes ? content : undefined;
 }
 
-export const publishRequestCodec: MessageForm<PublishRequest> = {
+export const publishRequestCodec: MessageCodec<PublishRequest> = {
   kind: 'publish',
   number: kinds.publish,
   encode: (header, { stream, number, message }) => {
@@ -111,15 +111,15 @@ export const publishRequestCodec: MessageForm<PublishRequest> = {
     const isInternal = (flags & publishFlags.internal) !== 0;
     const isSharded = !isInternal && (flags & publishFlags.sharded) !== 0;
     const channel = reader.bytes(reader.uint16());
-    const content = reader.bytes(reader.restBytes);
+    const content = reader.bytes(reader.remainingBytes);
     const message = { channel, content, isSharded, ...(isInternal ? { isInternal } : {}) };
     return { kind: 'publish', stream, number, message };
   },
 };
 
-export const publishReplyCodecs = formsOf<PublishReply>({ published: [160, { deliveries: uint32 }] });
+export const publishReplyCodecs = defineCodecs<PublishReply>({ published: [160, { deliveries: uint32 }] });
 
-export const subscriptionsRequestCodec: MessageForm<SubscriptionsRequest> = {
+export const subscriptionsRequestCodec: MessageCodec<SubscriptionsRequest> = {
   kind: 'subscriptions',
   number: kinds.subscriptionsRequest,
   encode: (header, request) => {
@@ -132,7 +132,7 @@ export const subscriptionsRequestCodec: MessageForm<SubscriptionsRequest> = {
   decode: (frame) => {
     const reader = bodyReader(frame);
     const timeoutMs = reader.uint32();
-    const { of, names, matching } = jsonIn(reader);
+    const { of, names, matching } = readJsonObject(reader);
     if (of !== 'channels' && of !== 'patterns' && of !== 'shards') {
       throw invalidFrame('unknown subscription kind in a subscriptions request');
     }
@@ -146,7 +146,7 @@ export const subscriptionsRequestCodec: MessageForm<SubscriptionsRequest> = {
   },
 };
 
-export const subscriptionsReplyCodec: MessageForm<SubscriptionsReply> = {
+export const subscriptionsReplyCodec: MessageCodec<SubscriptionsReply> = {
   kind: 'subscriptions',
   number: kinds.subscriptions,
   encode: (header, reply) => {
@@ -155,7 +155,7 @@ export const subscriptionsReplyCodec: MessageForm<SubscriptionsReply> = {
     return beginFrame(header, kinds.subscriptions, text.length).bytes(text).frame;
   },
   decode: (frame) => {
-    const { counts } = jsonIn(bodyReader(frame));
+    const { counts } = readJsonObject(bodyReader(frame));
     if (!Array.isArray(counts) || !counts.every(isCount))
       throw invalidFrame('the counts in a subscriptions reply are missing or invalid');
     return { kind: 'subscriptions', counts };

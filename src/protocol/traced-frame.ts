@@ -12,7 +12,7 @@ const tracedBit = 64;
 const replyBit = 128;
 const traceparentBytes = 55;
 const fieldsStart = headerBytes + traceparentBytes;
-const traceparentForm = /^[\da-f]{2}-[\da-f]{32}-[\da-f]{16}-[\da-f]{2}$/;
+const traceparentPattern = /^[\da-f]{2}-[\da-f]{32}-[\da-f]{16}-[\da-f]{2}$/;
 
 export function isTraced(kind: number): boolean {
   return (kind & tracedBit) !== 0 && (kind & replyBit) === 0;
@@ -20,7 +20,7 @@ export function isTraced(kind: number): boolean {
 
 /** Returns a copy of the frame with the `traceparent` inserted. Throws `FRAME_INVALID` if the `traceparent` is malformed. */
 export function withTraceparent(frame: Uint8Array, traceparent: string): Uint8Array {
-  if (!traceparentForm.test(traceparent)) throw invalidFrame('a span has an invalid traceparent');
+  if (!traceparentPattern.test(traceparent)) throw invalidFrame('a span has an invalid traceparent');
   const traced = new Uint8Array(frame.length + traceparentBytes);
   traced.set(frame.subarray(0, headerBytes));
   traced[1] = (frame[1] ?? 0) | tracedBit;
@@ -35,7 +35,7 @@ export function withoutTraceparent(traced: Uint8Array): {
   readonly traceparent: string;
 } {
   const traceparent = new TextDecoder().decode(traced.subarray(headerBytes, fieldsStart));
-  if (!traceparentForm.test(traceparent))
+  if (!traceparentPattern.test(traceparent))
     throw invalidFrame(`a traced message of kind ${traced[1]} has no valid traceparent`);
   const frame = new Uint8Array(traced.length - traceparentBytes);
   frame.set(traced.subarray(0, headerBytes));

@@ -6,7 +6,7 @@
 
 import { Fingerprints, fingerprintWords } from '../core/record/fingerprint.ts';
 import type { Token } from '../core/ring/token.ts';
-import { formsOf, timeoutMs, token } from './message-form.ts';
+import { defineCodecs, timeoutMs, token } from './codec-table.ts';
 
 export interface WatchRequest {
   readonly kind: 'watch';
@@ -17,7 +17,7 @@ export interface WatchRequest {
   readonly known: Fingerprints;
 }
 
-export const watchRequests = formsOf<WatchRequest>({
+export const watchRequestCodecs = defineCodecs<WatchRequest>({
   watch: [
     34,
     {

@@ -21,7 +21,7 @@ import { hasLeft, toPlacement, type ClusterRecord } from '../core/ring/cluster-r
 import type { PlacementTable } from '../core/ring/placement.ts';
 import type { Tracing } from '../ports/tracing.ts';
 import type { PeerIdentity, Transport } from '../ports/transport.ts';
-import type { NodeCondition, Reply } from '../protocol/messages.ts';
+import type { NodeStatus, Reply } from '../protocol/messages.ts';
 import type { ClusterFile } from '../storage/node-files/cluster-file.ts';
 import type { Store } from '../storage/store.ts';
 import { PromiseSweep } from './consensus/promise-sweep.ts';
@@ -78,7 +78,7 @@ export interface NodeServices extends Omit<
   readonly receiver: ArrivalLog;
   readonly requestAge: RequestAge;
   readonly serving: ServingGate;
-  readonly status: () => NodeCondition;
+  readonly status: () => NodeStatus;
   readonly onSuspectGossip: (from: NodeId, suspects: readonly NodeId[]) => void;
   readonly onPeerLog: OnPeerLog;
   readonly crossEpoch: CrossEpochHandler;
@@ -238,7 +238,7 @@ export class EpochState {
       remoteRegions: regions,
     });
     const tracer = (this.tracer = new KeyTracer({ nodeContext, store, authority }));
-    this.isWritable = (node) => health.conditionOf(node)?.takesRecords !== false;
+    this.isWritable = (node) => health.conditionOf(node)?.isWritable !== false;
     this.antiEntropyRequests = new AntiEntropyRequests({ ...services, antiEntropy, merkle, tracer });
     this.handler = new RequestHandler({
       ...services,
@@ -248,7 +248,7 @@ export class EpochState {
       antiEntropy: this.antiEntropyRequests,
       floor: this.floor,
       epoch: placement.epoch,
-      isReturning: (peer) => removed.includes(peer) && health.conditionOf(peer)?.vouches === true,
+      isReturning: (peer) => removed.includes(peer) && health.conditionOf(peer)?.isAuthoritative === true,
     });
     const regionOptions = { ...services, nodeContext, authority, treeCompleteness, receiver };
     this.regionAntiEntropy = regions && new RegionAntiEntropy(regionOptions);

@@ -3,7 +3,7 @@
 import type { NodeConfig, NodeId } from '../core/config.ts';
 import { GroupKeys } from '../core/groups/group-keys.ts';
 import type { Clock } from '../ports/clock.ts';
-import type { NodeCondition } from '../protocol/messages.ts';
+import type { NodeStatus } from '../protocol/messages.ts';
 import { ArrivalLog } from './arrival-log.ts';
 import { ClosedTimestamp, InFlightWrites } from './floor/closed-timestamp.ts';
 import type { Membership } from './members/membership.ts';
@@ -32,7 +32,7 @@ interface Dependencies {
   readonly epoch: () => EpochState;
   readonly membership: () => Membership;
   readonly pipeline: () => RequestPipeline;
-  readonly status: () => NodeCondition;
+  readonly status: () => NodeStatus;
   readonly replicasOf: (key: Uint8Array) => readonly NodeId[];
 }
 

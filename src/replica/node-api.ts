@@ -11,7 +11,7 @@ import type { BlockingKey } from './floor/blocking-keys.ts';
 import type { CachesApi } from './caches/caches-api.ts';
 import type { NodeId, QuorumSettings, SharedSettings } from '../core/config.ts';
 import type { ErrorCode } from '../core/errors.ts';
-import type { StoredRecord, VersionDigest } from '../core/record/record.ts';
+import type { StoredRecord, VersionFingerprint } from '../core/record/record.ts';
 import type {
   ClusterMember,
   ClusterRecord,
@@ -289,7 +289,7 @@ export interface KeyValueApi {
    * spurious. To miss no change, read the key before watching it, and again whenever `onChange` is called. Returns a function that cancels
    * the watch.
    */
-  watch(key: Uint8Array, knownVersion: VersionDigest | undefined, onChange: () => void): () => void;
+  watch(key: Uint8Array, knownVersion: VersionFingerprint | undefined, onChange: () => void): () => void;
 
   /**
    * The number of watched keys. A watch long-polls the key's replicas, so after a key's last watch is cancelled, the key is counted until

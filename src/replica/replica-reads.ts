@@ -15,7 +15,7 @@ import { replicaLimits } from './replica-limits.ts';
 import type { MaybePromise } from '../core/async/maybe-promise.ts';
 import type { StoredRecord } from '../core/record/record.ts';
 import { partitionOfHigh } from '../core/ring/token.ts';
-import type { GetRequest, HeldRecords } from '../protocol/messages.ts';
+import type { GetRequest, ReplicaRecords } from '../protocol/messages.ts';
 import type { Store } from '../storage/store.ts';
 
 /** The empty set of unsure key indexes, shared by nearly all replies. */
@@ -48,11 +48,11 @@ export class ReplicaReads {
    * Returns one result for each key, in order. Returns a `Promise` only if some key needs I/O. Never throws or rejects. A bounded read
    * reports the size of a large record instead of reading it.
    */
-  records(keys: readonly TokenKey[], bounds?: ReadBounds): MaybePromise<HeldRecords> {
+  records(keys: readonly TokenKey[], bounds?: ReadBounds): MaybePromise<ReplicaRecords> {
     const { store } = this.#options;
     const buildResult: GatheredRecords = {
       records: new Array<undefined>(keys.length).fill(undefined),
-      unsure: noIndexes,
+      nonAuthoritative: noIndexes,
     };
     let pending: Promise<void>[] | undefined;
     let index = 0;
@@ -88,7 +88,7 @@ export class ReplicaReads {
    * Reads records for a peer. Records that don't fit in one reply are omitted and marked as unsure, and the peer then requests each of them
    * separately.
    */
-  recordsForPeer(keys: readonly TokenKey[], bounds?: ReadBounds): MaybePromise<HeldRecords> {
+  recordsForPeer(keys: readonly TokenKey[], bounds?: ReadBounds): MaybePromise<ReplicaRecords> {
     const stored = this.records(keys, bounds);
     return stored instanceof Promise ? stored.then(truncateToMessage) : truncateToMessage(stored);
   }
@@ -155,35 +155,37 @@ export class ReplicaReads {
 }
 
 /** The result of `records` while it is being built. */
-interface GatheredRecords extends HeldRecords {
+interface GatheredRecords extends ReplicaRecords {
   readonly records: (StoredRecord | undefined)[];
-  unsure: ReadonlySet<number>;
+  nonAuthoritative: ReadonlySet<number>;
   oversized?: Map<number, number>;
 }
 
 function markUnsure(stored: GatheredRecords, position: number): void {
-  stored.unsure = (stored.unsure === noIndexes ? new Set<number>() : (stored.unsure as Set<number>)).add(
-    position,
-  );
+  stored.nonAuthoritative = (
+    stored.nonAuthoritative === noIndexes ? new Set<number>() : (stored.nonAuthoritative as Set<number>)
+  ).add(position);
 }
 
-async function afterAll(pending: readonly Promise<void>[], stored: HeldRecords): Promise<HeldRecords> {
+async function afterAll(pending: readonly Promise<void>[], stored: ReplicaRecords): Promise<ReplicaRecords> {
   await Promise.all(pending);
   return stored;
 }
 
 /** Omits the records that don't fit in one reply, and marks them as unsure. If only one key was requested, its record is always sent. */
-function truncateToMessage(stored: HeldRecords): HeldRecords {
-  const { records, unsure } = stored;
+function truncateToMessage(stored: ReplicaRecords): ReplicaRecords {
+  const { records, nonAuthoritative } = stored;
   let bytes = 0;
-  const omitted = new Set(unsure);
+  const omitted = new Set(nonAuthoritative);
   const fitting = records.map((record, index) => {
     bytes += record?.length ?? 0;
     if (bytes <= replicaLimits.batchedCallBytesMax || records.length === 1) return record;
     if (record !== undefined) omitted.add(index);
     return undefined;
   });
-  return omitted.size === unsure.size ? stored : { ...stored, records: fitting, unsure: omitted };
+  return omitted.size === nonAuthoritative.size
+    ? stored
+    : { ...stored, records: fitting, nonAuthoritative: omitted };
 }
 
 /** Replaces each fingerprint that this node does not vouch for with "unsure". */
@@ -194,8 +196,8 @@ function maskNonAuthoritative(
   if (authorityFlags === undefined) return stored;
   const masked = new Fingerprints();
   authorityFlags.forEach((isAuthoritative, index) => {
-    if (isAuthoritative) masked.addSame(stored, index);
-    else masked.addUnsure();
+    if (isAuthoritative) masked.addCopy(stored, index);
+    else masked.addUnknown();
   });
   return masked;
 }

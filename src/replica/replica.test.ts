@@ -68,12 +68,12 @@ test('a replica reports fingerprints only where it vouches', async () => {
   );
   assert.ok(vouched.length > 2 && vouched.length < 20);
   assert.deepEqual(
-    records.filter((_, index) => fingerprints.isSure(index)),
+    records.filter((_, index) => fingerprints.isAuthoritative(index)),
     vouched,
   );
   const held = await replica.reads.records(records);
   assert.deepEqual(
-    records.filter((_, index) => !held.unsure.has(index)),
+    records.filter((_, index) => !held.nonAuthoritative.has(index)),
     vouched,
   );
   // Records are returned even from partitions where the node may have lost data.
@@ -83,7 +83,7 @@ test('a replica reports fingerprints only where it vouches', async () => {
   );
   await store.close();
   const afterwards = await replica.reads.fingerprints(tokens);
-  assert.ok(records.every((_, index) => !afterwards.isSure(index)));
+  assert.ok(records.every((_, index) => !afterwards.isAuthoritative(index)));
 });
 
 test('a replica that starts to vouch during a read does not vouch for the result', async () => {
@@ -93,8 +93,8 @@ test('a replica that starts to vouch during a read does not vouch for the result
   const replica = replicaOn(slow, { vouchesFor: () => vouches });
   const fingerprints = replica.reads.fingerprints([1, 1]);
   vouches = true;
-  assert.equal((await fingerprints).isSure(0), false);
-  assert.equal((await replica.reads.fingerprints([1, 1])).isSure(0), true);
+  assert.equal((await fingerprints).isAuthoritative(0), false);
+  assert.equal((await replica.reads.fingerprints([1, 1])).isAuthoritative(0), true);
 });
 
 test('in a run that was corrupted in transit only the corrupt records are refused', async () => {
@@ -154,8 +154,10 @@ test('a pending owner promises and accepts, but returns its records only once it
   await store.merge(recordOf({ key: 'a', wallMs: wallMs - 1, agreed: true }));
   const toldOf = async (counter: number): Promise<unknown> => {
     const prepare = recordOf({ key: 'a', wallMs, counter });
-    const { refusals, records, unsure } = await replica.prepare(runOf([prepare]), { ageMsMax: 1_000 });
-    assert.deepEqual([refusals, unsure.size], [[], 0]);
+    const { refusals, records, nonAuthoritative } = await replica.prepare(runOf([prepare]), {
+      ageMsMax: 1_000,
+    });
+    assert.deepEqual([refusals, nonAuthoritative.size], [[], 0]);
     return records[0]?.wallMs;
   };
   assert.equal(await toldOf(1), undefined);

@@ -10,7 +10,7 @@ import { murmurHash } from '../core/ring/token.ts';
 import type { Transport } from '../ports/transport.ts';
 import { decodeMessage, encodeRequest } from '../protocol/message-codec.ts';
 import type { PutRequest, Reply, Request } from '../protocol/messages.ts';
-import { longTailOf } from '../protocol/request-codec.ts';
+import { largeTail } from '../protocol/request-codec.ts';
 import { runOf } from '../../test/support/core/entry-run-contract.ts';
 import { ManualClock } from '../../test/support/sim/manual-clock.ts';
 import { SimDisk } from '../sim/disk/sim-disk.ts';
@@ -105,7 +105,7 @@ async function startHandler(disk = new SimDisk()): Promise<Node> {
       const header = { epoch, incarnation: 1, sequence: 1, sentTick, clock: { wallMs, counter: 0 } };
       handler.onFrame(
         { id: n2, incarnation: 1, life: 1 },
-        wholeOf(encodeRequest(header, request), longTailOf(request)),
+        wholeOf(encodeRequest(header, request), largeTail(request)),
       );
     });
   return { store, handler, counters, ask, replica, clock, early };
@@ -124,7 +124,7 @@ const stored: Reply = { kind: 'stored', count: 1, refusals: [] };
 /** The record in a reply to a get of one key, and whether the replica vouches for it. */
 function heldIn(reply: Reply): { readonly record: StoredRecord | undefined; readonly isVouched: boolean } {
   assert.ok(reply.kind === 'got', reply.kind);
-  return { record: reply.records[0], isVouched: !reply.unsure.has(0) };
+  return { record: reply.records[0], isVouched: !reply.nonAuthoritative.has(0) };
 }
 
 function recordOf(value: string): StoredRecord {

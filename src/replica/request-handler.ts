@@ -20,16 +20,9 @@ import type { PeerIdentity, Transport } from '../ports/transport.ts';
 import { anyEpoch } from '../protocol/pubsub-messages.ts';
 import { decodeMessage, encodeReply } from '../protocol/message-codec.ts';
 import type { MessageHeader } from '../protocol/message-frame.ts';
-import type {
-  Message,
-  NodeCondition,
-  PutRequest,
-  Reply,
-  Request,
-  StoredReply,
-} from '../protocol/messages.ts';
+import type { Message, NodeStatus, PutRequest, Reply, Request, PutReply } from '../protocol/messages.ts';
 import type { ClusterRecordRequest } from '../protocol/cluster-record-messages.ts';
-import { longTailOf } from '../protocol/request-codec.ts';
+import { largeTail } from '../protocol/request-codec.ts';
 import type { AntiEntropyRequests } from './repair/anti-entropy-requests.ts';
 import type { LeaseKeeper } from './consensus/lease-keeper.ts';
 import type { KeyWatch } from './pubsub/key-watch.ts';
@@ -77,7 +70,7 @@ interface RequestHandlerOptions {
   readonly epoch: number;
   readonly clock: Clock;
   /** Returns this node's state, for heartbeat replies. */
-  readonly status?: () => NodeCondition;
+  readonly status?: () => NodeStatus;
   /** Called with the gossip in a peer's probe: a list of nodes that this node should probe too. */
   readonly onSuspectGossip?: (from: NodeId, suspects: readonly NodeId[]) => void;
   readonly requestAge: RequestAge;
@@ -187,7 +180,7 @@ export class RequestHandler {
     const { nodeClock, transport, observer } = this.#options;
     const clock: HlcTime = nodeClock.last;
     const frame = encodeReply({ epoch, incarnation, sequence, sentTick, clock }, reply);
-    const isSent = transport.send(from.id, frame, longTailOf(reply));
+    const isSent = transport.send(from.id, frame, largeTail(reply));
     if (!isSent) observer.count('replies.dropped');
     return isSent;
   }
@@ -200,9 +193,9 @@ export class RequestHandler {
   ): Reply | Promise<Reply> {
     const { replica, antiEntropy, leases, epoch, status } = this.#options;
     if (request.kind === 'ping') {
-      if (request.rumours !== undefined) this.#options.onSuspectGossip?.(from.id, request.rumours);
+      if (request.suspects !== undefined) this.#options.onSuspectGossip?.(from.id, request.suspects);
       const pong = antiEntropy.onPing(from, request, header.epoch === epoch);
-      return status === undefined ? pong : { ...pong, condition: status() };
+      return status === undefined ? pong : { ...pong, status: status() };
     }
     if (request.kind === 'record') return this.#options.crossEpoch.handleRecordRequest(request);
     if (request.kind === 'publish' || request.kind === 'subscriptions') {
@@ -227,11 +220,11 @@ export class RequestHandler {
           .then((result) =>
             result === 'none'
               ? createRefusal('OVERLOADED', 'another node holds the lease on this key; try again')
-              : { kind: 'turn', isWanted: result === 'after others' },
+              : { kind: 'turn', isContended: result === 'after others' },
           );
       case 'end-turn':
         leases.end(request.key, from.id);
-        return { kind: 'turn', isWanted: false };
+        return { kind: 'turn', isContended: false };
       case 'get':
         return mapToReply(replica.reads.recordsForPeer(request.keys, request), (stored) => ({
           kind: 'got',
@@ -274,7 +267,7 @@ export class RequestHandler {
     from: PeerIdentity,
     { run, path, hintFor, ageMsMax }: PutRequest,
     waitedMs: number,
-  ): Promise<StoredReply> {
+  ): Promise<PutReply> {
     const { replica, isReturning } = this.#options;
     const arrival = {
       origin: replica.arrivals.encodeOrigin(path, from.id),

@@ -107,8 +107,8 @@ export async function indexOf({ store, id }: SimNode): Promise<IndexOfNode> {
   let after: ScanCursor | undefined;
   do {
     const { entries, next } = await store.scan({ after, limit: storageLimits.scanPageMax });
-    for (const { key, digest, recordBytes } of entries) {
-      const { dot, tombstone, expiresAtMs, checksum } = digest;
+    for (const { key, fingerprint, recordBytes } of entries) {
+      const { dot, tombstone, expiresAtMs, checksum } = fingerprint;
       lines.push(
         [decoder.decode(key), formatDot(dot), tombstone, expiresAtMs, checksum, recordBytes].join(' '),
       );

@@ -58,8 +58,8 @@ export function narratedStore(node: NodeId, store: Store, { narrator, traceLog }
       told(store.get(key, token), (record) =>
         tell(key, `reads ${record === undefined ? 'nothing' : describeVersion(record.version)}`),
       ),
-    digest: (key, token) =>
-      told(store.digest(key, token), (digest) =>
+    fingerprint: (key, token) =>
+      told(store.fingerprint(key, token), (digest) =>
         tell(key, `reads digest ${digest === undefined ? 'nothing' : describeVersion(digest)}`),
       ),
     removeRecord: (record) =>

@@ -9,7 +9,7 @@ import type { NodeId } from '../core/config.ts';
 import { formatDot } from '../core/record/dot.ts';
 import { tokenWords } from '../core/record/fingerprint.ts';
 import { keyOf } from '../core/record/key-bytes.ts';
-import type { VersionDigest } from '../core/record/record.ts';
+import type { VersionFingerprint } from '../core/record/record.ts';
 import { murmurHash } from '../core/ring/token.ts';
 import { murmur3 } from '../core/ring/partitioner.ts';
 import { decodeMessage } from '../protocol/message-codec.ts';
@@ -131,6 +131,6 @@ export class Narrator {
 }
 
 /** Formats a version as its id, with a prefix if it is a tombstone. */
-export function describeVersion(digest: VersionDigest): string {
+export function describeVersion(digest: VersionFingerprint): string {
   return `${digest.tombstone ? 'tombstone ' : ''}${formatDot(digest.dot)}`;
 }

@@ -157,9 +157,9 @@ async function apply(store: ModelledStore, change: Change): Promise<unknown> {
 /** The comparable content of one key. */
 async function keyContent(store: ModelledStore, { key, token }: StoredRecord): Promise<unknown> {
   const stored = await store.get(key, token);
-  const digest = await store.digest(key, token);
+  const fingerprint = await store.fingerprint(key, token);
   const hinted = await store.findHint(key, token);
-  return [textOf(stored), digest === undefined ? undefined : digestOf(digest), textOf(hinted)];
+  return [textOf(stored), fingerprint === undefined ? undefined : digestOf(fingerprint), textOf(hinted)];
 }
 
 async function contentUnder(store: ModelledStore, drafts: readonly Draft[]): Promise<unknown> {
@@ -207,7 +207,7 @@ async function scanOf(
     assert.ok(before === undefined || compareTokens(before.token, entry.token) <= 0, 'tokens ascend');
   }
   return entries
-    .map((entry) => ({ ...entry, key: keyText(entry.key), digest: digestOf(entry.digest) }))
+    .map((entry) => ({ ...entry, key: keyText(entry.key), fingerprint: digestOf(entry.fingerprint) }))
     .toSorted((left, right) => byText(left.key, right.key));
 }
 

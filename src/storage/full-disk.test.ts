@@ -9,7 +9,7 @@ import { NewPages, encodeVersionId } from '../core/btree/page-id.ts';
 import { noPages, BTree } from '../core/btree/btree.ts';
 import { formatTreeName } from '../core/btree/tree-name.ts';
 import { encodeTreeValue } from '../core/btree/tree-value.ts';
-import { runOf } from '../core/record/entry-run.ts';
+import { buildRun } from '../core/record/entry-run.ts';
 import { encodeRecord, type StoredRecord } from '../core/record/record.ts';
 import { murmur3 } from '../core/ring/partitioner.ts';
 import { SimDisk } from '../sim/disk/sim-disk.ts';
@@ -224,7 +224,7 @@ describe('writes that arrive together and exceed a segment', () => {
     singly: (store: LogStore, records: StoredRecord[]) =>
       Promise.all(records.map((each) => store.merge(each))),
     'as one run': (store: LogStore, records: StoredRecord[]) =>
-      store.mergeRun(runOf(records, crc32), 'handoff'),
+      store.mergeRun(buildRun(records, crc32), 'handoff'),
   };
   for (const [how, merge] of Object.entries(arrivals)) {
     test(`are reclaimed on a full disk if they arrived ${how}`, async () => {
@@ -288,6 +288,6 @@ async function treeOf(
     tree: formatTreeName(root.token, began),
     record: encodeRecord({ key: id, dot, value: bytes }, crc32, murmur3),
   }));
-  const [outcome] = await store.mergeRun(runOf([root], crc32, pages), 'handoff');
+  const [outcome] = await store.mergeRun(buildRun([root], crc32, pages), 'handoff');
   return outcome;
 }

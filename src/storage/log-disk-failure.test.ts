@@ -329,11 +329,11 @@ describe('a failing read', () => {
     await assert.rejects(Promise.resolve(store.get(record.key, record.token)), { code: 'DISK_READ_FAILED' });
     const [range] = store.status().quarantined;
     assert.deepEqual([range?.file, range?.offset], ['log/00000001-00000001.1.seg', 60]);
-    await assert.rejects(Promise.resolve(store.digest(record.key, record.token)), {
+    await assert.rejects(Promise.resolve(store.fingerprint(record.key, record.token)), {
       code: 'DISK_READ_FAILED',
     });
     recover();
-    assert.deepEqual((await store.digest(record.key, record.token))?.dot, record.version.dot);
+    assert.deepEqual((await store.fingerprint(record.key, record.token))?.dot, record.version.dot);
     await assertHeld(store, record);
   });
 

@@ -6,8 +6,8 @@ import { StoreError } from '../core/errors.ts';
 import { formatDot } from '../core/record/dot.ts';
 import { siblingsContentType } from '../core/siblings/sibling-codec.ts';
 import { parseEntityTags } from '../frontends/http/kv/entity-tag.ts';
-import { keyOfFields } from '../frontends/values/json-key.ts';
-import { kinds } from '../frontends/values/collection-codec.ts';
+import { parseKeyFields } from '../frontends/values/json-key.ts';
+import { kindByContentType } from '../frontends/values/collection-codec.ts';
 import { clusterSettingsSchema, keysSchema } from '../frontends/http/openapi/response-schemas.ts';
 import { keyPath } from '../program/api-client/node-client.ts';
 import { CommandFailure } from '../program/command-failure.ts';
@@ -18,7 +18,7 @@ import { UnexpiredParts, type ExportedPart } from './unexpired-parts.ts';
 import type { KeyVersion } from './version-writer.ts';
 
 /** The `Accept` header. It requests collections in their stored encoding; other values are always returned as stored. */
-const accept = [...kinds.keys(), '*/*'].join(', ');
+const accept = [...kindByContentType.keys(), '*/*'].join(', ');
 const unnamedType = 'application/octet-stream';
 const itemsRange = /^items \d+-(\d+)\/(\d+)$/;
 /** The cursor of the first page. */
@@ -61,7 +61,7 @@ export async function exportKeys(options: ExportOptions): Promise<ExportResult> 
       const page = await keysFrom(client, prefix, next);
       isPartial ||= page.partial === true;
       await forEachAtOnce(page.keys, async (fields) => {
-        const key = keyOfFields(fields);
+        const key = parseKeyFields(fields);
         try {
           if (await writeKey(client, key, write)) keys++;
         } catch (error) {
@@ -99,7 +99,7 @@ export interface NamesPage {
 /** Fetches one page of key names, starting at `cursor`. */
 export async function namesFrom(client: RetryingClient, cursor: string): Promise<NamesPage> {
   const page = await keysFrom(client, '', cursor);
-  return { names: page.keys.map((fields) => keyOfFields(fields)), next: page.cursor };
+  return { names: page.keys.map((fields) => parseKeyFields(fields)), next: page.cursor };
 }
 
 type Page = z.infer<typeof keysSchema>;

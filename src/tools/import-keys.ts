@@ -2,7 +2,7 @@
 
 import { StoreError } from '../core/errors.ts';
 import { murmurHash } from '../core/ring/token.ts';
-import { kinds } from '../frontends/values/collection-codec.ts';
+import { kindByContentType } from '../frontends/values/collection-codec.ts';
 import { CommandFailure } from '../program/command-failure.ts';
 import { keyOfLine } from './json-line.ts';
 import { LastNumbers } from './last-numbers.ts';
@@ -236,7 +236,7 @@ class ImportRun {
 }
 
 function isCollection({ contentType = '' }: KeyVersion): boolean {
-  return kinds.has(contentType);
+  return kindByContentType.has(contentType);
 }
 
 /** A 53-bit hash of a key; collisions are very rare. */

@@ -15,9 +15,9 @@ import { StoreError } from '../core/errors.ts';
 import { wallMsMax } from '../core/clock/hybrid-logical-clock.ts';
 import { formatDot } from '../core/record/dot.ts';
 import { parseEntityTags } from '../frontends/http/kv/entity-tag.ts';
-import { decodeBase64, keyFieldsOf, keyOfFields } from '../frontends/values/json-key.ts';
+import { decodeBase64, toKeyFields, parseKeyFields } from '../frontends/values/json-key.ts';
 import {
-  collectionOf,
+  createCollection,
   decodeCollection,
   encodeCollection,
   type Collection,
@@ -25,8 +25,8 @@ import {
 } from '../frontends/values/collection-codec.ts';
 import type { Element } from '../frontends/values/collections/collection.ts';
 import type { Hash } from '../frontends/values/collections/hash.ts';
-import { endingWithFields } from '../frontends/values/field-expiry.ts';
-import { expiriesJsonOf, jsonOf } from '../frontends/values/json-value.ts';
+import { withRecordExpiry } from '../frontends/values/field-expiry.ts';
+import { expiriesToJson, collectionToJson } from '../frontends/values/json-value.ts';
 import { binaryOf, streamOfJson } from './stream-json.ts';
 import type { KeyVersion } from './version-writer.ts';
 
@@ -45,11 +45,11 @@ export function lineOf(key: KeyVersion & { readonly value: Uint8Array }): string
   const hash = collection?.kind === 'hash' ? collection : undefined;
   const keyMs = hash?.keyExpiryMs(expiresAtMs) ?? expiresAtMs;
   const fields = [
-    JSON.stringify(keyFieldsOf(key.key)).slice(1, -1),
+    JSON.stringify(toKeyFields(key.key)).slice(1, -1),
     collection === undefined ? valueField(value) : collectionField(collection),
     ...(collection !== undefined || contentType === '' ? [] : [field('content_type', contentType)]),
     ...(keyMs === 0 ? [] : [field('expires_at_ms', keyMs)]),
-    ...(hash?.hasExpiries === true ? [`"field_expires_at_ms":${expiriesJsonOf(hash)}`] : []),
+    ...(hash?.hasExpiries === true ? [`"field_expires_at_ms":${expiriesToJson(hash)}`] : []),
     ...(keyMs === expiresAtMs ? [] : [field('last_field_expires_at_ms', expiresAtMs)]),
     ...(version === undefined ? [] : [field('version', version)]),
     ...(first === 0 ? [] : [field('first', first)]),
@@ -68,7 +68,7 @@ export function keyOfLine(line: Uint8Array): KeyVersion {
     );
   };
   const [keyText, keyBase64] = [text('key'), text('key_base64')];
-  const key = keyOfFields({
+  const key = parseKeyFields({
     ...(keyText === undefined ? {} : { key: keyText }),
     ...(keyBase64 === undefined ? {} : { key_base64: keyBase64 }),
   });
@@ -85,7 +85,7 @@ export function keyOfLine(line: Uint8Array): KeyVersion {
     expiresAtMs: expiryOf(fields.get('expires_at_ms'), 'expires_at_ms'),
   };
   const lastMs = expiryOf(fields.get('last_field_expires_at_ms'), 'last_field_expires_at_ms');
-  return { key, ...(lastMs === 0 ? content : endingWithFields(content, lastMs)), version, first };
+  return { key, ...(lastMs === 0 ? content : withRecordExpiry(content, lastMs)), version, first };
 }
 
 /**
@@ -218,17 +218,17 @@ function valueField(value: Uint8Array): string {
 
 function collectionField(collection: Collection): string {
   const name = collection.kind === 'zset' ? 'sorted_set' : collection.kind;
-  return `${JSON.stringify(name)}:${jsonOf(collection)}`;
+  return `${JSON.stringify(name)}:${collectionToJson(collection)}`;
 }
 
-/** The inverse of `jsonOf`. A hash must be the map that `hashInOrder` returns. Returns undefined for an empty or malformed collection. */
+/** The inverse of `collectionToJson`. A hash must be the map that `hashInOrder` returns. Returns undefined for an empty or malformed collection. */
 function collectionIn(kind: CollectionKind, json: unknown): Collection | undefined {
   if (kind === 'stream') return streamOfJson(json);
   if (!(kind === 'hash' ? json instanceof Map : Array.isArray(json))) return undefined;
   const elements = Array.from(json as Iterable<unknown>, elementsIn[kind]);
   const sound = elements.filter((element) => element !== undefined);
   if (sound.length === 0 || sound.length < elements.length) return undefined;
-  const collection = collectionOf(kind, sound);
+  const collection = createCollection(kind, sound);
   return kind === 'hash' && collection.size < elements.length ? undefined : collection;
 }
 

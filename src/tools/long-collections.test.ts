@@ -12,8 +12,8 @@ import { startStoredNode, temporaryFolder } from '../../test/support/frontends/s
 import { startHarness, type Harness } from '../../test/support/frontends/test-harness.ts';
 import { treeRun } from '../../test/support/pages/tree-run.ts';
 import type { Collection } from '../frontends/values/collection-codec.ts';
-import { jsonOf } from '../frontends/values/json-value.ts';
-import { decodeValue, longValueOf, storedOf, type KeyValue } from '../frontends/values/redis-value.ts';
+import { collectionToJson } from '../frontends/values/json-value.ts';
+import { decodeValue, openLargeValue, toStored, type RedisValue } from '../frontends/values/redis-value.ts';
 import { Stream } from '../frontends/values/streams/stream.ts';
 import { withPages } from '../replica/pages/tree-pages.ts';
 import { readManifest } from './backup/backup-manifest.ts';
@@ -43,12 +43,12 @@ function longStream(): Stream {
   for (const number of numbers) stream.add({ id: BigInt(number + 1), fields: ['number', `${number}`] });
   stream.remove([7n]);
   const group = stream.addGroup('group', { lastId: 9n, entriesRead: 8 });
-  group.deliver(9n, { consumer: group.see('ada', 1).number, deliveredMs: 2, deliveries: 1 });
+  group.deliver(9n, { consumer: group.touchConsumer('ada', 1).number, deliveredMs: 2, deliveries: 1 });
   return stream;
 }
 
 async function write({ node }: Harness, value: Collection): Promise<void> {
-  const mutation = storedOf(value, 0);
+  const mutation = toStored(value, 0);
   assert.ok('trees' in mutation);
   await node.update({ key: Buffer.from(value.kind), decide: () => ({ mutation, result: undefined }) });
 }
@@ -61,12 +61,12 @@ async function held({ node }: Harness, { kind }: Collection): Promise<unknown> {
   const { contentType, value } = read.version;
   if (pages === undefined) return comparable(collectionIn(decodeValue({ value, contentType })));
   const found = await withPages(pages, () => {
-    return collectionIn(longValueOf({ trees: pages.trees, contentType }));
+    return collectionIn(openLargeValue({ trees: pages.trees, contentType }));
   });
   return comparable(found?.result);
 }
 
-function collectionIn(value: KeyValue): Collection | undefined {
+function collectionIn(value: RedisValue): Collection | undefined {
   return value.kind === 'string' ? undefined : value;
 }
 
@@ -81,7 +81,7 @@ function comparable(value: Collection | undefined): unknown {
     case 'list':
       return [...value];
     case 'stream':
-      return jsonOf(value);
+      return collectionToJson(value);
     default:
       return value;
   }
@@ -200,7 +200,7 @@ test('large collections are restored unchanged, even if no node had all of their
   ];
   for (const [number, value] of backedUp.entries()) {
     const dot = { wallMs: 1_000 + number, counter: 0, actor: 'n1.test' };
-    const stored = storedOf(value, 0);
+    const stored = toStored(value, 0);
     assert.ok('trees' in stored);
     const key = Buffer.from(value.kind);
     for (const [index, { store }] of nodes.entries())

@@ -1,6 +1,6 @@
 /** Collects the keys that a cluster rejected. All are counted, and the first `namedMax` are listed with the reason. */
 
-import { keyNameOf } from '../frontends/values/json-key.ts';
+import { toPropertyName } from '../frontends/values/json-key.ts';
 
 /** Maximum number of rejected keys to print. */
 const namedMax = 1_000;
@@ -21,6 +21,6 @@ export class RefusedKeys {
 
   add(key: Uint8Array, reason: string): void {
     this.#count++;
-    if (this.#named.length < namedMax) this.#named.push(`${JSON.stringify(keyNameOf(key))}: ${reason}`);
+    if (this.#named.length < namedMax) this.#named.push(`${JSON.stringify(toPropertyName(key))}: ${reason}`);
   }
 }

@@ -4,8 +4,8 @@ import * as z from 'zod';
 
 import { decodeBase64 } from '../frontends/values/json-key.ts';
 import type { BinaryText } from '../frontends/values/text-codec.ts';
-import { streamOfContent } from '../frontends/values/streams/stream-content.ts';
-import { idIn } from '../frontends/values/streams/stream-id.ts';
+import { buildStream } from '../frontends/values/streams/stream-content.ts';
+import { parseStreamId } from '../frontends/values/streams/stream-id.ts';
 import type { Stream } from '../frontends/values/streams/stream.ts';
 
 const base64Prefix = 'base64:';
@@ -17,7 +17,7 @@ const text = z.string().transform((given, context) => {
   return z.NEVER;
 });
 const id = z.string().transform((given, context) => {
-  const found = idIn(given);
+  const found = parseStreamId(given);
   if (found !== undefined) return found;
   context.addIssue('expected a stream id');
   return z.NEVER;
@@ -55,7 +55,7 @@ const stream = z
   })
   .transform(
     ({ entries, last_id: lastId, max_deleted_id: maxDeletedId, entries_added: entriesAdded, groups }) =>
-      streamOfContent({
+      buildStream({
         entries: entries.map(([entry, fields]) => ({ id: entry, fields })),
         lastId,
         maxDeletedId,

@@ -4,7 +4,7 @@ import {
   decodeCollection,
   encodeCollection,
   isExpiringHash,
-  kinds,
+  kindByContentType,
 } from '../frontends/values/collection-codec.ts';
 import type { KeyVersion } from './version-writer.ts';
 
@@ -26,7 +26,7 @@ export class UnexpiredParts {
 
   /** Takes the next part, and returns the parts that are ready to be written. Fields that expired by `nowMs` are left out. */
   take(part: ExportedPart, nowMs: number): readonly ExportedPart[] {
-    const isHash = kinds.get(part.contentType ?? '') === 'hash';
+    const isHash = kindByContentType.get(part.contentType ?? '') === 'hash';
     const shown = isHash ? this.#withoutExpired(part, nowMs) : part;
     const ready = [this.#held, shown].filter((each) => each !== undefined);
     this.#held = isHash && !part.isLast ? ready.pop() : undefined;

@@ -5,7 +5,7 @@
 
 import { decodeSiblings, siblingsContentType } from '../core/siblings/sibling-codec.ts';
 import { decodeCollection } from '../frontends/values/collection-codec.ts';
-import { partsOf, type CollectionPart } from '../frontends/values/collection-chunks.ts';
+import { splitIntoChunks, type CollectionChunk } from '../frontends/values/collection-chunks.ts';
 import { keyPath } from '../program/api-client/node-client.ts';
 import { CommandFailure } from '../program/command-failure.ts';
 import { describeRefusal } from '../program/api-client/reply-fields.ts';
@@ -61,7 +61,7 @@ export async function writeVersion(client: RetryingClient, write: KeyVersion): P
   const { value, contentType = '', first = 0 } = write;
   const isLong = value !== undefined && value.length > importedWholeBytesMax;
   const collection = isLong ? decodeCollection({ value, contentType }, Infinity) : undefined;
-  if (collection !== undefined) return await writeParts(client, write, partsOf(collection));
+  if (collection !== undefined) return await writeParts(client, write, splitIntoChunks(collection));
   if (first === 0) return await writeWhole(client, write);
   const added = await addPart(client, write, first);
   return added === 'there' ? 'written' : added;
@@ -84,7 +84,7 @@ export class ElementsMissing extends KeyRefused {
 export async function writeParts(
   client: RetryingClient,
   write: Omit<KeyVersion, 'value'>,
-  parts: Iterable<CollectionPart> | AsyncIterable<CollectionPart>,
+  parts: Iterable<CollectionChunk> | AsyncIterable<CollectionChunk>,
 ): Promise<Written> {
   let written: Written | undefined;
   let [missing, reason] = [0, ''];

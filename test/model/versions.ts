@@ -127,7 +127,7 @@ function recordOf(dot: Dot, value: string, history: History | undefined): Stored
 }
 
 function versionOf(record: StoredRecord, { changedAt, valueChangedAt }: TrueTimes): Version {
-  const { history, agreed, wallMs, counter, actor } = record;
+  const { history, isConsensus, wallMs, counter, actor } = record;
   const value = Buffer.from(record.version.value).toString();
   const writtenMs = lastWriteTime(record).wallMs;
   const hash = new Fingerprint().addText(value);
@@ -150,7 +150,7 @@ function versionOf(record: StoredRecord, { changedAt, valueChangedAt }: TrueTime
     counter,
     actor,
     dot: dotAt(wallMs),
-    isConsensus: agreed,
+    isConsensus,
     isIntent: false,
     history,
     record,

@@ -273,8 +273,8 @@ export const agreementMutations: readonly Mutation[] = [
     name: 'quick-changes-bound-for-plain-writes',
     guarantee: 'after a crash no plain write is accepted below a lost promise',
     file: 'src/replica/consensus/round.ts',
-    find: 'if (stored?.agreed !== true) return false;',
-    replace: 'if (stored?.agreed !== true) return true;',
+    find: 'if (stored?.isConsensus !== true) return false;',
+    replace: 'if (stored?.isConsensus !== true) return true;',
     tests: [runs],
   },
   {

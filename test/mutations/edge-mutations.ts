@@ -192,8 +192,8 @@ export const edgeMutations: readonly Mutation[] = [
     name: 'chunk-given-back-once-copied',
     guarantee: 'a received chunk is given back only once no frame lies in it any more',
     file: 'src/platform/network/frame-reader.ts',
-    find: 'if (!this.#isKept) giveBack(chunk);',
-    replace: 'giveBack(chunk);',
+    find: 'if (!this.#isKept) freeBytes(chunk);',
+    replace: 'freeBytes(chunk);',
     tests: ['src/platform/network/frame-reader.test.ts'],
   },
   {

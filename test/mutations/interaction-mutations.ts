@@ -35,9 +35,9 @@ export const interactionMutations: readonly Mutation[] = [
   {
     name: 'expire-follows-its-value',
     guarantee: 'EXPIRE on an active-active key never undoes a later write',
-    file: 'src/core/record/former-dot.ts',
-    find: '!isFormer(held) && place.wallMs > beforeMs',
-    replace: 'place.wallMs < 0',
+    file: 'src/core/record/imported-dot.ts',
+    find: '!isImported(stored) && encoded.wallMs > beforeMs',
+    replace: 'encoded.wallMs < 0',
     tests: failover,
   },
   {
@@ -92,7 +92,7 @@ export const interactionMutations: readonly Mutation[] = [
     name: 'undeliverable-consensus-hints-go',
     guarantee: 'no hint of a consensus version stays for ever',
     file: 'src/replica/repair/hinted-handoff.ts',
-    find: "if (!isBlocking || !record.agreed || refusal.startsWith('DISK_')) return;",
+    find: "if (!isBlocking || !record.isConsensus || refusal.startsWith('DISK_')) return;",
     replace: 'if (isBlocking || !isBlocking) return;',
     tests: blocking,
   },

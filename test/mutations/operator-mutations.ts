@@ -7,7 +7,7 @@ export const operatorMutations: readonly Mutation[] = [
     name: 'spare-needs-disks-with-room',
     guarantee: 'no node is called spare while the disk of another one is full',
     file: 'src/replica/operator/safe-to-stop.ts',
-    find: 'if (!takesRecords)',
+    find: 'if (!isWritable)',
     replace: 'if (timeoutMs < 0)',
     tests: ['src/replica/operator/safe-to-stop.test.ts'],
   },

@@ -81,7 +81,7 @@ export const healingMutations: readonly Mutation[] = [
     name: 'unclear-versions-are-fetched',
     guarantee: 'repair skips only versions that are provably older on the other replica',
     file: 'src/core/record/version-difference.ts',
-    find: '!isSame(only, version) && (only.hasSiblings === true || !isOlder(version, only))',
+    find: '!isSameVersion(only, version) && (only.hasSiblings === true || !isOlder(version, only))',
     replace: 'isOlder(only, version)',
     tests: ['src/core/merkle/merkle-walk.test.ts'],
   },

@@ -101,7 +101,7 @@ export const transactionMutations: readonly Mutation[] = [
     name: 'steps-below-others-are-ended',
     guarantee: 'an update that finds a late plain write above an intent aborts the transaction first',
     file: 'src/replica/consensus/paxos-phases.ts',
-    find: 'const shadowedIntent = value?.agreed === true ? undefined : intent;',
+    find: 'const shadowedIntent = value?.isConsensus === true ? undefined : intent;',
     replace: 'const shadowedIntent = undefined as StoredRecord | undefined;',
     tests: ['src/replica/consensus/paxos-phases.test.ts'],
   },

@@ -8,7 +8,7 @@ import { levelFor } from '../../src/core/ring/cluster-level.ts';
 import { murmurHash } from '../../src/core/ring/token.ts';
 import { murmur3 } from '../../src/core/ring/partitioner.ts';
 import { crc32 } from '../../src/core/bytes/crc32.ts';
-import { stubOf } from '../../src/core/record/expired-stub.ts';
+import { createStub } from '../../src/core/record/expired-stub.ts';
 import { encodeRecord, type StoredRecord } from '../../src/core/record/record.ts';
 import { KeyState } from '../../src/replica/consensus/key-state.ts';
 import { inMacrotask } from '../../src/sim/kernel/drain.ts';
@@ -281,7 +281,7 @@ test('if all clocks are set back, a dropped value is absent for reads and update
 
 test('a round rewrites a stub as a tombstone, even if the clocks have been set back before its expiry', () => {
   const [key, dot] = [bytes('k'), { wallMs: 1_000, counter: 0, actor: 'n1.a' }];
-  const newest = stubOf(
+  const newest = createStub(
     encodeRecord({ key, dot, value: bytes(value), expiresAtMs: 9_000 }, crc32, murmur3),
     crc32,
   );

@@ -7,7 +7,7 @@ import type { Writable } from 'node:stream';
 import { Option } from 'commander';
 
 import { errnoOf } from '../../platform/disk/disk-error.ts';
-import { keyNameOf } from '../../frontends/values/json-key.ts';
+import { toPropertyName } from '../../frontends/values/json-key.ts';
 import { CommandFailure, UsageFailure } from '../../program/command-failure.ts';
 import { reasonOf } from '../../program/system-error.ts';
 import { isRead, remark } from '../../program/terminal.ts';
@@ -74,7 +74,7 @@ async function run(task: LongTask, file: string | undefined, options: ExportOpti
   let refused = 0;
   const onRefused = (key: Uint8Array, reason: string): void => {
     refused++;
-    remark(`${JSON.stringify(keyNameOf(key))}: ${reason}`);
+    remark(`${JSON.stringify(toPropertyName(key))}: ${reason}`);
   };
   const result = await exportKeys({ client, task, prefix, from, onRefused, write });
   // Stop silently if a downstream program such as `head` has closed the pipe.

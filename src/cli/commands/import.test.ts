@@ -8,7 +8,7 @@ import { runCommand, type CommandResult } from '../../../test/e2e/run-command.ts
 import { temporaryFolder } from '../../../test/support/frontends/stored-node.ts';
 import { startHarness } from '../../../test/support/frontends/test-harness.ts';
 import { multibulk, startRedisHarness, type RedisHarness } from '../../../test/support/redis/test-harness.ts';
-import { crc64Of } from '../../frontends/redis/keys/crc64.ts';
+import { computeCrc64 } from '../../frontends/redis/keys/crc64.ts';
 
 interface Importing {
   readonly redis: RedisHarness;
@@ -31,7 +31,7 @@ function snapshot(keys: readonly string[], expiresAtMs: number): Buffer {
   expiry.writeBigUInt64LE(BigInt(expiresAtMs), 1);
   const entries = keys.flatMap((key) => [expiry, Buffer.of(0, 1), Buffer.from(key), Buffer.of(1, 0x78)]);
   const body = Buffer.concat([Buffer.from('REDIS0010'), ...entries, Buffer.of(0xff)]);
-  return Buffer.concat([body, crc64Of(body)]);
+  return Buffer.concat([body, computeCrc64(body)]);
 }
 
 test('a folder of append-only files is one file, whose commands may prolong the keys of its base', async (t) => {

@@ -1,6 +1,6 @@
 /** Formats the output of the `regions` command. */
 
-import { durationText, formatDuration } from '../../core/text/format-duration.ts';
+import { formatRoughDuration, formatDuration } from '../../core/text/format-duration.ts';
 import { formatTable } from '../../program/terminal.ts';
 import type { AnswerTo } from '../../program/api-client/routes.ts';
 
@@ -47,5 +47,5 @@ function stateOf(told: RegionsPage['others'], here: string, home: string | null)
 function clocksOf(told: RegionsPage['others']): string {
   const [{ clock_ahead_ms: aheadMs } = { clock_ahead_ms: 0 }] = told;
   if (aheadMs === 0) return '';
-  return `; its clocks are ${durationText(Math.abs(aheadMs))} ${aheadMs > 0 ? 'ahead of' : 'behind'} the clocks here`;
+  return `; its clocks are ${formatRoughDuration(Math.abs(aheadMs))} ${aheadMs > 0 ? 'ahead of' : 'behind'} the clocks here`;
 }

@@ -1,7 +1,7 @@
 /** Describes the settings that all nodes share, for `settings` and `members`. */
 
 import { anyRegion } from '../../core/ring/home-transfer.ts';
-import { roundedSize } from '../../core/text/format-size.ts';
+import { formatRoundedSize } from '../../core/text/format-size.ts';
 import type { ClusterSettingsPage } from '../../frontends/http/openapi/response-schemas.ts';
 import type { AnswerTo } from '../../program/api-client/routes.ts';
 
@@ -36,10 +36,10 @@ export function cachesText({ caches }: Pick<AnswerTo<'GET /debug/persist'>, 'cac
   return caches
     .map(({ prefix, bytes, used_bytes: used, gone_before_ms: goneMs }) => {
       const keys = prefix === '' ? 'All keys' : `Keys under ${prefix}`;
-      const now = used === null ? '' : ` (now ${roundedSize(used)})`;
+      const now = used === null ? '' : ` (now ${formatRoundedSize(used)})`;
       const gone =
         goneMs === null ? '' : `; keys last used before ${new Date(goneMs).toISOString()} were evicted`;
-      return `${keys} are limited to ${roundedSize(bytes)} in total${now}${gone}.`;
+      return `${keys} are limited to ${formatRoundedSize(bytes)} in total${now}${gone}.`;
     })
     .join('\n');
 }

@@ -3,13 +3,13 @@ import { test } from 'node:test';
 
 import fc from 'fast-check';
 
-import { RenewedMap } from './short-lived-map.ts';
+import { ShortLivedMap } from './short-lived-map.ts';
 
 test('a renewed map behaves like a Map, however many entries were added and deleted', () => {
   const step = fc.record({ key: fc.nat(100), value: fc.option(fc.nat()) });
   fc.assert(
     fc.property(fc.array(step, { maxLength: 1_000, size: 'max' }), (steps) => {
-      const [renewed, usual] = [new RenewedMap<number, number>(), new Map<number, number>()];
+      const [renewed, usual] = [new ShortLivedMap<number, number>(), new Map<number, number>()];
       for (const { key, value } of steps) {
         if (value === null) assert.equal(renewed.delete(key), usual.delete(key));
         else {

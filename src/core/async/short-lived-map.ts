@@ -12,7 +12,7 @@
  */
 const additionsMin = 64;
 
-export class RenewedMap<Key, Value> implements Pick<Map<Key, Value>, 'get' | 'has' | 'delete' | 'size'> {
+export class ShortLivedMap<Key, Value> implements Pick<Map<Key, Value>, 'get' | 'has' | 'delete' | 'size'> {
   #entries = new Map<Key, Value>();
   #additionsLeft = additionsMin;
 

@@ -14,7 +14,7 @@
  * than all keys in earlier branches, and not greater than any key in its own subtree (Bayer & Unterauer, "Prefix B-trees", 1977).
  */
 
-import { takeBytes } from '../bytes/byte-pool.ts';
+import { allocateBytes } from '../bytes/byte-pool.ts';
 import { compareBytes, copyShort, readUint48, writeUint48 } from '../bytes/bytes.ts';
 import { StoreError } from '../errors.ts';
 import type { HlcTime } from '../clock/hybrid-logical-clock.ts';
@@ -409,7 +409,7 @@ class PageWriter {
   #end = 0;
 
   constructor(length: number) {
-    this.#bytes = takeBytes(length);
+    this.#bytes = allocateBytes(length);
   }
 
   /** Copies the pending range, and returns the encoded page. */

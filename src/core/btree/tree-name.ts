@@ -8,7 +8,7 @@
  * so the names cannot collide.
  */
 
-import { textOfToken, type Token } from '../ring/token.ts';
+import { formatToken, type Token } from '../ring/token.ts';
 import { versionIdBytes } from './page-id.ts';
 
 export type TreeName = string & { readonly __brand: 'TreeName' };
@@ -21,7 +21,7 @@ const hexDigits = Array.from({ length: 256 }, (_, byte) => byte.toString(16).pad
 export function formatTreeName(token: Token, createdBy: Uint8Array): TreeName {
   let version = '';
   for (const byte of createdBy) version += hexDigits[byte] ?? '';
-  return `.tree${textOfToken(token)}${version}` as TreeName;
+  return `.tree${formatToken(token)}${version}` as TreeName;
 }
 
 export function isTreeName(name: string): name is TreeName {

@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
-import { giveBack, takeBytes } from './byte-pool.ts';
+import { freeBytes, allocateBytes } from './byte-pool.ts';
 
 test('a piece has the requested length, is zeroed, and overlaps no other piece', () => {
   fc.assert(
     fc.property(fc.array(fc.nat(2_000), { maxLength: 100 }), (lengths) => {
-      const pieces = lengths.map((length) => takeBytes(length));
+      const pieces = lengths.map((length) => allocateBytes(length));
       for (const [index, piece] of pieces.entries()) {
         assert.equal(piece.length, lengths[index]);
         assert.ok(piece.every((byte) => byte === 0));
@@ -20,19 +20,19 @@ test('a piece has the requested length, is zeroed, and overlaps no other piece',
 });
 
 test('small pieces share a slab, and a large piece has its own buffer', () => {
-  const buffers = new Set(Array.from({ length: 1_000 }, () => takeBytes(100).buffer));
+  const buffers = new Set(Array.from({ length: 1_000 }, () => allocateBytes(100).buffer));
   assert.ok(buffers.size <= 1_000 / 100, `${buffers.size} slabs`);
-  assert.equal(takeBytes(5_000).buffer.byteLength, 5_000);
+  assert.equal(allocateBytes(5_000).buffer.byteLength, 5_000);
 });
 
 test('a large array is freed early only if it spans its whole buffer', () => {
   const whole = new Uint8Array(100_000);
-  giveBack(whole);
+  freeBytes(whole);
   assert.equal(whole.length, 0);
   const part = new Uint8Array(100_000).subarray(1);
-  giveBack(part);
+  freeBytes(part);
   assert.equal(part.length, 99_999);
   const short = new Uint8Array(100);
-  giveBack(short);
+  freeBytes(short);
   assert.equal(short.length, 100);
 });

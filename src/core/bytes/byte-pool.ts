@@ -8,34 +8,34 @@
 
 const slabBytes = 16 * 1024;
 /** Maximum size of a pooled array. For larger arrays the allocation cost is negligible, and pooling would waste the end of a slab. */
-const pieceBytesMax = 1024;
+const pooledBytesMax = 1024;
 
 let slab = new ArrayBuffer(slabBytes);
-let taken = 0;
+let slabOffset = 0;
 
 /** Returns a zero-filled array of `length` bytes. Its buffer may be shared, so `byteOffset` may be non-zero. */
-export function takeBytes(length: number): Uint8Array {
-  if (length > pieceBytesMax) return new Uint8Array(length);
-  if (taken + length > slabBytes) {
+export function allocateBytes(length: number): Uint8Array {
+  if (length > pooledBytesMax) return new Uint8Array(length);
+  if (slabOffset + length > slabBytes) {
     slab = new ArrayBuffer(slabBytes);
-    taken = 0;
+    slabOffset = 0;
   }
-  const piece = new Uint8Array(slab, taken, length);
+  const slice = new Uint8Array(slab, slabOffset, length);
   // Align each slice to eight bytes, like an array that has its own buffer.
-  taken += (length + 7) & ~7;
-  return piece;
+  slabOffset += (length + 7) & ~7;
+  return slice;
 }
 
 /** Below this size, freeing an array early costs more than it saves. */
-const givenBackBytesMin = 32 * 1024;
+const freeBytesMin = 32 * 1024;
 
 /**
  * Frees the memory of a large array immediately, if the array spans its whole buffer. All views of that buffer become empty. Without this,
  * even a few large values per second would keep the garbage collector busy.
  */
-export function giveBack(bytes: Uint8Array | Uint32Array): void {
+export function freeBytes(bytes: Uint8Array | Uint32Array): void {
   const { buffer, byteLength } = bytes;
-  if (byteLength < givenBackBytesMin || byteLength !== buffer.byteLength) return;
+  if (byteLength < freeBytesMin || byteLength !== buffer.byteLength) return;
   // Node 20 lacks `transfer`, so there the garbage collector frees the buffer.
   if (buffer instanceof ArrayBuffer && 'transfer' in buffer) buffer.transfer(0);
 }

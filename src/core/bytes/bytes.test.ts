@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import fc from 'fast-check';
 import {
   compareBytes,
-  countWithin,
+  countFitting,
   equalBytes,
   readUint16,
   readUint32,
@@ -61,6 +61,6 @@ test('integers are big-endian, round-trip, and leave neighbouring bytes unchange
 });
 
 test('items are batched up to a byte limit, and an oversized first item is a batch of its own', () => {
-  const counts = [[], [4, 6], [4, 6, 1], [11, 1]].map((sizes) => countWithin(sizes, 10, (size) => size));
+  const counts = [[], [4, 6], [4, 6, 1], [11, 1]].map((sizes) => countFitting(sizes, 10, (size) => size));
   assert.deepEqual(counts, [0, 2, 2, 1]);
 });

@@ -59,8 +59,8 @@ const shortBytesMax = 64;
 
 /** Compares lexicographically by unsigned bytes; a proper prefix sorts first. Returns a negative number, zero or a positive number. */
 export function compareBytes(left: Uint8Array, right: Uint8Array): number {
-  const shared = Math.min(left.length, right.length);
-  for (let index = 0; index < shared; index++) {
+  const commonLength = Math.min(left.length, right.length);
+  for (let index = 0; index < commonLength; index++) {
     const difference = (left[index] ?? outOfRange()) - (right[index] ?? outOfRange());
     if (difference !== 0) return difference;
   }
@@ -109,12 +109,12 @@ export function writeUint48(bytes: Uint8Array, offset: number, value: number): v
 }
 
 /** Counts the leading items that fit in `bytesMax`. The first item is always included, even if it is too large. */
-export function countWithin<Item>(
+export function countFitting<Item>(
   items: readonly Item[],
   bytesMax: number,
   bytesOf: (item: Item) => number,
 ): number {
   let bytes = 0;
-  const beyond = items.findIndex((item) => (bytes += bytesOf(item)) > bytesMax);
-  return beyond < 0 ? items.length : Math.max(1, beyond);
+  const overflowIndex = items.findIndex((item) => (bytes += bytesOf(item)) > bytesMax);
+  return overflowIndex < 0 ? items.length : Math.max(1, overflowIndex);
 }

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import * as zlib from 'node:zlib';
 import fc from 'fast-check';
-import { checksumOfRest, crc32, joinChecksums } from './crc32.ts';
+import { suffixChecksum, crc32, combineChecksums } from './crc32.ts';
 
 test('the checksum matches the check value of the CRC-32 catalogue', () => {
   assert.equal(crc32(new TextEncoder().encode('123456789')), 0xcbf43926);
@@ -44,8 +44,8 @@ test('the checksums of two pieces can be combined, and the second can be recover
   fc.assert(
     fc.property(piece, piece, (first, second) => {
       const whole = crc32(second, crc32(first));
-      assert.equal(joinChecksums(crc32(first), crc32(second), second.length), whole);
-      assert.equal(checksumOfRest(whole, crc32(first), second.length), crc32(second));
+      assert.equal(combineChecksums(crc32(first), crc32(second), second.length), whole);
+      assert.equal(suffixChecksum(whole, crc32(first), second.length), crc32(second));
     }),
   );
 });
@@ -54,7 +54,7 @@ test('pieces of any length are joined', () => {
   const first = crc32(new TextEncoder().encode('a head'));
   for (const bytes of [0, 1, 65_537, 8 * 1024 * 1024 + 3]) {
     const zeros = new Uint8Array(bytes);
-    assert.equal(joinChecksums(first, zlib.crc32(zeros), bytes), zlib.crc32(zeros, first));
+    assert.equal(combineChecksums(first, zlib.crc32(zeros), bytes), zlib.crc32(zeros, first));
   }
 });
 
@@ -62,6 +62,6 @@ test('pieces of a frequent length are joined correctly', () => {
   const second = new TextEncoder().encode('the value');
   for (let round = 0; round < 600; round++) {
     const first = Uint8Array.of(round, round >>> 8, 7 * round);
-    assert.equal(joinChecksums(crc32(first), crc32(second), second.length), crc32(second, crc32(first)));
+    assert.equal(combineChecksums(crc32(first), crc32(second), second.length), crc32(second, crc32(first)));
   }
 });

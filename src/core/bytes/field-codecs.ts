@@ -12,15 +12,15 @@ export interface Field<Value> {
   readonly read: (reader: FieldReader) => Value;
 }
 
-export type FieldsOf<Value> = { readonly [Name in keyof Value]-?: Field<Value[Name]> };
+export type StructFields<Value> = { readonly [Name in keyof Value]-?: Field<Value[Name]> };
 
-export function lengthOf<Value>({ bytes }: Field<Value>, value: Value): number {
+export function encodedLength<Value>({ bytes }: Field<Value>, value: Value): number {
   return typeof bytes === 'number' ? bytes : bytes(value);
 }
 
 /** Encodes a value into a new array. */
-export function encoded<Value>(field: Field<Value>, value: Value): Uint8Array {
-  const writer = new FieldWriter(new Uint8Array(lengthOf(field, value)));
+export function encodeField<Value>(field: Field<Value>, value: Value): Uint8Array {
+  const writer = new FieldWriter(new Uint8Array(encodedLength(field, value)));
   field.write(writer, value);
   return writer.frame;
 }
@@ -77,48 +77,48 @@ export function oneOf<Name>(names: readonly Name[]): Field<Name> {
     read: (reader) => {
       const index = reader.uint8();
       const name = names[index];
-      if (name === undefined) throw reader.fault(`has the unknown enum value ${index}`);
+      if (name === undefined) throw reader.error(`has the unknown enum value ${index}`);
       return name;
     },
   };
 }
 
 /** A struct: several fields, encoded one after another. */
-export function group<Value extends object>(fields: FieldsOf<Value>): Field<Value> {
-  const parts = Object.entries(fields) as [keyof Value, Field<unknown>][];
-  const lengths = parts.map(([, { bytes }]) => bytes);
+export function struct<Value extends object>(fields: StructFields<Value>): Field<Value> {
+  const entries = Object.entries(fields) as [keyof Value, Field<unknown>][];
+  const lengths = entries.map(([, { bytes }]) => bytes);
   const isFixed = lengths.every((bytes) => typeof bytes === 'number');
   return {
     bytes: isFixed
       ? lengths.reduce((total, bytes) => total + bytes, 0)
-      : (value) => parts.reduce((total, [name, field]) => total + lengthOf(field, value[name]), 0),
+      : (value) => entries.reduce((total, [name, field]) => total + encodedLength(field, value[name]), 0),
     write: (writer, value) => {
-      for (const [name, field] of parts) field.write(writer, value[name]);
+      for (const [name, field] of entries) field.write(writer, value[name]);
     },
     read: (reader) => {
       const value: Partial<Record<keyof Value, unknown>> = {};
-      for (const [name, field] of parts) value[name] = field.read(reader);
+      for (const [name, field] of entries) value[name] = field.read(reader);
       return value as Value;
     },
   };
 }
 
 /** A list that extends to the end of the input. For fixed-size items, the count is validated before any item is read. */
-export function items<Item>(
+export function listOf<Item>(
   item: Field<Item>,
   max: number,
   check: (list: readonly Item[]) => void = () => undefined,
 ): Field<readonly Item[]> {
   return {
-    bytes: (list) => list.reduce((total, each) => total + lengthOf(item, each), 0),
+    bytes: (list) => list.reduce((total, each) => total + encodedLength(item, each), 0),
     write: (writer, list) => {
       for (const each of list) item.write(writer, each);
     },
     read: (reader) => {
       const list: Item[] = [];
       if (typeof item.bytes === 'number') reader.count(item.bytes, max);
-      while (reader.restBytes > 0) {
-        if (list.length >= max) throw reader.fault(`has more than ${max} items`);
+      while (reader.remainingBytes > 0) {
+        if (list.length >= max) throw reader.error(`has more than ${max} items`);
         list.push(item.read(reader));
       }
       check(list);

@@ -11,24 +11,24 @@ import {
   writeUint48,
   type ByteRange,
 } from './bytes.ts';
-import type { SharedTexts } from '../record/shared-text.ts';
+import type { StringInterner } from '../record/string-interner.ts';
 
-/** Creates the error to throw for malformed input. `fault` describes the problem. */
-export type InvalidBytes = (fault: string, bytes: Uint8Array) => Error;
+/** Creates the error to throw for malformed input. `problem` describes the problem. */
+export type ErrorFactory = (problem: string, bytes: Uint8Array) => Error;
 
 /** Reads fields in order, and throws if the input is truncated. */
 export class FieldReader {
   readonly #bytes: Uint8Array;
-  readonly #invalid: InvalidBytes;
+  readonly #createError: ErrorFactory;
   #offset: number;
 
-  constructor(bytes: Uint8Array, offset: number, invalid: InvalidBytes) {
+  constructor(bytes: Uint8Array, offset: number, createError: ErrorFactory) {
     this.#bytes = bytes;
     this.#offset = offset;
-    this.#invalid = invalid;
+    this.#createError = createError;
   }
 
-  get restBytes(): number {
+  get remainingBytes(): number {
     return this.#bytes.length - this.#offset;
   }
 
@@ -77,10 +77,10 @@ export class FieldReader {
     return text;
   }
 
-  /** Reads a string that recurs in many records or messages, and interns it in `texts`. */
-  text(texts: SharedTexts, length: number): string {
-    const text = texts.read(this.#bytes, this.skip(length), length);
-    if (text === undefined) throw this.fault('has a string with invalid characters');
+  /** Reads a string that recurs in many records or messages, and interns it in `interner`. */
+  text(interner: StringInterner, length: number): string {
+    const text = interner.read(this.#bytes, this.skip(length), length);
+    if (text === undefined) throw this.error('has a string with invalid characters');
     return text;
   }
 
@@ -88,10 +88,10 @@ export class FieldReader {
    * Returns the number of fixed-size items in the remaining bytes. Throws if there are more than `max`, or if the last item is truncated.
    */
   count(itemBytes: number, max: number): number {
-    const count = this.restBytes / itemBytes;
-    if (!Number.isInteger(count)) throw this.fault('ends in the middle of an item');
+    const count = this.remainingBytes / itemBytes;
+    if (!Number.isInteger(count)) throw this.error('ends in the middle of an item');
     if (count > max) {
-      throw this.fault(`has ${count} items; at most ${max} are allowed`);
+      throw this.error(`has ${count} items; at most ${max} are allowed`);
     }
     return count;
   }
@@ -99,13 +99,13 @@ export class FieldReader {
   /** Skips `length` bytes, and returns the offset at which they start. */
   skip(length: number): number {
     const start = this.#offset;
-    if (this.#bytes.length < start + length) throw this.fault(`ends after ${this.#bytes.length} bytes`);
+    if (this.#bytes.length < start + length) throw this.error(`ends after ${this.#bytes.length} bytes`);
     this.#offset += length;
     return start;
   }
 
-  fault(what: string): Error {
-    return this.#invalid(what, this.#bytes);
+  error(problem: string): Error {
+    return this.#createError(problem, this.#bytes);
   }
 }
 
@@ -120,29 +120,29 @@ export class FieldWriter {
   }
 
   uint8(value: number): this {
-    this.frame[this.#take(1)] = value;
+    this.frame[this.#advance(1)] = value;
     return this;
   }
 
   uint16(value: number): this {
-    writeUint16(this.frame, this.#take(2), value);
+    writeUint16(this.frame, this.#advance(2), value);
     return this;
   }
 
   uint32(value: number): this {
-    writeUint32(this.frame, this.#take(4), value);
+    writeUint32(this.frame, this.#advance(4), value);
     return this;
   }
 
   uint48(value: number): this {
-    writeUint48(this.frame, this.#take(6), value);
+    writeUint48(this.frame, this.#advance(6), value);
     return this;
   }
 
   /** Writes 32-bit integers, signed or unsigned. */
   words(words: readonly number[]): this {
     const { frame } = this;
-    let offset = this.#take(4 * words.length);
+    let offset = this.#advance(4 * words.length);
     for (const word of words) {
       writeUint32(frame, offset, word);
       offset += 4;
@@ -151,23 +151,23 @@ export class FieldWriter {
   }
 
   bytes(bytes: Uint8Array): this {
-    this.frame.set(bytes, this.#take(bytes.length));
+    this.frame.set(bytes, this.#advance(bytes.length));
     return this;
   }
 
   range(range: ByteRange): this {
-    copyRange(range, this.frame, this.#take(range.end - range.start));
+    copyRange(range, this.frame, this.#advance(range.end - range.start));
     return this;
   }
 
   /** Writes an ASCII string, without a length prefix. */
   ascii(text: string): this {
-    const start = this.#take(text.length);
+    const start = this.#advance(text.length);
     for (let index = 0; index < text.length; index++) this.frame[start + index] = text.charCodeAt(index);
     return this;
   }
 
-  #take(length: number): number {
+  #advance(length: number): number {
     const start = this.#offset;
     this.#offset += length;
     return start;

@@ -12,7 +12,7 @@
  */
 
 import { hlcCounterMax } from '../clock/hybrid-logical-clock.ts';
-import { reservedBallotAgainst } from '../record/reserved-ballots.ts';
+import { findConflictingReservation } from '../record/reserved-ballots.ts';
 import { compareDots, type Dot } from '../record/dot.ts';
 import { isAtOrBeforeBase, type Ancestor } from '../record/history.ts';
 
@@ -217,7 +217,7 @@ function mayBePurged({ stored, floorMs, cutoffMs }: AcceptorState, { wallMs }: A
 
 /** compat(level 3): a consensus version reserves the next ballots for its proposer (reserved-ballots.ts). */
 function findReservedBallot(stored: StoredVersion | undefined, dot: Dot): Dot | undefined {
-  return stored?.isConsensus === true ? reservedBallotAgainst(dot, stored.dot) : undefined;
+  return stored?.isConsensus === true ? findConflictingReservation(dot, stored.dot) : undefined;
 }
 
 /** Whether the promise exists only to trigger the recovery of an intent (see `dotAfter`). No proposer relies on such a promise. */

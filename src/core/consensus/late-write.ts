@@ -9,7 +9,7 @@
 
 import { compareTimes } from '../clock/hybrid-logical-clock.ts';
 import type { Dot } from '../record/dot.ts';
-import { writtenTime } from '../record/former-dot.ts';
+import { originalWriteTime } from '../record/imported-dot.ts';
 import {
   toAncestor,
   ancestorsMax,
@@ -49,7 +49,7 @@ export function adoptLateWrite(
   const { dot } = lateWrite;
   if (dot.wallMs <= floorMs || (base === undefined && dot.wallMs <= cutoffMs)) return undefined;
   const { ancestors, isComplete, lastTransaction } = nextHistory(base);
-  const written = writtenTime(dot);
+  const written = originalWriteTime(dot);
   if (base === undefined || compareTimes(written, lastWriteTime(base)) > 0) {
     const earlier = ancestors.filter((ancestor) => compareTimes(ancestor, dot) < 0);
     return { dot, history: { ancestors: earlier, isComplete, isRewrite: false, written, lastTransaction } };

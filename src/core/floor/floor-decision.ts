@@ -8,7 +8,7 @@
  */
 
 import type { NodeId } from '../config.ts';
-import { durationText } from '../text/format-duration.ts';
+import { formatRoughDuration } from '../text/format-duration.ts';
 import { equalHashes, type RangeHash } from '../merkle/range-hash.ts';
 
 /** A member's reply. `closedTimestampMs` is undefined if the member did not reply. */
@@ -37,7 +37,8 @@ export function computeFloorTarget(replies: readonly MemberReply[]): FloorTarget
   let limitedBy = '';
   for (const reply of replies) {
     if (reply.closedTimestampMs === undefined) {
-      const silence = reply.silentMs === undefined ? 'not heard yet' : `down ${durationText(reply.silentMs)}`;
+      const silence =
+        reply.silentMs === undefined ? 'not heard yet' : `down ${formatRoughDuration(reply.silentMs)}`;
       return { kind: 'blocked', reason: `blocked by ${reply.node}: ${silence}` };
     }
     if (reply.closedTimestampMs < floorMs) {

@@ -8,13 +8,13 @@
  * Expiry times are compared with the floor, not with a wall clock, so all replicas drop the same versions.
  */
 
-import type { VersionDigest } from '../record/record.ts';
+import type { VersionFingerprint } from '../record/record.ts';
 
 /** The initial floor: all versions lie above it. */
 export const noFloorMs = 0;
 
 /** Whether a version's timestamp is at or below the floor. */
-export function isBelowFloor(version: Pick<VersionDigest, 'dot'>, floorMs: number): boolean {
+export function isBelowFloor(version: Pick<VersionFingerprint, 'dot'>, floorMs: number): boolean {
   return version.dot.wallMs <= floorMs;
 }
 
@@ -23,7 +23,7 @@ export function isBelowFloor(version: Pick<VersionDigest, 'dot'>, floorMs: numbe
  * have an expiry time at or below the floor.
  */
 export function isCollectable(
-  version: Pick<VersionDigest, 'dot' | 'tombstone' | 'expiresAtMs'>,
+  version: Pick<VersionFingerprint, 'dot' | 'tombstone' | 'expiresAtMs'>,
   floorMs: number,
 ): boolean {
   const isExpired = version.expiresAtMs !== 0 && version.expiresAtMs <= floorMs;

@@ -11,7 +11,7 @@
  */
 
 import type { KeyFilter } from '../keys/key-branch.ts';
-import { beginsWith, keyBytes, type KeyBytes } from '../record/key-bytes.ts';
+import { startsWith, keyBytes, type KeyBytes } from '../record/key-bytes.ts';
 import { isLedgerKey } from '../transactions/ledger.ts';
 import type { Partitioner } from '../ring/partitioner.ts';
 
@@ -93,7 +93,7 @@ export class NamedGroups {
     if (this.#prefixGroups.length === 0 || isLedgerKey(key)) return undefined;
     const skippedBytes = databasePrefixLength(key);
     for (const { prefix, record } of this.#prefixGroups)
-      if (beginsWith(key, prefix, skippedBytes)) return record;
+      if (startsWith(key, prefix, skippedBytes)) return record;
     return undefined;
   }
 }

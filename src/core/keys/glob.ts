@@ -43,26 +43,26 @@ export function matchesGlob(pattern: Uint8Array, key: Uint8Array): boolean {
 }
 
 /** The literal prefix that every match of a pattern has. */
-export function literalStartOf(pattern: Uint8Array): Uint8Array {
-  const start: number[] = [];
+export function literalPrefix(pattern: Uint8Array): Uint8Array {
+  const prefix: number[] = [];
   for (let at = 0; at < pattern.length; at++) {
     const byte = pattern[at] ?? 0;
     if (byte === star || byte === question || byte === bracket) break;
     // A trailing backslash is a literal.
     if (byte === backslash && at + 1 < pattern.length) at++;
-    start.push(pattern[at] ?? 0);
+    prefix.push(pattern[at] ?? 0);
   }
-  return Uint8Array.from(start);
+  return Uint8Array.from(prefix);
 }
 
 /** Matches one byte against the pattern element at `at`. Returns the position after that element, or -1 on a mismatch. */
 function matchOne(pattern: Uint8Array, at: number, byte: number): number {
-  const wanted = pattern[at];
-  if (wanted === undefined) return -1;
-  if (wanted === question) return at + 1;
-  if (wanted === bracket) return matchClass(pattern, at + 1, byte);
-  if (wanted === backslash && at + 1 < pattern.length) return pattern[at + 1] === byte ? at + 2 : -1;
-  return wanted === byte ? at + 1 : -1;
+  const expected = pattern[at];
+  if (expected === undefined) return -1;
+  if (expected === question) return at + 1;
+  if (expected === bracket) return matchClass(pattern, at + 1, byte);
+  if (expected === backslash && at + 1 < pattern.length) return pattern[at + 1] === byte ? at + 2 : -1;
+  return expected === byte ? at + 1 : -1;
 }
 
 /** Matches one byte against a character class. An unclosed class extends to the end of the pattern, as in Redis. */

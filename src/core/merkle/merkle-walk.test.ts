@@ -82,7 +82,7 @@ function pull(own: Owner, theirs: Owner, options: { page?: number; upToMs?: numb
         const { sparse } = question;
         const held = sparse ? own.with(items.map(({ token }) => token)) : own.list(before);
         travelled.ownListed += held.length;
-        walk.onVersions({ own: held, theirs: items, rest: from, sparse });
+        walk.onVersions({ local: held, remote: items, rest: from, sparse });
         break;
       }
       case 'range': {
@@ -259,8 +259,8 @@ const at = (wallMs: number, checksum = 0, low = 1): HashedVersion => ({
 });
 
 test('only provably older versions of the peer are not fetched', () => {
-  const fetched = (own: HashedVersion[], theirs: HashedVersion[]): number =>
-    tokensToFetch({ own, theirs, upToMs: everything }).length;
+  const fetched = (local: HashedVersion[], remote: HashedVersion[]): number =>
+    tokensToFetch({ local, remote, upToMs: everything }).length;
   assert.equal(fetched([at(2)], [at(1)]), 0);
   assert.equal(fetched([at(2)], [at(2)]), 0);
   // An older record may have siblings that are missing here.

@@ -101,8 +101,8 @@ export class MerkleWalk {
 
   /** Handles the version lists of both replicas. `rest` holds the ranges that the reply did not cover; they are requested again. */
   onVersions(lists: {
-    readonly own: readonly HashedVersion[];
-    readonly theirs: readonly HashedVersion[];
+    readonly local: readonly HashedVersion[];
+    readonly remote: readonly HashedVersion[];
     readonly rest: readonly TokenRange[];
     readonly sparse: boolean;
   }): void {

@@ -5,7 +5,7 @@ import fc from 'fast-check';
 
 import { crc32 } from '../bytes/crc32.ts';
 import { copyHistoryAfter } from './copied-history.ts';
-import { hideFields } from './hidden-fields.ts';
+import { encodeLegacyFields } from './legacy-fields.ts';
 import { ancestorsMax, nextHistory, extendedAncestorsMax, type History } from './history.ts';
 import { encodeRecord, type StoredRecord } from './record.ts';
 import { murmur3 } from '../ring/partitioner.ts';
@@ -42,7 +42,7 @@ test('a copied history is encoded exactly like a decoded one', () => {
       }
       const history = nextHistory(base, kind === 'rewrite', limit);
       const tagged = { ...history, lastTransaction: dot };
-      const hidden = hideFields(tagged, ancestorsMax);
+      const hidden = encodeLegacyFields(tagged, ancestorsMax);
       base = encode({ update: history, rewrite: history, plain: undefined, tagged, hidden }[kind]);
     }
   });

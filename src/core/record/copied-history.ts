@@ -4,9 +4,9 @@
  */
 
 import { readUint16, readUint48 } from '../bytes/bytes.ts';
-import { attemptMsMax } from './hidden-fields.ts';
+import { realAncestorMsMax } from './legacy-fields.ts';
 import { toAncestor, ancestorsMax, isRecent, type History, type Proposal } from './history.ts';
-import { ancestorBytes, repeatsFlag, versionField, wholeFlag, type StoredRecord } from './record.ts';
+import { ancestorBytes, rewriteFlag, versionField, completeFlag, type StoredRecord } from './record.ts';
 
 /**
  * Returns the history of a successor that changes the value. It can only be passed to `encodeRecord`. Returns undefined if `base` has no
@@ -16,11 +16,11 @@ export function copyHistoryAfter(base: StoredRecord, limit: number | Proposal): 
   const { source, versionStart, baseStart: start } = base;
   const flags = source[versionStart + versionField.flags] ?? 0;
   const count = source[versionStart + versionField.ancestors] ?? 0;
-  if (count === 0 || (flags & repeatsFlag) !== 0) return undefined;
+  if (count === 0 || (flags & rewriteFlag) !== 0) return undefined;
   if (readUint16(source, versionStart + versionField.taggedLength) !== 0) return undefined;
   for (let at = 0; at < count; at++) {
     const wallMs = readUint48(source, start + at * ancestorBytes);
-    if (wallMs > attemptMsMax) return undefined;
+    if (wallMs > realAncestorMsMax) return undefined;
     // This ancestor is the last one in a short history of the successor.
     if (at === ancestorsMax - 2 && typeof limit !== 'number' && isRecent(wallMs, limit)) return undefined;
   }
@@ -28,7 +28,7 @@ export function copyHistoryAfter(base: StoredRecord, limit: number | Proposal): 
   return {
     ancestors: [toAncestor(base)],
     encodedAncestors: { source, start, end: start + Math.min(count, countMax - 1) * ancestorBytes },
-    isComplete: (flags & wholeFlag) !== 0 && count < countMax,
+    isComplete: (flags & completeFlag) !== 0 && count < countMax,
     isRewrite: false,
   };
 }

@@ -11,8 +11,8 @@ import {
   encodeSiblingRecord,
   readSiblings,
 } from '../siblings/sibling-record.ts';
-import { stubOf } from './expired-stub.ts';
-import { hideFields } from './hidden-fields.ts';
+import { createStub } from './expired-stub.ts';
+import { encodeLegacyFields } from './legacy-fields.ts';
 import { compareVersions } from './merge.ts';
 import { decodeRecord, encodeRecord, readsAsDeleted, recordChecksum, verifyRecord } from './record.ts';
 import { murmur3 } from '../ring/partitioner.ts';
@@ -45,7 +45,7 @@ const expiring = fc
     history: fc.oneof(
       fc.constant(undefined),
       history,
-      history.map((each) => hideFields(each, 8)),
+      history.map((each) => encodeLegacyFields(each, 8)),
     ),
   })
   .map((fields) => encodeRecord({ ...fields, dot }, crc32, murmur3));
@@ -54,20 +54,23 @@ test('a stub is the same version without its value, and passes verification', ()
   const defined = (fields: object | undefined): unknown => JSON.parse(JSON.stringify(fields ?? null));
   fc.assert(
     fc.property(expiring, (whole) => {
-      const stub = decodeRecord(stubOf(whole, crc32)?.bytes ?? assert.fail('no stub'), murmur3);
+      const stub = decodeRecord(createStub(whole, crc32)?.bytes ?? assert.fail('no stub'), murmur3);
       assert.ok(verifyRecord(stub, crc32));
       assert.equal(recordChecksum(stub, crc32), crc32(stub.bytes));
       assert.equal(compareVersions(stub.version, whole.version), 0);
-      assert.deepEqual([stub.key, stub.agreed, stub.version.value.length], [whole.key, whole.agreed, 0]);
+      assert.deepEqual(
+        [stub.key, stub.isConsensus, stub.version.value.length],
+        [whole.key, whole.isConsensus, 0],
+      );
       assert.deepEqual(defined(stub.history), defined(whole.history));
-      assert.deepEqual([whole.isStub, stub.isStub, stubOf(stub, crc32)], [false, true, undefined]);
+      assert.deepEqual([whole.isStub, stub.isStub, createStub(stub, crc32)], [false, true, undefined]);
     }),
   );
 });
 
 test('a stub reads as absent even on a clock that has not reached its expiry', () => {
   const whole = encodeRecord({ key, dot, value, expiresAtMs: 9_000 }, crc32, murmur3);
-  const stub = stubOf(whole, crc32) ?? assert.fail('no stub');
+  const stub = createStub(whole, crc32) ?? assert.fail('no stub');
   assert.deepEqual(
     [whole, stub, stub.version].map((each) => readsAsDeleted(each, 0)),
     [false, true, true],
@@ -81,7 +84,7 @@ test('a corrupt record, a B+tree and a tiny value get no stub', () => {
   const root = { history: { ancestors: [], isComplete: true, isRewrite: false }, isTree: true };
   const tree = encodeRecord({ key, dot, value, expiresAtMs: 9_000, ...root }, crc32, murmur3);
   const tiny = encodeRecord({ key, dot, value: Uint8Array.of(1), expiresAtMs: 9_000 }, crc32, murmur3);
-  for (const record of [corrupt, tree, tiny]) assert.equal(stubOf(record, crc32), undefined);
+  for (const record of [corrupt, tree, tiny]) assert.equal(createStub(record, crc32), undefined);
 });
 
 test('the stub of a key with siblings still supersedes the siblings that its value had replaced', () => {
@@ -98,7 +101,7 @@ test('the stub of a key with siblings still supersedes the siblings that its val
   const replaced = joined(older, 0);
   const { causalContext } = readSiblings(joinRecords(replaced, joined(dot, 9_000), crc32));
   const state = { siblings: readSiblings(joined(dot, 9_000)).siblings, causalContext };
-  const stub = stubOf(
+  const stub = createStub(
     encodeSiblingRecord({ key: key, token: murmurHash(key) }, state, { ...dot, actor: joinedActor }, crc32),
     crc32,
   );

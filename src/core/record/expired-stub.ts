@@ -17,9 +17,9 @@ import type { Checksum } from '../bytes/crc32.ts';
 import { assert } from '../errors.ts';
 import { encodeSiblings, siblingsContentType } from '../siblings/sibling-codec.ts';
 import { hasSiblings, joinedActor, readSiblings } from '../siblings/sibling-record.ts';
-import { valueBytesOf } from './record-value.ts';
+import { valueByteLength } from './record-value.ts';
 import { decodeRecord, encodeRecord, verifyRecord, versionField, type StoredRecord } from './record.ts';
-import { stubTag, taggedHeadBytes } from './tagged-fields.ts';
+import { stubTag, taggedHeaderBytes } from './tagged-fields.ts';
 
 const fillerBytes = 4;
 /** The polynomial of CRC-32, in reflected form. */
@@ -34,7 +34,7 @@ export function isExpiredBy({ expiresAtMs }: { readonly expiresAtMs: number }, h
  * Returns the stub of an expired version. Returns undefined if the stub would not be smaller, if the record is corrupt, or if the value is
  * a B+tree, whose pages only a Paxos round can release (replica/pages/page-sweep.ts).
  */
-export function stubOf(record: StoredRecord, checksum: Checksum): StoredRecord | undefined {
+export function createStub(record: StoredRecord, checksum: Checksum): StoredRecord | undefined {
   assert(record.expiresAtMs !== 0, 'only a version that expires can become a stub');
   if (record.tombstone || record.isTree || record.isStub) return undefined;
   const isSiblingRecord = hasSiblings(record);
@@ -49,40 +49,40 @@ export function stubOf(record: StoredRecord, checksum: Checksum): StoredRecord |
         value: encodeSiblings({ siblings: [], causalContext: readSiblings(record).causalContext }),
       }
     : {};
-  const bare = encodeRecord(
+  const stripped = encodeRecord(
     { key, dot: version.dot, history, expiresAtMs, ...context },
     checksum,
     record.token,
   );
-  if (bare.length + taggedHeadBytes + fillerBytes >= record.length) return undefined;
-  const stub = withChecksum(bare, record.checksum, checksum);
+  if (stripped.length + taggedHeaderBytes + fillerBytes >= record.length) return undefined;
+  const stub = forceChecksum(stripped, record.checksum, checksum);
   assert(verifyRecord(stub, checksum), 'expected a stub to match the checksum of its version');
   return stub;
 }
 
-/** Adds the stub field to a record, and fills it so that the version's checksum becomes `wanted`. */
-function withChecksum(bare: StoredRecord, wanted: number, checksum: Checksum): StoredRecord {
-  const versionAt = bare.versionStart - bare.start;
-  const fieldAt = bare.length - valueBytesOf(bare);
-  const fillerAt = fieldAt + taggedHeadBytes;
-  const addedBytes = taggedHeadBytes + fillerBytes;
-  const bytes = new Uint8Array(bare.length + addedBytes);
-  bytes.set(bare.bytes.subarray(0, fieldAt));
-  bytes.set(bare.version.value, fieldAt + addedBytes);
+/** Adds the stub field to a record, and fills it so that the version's checksum becomes `target`. */
+function forceChecksum(stripped: StoredRecord, target: number, checksum: Checksum): StoredRecord {
+  const versionAt = stripped.versionStart - stripped.start;
+  const fieldAt = stripped.length - valueByteLength(stripped);
+  const fillerAt = fieldAt + taggedHeaderBytes;
+  const addedBytes = taggedHeaderBytes + fillerBytes;
+  const bytes = new Uint8Array(stripped.length + addedBytes);
+  bytes.set(stripped.bytes.subarray(0, fieldAt));
+  bytes.set(stripped.version.value, fieldAt + addedBytes);
   bytes[fieldAt] = stubTag;
   writeUint16(bytes, fieldAt + 1, fillerBytes);
   writeUint32(bytes, 0, bytes.length);
   const taggedLengthAt = versionAt + versionField.taggedLength;
   writeUint16(bytes, taggedLengthAt, readUint16(bytes, taggedLengthAt) + addedBytes);
-  writeUint32(bytes, versionAt, wanted);
-  const before = checksum(bytes, checksum(bare.key), versionAt + versionField.valueLength, fillerAt);
-  const filler = crcBefore(bytes.subarray(fillerAt), wanted) ^ before;
+  writeUint32(bytes, versionAt, target);
+  const prefixCrc = checksum(bytes, checksum(stripped.key), versionAt + versionField.valueLength, fillerAt);
+  const filler = reverseCrc(bytes.subarray(fillerAt), target) ^ prefixCrc;
   new DataView(bytes.buffer).setInt32(fillerAt, filler, true);
-  return decodeRecord(bytes, bare.token);
+  return decodeRecord(bytes, stripped.token);
 }
 
 /** Runs CRC-32 backwards: returns the checksum that, continued over `bytes`, results in `after` (Stigge et al., "Reversing CRC", 2006). */
-function crcBefore(bytes: Uint8Array, after: number): number {
+function reverseCrc(bytes: Uint8Array, after: number): number {
   let register = ~after;
   for (const byte of bytes.toReversed()) {
     for (let bit = 0; bit < 8; bit++)

@@ -22,11 +22,11 @@ test('two fingerprints are equal exactly when their times and checksums are, and
       const other = isSame ? one : another;
       left.addVersion(one, one.checksum);
       right.addVersion(other, other.checksum);
-      assert.deepEqual(left.timeOf(0), { wallMs: one.wallMs, counter: one.counter });
+      assert.deepEqual(left.timeAt(0), { wallMs: one.wallMs, counter: one.counter });
       const { wallMs, counter, checksum } = one;
       const areEqual = other.wallMs === wallMs && other.counter === counter && other.checksum === checksum;
-      assert.equal(left.isSame(0, right), areEqual);
-      assert.ok(left.isSure(0));
+      assert.equal(left.equalsAt(0, right), areEqual);
+      assert.ok(left.isAuthoritative(0));
     }),
   );
 });
@@ -34,11 +34,11 @@ test('two fingerprints are equal exactly when their times and checksums are, and
 test('the newest time in a list is the time of the version that was written last', () => {
   fc.assert(
     fc.property(fc.array(fc.option(versions), { minLength: 1, maxLength: 6 }), (held) => {
-      const fingerprints = Fingerprints.of(held.length);
+      const fingerprints = Fingerprints.withCapacity(held.length);
       let newest = zeroTime;
       for (const version of held) {
         if (version === null) {
-          fingerprints.addNothing();
+          fingerprints.addAbsent();
           continue;
         }
         fingerprints.addVersion(version, version.checksum);
@@ -52,20 +52,20 @@ test('the newest time in a list is the time of the version that was written last
 
 test('a replica without the key matches only other replicas without it, and reports if it is unsure', () => {
   const held = new Fingerprints();
-  held.addNothing();
-  held.addUnsure();
+  held.addAbsent();
+  held.addUnknown();
   held.addVersion({ wallMs: 1, counter: 0 }, 0);
   // No version has this time, so it counts as unsure.
   held.addVersion({ wallMs: 0, counter: 0 }, 0);
   assert.equal(held.count, 4);
   assert.deepEqual(
-    [0, 1, 2, 3].map((index) => held.isSure(index)),
+    [0, 1, 2, 3].map((index) => held.isAuthoritative(index)),
     [true, false, true, false],
   );
   const nothing = new Fingerprints();
-  for (let index = 0; index < 4; index++) nothing.addNothing();
+  for (let index = 0; index < 4; index++) nothing.addAbsent();
   assert.deepEqual(
-    [0, 1, 2, 3].map((index) => held.isSame(index, nothing)),
+    [0, 1, 2, 3].map((index) => held.equalsAt(index, nothing)),
     [true, false, false, false],
   );
 });

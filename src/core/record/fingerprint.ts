@@ -7,7 +7,7 @@
  *   0 wall ms >>> 16   1 (wall ms & 0xffff) << 16 | counter   2 checksum
  *
  * Anti-entropy distinguishes versions by the same words (range-hash.ts). The checksum covers the key, actor, expiry and flags. No version
- * has timestamp 0, so that timestamp marks a missing version. The last word is then `nothing` (the key is absent) or `unsure` (the replica
+ * has timestamp 0, so that timestamp marks a missing version. The last word is then `absentMarker` (the key is absent) or `unknownMarker` (the replica
  * cannot tell).
  *
  * Words are signed, here and in token lists, because V8 would allocate numbers of 2^31 or more on the heap.
@@ -22,15 +22,15 @@ export const fingerprintWords = 3;
 export const tokenWords = 2;
 
 /** The values of the last word when the timestamp is 0. */
-const nothing = 0;
-const unsure = 1;
+const absentMarker = 0;
+const unknownMarker = 1;
 
 export function pushToken(tokens: number[], { high, low }: Token): void {
   tokens.push(high | 0, low | 0);
 }
 
 /** Packs the tokens of many keys into one array, with two words per token. */
-export function tokenList(keys: readonly { readonly token: Token }[]): number[] {
+export function packTokens(keys: readonly { readonly token: Token }[]): number[] {
   const tokens = new Array<number>(tokenWords * keys.length);
   let at = 0;
   for (const { token } of keys) {
@@ -52,7 +52,7 @@ export class Fingerprints {
   }
 
   /** Preallocates a list of `count` fingerprints. The caller must then add exactly that many. */
-  static of(count: number): Fingerprints {
+  static withCapacity(count: number): Fingerprints {
     const fingerprints = new Fingerprints(new Array<number>(fingerprintWords * count));
     fingerprints.#end = 0;
     return fingerprints;
@@ -63,49 +63,53 @@ export class Fingerprints {
   }
 
   addVersion({ wallMs, counter }: HlcTime, checksum: number): void {
-    if (wallMs === 0) this.addUnsure();
+    if (wallMs === 0) this.addUnknown();
     else this.#add((wallMs / 0x1_0000) | 0, ((wallMs & 0xffff) << 16) | counter, checksum | 0);
   }
 
   /** Adds a version's fingerprint directly from its index slot. `from` is the offset of the slot's timestamp. */
   addWords(slots: Uint32Array, from: number): void {
     const [high, low] = [slots[from] ?? outOfRange(), slots[from + 1] ?? outOfRange()];
-    if (high === 0 && low < 0x1_0000) this.addUnsure();
+    if (high === 0 && low < 0x1_0000) this.addUnknown();
     else this.#add(high | 0, low | 0, (slots[from + 2] ?? outOfRange()) | 0);
   }
 
-  addNothing(): void {
-    this.#add(0, 0, nothing);
+  addAbsent(): void {
+    this.#add(0, 0, absentMarker);
   }
 
   /**
-   * Adds an `unsure` fingerprint, which makes the coordinator read by key. It is used if the replica may have lost writes, or if several
+   * Adds an `unknownMarker` fingerprint, which makes the coordinator read by key. It is used if the replica may have lost writes, or if several
    * keys share the token.
    */
-  addUnsure(): void {
-    this.#add(0, 0, unsure);
+  addUnknown(): void {
+    this.#add(0, 0, unknownMarker);
   }
 
   /** Appends a copy of the fingerprint at `index` in another list. */
-  addSame({ words }: Fingerprints, index: number): void {
+  addCopy({ words }: Fingerprints, index: number): void {
     const at = index * fingerprintWords;
     this.#add(words[at] ?? 0, words[at + 1] ?? 0, words[at + 2] ?? 0);
   }
 
-  isSure(index: number): boolean {
+  isAuthoritative(index: number): boolean {
     const at = index * fingerprintWords;
-    return this.words[at + 2] !== unsure || this.words[at + 1] !== 0 || this.words[at] !== 0;
+    return this.words[at + 2] !== unknownMarker || this.words[at + 1] !== 0 || this.words[at] !== 0;
   }
 
   /** Whether both replicas hold the same version, or both hold none. */
-  isSame(index: number, other: Fingerprints): boolean {
+  equalsAt(index: number, other: Fingerprints): boolean {
     const at = index * fingerprintWords;
-    const [words, others] = [this.words, other.words];
-    return words[at] === others[at] && words[at + 1] === others[at + 1] && words[at + 2] === others[at + 2];
+    const [words, otherWords] = [this.words, other.words];
+    return (
+      words[at] === otherWords[at] &&
+      words[at + 1] === otherWords[at + 1] &&
+      words[at + 2] === otherWords[at + 2]
+    );
   }
 
   /** The timestamp of the version at `index`; 0 if there is no version. */
-  timeOf(index: number): HlcTime {
+  timeAt(index: number): HlcTime {
     const at = index * fingerprintWords;
     const low = this.words[at + 1] ?? 0;
     const wallMs = ((this.words[at] ?? 0) >>> 0) * 0x1_0000 + (low >>> 16);
@@ -126,7 +130,7 @@ export class Fingerprints {
       newestHigh = high;
       newestLow = low;
     }
-    return this.timeOf(newest / fingerprintWords);
+    return this.timeAt(newest / fingerprintWords);
   }
 
   #add(high: number, low: number, checksum: number): void {

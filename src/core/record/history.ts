@@ -13,7 +13,7 @@ import type { ByteRange } from '../bytes/bytes.ts';
 import { crc32 } from '../bytes/crc32.ts';
 import { compareTimes, type HlcTime } from '../clock/hybrid-logical-clock.ts';
 import { compareDots, type Dot } from './dot.ts';
-import { writtenTime } from './former-dot.ts';
+import { originalWriteTime } from './imported-dot.ts';
 import type { TaggedFields } from './tagged-fields.ts';
 
 /** An ancestor's dot. The actor is replaced by its CRC-32 to save space. */
@@ -84,7 +84,7 @@ export function toAncestor({ wallMs, counter, actor }: Dot): Ancestor {
  */
 export function lastWriteTime(version: VersionWithHistory): HlcTime {
   const { history } = version;
-  if (history === undefined) return writtenTime(version);
+  if (history === undefined) return originalWriteTime(version);
   // compat(level 4): at this level a rewrite has no `written` field, so use the timestamp of its first ancestor.
   return history.written ?? (history.isRewrite ? history.ancestors[0] : undefined) ?? version;
 }

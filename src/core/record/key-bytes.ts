@@ -21,7 +21,7 @@ export function keyBytes(key: Uint8Array): KeyBytes {
 }
 
 /** Whether a key begins with a prefix, ignoring the key's first `skippedBytes` bytes. */
-export function beginsWith(key: KeyBytes, prefix: Uint8Array, skippedBytes = 0): boolean {
+export function startsWith(key: KeyBytes, prefix: Uint8Array, skippedBytes = 0): boolean {
   return (
     skippedBytes + prefix.length <= key.keyLength &&
     equalRanges(key.source, key.keyStart + skippedBytes, prefix, 0, prefix.length)
@@ -29,7 +29,7 @@ export function beginsWith(key: KeyBytes, prefix: Uint8Array, skippedBytes = 0):
 }
 
 /** Converts a key to a string with one character per byte. Distinct keys give distinct strings. */
-export function keyText({ source, keyStart, keyLength }: KeyBytes): string {
+export function keyToString({ source, keyStart, keyLength }: KeyBytes): string {
   // Appending single characters would build a rope, which the next `Map` lookup has to flatten.
   let text = '';
   for (let from = 0; from < keyLength; from += charactersPerCall) {
@@ -51,6 +51,6 @@ export function keyOf({ source, keyStart, keyLength }: KeyBytes): Uint8Array {
 }
 
 /** Copies a key for long-term use. `slice` is avoided because it does not copy a `Buffer`. */
-export function copyOf(key: Uint8Array): Uint8Array {
+export function copyKey(key: Uint8Array): Uint8Array {
   return new Uint8Array(key);
 }

@@ -11,10 +11,10 @@
 import { compareBytes } from '../bytes/bytes.ts';
 import { compareDots } from './dot.ts';
 import { assert } from '../errors.ts';
-import type { StoredRecord, VersionDigest } from './record.ts';
+import type { StoredRecord, VersionFingerprint } from './record.ts';
 
 /** Compares two versions by their digests. The greater version wins a merge; equal digests give zero. */
-export function compareVersions(left: VersionDigest, right: VersionDigest): number {
+export function compareVersions(left: VersionFingerprint, right: VersionFingerprint): number {
   return (
     compareDots(left.dot, right.dot) ||
     Number(left.tombstone) - Number(right.tombstone) ||
@@ -30,7 +30,7 @@ export function mergeRecords(left: StoredRecord, right: StoredRecord): StoredRec
   return order >= 0 ? left : right;
 }
 
-/** Whether `incoming` would replace a replica's stored version, `held`. */
-export function supersedes(incoming: VersionDigest, held: VersionDigest | undefined): boolean {
-  return held === undefined || compareVersions(incoming, held) > 0;
+/** Whether `incoming` would replace a replica's stored version, `stored`. */
+export function supersedes(incoming: VersionFingerprint, stored: VersionFingerprint | undefined): boolean {
+  return stored === undefined || compareVersions(incoming, stored) > 0;
 }

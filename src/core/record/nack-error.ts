@@ -12,11 +12,11 @@ export class NackError extends StoreError {
    * through Paxos.
    */
   constructor(code: 'CLAIMED' | 'AGREED', { wallMs, counter, actor }: Dot) {
-    const why =
+    const reason =
       code === 'CLAIMED'
         ? 'preempted by a higher ballot or version of the key'
         : 'the key is under consensus, so the write needs a Paxos round with a higher ballot';
-    super(code, `${why}: ${wallMs}-${counter}-${actor}`, { retryable: true });
+    super(code, `${reason}: ${wallMs}-${counter}-${actor}`, { retryable: true });
     this.name = 'NackError';
     this.dot = { wallMs, counter, actor };
   }

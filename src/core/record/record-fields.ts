@@ -31,19 +31,19 @@ export function checkFields({ key, dot, contentType, expiresAtMs }: VersionField
     throw new StoreError('RECORD_INVALID', `a key must be 1 to 65535 bytes long, not ${key.length}`);
   }
   checkActor(actor);
-  if (!isWithin(wallMs, wallMsMax) || !isWithin(counter, 0xffff)) {
+  if (!isInRange(wallMs, wallMsMax) || !isInRange(counter, 0xffff)) {
     throw new StoreError(
       'RECORD_INVALID',
       `timestamp ${wallMs}-${counter} is out of range: the milliseconds must fit in 48 bits and the counter in 16`,
     );
   }
-  checkExtras(contentType, expiresAtMs);
+  checkOptionalFields(contentType, expiresAtMs);
 }
 
 /** Validates the optional fields that a client may set. */
-export function checkExtras(contentType = '', expiresAtMs = 0): void {
+export function checkOptionalFields(contentType = '', expiresAtMs = 0): void {
   checkContentType(contentType);
-  if (!isWithin(expiresAtMs, wallMsMax)) {
+  if (!isInRange(expiresAtMs, wallMsMax)) {
     throw new StoreError(
       'RECORD_INVALID',
       `expiry time ${expiresAtMs} must be a whole number of milliseconds that fits in 48 bits`,
@@ -51,6 +51,6 @@ export function checkExtras(contentType = '', expiresAtMs = 0): void {
   }
 }
 
-function isWithin(value: number, max: number): boolean {
+function isInRange(value: number, max: number): boolean {
   return Number.isInteger(value) && value >= 0 && value <= max;
 }

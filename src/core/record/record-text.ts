@@ -1,15 +1,15 @@
 /** The two strings in a record: the actor (the writer's id) and the media type of the value. Both are sent in HTTP headers. */
 
 import { StoreError } from '../errors.ts';
-import { SharedTexts } from './shared-text.ts';
+import { StringInterner } from './string-interner.ts';
 
 export const shortTextMax = 255;
 
-type IsAllowed = (code: number) => boolean;
+type CharacterFilter = (code: number) => boolean;
 
 /** Intern tables for actors and content types, shared by all records and digests. */
-export const actorTexts = new SharedTexts(isActorCharacter);
-export const contentTypes = new SharedTexts(isPrintable);
+export const actorInterner = new StringInterner(isActorCharacter);
+export const contentTypeInterner = new StringInterner(isPrintable);
 
 /** Throws `RECORD_INVALID` for an invalid actor. */
 export function checkActor(actor: string): void {
@@ -19,7 +19,7 @@ export function checkActor(actor: string): void {
       `a writer id (actor) must be 1 to ${shortTextMax} bytes long, not ${actor.length}`,
     );
   }
-  if (!isText(actor, isActorCharacter)) throw unprintable();
+  if (!hasOnlyAllowed(actor, isActorCharacter)) throw unprintableError();
 }
 
 /** Throws `RECORD_INVALID` for an invalid content type. */
@@ -30,10 +30,10 @@ export function checkContentType(contentType: string): void {
       `a content type must be at most ${shortTextMax} bytes long, not ${contentType.length}`,
     );
   }
-  if (!isText(contentType, isPrintable)) throw unprintable();
+  if (!hasOnlyAllowed(contentType, isPrintable)) throw unprintableError();
 }
 
-function isText(text: string, isAllowed: IsAllowed): boolean {
+function hasOnlyAllowed(text: string, isAllowed: CharacterFilter): boolean {
   for (let index = 0; index < text.length; index++) if (!isAllowed(text.charCodeAt(index))) return false;
   return true;
 }
@@ -44,13 +44,18 @@ export function writeText(bytes: Uint8Array, offset: number, text: string): void
 }
 
 /** Reads and interns a string. Throws `RECORD_INVALID` if it contains an invalid character. The caller must check the bounds. */
-export function readText(texts: SharedTexts, bytes: Uint8Array, offset: number, length: number): string {
-  const text = texts.read(bytes, offset, length);
-  if (text === undefined) throw unprintable();
+export function readText(
+  interner: StringInterner,
+  bytes: Uint8Array,
+  offset: number,
+  length: number,
+): string {
+  const text = interner.read(bytes, offset, length);
+  if (text === undefined) throw unprintableError();
   return text;
 }
 
-function unprintable(): StoreError {
+function unprintableError(): StoreError {
   return new StoreError(
     'RECORD_INVALID',
     'the content type and writer id (actor) must be printable ASCII, and the writer id must not contain spaces or double quotes',

@@ -4,7 +4,7 @@ import { readUint32 } from '../bytes/bytes.ts';
 import type { StoredRecord } from './record.ts';
 
 /** Length of the value, which is the last field of the record; 0 for a tombstone. */
-export function valueBytesOf({ source, versionStart }: StoredRecord): number {
+export function valueByteLength({ source, versionStart }: StoredRecord): number {
   return readUint32(source, versionStart + 4);
 }
 

@@ -118,7 +118,7 @@ function checkFields(record: StoredRecord, fields: Required<VersionFields>): voi
     },
     { ...fields, dot: { ...fields.dot } },
   );
-  assert.equal(record.agreed, fields.history !== undefined);
+  assert.equal(record.isConsensus, fields.history !== undefined);
   assert.deepEqual(record.token, murmurHash(fields.key));
 }
 

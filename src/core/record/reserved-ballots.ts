@@ -13,9 +13,9 @@ export const ballotsReserved = 1_024;
  * Checks `ballot` against the range that a stored version reserves. If `ballot` is in that range and belongs to another proposer, returns
  * the last reserved ballot. Otherwise returns undefined.
  */
-export function reservedBallotAgainst(ballot: Dot, { wallMs, counter, actor }: Dot): Dot | undefined {
-  const isWithin = ballot.wallMs === wallMs && ballot.counter <= counter + ballotsReserved;
-  if (!isWithin || ballot.actor === actor || compareDots(ballot, { wallMs, counter, actor }) < 0)
+export function findConflictingReservation(ballot: Dot, { wallMs, counter, actor }: Dot): Dot | undefined {
+  const isInRange = ballot.wallMs === wallMs && ballot.counter <= counter + ballotsReserved;
+  if (!isInRange || ballot.actor === actor || compareDots(ballot, { wallMs, counter, actor }) < 0)
     return undefined;
   return { wallMs, counter: Math.min(hlcCounterMax, counter + ballotsReserved), actor };
 }

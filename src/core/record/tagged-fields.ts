@@ -35,34 +35,34 @@ export interface TaggedFields {
 }
 
 /** The field names in tag order, starting at tag 1. */
-const names = ['written', 'valueWritten', 'lastTransaction'] as const;
+const fieldNames = ['written', 'valueWritten', 'lastTransaction'] as const;
 /** The size of a field's tag and length. */
-export const taggedHeadBytes = 3;
+export const taggedHeaderBytes = 3;
 /** The tag that marks a stub: an expired version whose value was dropped. */
 export const stubTag = 128;
 const timeBytes = 8;
 
 /** The maximum size of the fields that this release writes. */
-export const taggedBytesMax = names.length * (taggedHeadBytes + timeBytes);
+export const taggedBytesMax = fieldNames.length * (taggedHeaderBytes + timeBytes);
 
 export function taggedBytes({ written, valueWritten, lastTransaction }: TaggedFields): number {
   const count =
     Number(written !== undefined) +
     Number(valueWritten !== undefined) +
     Number(lastTransaction !== undefined);
-  return count * (taggedHeadBytes + timeBytes);
+  return count * (taggedHeaderBytes + timeBytes);
 }
 
 export function writeTagged(fields: TaggedFields, target: Uint8Array, start: number): void {
   let at = start;
-  for (const [index, name] of names.entries()) {
+  for (const [index, name] of fieldNames.entries()) {
     const time = fields[name];
     if (time === undefined) continue;
     target[at] = index + 1;
     writeUint16(target, at + 1, timeBytes);
-    writeUint48(target, at + taggedHeadBytes, time.wallMs);
-    writeUint16(target, at + taggedHeadBytes + 6, time.counter);
-    at += taggedHeadBytes + timeBytes;
+    writeUint48(target, at + taggedHeaderBytes, time.wallMs);
+    writeUint16(target, at + taggedHeaderBytes + 6, time.counter);
+    at += taggedHeaderBytes + timeBytes;
   }
 }
 
@@ -70,9 +70,9 @@ export function writeTagged(fields: TaggedFields, target: Uint8Array, start: num
 export function readTagged(source: Uint8Array, start: number, end: number): TaggedFields {
   const fields: { -readonly [Name in keyof TaggedFields]: HlcTime } = {};
   for (let at = start; at < end;) {
-    const content = at + taggedHeadBytes;
+    const content = at + taggedHeaderBytes;
     const next = content > end ? content : content + readUint16(source, at + 1);
-    const name = names[(source[at] ?? 0) - 1];
+    const name = fieldNames[(source[at] ?? 0) - 1];
     if (next > end || (name !== undefined && next - content !== timeBytes))
       throw new StoreError('RECORD_INVALID', `the record field with tag ${source[at]} has an invalid length`);
     if (name !== undefined)
@@ -84,7 +84,7 @@ export function readTagged(source: Uint8Array, start: number, end: number): Tagg
 
 /** Whether one of the fields from `start` to `end` (exclusive) has this tag. `readTagged` must have validated the fields. */
 export function hasTag(source: Uint8Array, start: number, end: number, tag: number): boolean {
-  for (let at = start; at < end; at += taggedHeadBytes + readUint16(source, at + 1)) {
+  for (let at = start; at < end; at += taggedHeaderBytes + readUint16(source, at + 1)) {
     if (source[at] === tag) return true;
   }
   return false;

@@ -13,25 +13,26 @@ import type { HashedVersion } from '../merkle/range-hash.ts';
 
 /**
  * Returns the tokens to fetch, in ascending order. Both lists must be sorted by token and cover the same tokens completely. Versions in
- * `theirs` with timestamps later than `upToMs` are ignored, since most of those writes are still in flight.
+ * `remote` with timestamps later than `upToMs` are ignored, since most of those writes are still in flight.
  */
 export function tokensToFetch(lists: {
-  readonly own: readonly HashedVersion[];
-  readonly theirs: readonly HashedVersion[];
+  readonly local: readonly HashedVersion[];
+  readonly remote: readonly HashedVersion[];
   readonly upToMs: number;
 }): Token[] {
-  const { own, theirs, upToMs } = lists;
+  const { local, remote, upToMs } = lists;
   const tokens: Token[] = [];
-  let ownIndex = 0;
-  for (let index = 0; index < theirs.length;) {
-    const token = theirs[index]?.token ?? noToken;
-    const theirEnd = endOfToken(theirs, index, token);
-    while (ownIndex < own.length && compareTokens(own[ownIndex]?.token ?? noToken, token) < 0) ownIndex++;
-    const ownEnd = endOfToken(own, ownIndex, token);
-    const settled = theirs.slice(index, theirEnd).filter((version) => version.wallMs <= upToMs);
-    if (lacksAny(own.slice(ownIndex, ownEnd), settled)) tokens.push(token);
-    index = theirEnd;
-    ownIndex = ownEnd;
+  let localIndex = 0;
+  for (let index = 0; index < remote.length;) {
+    const token = remote[index]?.token ?? noToken;
+    const remoteEnd = endOfToken(remote, index, token);
+    while (localIndex < local.length && compareTokens(local[localIndex]?.token ?? noToken, token) < 0)
+      localIndex++;
+    const localEnd = endOfToken(local, localIndex, token);
+    const settled = remote.slice(index, remoteEnd).filter((version) => version.wallMs <= upToMs);
+    if (lacksAny(local.slice(localIndex, localEnd), settled)) tokens.push(token);
+    index = remoteEnd;
+    localIndex = localEnd;
   }
   return tokens;
 }
@@ -48,27 +49,29 @@ function endOfToken(versions: readonly HashedVersion[], index: number, token: To
   return end;
 }
 
-function lacksAny(own: readonly HashedVersion[], theirs: readonly HashedVersion[]): boolean {
-  const [only] = own;
+function lacksAny(local: readonly HashedVersion[], remote: readonly HashedVersion[]): boolean {
+  const [only] = local;
   // If each side has one version and the peer's is older, there is nothing to fetch. The exception is a key that keeps siblings (concurrent
   // versions).
-  if (only !== undefined && own.length === 1 && theirs.length === 1) {
-    return theirs.some(
-      (version) => !isSame(only, version) && (only.hasSiblings === true || !isOlder(version, only)),
+  if (only !== undefined && local.length === 1 && remote.length === 1) {
+    return remote.some(
+      (version) => !isSameVersion(only, version) && (only.hasSiblings === true || !isOlder(version, only)),
     );
   }
-  const rest = [...own];
-  return theirs.some((version) => {
-    const found = rest.findIndex((held) => isSame(held, version));
-    if (found >= 0) rest.splice(found, 1);
+  const unmatched = [...local];
+  return remote.some((version) => {
+    const found = unmatched.findIndex((candidate) => isSameVersion(candidate, version));
+    if (found >= 0) unmatched.splice(found, 1);
     return found < 0;
   });
 }
 
-function isSame(left: HashedVersion, right: HashedVersion): boolean {
+function isSameVersion(left: HashedVersion, right: HashedVersion): boolean {
   return left.wallMs === right.wallMs && left.counter === right.counter && left.checksum === right.checksum;
 }
 
-function isOlder(version: HashedVersion, than: HashedVersion): boolean {
-  return version.wallMs < than.wallMs || (version.wallMs === than.wallMs && version.counter < than.counter);
+function isOlder(version: HashedVersion, other: HashedVersion): boolean {
+  return (
+    version.wallMs < other.wallMs || (version.wallMs === other.wallMs && version.counter < other.counter)
+  );
 }

@@ -31,7 +31,10 @@ test('an intent holds both images in full, and the key of the ledger that decide
       crc32,
     );
     const read = decodeRecord(record.bytes.slice(), murmur3);
-    assert.deepEqual([read.isIntent, read.agreed, read.tombstone, read.expiresAtMs], [true, true, false, 0]);
+    assert.deepEqual(
+      [read.isIntent, read.isConsensus, read.tombstone, read.expiresAtMs],
+      [true, true, false, 0],
+    );
     const intent = decodeIntent(read);
     assert.deepEqual(intent.ledger.slice(), ledger);
     assert.deepEqual(intent.before?.bytes.slice(), held?.bytes);

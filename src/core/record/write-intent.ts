@@ -22,7 +22,7 @@ import { decodeRecord, encodeRecord, type StoredRecord } from './record.ts';
 import type { Token } from '../ring/token.ts';
 
 const format = 1;
-const headBytes = 6;
+const headerBytes = 6;
 
 export interface WriteIntent {
   /** The key of the ledger that holds the transaction record. */
@@ -43,7 +43,7 @@ export function encodeIntent(
 ): StoredRecord {
   const isChanged = after !== undefined && after !== before;
   const beforeBytes = before?.length ?? 0;
-  const length = headBytes + ledger.length + beforeBytes + (isChanged ? after.length : 0);
+  const length = headerBytes + ledger.length + beforeBytes + (isChanged ? after.length : 0);
   const writer = new FieldWriter(new Uint8Array(length)).uint8(format).uint8(ledger.length).bytes(ledger);
   writer.uint32(beforeBytes);
   if (before !== undefined) writer.bytes(before.bytes);
@@ -64,13 +64,13 @@ export function decodeIntent({ token, version: { value } }: StoredRecord): Write
   const reader = new FieldReader(
     value,
     1,
-    (fault) => new StoreError('RECORD_INVALID', `write intent ${fault}`),
+    (problem) => new StoreError('RECORD_INVALID', `write intent ${problem}`),
   );
   const ledger = reader.bytes(reader.uint8());
-  const recordIn = (length: number): StoredRecord | undefined =>
+  const readImage = (length: number): StoredRecord | undefined =>
     length === 0 ? undefined : decodeRecord(reader.bytes(length), token);
-  const before = recordIn(reader.uint32());
-  return { ledger, before, after: recordIn(reader.restBytes) ?? before };
+  const before = readImage(reader.uint32());
+  return { ledger, before, after: readImage(reader.remainingBytes) ?? before };
 }
 
 /** Returns the records that `record` may resolve to: both images if it is a write intent, otherwise the record itself. */

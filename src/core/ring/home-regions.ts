@@ -8,7 +8,7 @@
 
 import type { NodeId } from '../config.ts';
 import { nodeOfActor } from '../record/dot.ts';
-import { beginsWith, type KeyBytes } from '../record/key-bytes.ts';
+import { startsWith, type KeyBytes } from '../record/key-bytes.ts';
 import type { StoredRecord } from '../record/record.ts';
 import { isInternalKey, parseLedgerNode } from '../transactions/ledger.ts';
 import { anyRegion, isReconcilingIn } from './home-transfer.ts';
@@ -121,7 +121,7 @@ export class HomeRegions {
   }
 
   #findEntry(key: KeyBytes): PrefixEntry | undefined {
-    return this.#prefixes.find(({ prefix }) => beginsWith(key, prefix));
+    return this.#prefixes.find(({ prefix }) => startsWith(key, prefix));
   }
 
   /**

@@ -11,7 +11,7 @@ import {
   AckTallies,
   ReadTally,
 } from './quorum.ts';
-import type { VersionDigest } from '../record/record.ts';
+import type { VersionFingerprint } from '../record/record.ts';
 
 const nodes = ['a', 'b', 'c', 'x', 'y'].map((name) => name as NodeId);
 const [a, b, c, x, y] = nodes as [NodeId, NodeId, NodeId, NodeId, NodeId];
@@ -19,7 +19,7 @@ const standing = jointReplicaSet([a, b, c]);
 /** `x` leaves, and `y` takes its place. */
 const moving = jointReplicaSet([a, b, x], [a, b, y]);
 
-function digest(wallMs: number, actor = 'a'): VersionDigest {
+function fingerprint(wallMs: number, actor = 'a'): VersionFingerprint {
   return { dot: { wallMs, counter: 0, actor }, tombstone: false, expiresAtMs: 0, checksum: 7 };
 }
 
@@ -100,10 +100,10 @@ test('a hint counts in the same sets as the replica that it is for', () => {
 
 test('a replica that has no version and does not vouch does not count toward R', () => {
   const tally = tallyOf();
-  assert.equal(tally.add({ from: a, isAuthoritative: true, digest: undefined }), true);
-  assert.equal(tally.add({ from: x, isAuthoritative: false, digest: undefined }), false);
+  assert.equal(tally.add({ from: a, isAuthoritative: true, fingerprint: undefined }), true);
+  assert.equal(tally.add({ from: x, isAuthoritative: false, fingerprint: undefined }), false);
   assert.equal(tally.hasQuorum, false);
-  tally.add({ from: b, isAuthoritative: true, digest: undefined });
+  tally.add({ from: b, isAuthoritative: true, fingerprint: undefined });
   assert.equal(tally.hasQuorum, true);
   assert.equal(tally.newest, undefined);
 });
@@ -111,25 +111,25 @@ test('a replica that has no version and does not vouch does not count toward R',
 test('a fallback counts, unless the quorum is strict', () => {
   for (const strict of [false, true]) {
     const tally = tallyOf(standing, strict);
-    for (const from of [a, x]) tally.add({ from, isAuthoritative: true, digest: digest(5) });
+    for (const from of [a, x]) tally.add({ from, isAuthoritative: true, fingerprint: fingerprint(5) });
     assert.deepEqual([tally.hasQuorum, tally.upToDateCount], strict ? [false, 1] : [true, 2]);
   }
 });
 
 test('the newest version decides which replicas are current and which lag', () => {
   const tally = tallyOf();
-  tally.add({ from: a, isAuthoritative: true, digest: digest(5) });
-  tally.add({ from: b, isAuthoritative: true, digest: digest(9) });
-  tally.add({ from: c, isAuthoritative: true, digest: undefined });
+  tally.add({ from: a, isAuthoritative: true, fingerprint: fingerprint(5) });
+  tally.add({ from: b, isAuthoritative: true, fingerprint: fingerprint(9) });
+  tally.add({ from: c, isAuthoritative: true, fingerprint: undefined });
   assert.deepEqual(tally.staleReplicas(), [a, c]);
   assert.equal(tally.upToDateCount, 1);
 });
 
 test('a second reply from a replica replaces its first', () => {
   const tally = tallyOf();
-  tally.add({ from: a, isAuthoritative: true, digest: digest(5) });
-  tally.add({ from: b, isAuthoritative: true, digest: digest(9) });
-  tally.add({ from: a, isAuthoritative: true, digest: digest(9) });
+  tally.add({ from: a, isAuthoritative: true, fingerprint: fingerprint(5) });
+  tally.add({ from: b, isAuthoritative: true, fingerprint: fingerprint(9) });
+  tally.add({ from: a, isAuthoritative: true, fingerprint: fingerprint(9) });
   assert.equal(tally.authoritativeCount, 2);
   assert.equal(tally.upToDateCount, 2);
   assert.deepEqual(tally.staleReplicas(), []);
@@ -137,43 +137,43 @@ test('a second reply from a replica replaces its first', () => {
 
 test('a replica that holds the newest version but does not vouch does not count as agreeing', () => {
   const tally = tallyOf();
-  tally.add({ from: a, isAuthoritative: false, digest: digest(9) });
-  tally.add({ from: b, isAuthoritative: true, digest: digest(5) });
-  tally.add({ from: c, isAuthoritative: true, digest: digest(5) });
+  tally.add({ from: a, isAuthoritative: false, fingerprint: fingerprint(9) });
+  tally.add({ from: b, isAuthoritative: true, fingerprint: fingerprint(5) });
+  tally.add({ from: c, isAuthoritative: true, fingerprint: fingerprint(5) });
   assert.equal(tally.hasQuorum, true);
   assert.equal(tally.upToDateCount, 0);
 });
 
 test('an acknowledged older version does not replace a newer version that the replica reported meanwhile', () => {
   const tally = tallyOf();
-  tally.add({ from: a, isAuthoritative: true, digest: digest(1) });
-  tally.add({ from: b, isAuthoritative: true, digest: digest(3) });
-  tally.confirm(a, digest(2));
-  tally.confirm(b, digest(2));
-  assert.deepEqual(tally.newest, digest(3));
+  tally.add({ from: a, isAuthoritative: true, fingerprint: fingerprint(1) });
+  tally.add({ from: b, isAuthoritative: true, fingerprint: fingerprint(3) });
+  tally.confirm(a, fingerprint(2));
+  tally.confirm(b, fingerprint(2));
+  assert.deepEqual(tally.newest, fingerprint(3));
   assert.deepEqual(tally.staleReplicas(), [a]);
-  tally.confirm(a, digest(3));
+  tally.confirm(a, fingerprint(3));
   assert.equal(tally.upToDateCount, 2);
 });
 
 test('the version that a read returns for a moving key is held by enough of its future replicas', () => {
-  const shown = digest(5);
+  const shown = fingerprint(5);
   const tally = tallyOf(moving);
-  for (const from of [a, x]) tally.add({ from, isAuthoritative: true, digest: shown });
+  for (const from of [a, x]) tally.add({ from, isAuthoritative: true, fingerprint: shown });
   assert.deepEqual([tally.hasQuorum, tally.upToDateCount], [true, 1]);
-  tally.add({ from: y, isAuthoritative: false, digest: shown });
+  tally.add({ from: y, isAuthoritative: false, fingerprint: shown });
   assert.equal(tally.upToDateCount, 2);
   const missing = tallyOf(moving);
-  for (const from of [a, x]) missing.add({ from, isAuthoritative: true, digest: undefined });
+  for (const from of [a, x]) missing.add({ from, isAuthoritative: true, fingerprint: undefined });
   assert.equal(missing.upToDateCount, 2, 'nothing needs no holder');
 });
 
 test('a pending owner that stores a version does not count for a former owner', () => {
   const tally = tallyOf(jointReplicaSet([a, b, c], [b, c, y]));
-  tally.add({ from: a, isAuthoritative: true, digest: digest(4) });
-  tally.add({ from: b, isAuthoritative: true, digest: digest(5) });
-  tally.confirm(y, digest(5));
+  tally.add({ from: a, isAuthoritative: true, fingerprint: fingerprint(4) });
+  tally.add({ from: b, isAuthoritative: true, fingerprint: fingerprint(5) });
+  tally.confirm(y, fingerprint(5));
   assert.deepEqual([tally.hasQuorum, tally.upToDateCount], [true, 1]);
-  tally.confirm(c, digest(5));
+  tally.confirm(c, fingerprint(5));
   assert.equal(tally.upToDateCount, 2);
 });

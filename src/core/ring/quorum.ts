@@ -15,7 +15,7 @@
 import type { NodeId } from '../config.ts';
 import { assert } from '../errors.ts';
 import { compareVersions } from '../record/merge.ts';
-import type { VersionDigest } from '../record/record.ts';
+import type { VersionFingerprint } from '../record/record.ts';
 
 /** The nodes that must store a key or partition. */
 export interface ReplicaSet {
@@ -125,12 +125,12 @@ export class AckTallies {
 }
 
 /**
- * One node's reply to a read. `isAuthoritative` is true if the reply is authoritative. `digest` is undefined if the node has no version of the key.
+ * One node's reply to a read. `isAuthoritative` is true if the reply is authoritative. `fingerprint` is undefined if the node has no version of the key.
  */
 export interface ReadReply {
   readonly from: NodeId;
   readonly isAuthoritative: boolean;
-  readonly digest: VersionDigest | undefined;
+  readonly fingerprint: VersionFingerprint | undefined;
 }
 
 /**
@@ -144,7 +144,7 @@ export class ReadTally {
   readonly #replicaSet: ReplicaSet;
   readonly #strict: boolean;
   readonly #replies = new Map<NodeId, ReadReply>();
-  #newest: VersionDigest | undefined;
+  #newest: VersionFingerprint | undefined;
 
   /** If `strict` is true, replies from fallbacks do not count. */
   constructor(required: number, replicaSet: ReplicaSet, strict: boolean) {
@@ -158,14 +158,14 @@ export class ReadTally {
     return countBefore(this.#count([...this.#replies.values()]));
   }
 
-  get newest(): VersionDigest | undefined {
+  get newest(): VersionFingerprint | undefined {
     return this.#newest;
   }
 
   /** Adds a reply, replacing any earlier reply from the same node. Returns whether the reply counts as authoritative. */
   add(reply: ReadReply): boolean {
     this.#replies.set(reply.from, reply);
-    if (reply.digest !== undefined) this.observe(reply.digest);
+    if (reply.fingerprint !== undefined) this.observe(reply.fingerprint);
     return countBefore(this.#count([reply])) > 0;
   }
 
@@ -173,28 +173,29 @@ export class ReadTally {
    * Records a version as the newest if it is newer than all seen so far. The version may be the result of merging several replies, so it is
    * possible that no node stores it yet.
    */
-  observe(version: VersionDigest): void {
+  observe(version: VersionFingerprint): void {
     if (this.#newest === undefined || compareVersions(version, this.#newest) > 0) this.#newest = version;
   }
 
   /**
    * Records that a replica has acknowledged a version. The replica now counts as holding that version, unless it had reported a newer one.
    */
-  confirm(from: NodeId, version: VersionDigest): void {
-    const reported = this.#replies.get(from)?.digest;
+  confirm(from: NodeId, version: VersionFingerprint): void {
+    const reported = this.#replies.get(from)?.fingerprint;
     const isNewer = reported !== undefined && compareVersions(reported, version) > 0;
-    this.add({ from, isAuthoritative: true, digest: isNewer ? reported : version });
+    this.add({ from, isAuthoritative: true, fingerprint: isNewer ? reported : version });
   }
 
   /**
    * Forgets a version that a replica refused because the version is older than the tombstone GC watermark. Replies with that version are
    * then treated as empty and non-authoritative.
    */
-  discard(version: VersionDigest): void {
+  discard(version: VersionFingerprint): void {
     this.#newest = undefined;
     for (const reply of this.#replies.values()) {
-      const isDiscarded = reply.digest !== undefined && compareVersions(reply.digest, version) === 0;
-      this.add(isDiscarded ? { from: reply.from, isAuthoritative: false, digest: undefined } : reply);
+      const isDiscarded =
+        reply.fingerprint !== undefined && compareVersions(reply.fingerprint, version) === 0;
+      this.add(isDiscarded ? { from: reply.from, isAuthoritative: false, fingerprint: undefined } : reply);
     }
   }
 
@@ -225,6 +226,6 @@ export class ReadTally {
 
   #isNewest(reply: ReadReply): boolean {
     if (this.#newest === undefined) return true;
-    return reply.digest !== undefined && compareVersions(reply.digest, this.#newest) === 0;
+    return reply.fingerprint !== undefined && compareVersions(reply.fingerprint, this.#newest) === 0;
   }
 }

@@ -40,7 +40,7 @@ function finalMix(value: number): number {
   return value ^ (value >>> 16);
 }
 
-function word(bytes: Uint8Array, offset: number): number {
+function readWord(bytes: Uint8Array, offset: number): number {
   return (
     (bytes[offset] ?? outOfRange()) |
     ((bytes[offset + 1] ?? outOfRange()) << 8) |
@@ -50,13 +50,13 @@ function word(bytes: Uint8Array, offset: number): number {
 }
 
 /** Reads a 32-bit word from the tail of the key. Bytes at or after `end` are read as zero. */
-function lastWord(bytes: Uint8Array, offset: number, end: number): number {
-  const left = end - offset;
-  if (left >= 4) return word(bytes, offset);
+function readTailWord(bytes: Uint8Array, offset: number, end: number): number {
+  const remaining = end - offset;
+  if (remaining >= 4) return readWord(bytes, offset);
   const first = bytes[offset] ?? outOfRange();
-  if (left === 1) return first;
-  const two = first | ((bytes[offset + 1] ?? outOfRange()) << 8);
-  return left === 2 ? two : two | ((bytes[offset + 2] ?? outOfRange()) << 16);
+  if (remaining === 1) return first;
+  const twoBytes = first | ((bytes[offset + 1] ?? outOfRange()) << 8);
+  return remaining === 2 ? twoBytes : twoBytes | ((bytes[offset + 2] ?? outOfRange()) << 16);
 }
 
 /** Hashes `bytes[start, end)`; by default, all of `bytes`. For the token of a key, use the cluster's `Partitioner`. */
@@ -68,20 +68,23 @@ export function murmurHash(bytes: Uint8Array, start = 0, end = bytes.length): To
   const length = end - start;
   const bodyEnd = start + (length & ~15);
   for (let offset = start; offset < bodyEnd; offset += 16) {
-    h1 ^= Math.imul(rotateLeft(Math.imul(word(bytes, offset), c1), 15), c2);
+    h1 ^= Math.imul(rotateLeft(Math.imul(readWord(bytes, offset), c1), 15), c2);
     h1 = (Math.imul(rotateLeft(h1, 19) + h2, 5) + 0x561ccd1b) | 0;
-    h2 ^= Math.imul(rotateLeft(Math.imul(word(bytes, offset + 4), c2), 16), c3);
+    h2 ^= Math.imul(rotateLeft(Math.imul(readWord(bytes, offset + 4), c2), 16), c3);
     h2 = (Math.imul(rotateLeft(h2, 17) + h3, 5) + 0x0bcaa747) | 0;
-    h3 ^= Math.imul(rotateLeft(Math.imul(word(bytes, offset + 8), c3), 17), c4);
+    h3 ^= Math.imul(rotateLeft(Math.imul(readWord(bytes, offset + 8), c3), 17), c4);
     h3 = (Math.imul(rotateLeft(h3, 15) + h4, 5) + 0x96cd1c35) | 0;
-    h4 ^= Math.imul(rotateLeft(Math.imul(word(bytes, offset + 12), c4), 18), c1);
+    h4 ^= Math.imul(rotateLeft(Math.imul(readWord(bytes, offset + 12), c4), 18), c1);
     h4 = (Math.imul(rotateLeft(h4, 13) + h1, 5) + 0x32ac3b17) | 0;
   }
-  const rest = end - bodyEnd;
-  if (rest > 12) h4 ^= Math.imul(rotateLeft(Math.imul(lastWord(bytes, bodyEnd + 12, end), c4), 18), c1);
-  if (rest > 8) h3 ^= Math.imul(rotateLeft(Math.imul(lastWord(bytes, bodyEnd + 8, end), c3), 17), c4);
-  if (rest > 4) h2 ^= Math.imul(rotateLeft(Math.imul(lastWord(bytes, bodyEnd + 4, end), c2), 16), c3);
-  if (rest > 0) h1 ^= Math.imul(rotateLeft(Math.imul(lastWord(bytes, bodyEnd, end), c1), 15), c2);
+  const tailBytes = end - bodyEnd;
+  if (tailBytes > 12)
+    h4 ^= Math.imul(rotateLeft(Math.imul(readTailWord(bytes, bodyEnd + 12, end), c4), 18), c1);
+  if (tailBytes > 8)
+    h3 ^= Math.imul(rotateLeft(Math.imul(readTailWord(bytes, bodyEnd + 8, end), c3), 17), c4);
+  if (tailBytes > 4)
+    h2 ^= Math.imul(rotateLeft(Math.imul(readTailWord(bytes, bodyEnd + 4, end), c2), 16), c3);
+  if (tailBytes > 0) h1 ^= Math.imul(rotateLeft(Math.imul(readTailWord(bytes, bodyEnd, end), c1), 15), c2);
   h1 ^= length;
   h2 ^= length;
   h3 ^= length;
@@ -105,7 +108,7 @@ export function compareTokens(left: Token, right: Token): number {
 }
 
 /** Formats a token for display, as 16 hexadecimal digits. */
-export function textOfToken({ high, low }: Token): string {
+export function formatToken({ high, low }: Token): string {
   return high.toString(16).padStart(8, '0') + low.toString(16).padStart(8, '0');
 }
 

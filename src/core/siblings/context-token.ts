@@ -13,7 +13,7 @@
 import { readUint32, writeUint32 } from '../bytes/bytes.ts';
 import type { Checksum } from '../bytes/crc32.ts';
 import { compareTimes } from '../clock/hybrid-logical-clock.ts';
-import { keyBytes, keyText } from '../record/key-bytes.ts';
+import { keyBytes, keyToString } from '../record/key-bytes.ts';
 import { coversAny, filterContext, type CausalContext } from './causal-context.ts';
 import { decodeContext, encodeContext } from './sibling-codec.ts';
 import type { Sibling } from './sibling-state.ts';
@@ -37,7 +37,7 @@ export function encodeContextToken(
   const bytes = new Uint8Array(checksumBytes + body.length);
   writeUint32(bytes, 0, checksum(body, checksum(key)));
   bytes.set(body, checksumBytes);
-  return btoa(keyText(keyBytes(bytes)))
+  return btoa(keyToString(keyBytes(bytes)))
     .replace(/=+$/, '')
     .replaceAll('+', '-')
     .replaceAll('/', '_');

@@ -22,9 +22,9 @@
  */
 
 import { FieldReader, FieldWriter } from '../bytes/field-io.ts';
-import { lengthOf, type Field } from '../bytes/field-codecs.ts';
+import { encodedLength, type Field } from '../bytes/field-codecs.ts';
 import type { HlcTime } from '../clock/hybrid-logical-clock.ts';
-import { actorTexts, contentTypes } from '../record/record-text.ts';
+import { actorInterner, contentTypeInterner } from '../record/record-text.ts';
 import type { CausalContext, Span } from './causal-context.ts';
 import type { Sibling, SiblingState } from './sibling-state.ts';
 
@@ -62,7 +62,7 @@ const actorSpansField: Field<readonly [actor: string, spans: readonly Span[]]> =
   },
   read: (reader) => {
     const [actorLength, length] = [reader.uint8(), reader.uint16()];
-    const actor = reader.text(actorTexts, actorLength);
+    const actor = reader.text(actorInterner, actorLength);
     return [
       actor,
       Array.from({ length }, (): Span => ({ after: timeField.read(reader), to: timeField.read(reader) })),
@@ -81,15 +81,15 @@ const siblingField: Field<Sibling> = {
     const timestamp = timeField.read(reader);
     const expiresAtMs = reader.uint48();
     const [actorLength, typeLength, valueBytes] = [reader.uint8(), reader.uint8(), reader.uint32()];
-    const actor = reader.text(actorTexts, actorLength);
-    const contentType = reader.text(contentTypes, typeLength);
+    const actor = reader.text(actorInterner, actorLength);
+    const contentType = reader.text(contentTypeInterner, typeLength);
     return { dot: { ...timestamp, actor }, contentType, expiresAtMs, value: reader.bytes(valueBytes) };
   },
 };
 
 export function encodeSiblings({ siblings, causalContext }: SiblingState, isWrite = false): Uint8Array {
   const bytes = siblings.reduce(
-    (sum, each) => sum + lengthOf(siblingField, each),
+    (sum, each) => sum + encodedLength(siblingField, each),
     headerBytes + contextBytes(causalContext),
   );
   const writer = new FieldWriter(new Uint8Array(bytes)).uint8(format).uint8(Number(isWrite));
@@ -130,7 +130,7 @@ export function decodeContext(bytes: Uint8Array): CausalContext | undefined {
 }
 
 function contextBytes(causalContext: CausalContext): number {
-  return [...causalContext].reduce((sum, each) => sum + lengthOf(actorSpansField, each), 0);
+  return [...causalContext].reduce((sum, each) => sum + encodedLength(actorSpansField, each), 0);
 }
 
 function writeContext(writer: FieldWriter, causalContext: CausalContext): void {
@@ -147,7 +147,7 @@ function decodeExactly<Value>(bytes: Uint8Array, read: (reader: FieldReader) => 
   const reader = new FieldReader(bytes, 0, malformedError);
   try {
     const value = read(reader);
-    return reader.restBytes === 0 ? value : undefined;
+    return reader.remainingBytes === 0 ? value : undefined;
   } catch (error) {
     if (error instanceof RangeError) return undefined;
     throw error;

@@ -1,7 +1,7 @@
 /** Decides which keys keep siblings (concurrent versions): the keys under the sibling prefixes in the cluster's settings. */
 
 import { NamedGroups } from '../groups/named-groups.ts';
-import { beginsWith, type KeyBytes } from '../record/key-bytes.ts';
+import { startsWith, type KeyBytes } from '../record/key-bytes.ts';
 import { isLedgerKey } from '../transactions/ledger.ts';
 
 export interface SiblingPrefix {
@@ -109,7 +109,7 @@ export class SiblingKeys {
     // Return early: this is a hot path, and most clusters have no sibling prefixes.
     if (this.#matchers.length === 0 || isLedgerKey(key)) return undefined;
     const at = this.#matchers.findIndex(
-      ({ bytes, groups }) => beginsWith(key, bytes) && groups.recordKeyOf(key) === undefined,
+      ({ bytes, groups }) => startsWith(key, bytes) && groups.recordKeyOf(key) === undefined,
     );
     return this.#prefixes[at];
   }

@@ -13,14 +13,14 @@ export interface AmbiguousNumber {
 }
 
 /** Returns both interpretations of the number at the start of `text`, or undefined if the number is unambiguous. */
-export function ambiguousNumber(text: string): AmbiguousNumber | undefined {
+export function parseAmbiguousNumber(text: string): AmbiguousNumber | undefined {
   const [, digits] = /^\s*\+?([1-9]\d{0,2}\.\d{3})(?![\d.])/.exec(text) ?? [];
   if (digits === undefined) return undefined;
   return { decimal: Number(digits), grouped: Number(digits.replace('.', '')) };
 }
 
 /** The text that follows "must be" in the error message for an ambiguous number. */
-export function unambiguousForm({ decimal, grouped }: AmbiguousNumber): string {
+export function describeAmbiguity({ decimal, grouped }: AmbiguousNumber): string {
   return `unambiguous: the dot could be a thousands separator, so write ${grouped} or ${decimal}`;
 }
 
@@ -29,7 +29,7 @@ export function unambiguousForm({ decimal, grouped }: AmbiguousNumber): string {
  * interpretation would exceed `max`.
  */
 export function fractionWarning(text: string, max = Number.POSITIVE_INFINITY): string | undefined {
-  const number = ambiguousNumber(text);
+  const number = parseAmbiguousNumber(text);
   if (number === undefined || number.grouped > max) return undefined;
   return `the number in "${text}" is read as ${number.decimal}: write ${number.grouped} if the dot separates thousands`;
 }

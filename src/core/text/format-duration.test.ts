@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 
-import { durationText, limitText } from './format-duration.ts';
+import { formatRoughDuration, formatTimeout } from './format-duration.ts';
 
 test('a duration is formatted in its largest unit', () => {
-  assert.deepEqual([0.4, 300.2, 999, 59_999, 60_000, 7_200_000, 90_000_000].map(durationText), [
+  assert.deepEqual([0.4, 300.2, 999, 59_999, 60_000, 7_200_000, 90_000_000].map(formatRoughDuration), [
     '0 ms',
     '300 ms',
     '999 ms',
@@ -16,7 +16,7 @@ test('a duration is formatted in its largest unit', () => {
 });
 
 test('a remaining time is formatted in whole numbers', () => {
-  assert.deepEqual([1_999.970_746_000_064_5, 2_500, 40.4, 60_000].map(limitText), [
+  assert.deepEqual([1_999.970_746_000_064_5, 2_500, 40.4, 60_000].map(formatTimeout), [
     '2 s',
     '2500 ms',
     '40 ms',

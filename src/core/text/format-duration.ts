@@ -16,7 +16,7 @@ export function formatDuration(durationMs: number): string {
 }
 
 /** Formats a duration in its largest unit, rounded down: `300 ms`, `3 s`, `12 min`, `4 h`, `9 d`. */
-export function durationText(ms: number): string {
+export function formatRoughDuration(ms: number): string {
   const units = [
     { name: 'd', ms: 86_400_000 },
     { name: 'h', ms: 3_600_000 },
@@ -28,7 +28,7 @@ export function durationText(ms: number): string {
 }
 
 /** Formats a timeout, such as `2 s` or `2500 ms`. Milliseconds are kept, because a timeout is often what remains of a longer one. */
-export function limitText(ms: number): string {
-  const whole = Math.round(ms);
-  return whole >= 1_000 && whole % 1_000 === 0 ? `${whole / 1_000} s` : `${whole} ms`;
+export function formatTimeout(ms: number): string {
+  const roundedMs = Math.round(ms);
+  return roundedMs >= 1_000 && roundedMs % 1_000 === 0 ? `${roundedMs / 1_000} s` : `${roundedMs} ms`;
 }

@@ -15,10 +15,10 @@
  */
 
 import { FieldReader, FieldWriter } from '../bytes/field-io.ts';
-import { lengthOf, items, shortText, type Field } from '../bytes/field-codecs.ts';
+import { encodedLength, listOf, shortText, type Field } from '../bytes/field-codecs.ts';
 import { StoreError } from '../errors.ts';
 import type { Dot } from '../record/dot.ts';
-import { beginsWith, type KeyBytes } from '../record/key-bytes.ts';
+import { startsWith, type KeyBytes } from '../record/key-bytes.ts';
 
 export interface LedgerEntry {
   readonly dot: Dot;
@@ -43,11 +43,11 @@ export function ledgerKey(node: string, number: number): Uint8Array {
  * with internal keys.
  */
 export function isInternalKey(key: KeyBytes): boolean {
-  return beginsWith(key, internalPrefix);
+  return startsWith(key, internalPrefix);
 }
 
 export function isLedgerKey(key: KeyBytes): boolean {
-  return key.keyLength > ledgerPrefix.length && beginsWith(key, ledgerPrefix);
+  return key.keyLength > ledgerPrefix.length && startsWith(key, ledgerPrefix);
 }
 
 /** Returns the id of the node that owns a ledger; undefined if the key is not a ledger. */
@@ -62,7 +62,7 @@ export function parseLedgerNode(key: KeyBytes): string | undefined {
 
 const entryField: Field<LedgerEntry> = {
   bytes: ({ dot, keys }) =>
-    8 + lengthOf(shortText, dot.actor) + 3 + keys.reduce((sum, key) => sum + 2 + key.length, 0),
+    8 + encodedLength(shortText, dot.actor) + 3 + keys.reduce((sum, key) => sum + 2 + key.length, 0),
   write: (writer, { dot, isCommitted, keys }) => {
     shortText.write(writer.uint48(dot.wallMs).uint16(dot.counter), dot.actor);
     writer.uint8(Number(isCommitted)).uint16(keys.length);
@@ -75,10 +75,10 @@ const entryField: Field<LedgerEntry> = {
     return { dot, isCommitted, keys };
   },
 };
-const entriesField = items(entryField, entriesMax);
+const entriesField = listOf(entryField, entriesMax);
 
 export function encodeLedger(list: readonly LedgerEntry[]): Uint8Array {
-  const writer = new FieldWriter(new Uint8Array(1 + lengthOf(entriesField, list))).uint8(format);
+  const writer = new FieldWriter(new Uint8Array(1 + encodedLength(entriesField, list))).uint8(format);
   entriesField.write(writer, list);
   return writer.frame;
 }

@@ -5,7 +5,7 @@
  */
 
 import { equalRanges } from '../../core/bytes/bytes.ts';
-import { literalStartOf } from '../../core/keys/glob.ts';
+import { literalPrefix } from '../../core/keys/glob.ts';
 import type { PasswordHash } from './password-hash.ts';
 
 /** A user's entry in the users file. */
@@ -70,7 +70,7 @@ export class User {
 
   /** Whether the user may use every channel that the pattern can match. */
   mayUsePattern(pattern: Uint8Array): boolean {
-    return hasAnyPrefix(literalStartOf(pattern), this.#channels);
+    return hasAnyPrefix(literalPrefix(pattern), this.#channels);
   }
 
   get mayReadAll(): boolean {

@@ -37,7 +37,7 @@ export function decodeForwarded<Header extends object>(content: Uint8Array): For
   );
   const header = JSON.parse(decoder.decode(reader.bytes(reader.uint32()))) as Header;
   const parts: Uint8Array[] = [];
-  while (reader.restBytes > 0) parts.push(reader.bytes(reader.uint32()));
+  while (reader.remainingBytes > 0) parts.push(reader.bytes(reader.uint32()));
   return { header, parts };
 }
 

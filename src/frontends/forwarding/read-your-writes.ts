@@ -6,7 +6,7 @@
  */
 
 import { compareDots, type Dot } from '../../core/record/dot.ts';
-import { keyBytes, keyText } from '../../core/record/key-bytes.ts';
+import { keyBytes, keyToString } from '../../core/record/key-bytes.ts';
 import { newestVersionOf, type ReadOutcome } from '../../replica/requests/api/request-outcomes.ts';
 import type { NodeAccess } from '../operations/execute-operation.ts';
 import { clientLimits } from '../client-limits.ts';
@@ -31,7 +31,7 @@ export async function waitUntilVisible(
   /** Waiting for one key per record is enough, since all keys of a key group arrive in one record. */
   const changesByRecord = new Map<string, ChangedKey>();
   for (const change of changes) {
-    const record = keyText(keyBytes(node.groupOf(change.key) ?? change.key));
+    const record = keyToString(keyBytes(node.groupOf(change.key) ?? change.key));
     if (changesByRecord.get(record)?.isDeleted !== false) changesByRecord.set(record, change);
   }
   if (changesByRecord.size === 0) return;

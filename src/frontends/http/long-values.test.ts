@@ -6,12 +6,12 @@ import { List } from '../values/collections/list.ts';
 import { SortedSet } from '../values/collections/sorted-set.ts';
 import { startHarness } from '../../../test/support/frontends/test-harness.ts';
 import { decodeCollection } from '../values/collection-codec.ts';
-import { storedOf } from '../values/redis-value.ts';
+import { toStored } from '../values/redis-value.ts';
 
 test('a large collection looks the same over HTTP as a small collection', async (t) => {
   const { node, request } = await startHarness(t);
   const items = Array.from({ length: 2_000 }, (_, index) => `item ${index}`);
-  const mutation = storedOf(new List(items), 0);
+  const mutation = toStored(new List(items), 0);
   assert.ok('trees' in mutation);
   await node.update({ key: Buffer.from('list'), decide: () => ({ mutation, result: undefined }) });
   const reply = await request('GET', '/kv/list');
@@ -51,7 +51,7 @@ test('the JSON of a large collection is built in time slices, so that the node s
     [new SortedSet(new Map(binary.map((name) => [name, 1]))), (name: string) => [name, 1]],
   ] as const;
   for (const [value, entryOf] of values) {
-    const mutation = storedOf(value, 0);
+    const mutation = toStored(value, 0);
     assert.ok('trees' in mutation);
     await node.update({ key: Buffer.from('long'), decide: () => ({ mutation, result: undefined }) });
     const pagesOf = node.pagesOf.bind(node);
@@ -71,7 +71,7 @@ test('the JSON of a large collection is built in time slices, so that the node s
 test('range reads honour conditions, even with a tag that a proxy has changed', async (t) => {
   const { node, request } = await startHarness(t);
   const write = async (length: number): Promise<void> => {
-    const mutation = storedOf(new List(Array.from({ length }, (_, index) => `${index}`)), 0);
+    const mutation = toStored(new List(Array.from({ length }, (_, index) => `${index}`)), 0);
     assert.ok('trees' in mutation);
     await node.update({ key: Buffer.from('list'), decide: () => ({ mutation, result: undefined }) });
   };

@@ -14,7 +14,7 @@ import type { Subscriber } from '../../replica/pubsub/subscriptions.ts';
 import type { Access } from '../access/access.ts';
 import type { ClientReply } from './connection/client-reply.ts';
 import type { EventStreams } from './connection/event-streams.ts';
-import { encodeBase64, utf8TextOf } from '../values/json-key.ts';
+import { encodeBase64, tryDecodeUtf8 } from '../values/json-key.ts';
 import { percentDecode } from './kv/key-path.ts';
 import { json, route, routeWithBytes, type Route } from './route.ts';
 
@@ -158,7 +158,7 @@ function encodeJsonEvent({ channel, content }: ChannelMessage, pattern: Uint8Arr
 
 /** Returns the JSON field `name` with the bytes as text, or `<name>_base64` if they are not valid UTF-8. */
 function bytesField(name: string, bytes: Uint8Array): Record<string, string> {
-  const text = utf8TextOf(bytes);
+  const text = tryDecodeUtf8(bytes);
   return text === undefined ? { [`${name}_base64`]: encodeBase64(bytes) } : { [name]: text };
 }
 

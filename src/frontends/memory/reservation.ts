@@ -7,7 +7,7 @@
  */
 
 import { StoreError } from '../../core/errors.ts';
-import { sizeText } from '../../core/text/format-size.ts';
+import { formatExactSize } from '../../core/text/format-size.ts';
 import { clientLimits } from '../client-limits.ts';
 import type { BudgetWaiter, ReplyBudget } from './reply-budget.ts';
 
@@ -210,7 +210,7 @@ function outOfMemoryError(): StoreError {
 }
 
 function tooLargeError({ limits }: ReplyBudget): StoreError {
-  const limit = sizeText(limits.requestBytesMax - (limits.requestBytesMax % 2 ** 20));
+  const limit = formatExactSize(limits.requestBytesMax - (limits.requestBytesMax % 2 ** 20));
   const message = `this request needs more than the ${limit} of memory that this node allows for one request; request fewer elements at once`;
   return new StoreError('VALUE_TOO_LARGE', message);
 }

@@ -5,7 +5,7 @@
  * slot, only the later write is remembered. Full commands are stored only for keys that are open in the console.
  */
 
-import { keyBytes, keyText } from '../../core/record/key-bytes.ts';
+import { keyBytes, keyToString } from '../../core/record/key-bytes.ts';
 import type { Token } from '../../core/ring/token.ts';
 
 export interface Writer {
@@ -80,7 +80,7 @@ export class KeyActivity {
 
   /** Records a write and its command, if the key is open in the console. */
   recordChange(key: Uint8Array, client: string, describe: () => readonly string[]): void {
-    const watched = this.#watched.get(keyText(keyBytes(key)));
+    const watched = this.#watched.get(keyToString(keyBytes(key)));
     if (watched === undefined) return;
     const change = { client, atMs: this.#wallNow(), args: describe() };
     watched.changes = [change, ...watched.changes].slice(0, changesMax);
@@ -93,7 +93,7 @@ export class KeyActivity {
   ): Pick<WatchedKey, 'changes'> & { readonly viewers: readonly Viewer[] } {
     const nowMs = this.#wallNow();
     for (const [name, { untilMs }] of this.#watched) if (untilMs < nowMs) this.#watched.delete(name);
-    const name = keyText(keyBytes(key));
+    const name = keyToString(keyBytes(key));
     const watched = this.#watched.get(name) ?? createWatchedKey();
     if (this.#watched.size < watchedKeysMax) this.#watched.set(name, watched);
     watched.untilMs = nowMs + watchTtlMs;

@@ -6,23 +6,27 @@
 
 import * as z from 'zod';
 
-import { ambiguousNumber, fractionWarning, unambiguousForm } from '../../core/text/ambiguous-number.ts';
+import {
+  parseAmbiguousNumber,
+  fractionWarning,
+  describeAmbiguity,
+} from '../../core/text/ambiguous-number.ts';
 import { validateCaches, type CacheLimit } from '../../core/caches/cache-limits.ts';
-import { parseSize, sizeForm } from '../../core/text/format-size.ts';
+import { parseSize, sizeFormatHint } from '../../core/text/format-size.ts';
 
-const error = `must be an object that maps each key prefix to ${sizeForm}; for example, {"cache:":"2 GB"}`;
+const error = `must be an object that maps each key prefix to ${sizeFormatHint}; for example, {"cache:":"2 GB"}`;
 
 const sizeSchema = z.union([z.number(), z.string()], { error }).transform((size, context): number => {
-  const number = typeof size === 'string' ? ambiguousNumber(size) : undefined;
+  const number = typeof size === 'string' ? parseAmbiguousNumber(size) : undefined;
   // The dot may be a decimal point or a thousands separator. Read `1.500 GB` as 1.5 GB, but reject `2.000 GB` and `1.500` (bytes) as
   // ambiguous.
   if (number !== undefined && (Number.isInteger(number.decimal) || !/[kmgt]/i.test(String(size)))) {
-    context.addIssue({ code: 'custom', message: `must be ${unambiguousForm(number)}` });
+    context.addIssue({ code: 'custom', message: `must be ${describeAmbiguity(number)}` });
     return z.NEVER;
   }
   const bytes = typeof size === 'number' ? size : parseSize(size);
   if (bytes !== undefined && Number.isSafeInteger(bytes) && bytes > 0) return bytes;
-  context.addIssue({ code: 'custom', message: `must be ${sizeForm}` });
+  context.addIssue({ code: 'custom', message: `must be ${sizeFormatHint}` });
   return z.NEVER;
 });
 

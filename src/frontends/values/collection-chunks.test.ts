@@ -4,7 +4,7 @@ import { test } from 'node:test';
 import { noPages, BTree } from '../../core/btree/btree.ts';
 import type { Entry, TreePage } from '../../core/btree/page.ts';
 import type { Collection } from './collection-codec.ts';
-import { partsOf } from './collection-chunks.ts';
+import { splitIntoChunks } from './collection-chunks.ts';
 import { Hash } from './collections/hash.ts';
 import { List } from './collections/list.ts';
 import { MemberSet } from './collections/member-set.ts';
@@ -37,7 +37,7 @@ test('a collection whose pages have too few entries fails with an error', () => 
       new Stream([tree]),
     ];
     for (const value of values) {
-      assert.throws(() => [...partsOf(value)], { code: 'RECORD_INVALID' }, value.kind);
+      assert.throws(() => [...splitIntoChunks(value)], { code: 'RECORD_INVALID' }, value.kind);
       if (value.kind === 'stream') {
         assert.throws(() => [...value.walk({ start: 0, end: 3 })], { code: 'RECORD_INVALID' });
       }

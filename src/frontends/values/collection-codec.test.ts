@@ -8,8 +8,8 @@ import { SortedSet } from './collections/sorted-set.ts';
 import { streams } from '../../../test/support/values/random-streams.ts';
 import { clientLimits } from '../client-limits.ts';
 import type { Collection } from './collection-codec.ts';
-import { jsonOf } from './json-value.ts';
-import { decodeValue, encodeValue, type KeyValue } from './redis-value.ts';
+import { collectionToJson } from './json-value.ts';
+import { decodeValue, encodeValue, type RedisValue } from './redis-value.ts';
 
 const types = 'application/vnd.mini-dynamo';
 const bytes = (text: string): Uint8Array => Buffer.from(text, 'latin1');
@@ -53,7 +53,7 @@ test('each kind has its bytes, its content type and its JSON', () => {
     const stored = encodeValue(collection);
     assert.equal(stored.contentType, `${types}.${type}`);
     assert.equal(Buffer.from(stored.value).toString('hex'), hex.replaceAll(' ', ''));
-    assert.equal(jsonOf(collection), json);
+    assert.equal(collectionToJson(collection), json);
     JSON.parse(json);
   }
 });
@@ -84,7 +84,7 @@ test('a collection is decoded as it was, in its order', () => {
       const value = Buffer.concat([bytes('ab'), stored.value, bytes('c')]).subarray(2, -1);
       const decoded = decodeValue({ ...stored, value });
       assert.equal(decoded.kind, collection.kind);
-      assert.equal(jsonOf(decoded), jsonOf(collection));
+      assert.equal(collectionToJson(decoded), collectionToJson(collection));
       assert.deepEqual(encodeValue(decoded), stored);
     }),
     { seed: 1, numRuns: 500 },
@@ -98,7 +98,7 @@ test('corrupt bytes decode as a string, or as another valid collection', () => {
       const { value, contentType } = encodeValue(collection);
       const damaged = Buffer.from(isCut ? value.subarray(0, cut % value.length) : value);
       for (const [at, byte] of changes) if (damaged.length > 0) damaged[at % damaged.length] = byte;
-      const decoded: KeyValue = decodeValue({ value: damaged, contentType });
+      const decoded: RedisValue = decodeValue({ value: damaged, contentType });
       if (decoded.kind === 'string')
         assert.deepEqual(decoded, { kind: 'string', bytes: damaged, contentType });
       else assert.deepEqual(decodeValue(encodeValue(decoded)).kind, collection.kind);
@@ -140,7 +140,7 @@ test('bytes that are not a valid collection decode as a string', () => {
 });
 
 test('a collection may have a mebibyte, and no byte more', () => {
-  const list = (length: number): KeyValue => new List(['x'.repeat(length)]);
+  const list = (length: number): RedisValue => new List(['x'.repeat(length)]);
   const longest = clientLimits.collectionBytesMax - 5;
   const stored = encodeValue(list(longest));
   assert.equal(stored.value.length, 1 << 20);

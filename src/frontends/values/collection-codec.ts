@@ -14,7 +14,7 @@
 
 import { StoreError } from '../../core/errors.ts';
 import type { BTree } from '../../core/btree/btree.ts';
-import { sizeText } from '../../core/text/format-size.ts';
+import { formatExactSize } from '../../core/text/format-size.ts';
 import { clientLimits } from '../client-limits.ts';
 import type { Element } from './collections/collection.ts';
 import { expiringFormat, Hash } from './collections/hash.ts';
@@ -22,7 +22,7 @@ import { List } from './collections/list.ts';
 import { MemberSet } from './collections/member-set.ts';
 import { SortedSet } from './collections/sorted-set.ts';
 import { Stream } from './streams/stream.ts';
-import { numberText, TextReader } from './text-codec.ts';
+import { encodeVarint, TextReader } from './text-codec.ts';
 
 /** A Redis value of any type other than string. */
 export type Collection = Hash | MemberSet | SortedSet | List | Stream;
@@ -34,7 +34,7 @@ export interface StoredValue {
   readonly contentType: string;
 }
 
-interface KindOfCollection {
+interface CollectionCodec {
   readonly contentType: string;
   readonly create: (trees?: readonly BTree[]) => Collection;
   /** Reads `count` entries; undefined if they are invalid for this kind. */
@@ -43,48 +43,48 @@ interface KindOfCollection {
 
 const formatVersion = 1;
 const scoreBytes = 8;
-const countStart = 1;
-const type = 'application/vnd.mini-dynamo';
+const countOffset = 1;
+const contentTypePrefix = 'application/vnd.mini-dynamo';
 
-export const collectionKinds: Readonly<Record<CollectionKind, KindOfCollection>> = {
+export const collectionCodecs: Readonly<Record<CollectionKind, CollectionCodec>> = {
   hash: {
-    contentType: `${type}.hash`,
+    contentType: `${contentTypePrefix}.hash`,
     create: (trees) => new Hash(trees),
     read: (...entries) => Hash.read(...entries),
   },
   set: {
-    contentType: `${type}.set`,
+    contentType: `${contentTypePrefix}.set`,
     create: (trees) => new MemberSet(trees),
     read: (...entries) => MemberSet.read(...entries),
   },
   zset: {
-    contentType: `${type}.sorted-set`,
+    contentType: `${contentTypePrefix}.sorted-set`,
     create: (trees) => new SortedSet(trees),
     read: (...entries) => SortedSet.read(...entries),
   },
   list: {
-    contentType: `${type}.list`,
+    contentType: `${contentTypePrefix}.list`,
     create: (trees) => new List(trees?.[0]),
     read: (...entries) => List.read(...entries),
   },
   stream: {
-    contentType: `${type}.stream`,
+    contentType: `${contentTypePrefix}.stream`,
     create: (trees) => new Stream(trees, trees && 'large'),
     read: (...entries) => Stream.read(...entries),
   },
 };
 
 /** Maps each content type to its collection kind. */
-export const kinds = new Map(
-  Object.entries(collectionKinds).map(([kind, { contentType }]) => [contentType, kind as CollectionKind]),
+export const kindByContentType = new Map(
+  Object.entries(collectionCodecs).map(([kind, { contentType }]) => [contentType, kind as CollectionKind]),
 );
 
 /** Builds an in-memory collection from elements. */
-export function collectionOf(
+export function createCollection(
   kind: Exclude<CollectionKind, 'stream'>,
   elements: readonly Element[],
 ): Exclude<Collection, Stream> {
-  return (collectionKinds[kind].create() as Exclude<Collection, Stream>).append(elements);
+  return (collectionCodecs[kind].create() as Exclude<Collection, Stream>).append(elements);
 }
 
 /** Encodes a collection as one value. Throws `VALUE_TOO_LARGE` if the result would exceed `bytesMax`. */
@@ -93,24 +93,24 @@ export function encodeCollection(
   bytesMax: number = clientLimits.collectionBytesMax,
 ): StoredValue {
   const { text: entries, scores = [], format = formatVersion } = inline;
-  const text = String.fromCharCode(format) + numberText(size) + entries;
+  const text = String.fromCharCode(format) + encodeVarint(size) + entries;
   const bytes = text.length + scoreBytes * scores.length;
   if (bytes > bytesMax) {
     const name = kind === 'zset' ? 'sorted set' : kind;
     throw new StoreError(
       'VALUE_TOO_LARGE',
-      `a ${name} of ${sizeText(bytes)} is over the limit of ${sizeText(bytesMax)}`,
+      `a ${name} of ${formatExactSize(bytes)} is over the limit of ${formatExactSize(bytesMax)}`,
     );
   }
   const value = Buffer.allocUnsafe(bytes);
   let end = value.write(text, 'latin1');
   for (const score of scores) end = value.writeDoubleBE(score, end);
-  return { value, contentType: collectionKinds[kind].contentType };
+  return { value, contentType: collectionCodecs[kind].contentType };
 }
 
 /** Whether the content type and format byte indicate a hash with expiring fields. The remaining bytes are not validated. */
 export function isExpiringHash({ value, contentType }: StoredValue): boolean {
-  return value[0] === expiringFormat && contentType === collectionKinds.hash.contentType;
+  return value[0] === expiringFormat && contentType === collectionCodecs.hash.contentType;
 }
 
 /** Decodes a collection. Returns undefined if the content type is not a collection type, or the bytes are invalid or exceed `bytesMax`. */
@@ -118,15 +118,15 @@ export function decodeCollection(
   { value, contentType }: StoredValue,
   bytesMax: number = clientLimits.clientOutputBytesMax,
 ): Collection | undefined {
-  const kind = kinds.get(contentType);
+  const kind = kindByContentType.get(contentType);
   const isExpiring = isExpiringHash({ value, contentType });
   if (kind === undefined || (value[0] !== formatVersion && !isExpiring)) return undefined;
   if (value.length > bytesMax) return undefined;
-  const reader = new TextReader(value, countStart);
+  const reader = new TextReader(value, countOffset);
   const count = reader.count();
   const collection = isExpiring
     ? Hash.readExpiring(reader, count)
-    : collectionKinds[kind].read(reader, count);
+    : collectionCodecs[kind].read(reader, count);
   if (collection === undefined || (count === 0 && kind !== 'stream')) return undefined;
   // Duplicate fields or members are invalid. They are detected here because they make the size less than `count`.
   return reader.isAtEnd && collection.size === count ? collection : undefined;

@@ -4,9 +4,9 @@ import { noPages, BTree } from '../../core/btree/btree.ts';
 import { decodeTreeValue } from '../../core/btree/tree-value.ts';
 import type { Version } from '../../core/record/record.ts';
 import type { TreePages } from '../../replica/pages/tree-pages.ts';
-import { decodeValue, longValueOf, storedBytesOf } from './redis-value.ts';
+import { decodeValue, openLargeValue, estimateStoredBytes } from './redis-value.ts';
 
-export interface ValueShape {
+export interface CollectionSummary {
   readonly type: 'hash' | 'set' | 'sorted_set' | 'list' | 'stream';
   readonly elements: number;
   /** The approximate size on each replica, in bytes. */
@@ -17,18 +17,18 @@ export interface ValueShape {
  * Returns the type and size of a collection, or undefined for any other value. Pass `pages` if the value is a large collection in a key
  * group (keys that are stored together in one record). The size of a small hash excludes fields that have expired by `nowMs`.
  */
-export function shapeOf(
+export function summarizeCollection(
   { value, contentType, isTree }: Pick<Version, 'value' | 'contentType' | 'isTree'>,
   pages?: Pick<TreePages, 'trees'>,
   nowMs = 0,
-): ValueShape | undefined {
+): CollectionSummary | undefined {
   const trees =
     pages?.trees ??
     (isTree === true ? decodeTreeValue(value).roots.map((root) => new BTree(root, noPages)) : undefined);
-  const held =
-    trees === undefined ? decodeValue({ value, contentType }) : longValueOf({ trees, contentType });
-  if (held.kind === 'string') return undefined;
-  if (held.kind === 'hash' && !held.isLong) held.hideExpired(nowMs);
-  const type = held.kind === 'zset' ? 'sorted_set' : held.kind;
-  return { type, elements: held.size, bytes: storedBytesOf(held) };
+  const decoded =
+    trees === undefined ? decodeValue({ value, contentType }) : openLargeValue({ trees, contentType });
+  if (decoded.kind === 'string') return undefined;
+  if (decoded.kind === 'hash' && !decoded.isLarge) decoded.hideExpired(nowMs);
+  const type = decoded.kind === 'zset' ? 'sorted_set' : decoded.kind;
+  return { type, elements: decoded.size, bytes: estimateStoredBytes(decoded) };
 }

@@ -9,7 +9,7 @@ import {
   decodeCollection,
   encodeCollection,
   isExpiringHash,
-  kinds,
+  kindByContentType,
   type StoredValue,
 } from './collection-codec.ts';
 import { Hash } from './collections/hash.ts';
@@ -24,7 +24,7 @@ export function checkFieldExpiry({ storesFieldExpiries }: Pick<NodeApi, 'storesF
 }
 
 /** Decodes a stored value if it is a small Redis hash with expiring fields; otherwise undefined. */
-export function expiringHashOf(stored: StoredValue): Hash | undefined {
+export function decodeExpiringHash(stored: StoredValue): Hash | undefined {
   const hash = isExpiringHash(stored) ? decodeCollection(stored, Infinity) : undefined;
   return hash?.kind === 'hash' ? hash : undefined;
 }
@@ -33,13 +33,13 @@ export function expiringHashOf(stored: StoredValue): Hash | undefined {
  * Prepares a value for writing. If the value is a hash in which every field has an expiry, sets the stored record to expire no later than
  * the last field does. If the value is only part of a hash, pass the latest field expiry of the whole hash as `lastMs`.
  */
-export function endingWithFields(
-  key: StoredValue & { readonly expiresAtMs: number },
+export function withRecordExpiry(
+  stored: StoredValue & { readonly expiresAtMs: number },
   lastMs?: number,
 ): StoredValue & { readonly expiresAtMs: number } {
-  const hash = expiringHashOf(key);
-  if (hash === undefined) return key;
-  const expiresAtMs = hash.endWith(key.expiresAtMs, lastMs);
+  const hash = decodeExpiringHash(stored);
+  if (hash === undefined) return stored;
+  const expiresAtMs = hash.updateRecordExpiry(stored.expiresAtMs, lastMs);
   return { ...encodeCollection(hash, Infinity), expiresAtMs };
 }
 
@@ -52,10 +52,10 @@ export async function nextFieldExpiryMs(
   read: ReadOutcome,
   afterMs: number,
 ): Promise<number> {
-  if (read.kind !== 'found' || kinds.get(read.version.contentType) !== 'hash') return 0;
+  if (read.kind !== 'found' || kindByContentType.get(read.version.contentType) !== 'hash') return 0;
   const pages = node.pagesOf(read);
   const next = await withPages(pages, () => {
-    const hash = pages === undefined ? expiringHashOf(read.version) : new Hash(pages.trees);
+    const hash = pages === undefined ? decodeExpiringHash(read.version) : new Hash(pages.trees);
     return hash?.hideExpired(afterMs).nextExpiryMs ?? 0;
   });
   return next?.result ?? afterMs;

@@ -10,7 +10,7 @@ import { badRequest, StoreError } from '../../core/errors.ts';
 import { limits } from '../../core/limits.ts';
 
 /** The schema of the JSON fields that hold a key. */
-export const keyFields = { key: z.string().exactOptional(), key_base64: z.string().exactOptional() };
+export const keyFieldsSchema = { key: z.string().exactOptional(), key_base64: z.string().exactOptional() };
 
 export interface KeyFields {
   readonly key?: string;
@@ -22,28 +22,29 @@ const base64Prefix = 'base64:';
 const base64 = /^[A-Za-z0-9+/]*={0,2}$/;
 
 /** The bytes of the key in `fields`. Throws `MISSING_KEY`, `KEY_TOO_LARGE` or `BAD_REQUEST`. */
-export function keyOfFields(fields: KeyFields, within = ''): Uint8Array {
+export function parseKeyFields(fields: KeyFields, fieldPrefix = ''): Uint8Array {
   const { key, key_base64: encoded } = fields;
   if (key !== undefined && encoded !== undefined) {
-    throw badRequest(`give either ${within}key or ${within}key_base64, not both`);
+    throw badRequest(`give either ${fieldPrefix}key or ${fieldPrefix}key_base64, not both`);
   }
   if (key !== undefined && !key.isWellFormed()) {
-    throw badRequest(`${within}key contains an unpaired UTF-16 surrogate; use ${within}key_base64`);
+    throw badRequest(`${fieldPrefix}key contains an unpaired UTF-16 surrogate; use ${fieldPrefix}key_base64`);
   }
-  const bytes = key === undefined ? decodeBase64(encoded ?? '', `${within}key_base64`) : Buffer.from(key);
+  const bytes =
+    key === undefined ? decodeBase64(encoded ?? '', `${fieldPrefix}key_base64`) : Buffer.from(key);
   if (bytes.length === 0) throw new StoreError('MISSING_KEY', 'missing key');
   return checkKeyLength(bytes);
 }
 
-/** Encodes a key as JSON fields; the inverse of `keyOfFields`. */
-export function keyFieldsOf(key: Uint8Array): KeyFields {
-  const text = utf8TextOf(key);
+/** Encodes a key as JSON fields; the inverse of `parseKeyFields`. */
+export function toKeyFields(key: Uint8Array): KeyFields {
+  const text = tryDecodeUtf8(key);
   return text === undefined ? { key_base64: encodeBase64(key) } : { key: text };
 }
 
 /** Encodes a key as a JSON property name. */
-export function keyNameOf(key: Uint8Array): string {
-  const text = utf8TextOf(key);
+export function toPropertyName(key: Uint8Array): string {
+  const text = tryDecodeUtf8(key);
   if (text === undefined || text.startsWith(base64Prefix)) return base64Prefix + encodeBase64(key);
   return text;
 }
@@ -61,7 +62,7 @@ export function encodeBase64(bytes: Uint8Array): string {
 }
 
 /** Decodes UTF-8. Returns undefined if the bytes are not valid UTF-8. */
-export function utf8TextOf(bytes: Uint8Array): string | undefined {
+export function tryDecodeUtf8(bytes: Uint8Array): string | undefined {
   try {
     return utf8.decode(bytes);
   } catch {

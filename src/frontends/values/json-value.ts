@@ -5,21 +5,26 @@
  * with `base64:` is base64-encoded too, so that no two byte strings look the same.
  */
 
-import { keyNameOf } from './json-key.ts';
-import { decodeCollection, kinds, type Collection, type StoredValue } from './collection-codec.ts';
+import { toPropertyName } from './json-key.ts';
+import {
+  decodeCollection,
+  kindByContentType,
+  type Collection,
+  type StoredValue,
+} from './collection-codec.ts';
 import type { Hash } from './collections/hash.ts';
 import type { BinaryText } from './text-codec.ts';
-import { contentOfStream } from './streams/stream-content.ts';
-import { textOfId } from './streams/stream-id.ts';
+import { toStreamContent } from './streams/stream-content.ts';
+import { formatStreamId } from './streams/stream-id.ts';
 import type { Stream } from './streams/stream.ts';
 
-export interface ShownForm {
+export interface Representation {
   /** Whether the value is a collection. If so, its representation depends on the `Accept` header. */
   readonly isCollection: boolean;
   readonly isJson: boolean;
 }
 
-export interface ShownValue extends StoredValue, ShownForm {}
+export interface ResponseValue extends StoredValue, Representation {}
 
 /** A value returned by a read. `json` is set if the value is a large collection that the read has already converted to JSON. */
 export interface ReadValue extends StoredValue {
@@ -29,8 +34,8 @@ export interface ReadValue extends StoredValue {
 }
 
 /** Chooses the HTTP representation for a content type and `Accept` header. Assumes that the value's bytes are valid for the type. */
-export function shownFormOf(contentType: string, accept = ''): ShownForm {
-  const isCollection = kinds.has(contentType);
+export function chooseRepresentation(contentType: string, accept = ''): Representation {
+  const isCollection = kindByContentType.has(contentType);
   const types = isCollection
     ? accept.split(',').map((range) => range.split(';', 1)[0]?.trim().toLowerCase())
     : [];
@@ -41,20 +46,20 @@ export function shownFormOf(contentType: string, accept = ''): ShownForm {
  * Converts a value for an HTTP response. A collection becomes JSON, unless `accept` names its stored content type. Other values are
  * unchanged.
  */
-export function shownValueOf(
-  { value, contentType, json: made, isCollection }: ReadValue,
+export function toResponseValue(
+  { value, contentType, json: prebuiltJson, isCollection }: ReadValue,
   accept = '',
-): ShownValue {
+): ResponseValue {
   if (isCollection === true) return { value, contentType, isCollection, isJson: false };
-  if (made !== undefined) {
-    return { value: made, contentType: 'application/json', isCollection: true, isJson: true };
+  if (prebuiltJson !== undefined) {
+    return { value: prebuiltJson, contentType: 'application/json', isCollection: true, isJson: true };
   }
   const collection = decodeCollection({ value, contentType });
   if (collection === undefined) return { value, contentType, isCollection: false, isJson: false };
-  const form = shownFormOf(contentType, accept);
-  if (!form.isJson) return { value, contentType, ...form };
-  const json = Buffer.from(jsonOf(collection));
-  return { value: json, contentType: 'application/json', ...form };
+  const representation = chooseRepresentation(contentType, accept);
+  if (!representation.isJson) return { value, contentType, ...representation };
+  const json = Buffer.from(collectionToJson(collection));
+  return { value: json, contentType: 'application/json', ...representation };
 }
 
 /**
@@ -62,29 +67,32 @@ export function shownValueOf(
  * `[member, score]`, with infinite scores written as `"inf"` and `"-inf"`. A stream becomes an object with its entries, metadata and
  * consumer groups.
  */
-export function jsonOf(collection: Collection): string {
+export function collectionToJson(collection: Collection): string {
   switch (collection.kind) {
     case 'hash': {
       // Build the JSON directly, because a JavaScript object would reorder fields with integer names.
-      const fields = Array.from(collection, ([field, value]) => `${ofText(field)}:${ofText(value)}`);
+      const fields = Array.from(collection, ([field, value]) => `${textToJson(field)}:${textToJson(value)}`);
       return `{${fields.join()}}`;
     }
     case 'set':
-      return `[${Array.from(collection.keys(), ofText).join()}]`;
+      return `[${Array.from(collection.keys(), textToJson).join()}]`;
     case 'zset': {
-      const members = Array.from(collection, ([member, score]) => `[${ofText(member)},${ofScore(score)}]`);
+      const members = Array.from(
+        collection,
+        ([member, score]) => `[${textToJson(member)},${scoreToJson(score)}]`,
+      );
       return `[${members.join()}]`;
     }
     case 'list':
-      return `[${Array.from(collection, ofText).join()}]`;
+      return `[${Array.from(collection, textToJson).join()}]`;
     case 'stream':
-      return JSON.stringify(streamJson(collection));
+      return JSON.stringify(streamToJson(collection));
   }
 }
 
-/** A JSON object that maps hash fields to their expiry times. Field names are encoded as in `jsonOf`. */
-export function expiriesJsonOf({ expiries }: Hash): string {
-  return `{${Array.from(expiries, ([field, atMs]) => `${ofText(field)}:${atMs}`).join()}}`;
+/** A JSON object that maps hash fields to their expiry times. Field names are encoded as in `collectionToJson`. */
+export function expiriesToJson({ expiries }: Hash): string {
+  return `{${Array.from(expiries, ([field, atMs]) => `${textToJson(field)}:${atMs}`).join()}}`;
 }
 
 /** The JSON form of a stream, including its consumer groups. Exports also use it. */
@@ -108,21 +116,21 @@ interface StreamJson {
   }[];
 }
 
-function streamJson(stream: Stream): StreamJson {
-  const { entries, groups, lastId, maxDeletedId, entriesAdded } = contentOfStream(stream);
+function streamToJson(stream: Stream): StreamJson {
+  const { entries, groups, lastId, maxDeletedId, entriesAdded } = toStreamContent(stream);
   return {
-    entries: entries.map(({ id, fields }) => [textOfId(id), fields.map(shownText)]),
-    last_id: textOfId(lastId),
-    max_deleted_id: textOfId(maxDeletedId),
+    entries: entries.map(({ id, fields }) => [formatStreamId(id), fields.map(toDisplayText)]),
+    last_id: formatStreamId(lastId),
+    max_deleted_id: formatStreamId(maxDeletedId),
     entries_added: entriesAdded,
     groups: groups.map((group) => ({
-      name: shownText(group.name),
-      last_id: textOfId(group.lastId),
+      name: toDisplayText(group.name),
+      last_id: formatStreamId(group.lastId),
       entries_read: group.entriesRead ?? null,
-      consumers: group.consumers.map(({ name, seenMs }) => [shownText(name), seenMs]),
+      consumers: group.consumers.map(({ name, seenMs }) => [toDisplayText(name), seenMs]),
       pending: group.pending.map(({ id, consumer, deliveredMs, deliveries }) => [
-        textOfId(id),
-        shownText(consumer),
+        formatStreamId(id),
+        toDisplayText(consumer),
         deliveredMs,
         deliveries,
       ]),
@@ -130,17 +138,17 @@ function streamJson(stream: Stream): StreamJson {
   };
 }
 
-function ofText(text: BinaryText): string {
-  return JSON.stringify(shownText(text));
+function textToJson(text: BinaryText): string {
+  return JSON.stringify(toDisplayText(text));
 }
 
-function shownText(text: BinaryText): string {
+function toDisplayText(text: BinaryText): string {
   // Fast path: ASCII needs no decoding.
   if (!/[\x80-\xff]/.test(text) && !text.startsWith('base64:')) return text;
-  return keyNameOf(Buffer.from(text, 'latin1'));
+  return toPropertyName(Buffer.from(text, 'latin1'));
 }
 
-function ofScore(score: number): string {
+function scoreToJson(score: number): string {
   if (Number.isFinite(score)) return String(score);
   return score > 0 ? '"inf"' : '"-inf"';
 }

@@ -4,9 +4,9 @@ import { MemoryNode } from '../../../test/support/frontends/memory-node.ts';
 import { budgetOf, exhaust } from '../../../test/support/frontends/reply-budgets.ts';
 import { startHarness, until } from '../../../test/support/frontends/test-harness.ts';
 import { multibulk, startRedisHarness } from '../../../test/support/redis/test-harness.ts';
-import { collectionKinds, encodeCollection } from './collection-codec.ts';
-import { jsonOf } from './json-value.ts';
-import { longValueOf } from './redis-value.ts';
+import { collectionCodecs, encodeCollection } from './collection-codec.ts';
+import { collectionToJson } from './json-value.ts';
+import { openLargeValue } from './redis-value.ts';
 
 const names = Array.from({ length: 600 }, (_, at) => `"],"last_id":${at}`.padEnd(1_000, 'é'));
 
@@ -35,11 +35,11 @@ test('a collection that is converted part by part waits for memory, and equals o
     free();
     return (await waiting).body;
   };
-  for (const [kind, { contentType }] of Object.entries(collectionKinds)) {
+  for (const [kind, { contentType }] of Object.entries(collectionCodecs)) {
     const read = await node.get({ key: Buffer.from(kind) });
-    const whole = longValueOf({ trees: node.pagesOf(read)?.trees ?? [], contentType });
+    const whole = openLargeValue({ trees: node.pagesOf(read)?.trees ?? [], contentType });
     assert.ok(whole.kind !== 'string');
-    assert.ok((await afterWait('GET', `/kv/${kind}`)).toString() === jsonOf(whole), kind);
+    assert.ok((await afterWait('GET', `/kv/${kind}`)).toString() === collectionToJson(whole), kind);
     const stored = await afterWait('GET', `/kv/${kind}`, { headers: { Accept: contentType } });
     assert.ok(stored.equals(encodeCollection(whole, Infinity).value), kind);
   }

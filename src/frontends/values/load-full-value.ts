@@ -2,7 +2,7 @@
 
 import { StoreError } from '../../core/errors.ts';
 import { estimateTreeBytes } from '../../core/btree/tree-value.ts';
-import { sizeText } from '../../core/text/format-size.ts';
+import { formatExactSize } from '../../core/text/format-size.ts';
 import type { KeyValueApi } from '../../replica/node-api.ts';
 import type { ReadOutcome } from '../../replica/requests/api/request-outcomes.ts';
 import { pagesUnavailable, withPages, type TreePages } from '../../replica/pages/tree-pages.ts';
@@ -10,11 +10,11 @@ import { clientLimits } from '../client-limits.ts';
 import type { ReadMeter } from '../memory/metered-read.ts';
 import { nextSlice } from '../operations/time-slices.ts';
 import { decodeCollection, encodeCollection, type Collection } from './collection-codec.ts';
-import { partFrom, type CollectionPart } from './collection-chunks.ts';
-import { expiringHashOf } from './field-expiry.ts';
-import { jsonOf, shownFormOf, type ReadValue } from './json-value.ts';
-import { longValueOf } from './redis-value.ts';
-import { bytesOf, numberText } from './text-codec.ts';
+import { readChunk, type CollectionChunk } from './collection-chunks.ts';
+import { decodeExpiringHash } from './field-expiry.ts';
+import { collectionToJson, chooseRepresentation, type ReadValue } from './json-value.ts';
+import { openLargeValue } from './redis-value.ts';
+import { toBytes, encodeVarint } from './text-codec.ts';
 
 const { clientOutputBytesMax: bytesMax } = clientLimits;
 /** Lower bound on the bytes of element data in a page, used to estimate a collection's size. */
@@ -27,13 +27,13 @@ const entriesHeapBytesMax = 16 * 2 ** 20;
 const scoreBytes = 8;
 
 /** The result of a read, with a value that is complete and can be sent to a client. */
-export type ShownRead =
+export type FullRead =
   | Exclude<ReadOutcome, { readonly kind: 'found' }>
   | (Extract<ReadOutcome, { readonly kind: 'found' }> & {
       readonly version: Pick<ReadValue, 'json' | 'isCollection'>;
     });
 
-export interface WholeValueOptions {
+export interface FullValueOptions {
   /** The request's `Accept` header. */
   readonly accept: string | undefined;
   /** JSON omits the hash fields that have expired by this time. */
@@ -45,29 +45,35 @@ export interface WholeValueOptions {
  * If a read found a large collection, loads it in full, in the format that the `Accept` header requests. Throws `VALUE_TOO_LARGE` if the
  * value exceeds the client output limit, and `QUORUM_NOT_MET` if a page cannot be fetched.
  */
-export async function withWholeValue(
+export async function loadFullValue(
   node: Pick<KeyValueApi, 'pagesOf'>,
   outcome: ReadOutcome,
-  { accept, nowMs, meter }: WholeValueOptions,
-): Promise<ShownRead> {
+  { accept, nowMs, meter }: FullValueOptions,
+): Promise<FullRead> {
   if (outcome.kind !== 'found') return outcome;
   const { dot, tombstone, contentType, expiresAtMs, checksum, value, isTree } = outcome.version;
-  const shown = { dot, tombstone, contentType, expiresAtMs, checksum, value };
-  const { isJson } = shownFormOf(contentType, accept);
+  const baseVersion = { dot, tombstone, contentType, expiresAtMs, checksum, value };
+  const { isJson } = chooseRepresentation(contentType, accept);
   const pages = isTree === true ? node.pagesOf(outcome) : undefined;
   if (pages === undefined) {
     meter.require(value.length);
-    const hash = isJson ? expiringHashOf(outcome.version) : undefined;
+    const hash = isJson ? decodeExpiringHash(outcome.version) : undefined;
     if (hash === undefined) return outcome;
-    return { ...outcome, version: { ...shown, json: Buffer.from(jsonOf(hash.hideExpired(nowMs))) } };
+    return {
+      ...outcome,
+      version: { ...baseVersion, json: Buffer.from(collectionToJson(hash.hideExpired(nowMs))) },
+    };
   }
-  const reader = new PartReader(pages, contentType, meter);
-  if (isJson) return { ...outcome, version: { ...shown, json: await jsonInParts(reader, nowMs) } };
-  return { ...outcome, version: { ...shown, value: await storedInParts(reader), isCollection: true } };
+  const reader = new ChunkReader(pages, contentType, meter);
+  if (isJson) return { ...outcome, version: { ...baseVersion, json: await buildJson(reader, nowMs) } };
+  return {
+    ...outcome,
+    version: { ...baseVersion, value: await buildStoredValue(reader), isCollection: true },
+  };
 }
 
 /** Reads one version of a large collection, and charges what is built from it. */
-class PartReader {
+class ChunkReader {
   readonly #pages: TreePages;
   readonly #contentType: string;
   readonly #meter: ReadMeter;
@@ -82,7 +88,7 @@ class PartReader {
     this.#meter = meter;
     const count = pages.trees[0]?.pages ?? 0;
     // Use the page count to refuse an oversized value before its pages are loaded.
-    if (count * pageBytesMin > bytesMax) throw tooLong();
+    if (count * pageBytesMin > bytesMax) throw tooLargeError();
     this.expectedBytes = Math.min(estimateTreeBytes(count), bytesMax);
     this.require(2 * this.expectedBytes);
   }
@@ -98,95 +104,98 @@ class PartReader {
   }
 
   /** Charges one more piece of the reply. It counts twice, because the pieces are joined at the end. */
-  charge(piece: Uint8Array): Uint8Array {
-    this.#bytes += piece.length;
+  charge(fragment: Uint8Array): Uint8Array {
+    this.#bytes += fragment.length;
     this.require(2 * this.#bytes, 'growing');
-    return piece;
+    return fragment;
   }
 
   /** Runs `read` on the collection, loading the pages that it needs. */
   async read<Result>(read: (collection: Collection) => Result): Promise<Result> {
     const pages = this.#pages;
-    const done = await withPages(this.#meter.meterPages(pages), () => {
-      const value = longValueOf({ trees: pages.trees, contentType: this.#contentType });
+    const outcome = await withPages(this.#meter.meterPages(pages), () => {
+      const value = openLargeValue({ trees: pages.trees, contentType: this.#contentType });
       return value.kind === 'string' ? undefined : { result: read(value) };
     });
-    if (done?.result === undefined) throw outOfReach();
-    return done.result.result;
+    if (outcome?.result === undefined) throw pagesUnavailableError();
+    return outcome.result.result;
   }
 
   /** Yields the parts in order, each in its own time slice. If most fields of a hash have expired by `nowMs`, those are skipped. */
-  async *parts(nowMs = 0): AsyncGenerator<CollectionPart> {
+  async *chunks(nowMs = 0): AsyncGenerator<CollectionChunk> {
     let bytes = 0;
     for (let start = 0; ;) {
       await nextSlice();
-      const { part, size } = await this.read((whole) => {
-        if (whole.kind === 'hash' && !(whole.hideExpired(nowMs).isMostlyExpired && whole.size > 0))
-          whole.hideExpired(0);
-        return { part: partFrom(whole, start), size: whole.size };
+      const { chunk, size } = await this.read((collection) => {
+        if (
+          collection.kind === 'hash' &&
+          !(collection.hideExpired(nowMs).isMostlyExpired && collection.size > 0)
+        )
+          collection.hideExpired(0);
+        return { chunk: readChunk(collection, start), size: collection.size };
       });
-      bytes += part.value.length;
-      if (bytes > bytesMax) throw tooLong();
-      yield part;
-      start = part.end;
+      bytes += chunk.value.length;
+      if (bytes > bytesMax) throw tooLargeError();
+      yield chunk;
+      start = chunk.end;
       if (start >= size) return;
     }
   }
 }
 
-async function jsonInParts(reader: PartReader, nowMs: number): Promise<Uint8Array> {
-  const entries = await reader.read((whole) => (whole.kind === 'stream' ? whole.size : 0));
+async function buildJson(reader: ChunkReader, nowMs: number): Promise<Uint8Array> {
+  const entries = await reader.read((collection) => (collection.kind === 'stream' ? collection.size : 0));
   reader.reserveHeap(Math.min(entries * entryHeapBytes, entriesHeapBytesMax));
-  const pieces: Uint8Array[] = [];
-  let ending: string | undefined;
-  for await (const part of reader.parts(nowMs)) {
-    const collection = decodeCollection(part);
+  const fragments: Uint8Array[] = [];
+  let suffix: string | undefined;
+  for await (const chunk of reader.chunks(nowMs)) {
+    const collection = decodeCollection(chunk);
     if (collection?.kind === 'hash') collection.hideExpired(nowMs);
-    const text = collection === undefined ? '[]' : jsonOf(collection);
+    const text = collection === undefined ? '[]' : collectionToJson(collection);
     // A stream's entries are the first field of an object. The first part has the other fields.
     const isStream = collection?.kind === 'stream';
     const [start, end] = isStream
       ? [text.indexOf('[') + 1, text.indexOf('],"last_id":')]
       : [1, text.length - 1];
-    if (ending === undefined) pieces.push(Buffer.from(text.slice(0, start)));
-    ending ??= text.slice(end);
+    if (suffix === undefined) fragments.push(Buffer.from(text.slice(0, start)));
+    suffix ??= text.slice(end);
     if (end > start)
-      pieces.push(reader.charge(Buffer.from((pieces.length > 1 ? ',' : '') + text.slice(start, end))));
+      fragments.push(reader.charge(Buffer.from((fragments.length > 1 ? ',' : '') + text.slice(start, end))));
   }
-  return Buffer.concat([...pieces, Buffer.from(ending ?? '')]);
+  return Buffer.concat([...fragments, Buffer.from(suffix ?? '')]);
 }
 
 /** Encodes the collection in the format of collection-codec.ts. */
-async function storedInParts(reader: PartReader): Promise<Uint8Array> {
-  const { kind, size, isJoinable } = await reader.read((whole) => ({
-    kind: whole.kind,
-    size: whole.size,
-    isJoinable: whole.kind !== 'stream' && !(whole.kind === 'hash' && whole.hasExpiries),
+async function buildStoredValue(reader: ChunkReader): Promise<Uint8Array> {
+  const { kind, size, canConcatenate } = await reader.read((collection) => ({
+    kind: collection.kind,
+    size: collection.size,
+    canConcatenate: collection.kind !== 'stream' && !(collection.kind === 'hash' && collection.hasExpiries),
   }));
-  if (!isJoinable) {
+  if (!canConcatenate) {
     reader.require(2 * reader.expectedBytes + size * elementHeapBytes);
     await nextSlice();
-    return await reader.read((whole) => encodeCollection(whole, bytesMax).value);
+    return await reader.read((collection) => encodeCollection(collection, bytesMax).value);
   }
   const [entries, scores]: [Uint8Array[], Uint8Array[]] = [[], []];
   let format: Uint8Array = new Uint8Array(0);
-  for await (const { value, start, end } of reader.parts()) {
-    const scoresAt = reader.charge(value).length - (kind === 'zset' ? scoreBytes * (end - start) : 0);
+  for await (const { value, start, end } of reader.chunks()) {
+    const scoresOffset = reader.charge(value).length - (kind === 'zset' ? scoreBytes * (end - start) : 0);
     format = value.subarray(0, 1);
-    entries.push(value.subarray(1 + numberText(end - start).length, scoresAt));
-    scores.push(value.subarray(scoresAt));
+    entries.push(value.subarray(1 + encodeVarint(end - start).length, scoresOffset));
+    scores.push(value.subarray(scoresOffset));
   }
-  return Buffer.concat([format, bytesOf(numberText(size)), ...entries, ...scores]);
+  return Buffer.concat([format, toBytes(encodeVarint(size)), ...entries, ...scores]);
 }
 
 /** Creates the retryable error for a page that cannot be fetched. */
-export function outOfReach(): StoreError {
+export function pagesUnavailableError(): StoreError {
   return new StoreError(pagesUnavailable.code, pagesUnavailable.message, { retryable: true });
 }
 
-function tooLong(): StoreError {
+function tooLargeError(): StoreError {
   return new StoreError(
     'VALUE_TOO_LARGE',
-    `this collection exceeds the reply size limit of ${sizeText(bytesMax)}; read it in parts, for example with HSCAN or LRANGE`,
+    `this collection exceeds the reply size limit of ${formatExactSize(bytesMax)}; read it in parts, for example with HSCAN or LRANGE`,
   );
 }

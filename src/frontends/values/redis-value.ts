@@ -9,10 +9,10 @@ import { StoreError } from '../../core/errors.ts';
 import type { BTree } from '../../core/btree/btree.ts';
 import { estimateTreeBytes } from '../../core/btree/tree-value.ts';
 import {
-  collectionKinds,
+  collectionCodecs,
   decodeCollection,
   encodeCollection,
-  kinds,
+  kindByContentType,
   type Collection,
   type StoredValue,
 } from './collection-codec.ts';
@@ -23,8 +23,8 @@ interface StringValue {
   readonly contentType: string;
 }
 
-export type KeyValue = StringValue | Collection;
-export type ValueKind = KeyValue['kind'];
+export type RedisValue = StringValue | Collection;
+export type ValueKind = RedisValue['kind'];
 
 /** The stored form of a large collection. */
 export interface StoredTrees {
@@ -36,18 +36,18 @@ export interface StoredTrees {
  * Whether the value is an empty collection, in which case its key must be deleted. Always false for strings and streams, which may exist
  * while empty.
  */
-export function isEmptyValue(value: KeyValue): boolean {
+export function isEmptyValue(value: RedisValue): boolean {
   return value.kind !== 'string' && value.kind !== 'stream' && value.size === 0;
 }
 
 /** Encodes a value as bytes. Throws `VALUE_TOO_LARGE` if a collection exceeds the size limit. */
-export function encodeValue(value: KeyValue): StoredValue {
+export function encodeValue(value: RedisValue): StoredValue {
   if (value.kind === 'string') return { value: value.bytes, contentType: value.contentType };
   return encodeCollection(value);
 }
 
 /** Decodes a stored value. Bytes that are not a valid collection decode as a string, even if they have a collection's content type. */
-export function decodeValue(stored: StoredValue): KeyValue {
+export function decodeValue(stored: StoredValue): RedisValue {
   const { value: bytes, contentType } = stored;
   const collection = contentType === '' ? undefined : decodeCollection(stored);
   return collection ?? { kind: 'string', bytes, contentType };
@@ -57,16 +57,16 @@ export function decodeValue(stored: StoredValue): KeyValue {
  * Converts a value to its stored form. A collection larger than `treeThresholdBytes` is stored as B+trees. If `treeThresholdBytes` is omitted, a
  * collection that exceeds the size limit causes `VALUE_TOO_LARGE`.
  */
-export function storedOf(value: KeyValue, treeThresholdBytes = Infinity): StoredValue | LaterTrees {
+export function toStored(value: RedisValue, treeThresholdBytes = Infinity): StoredValue | LazyTrees {
   if (value.kind === 'string') return encodeValue(value);
   // `treeThresholdBytes` is Infinity as long as any node may be running an older release. Such a node would mistake a stream for a string.
-  if (value.kind === 'stream' && treeThresholdBytes === Infinity) throw tooEarly();
+  if (value.kind === 'stream' && treeThresholdBytes === Infinity) throw streamsUnsupportedError();
   // Each element takes at least one byte, so skip encoding if the element count alone exceeds `treeThresholdBytes`.
-  if (!value.isLong && value.size <= treeThresholdBytes) {
+  if (!value.isLarge && value.size <= treeThresholdBytes) {
     const stored = encodeCollection(value, treeThresholdBytes === Infinity ? undefined : Infinity);
     if (stored.value.length <= treeThresholdBytes) return stored;
   }
-  return new LaterTrees(value);
+  return new LazyTrees(value);
 }
 
 /**
@@ -76,54 +76,56 @@ export function storedOf(value: KeyValue, treeThresholdBytes = Infinity): Stored
  * A class is used because V8 would allocate an object literal with a getter in the old generation. The request's data would then stay alive
  * until a full garbage collection.
  */
-class LaterTrees implements StoredTrees {
+class LazyTrees implements StoredTrees {
   readonly kind = 'put-trees';
   readonly contentType: string;
   expiresAtMs = 0;
   readonly #collection: Collection;
-  #made: readonly BTree[] | undefined;
+  #trees: readonly BTree[] | undefined;
 
   constructor(collection: Collection) {
-    this.contentType = collectionKinds[collection.kind].contentType;
+    this.contentType = collectionCodecs[collection.kind].contentType;
     this.#collection = collection;
   }
 
   get trees(): readonly BTree[] {
-    return (this.#made ??= this.#collection.trees);
+    return (this.#trees ??= this.#collection.trees);
   }
 }
 
 /** The approximate stored size of a value, in bytes. */
-export function storedBytesOf(value: KeyValue): number {
-  const stored = storedOf(value, Number.MAX_VALUE);
+export function estimateStoredBytes(value: RedisValue): number {
+  const stored = toStored(value, Number.MAX_VALUE);
   if ('value' in stored) return stored.value.length;
   return stored.trees.reduce((sum, { pages }) => sum + estimateTreeBytes(1 + pages), 0);
 }
 
 /** The Redis type of a stored value. */
-export function kindOf({
+export function detectKind({
   value,
   contentType,
   isTree,
 }: StoredValue & { readonly isTree?: boolean }): ValueKind {
-  if (isTree === true) return kinds.get(contentType) ?? 'string';
+  if (isTree === true) return kindByContentType.get(contentType) ?? 'string';
   return decodeCollection({ value, contentType })?.kind ?? 'string';
 }
 
 /** Decodes a value that is stored either as bytes or as B+trees. */
-export function valueIn(held: StoredValue & { readonly trees?: StoredTrees['trees'] | undefined }): KeyValue {
-  const { trees, contentType } = held;
-  return trees === undefined ? decodeValue(held) : longValueOf({ trees, contentType });
+export function openValue(
+  stored: StoredValue & { readonly trees?: StoredTrees['trees'] | undefined },
+): RedisValue {
+  const { trees, contentType } = stored;
+  return trees === undefined ? decodeValue(stored) : openLargeValue({ trees, contentType });
 }
 
 /** Opens a large collection. Its B+tree pages are read on demand. */
-export function longValueOf({ trees, contentType }: StoredTrees): KeyValue {
-  const kind = kinds.get(contentType);
+export function openLargeValue({ trees, contentType }: StoredTrees): RedisValue {
+  const kind = kindByContentType.get(contentType);
   if (kind === undefined) return { kind: 'string', bytes: new Uint8Array(0), contentType };
-  return collectionKinds[kind].create(trees);
+  return collectionCodecs[kind].create(trees);
 }
 
-function tooEarly(): StoreError {
+function streamsUnsupportedError(): StoreError {
   return new StoreError(
     'NOT_SUPPORTED',
     'streams need compatibility level 2, which the cluster reaches once all nodes run this release (check with mini-dynamo members)',

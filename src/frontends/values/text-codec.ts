@@ -11,45 +11,45 @@ export type BinaryText = string;
 
 const scoreBytes = 8;
 
-export function bytesOf(text: BinaryText): Uint8Array {
+export function toBytes(text: BinaryText): Uint8Array {
   return Buffer.from(text, 'latin1');
 }
 
-export function textOf(bytes: Uint8Array): BinaryText {
-  return textFrom(bytes, 0);
+export function toBinaryText(bytes: Uint8Array): BinaryText {
+  return toBinaryTextFrom(bytes, 0);
 }
 
-/** Like `textOf`, but starts at byte offset `start`. */
-export function textFrom({ buffer, byteOffset, length }: Uint8Array, start: number): BinaryText {
+/** Like `toBinaryText`, but starts at byte offset `start`. */
+export function toBinaryTextFrom({ buffer, byteOffset, length }: Uint8Array, start: number): BinaryText {
   return Buffer.from(buffer, byteOffset + start, length - start).toString('latin1');
 }
 
-export function withLength(text: BinaryText): BinaryText {
-  return numberText(text.length) + text;
+export function encodeWithLength(text: BinaryText): BinaryText {
+  return encodeVarint(text.length) + text;
 }
 
 /** Encodes a number up to 2^53. */
-export function numberText(value: number): BinaryText {
+export function encodeVarint(value: number): BinaryText {
   if (value < 0x80) return String.fromCharCode(value);
-  return String.fromCharCode((value % 0x80) + 0x80) + numberText(Math.floor(value / 0x80));
+  return String.fromCharCode((value % 0x80) + 0x80) + encodeVarint(Math.floor(value / 0x80));
 }
 
-/** A decoder. After the first invalid or truncated field, `isSound` is false and all reads return empty values. */
+/** A decoder. After the first invalid or truncated field, `isValid` is false and all reads return empty values. */
 export class TextReader {
   readonly #source: Buffer;
   /** The source as a string, which is cheaper to slice. */
   readonly #text: BinaryText;
-  #at: number;
-  isSound = true;
+  #offset: number;
+  isValid = true;
 
   constructor({ buffer, byteOffset, length }: Uint8Array, start = 0) {
     this.#source = Buffer.from(buffer, byteOffset, length);
     this.#text = this.#source.toString('latin1');
-    this.#at = start;
+    this.#offset = start;
   }
 
   get isAtEnd(): boolean {
-    return this.isSound && this.#at === this.#text.length;
+    return this.isValid && this.#offset === this.#text.length;
   }
 
   /** Reads a count or length. A value greater than the number of remaining bytes is invalid. */
@@ -61,7 +61,7 @@ export class TextReader {
   number(): number {
     let value = 0;
     for (let unit = 1; unit < 2 ** 53; unit *= 0x80) {
-      const byte = this.#source[this.#at++] ?? 0;
+      const byte = this.#source[this.#offset++] ?? 0;
       value += (byte & 0x7f) * unit;
       if (byte < 0x80) return this.#fits(0) ? value : 0;
     }
@@ -75,20 +75,20 @@ export class TextReader {
   /** The next `length` bytes. */
   take(length: number): BinaryText {
     if (!this.#fits(length)) return '';
-    this.#at += length;
-    return this.#text.slice(this.#at - length, this.#at);
+    this.#offset += length;
+    return this.#text.slice(this.#offset - length, this.#offset);
   }
 
   score(): number {
     if (!this.#fits(scoreBytes)) return 0;
-    const score = this.#source.readDoubleBE(this.#at);
-    this.#at += scoreBytes;
-    this.isSound = !Number.isNaN(score);
+    const score = this.#source.readDoubleBE(this.#offset);
+    this.#offset += scoreBytes;
+    this.isValid = !Number.isNaN(score);
     return score;
   }
 
   #fits(bytes: number): boolean {
-    this.isSound &&= bytes <= this.#text.length - this.#at;
-    return this.isSound;
+    this.isValid &&= bytes <= this.#text.length - this.#offset;
+    return this.isValid;
   }
 }

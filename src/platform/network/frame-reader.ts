@@ -10,7 +10,7 @@
  * memory by announcing a 60 MiB frame that it never sends.
  */
 
-import { giveBack } from '../../core/bytes/byte-pool.ts';
+import { freeBytes } from '../../core/bytes/byte-pool.ts';
 import { readUint32 } from '../../core/bytes/bytes.ts';
 import { limits } from '../../core/limits.ts';
 import { lengthBytes, pieceFlag } from './frame-format.ts';
@@ -143,7 +143,7 @@ class FrameCutter {
     // The buffer is completely overwritten before it is delivered, so it need not be zeroed.
     const grown = new Uint8Array(Buffer.allocUnsafeSlow(bytes).buffer);
     grown.set(this.#buffer.subarray(0, this.#buffered));
-    giveBack(this.#buffer);
+    freeBytes(this.#buffer);
     this.#buffer = grown;
   }
 
@@ -191,7 +191,7 @@ export class FrameReader {
     const refusal = this.#cutter.take(chunk, 0, chunk.length);
     this.#chunk = noBytes;
     // If no delivered frame is a view into the chunk, nothing refers to it any more and it can be freed.
-    if (!this.#isKept) giveBack(chunk);
+    if (!this.#isKept) freeBytes(chunk);
     return refusal;
   }
 }

@@ -304,8 +304,8 @@ function decodeHello(body: Uint8Array): Hello {
   ];
   const [entries, since] = [reader.uint48(), reader.uint32()];
   const [id, cluster, generation] = [nextText(), nextText(), nextText()];
-  const siblings = reader.restBytes > 0 ? nextText() : '';
-  const name = reader.restBytes > 0 ? nextText() : undefined;
+  const siblings = reader.remainingBytes > 0 ? nextText() : '';
+  const name = reader.remainingBytes > 0 ? nextText() : undefined;
   if (name !== undefined && !isPartitionerName(name))
     throw invalid('the partitioner in the handshake is unknown');
   const partitioner = name === undefined ? {} : { partitioner: name };

@@ -10,9 +10,9 @@
 import type { NodeId, QuorumSettings } from '../../core/config.ts';
 import { countJointly } from '../../core/ring/quorum.ts';
 import { getReplicaSet, type PlacementTable } from '../../core/ring/placement.ts';
-import type { Naming } from '../../protocol/messages.ts';
+import type { MasterView } from '../../protocol/messages.ts';
 
-export type MasterChoice = Pick<Naming, 'term' | 'master' | 'seesMaster' | 'isForced'>;
+export type MasterChoice = Pick<MasterView, 'term' | 'master' | 'seesMaster' | 'isForced'>;
 
 export interface ClusterView {
   /**

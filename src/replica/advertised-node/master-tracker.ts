@@ -11,7 +11,7 @@ import { levelFor } from '../../core/ring/cluster-level.ts';
 import type { ClusterRecord } from '../../core/ring/cluster-record.ts';
 import type { PlacementTable } from '../../core/ring/placement.ts';
 import type { CancelTimer, Clock } from '../../ports/clock.ts';
-import type { Naming, NodeCondition } from '../../protocol/messages.ts';
+import type { MasterView, NodeStatus } from '../../protocol/messages.ts';
 import type { Heartbeat } from '../peers/liveness/heartbeat.ts';
 import type { NodeClock } from '../peers/clock/node-clock.ts';
 import type { PeerHealth } from '../peers/liveness/peer-health.ts';
@@ -86,9 +86,9 @@ const homeUnreachable = 'this node cannot reach the home region, although its pe
 export class MasterTracker implements MasterApi {
   readonly #dependencies: () => MasterTrackerDependencies;
   readonly #listeners: MasterListener[] = [];
-  #localState: Naming = { ...noChoice, isEligible: false, isQueried: false };
+  #localState: MasterView = { ...noChoice, isEligible: false, isQueried: false };
   #wasQueried = false;
-  #view: Omit<ClusterView, 'peerChoices'> & { readonly peerChoices: readonly Naming[] } = {
+  #view: Omit<ClusterView, 'peerChoices'> & { readonly peerChoices: readonly MasterView[] } = {
     members: [],
     peerChoices: [],
     hasQuorum: false,
@@ -166,12 +166,12 @@ export class MasterTracker implements MasterApi {
   }
 
   sentinelPortOf(peer: NodeId): number | undefined {
-    return this.#dependencies().services.health.conditionOf(peer)?.naming?.sentinelPort;
+    return this.#dependencies().services.health.conditionOf(peer)?.masterView?.sentinelPort;
   }
 
   /** The naming state that this node reports to its peers in heartbeats. */
-  report(): Pick<NodeCondition, 'naming'> {
-    return this.#canGossip ? { naming: this.#localState } : {};
+  report(): Pick<NodeStatus, 'masterView'> {
+    return this.#canGossip ? { masterView: this.#localState } : {};
   }
 
   /** Called every `heartbeatMs`. */
@@ -193,11 +193,11 @@ export class MasterTracker implements MasterApi {
     const { services, epoch } = this.#dependencies();
     const { id: self, members, timing } = epoch.config;
     const nowMs = services.clock.monotonicNow();
-    const up = new Map<NodeId, Naming | undefined>();
+    const up = new Map<NodeId, MasterView | undefined>();
     for (const { id } of members) {
       // Ignore a peer until it has reported its state. Otherwise a node that has just started could needlessly name a different node.
       const status = services.health.isUp(id, nowMs) ? services.health.conditionOf(id) : undefined;
-      if (status !== undefined || id === self) up.set(id, status?.naming);
+      if (status !== undefined || id === self) up.set(id, status?.masterView);
     }
     const hasQuorum = up.has(self) && this.#reachesQuorum(up);
     const reason = hasQuorum ? this.#findLocalProblem(nowMs) : noQuorum;
@@ -342,7 +342,7 @@ export class MasterTracker implements MasterApi {
  * Whether to treat a peer as able to serve clients. A peer that has not chosen a node yet has just started, and will be able to serve soon.
  * Treating it as healthy makes nodes that start together choose the same node.
  */
-function countsAsEligible(naming: Naming | undefined): boolean {
+function countsAsEligible(naming: MasterView | undefined): boolean {
   // compat(level 4): earlier releases don't report `isEligible`.
   return naming?.master === undefined || naming.isEligible;
 }

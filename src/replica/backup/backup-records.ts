@@ -8,7 +8,7 @@ import type { NodeId } from '../../core/config.ts';
 import type { Checksum } from '../../core/bytes/crc32.ts';
 import { compareDots } from '../../core/record/dot.ts';
 import { isGroupRecord } from '../../core/groups/group-record.ts';
-import { keyBytes, keyText } from '../../core/record/key-bytes.ts';
+import { keyBytes, keyToString } from '../../core/record/key-bytes.ts';
 import { decodeIntent } from '../../core/record/write-intent.ts';
 import type { StoredRecord } from '../../core/record/record.ts';
 import { compareTokens, tokenAfter, type Token, type TokenRange } from '../../core/ring/token.ts';
@@ -87,7 +87,7 @@ export class BackupRecords implements AsyncDisposable {
       const batch = await this.#readBatch({ first: from, last: range.last });
       const resolved = await Promise.all(
         batch.records.map(async (record) => {
-          const [base, write] = [await this.#resolveIntent(record), batch.writes.get(keyText(record))];
+          const [base, write] = [await this.#resolveIntent(record), batch.writes.get(keyToString(record))];
           return base === undefined && write !== undefined && this.#isEvicted(write)
             ? undefined
             : applyLateWrite(base, write);
@@ -98,7 +98,7 @@ export class BackupRecords implements AsyncDisposable {
       yield resolved
         .flatMap((record) => record ?? [])
         .flatMap((record) => {
-          const write = isGroupRecord(record) ? batch.writes.get(keyText(record)) : undefined;
+          const write = isGroupRecord(record) ? batch.writes.get(keyToString(record)) : undefined;
           return write === undefined || this.#isEvicted(write) ? [record] : [record, write];
         });
       from = batch.next;
@@ -149,10 +149,10 @@ export class BackupRecords implements AsyncDisposable {
     const writes = new Map<string, StoredRecord>();
     for (const record of batches.flatMap(({ records }) => records)) {
       if (next !== undefined && compareTokens(record.token, next) >= 0) continue;
-      const name = keyText(record);
+      const name = keyToString(record);
       const stored = newest.get(name);
       newest.set(name, stored === undefined ? record : mergeNewest(stored, record, this.#checksum));
-      if (!record.agreed) writes.set(name, mergeRecords(writes.get(name) ?? record, record));
+      if (!record.isConsensus) writes.set(name, mergeRecords(writes.get(name) ?? record, record));
     }
     return { records: [...newest.values()].filter((record) => !this.#isEvicted(record)), writes, next };
   }
@@ -176,7 +176,7 @@ export class BackupRecords implements AsyncDisposable {
       this.#stores.map(async (store) => await store.get(group, store.partitioner.tokenOf(group))),
     );
     const newest = stored
-      .flatMap((entry) => (entry?.agreed === true ? entry : []))
+      .flatMap((entry) => (entry?.isConsensus === true ? entry : []))
       .toSorted(compareDots)
       .at(-1);
     const record = newest && (await this.#resolveIntent(newest));
@@ -191,7 +191,9 @@ export class BackupRecords implements AsyncDisposable {
    */
   async hasPendingDelete(record: StoredRecord, key: Uint8Array): Promise<boolean> {
     const token = this.#partitioner.tokenOf(key);
-    const write = (await this.#readBatch({ first: token, last: token })).writes.get(keyText(keyBytes(key)));
+    const write = (await this.#readBatch({ first: token, last: token })).writes.get(
+      keyToString(keyBytes(key)),
+    );
     const pages = this.#pages.pagesOf(record);
     return write?.tombstone === true && pages !== undefined && (await adoptsLateWrite(record, pages, write));
   }
@@ -205,8 +207,8 @@ export class BackupRecords implements AsyncDisposable {
  * Merges two records of one key. As in a Paxos round, a blind write never replaces a key group that has the same name as the written key.
  */
 function mergeNewest(stored: StoredRecord, record: StoredRecord, checksum: Checksum): StoredRecord {
-  const [consensusRecord, other] = stored.agreed ? [stored, record] : [record, stored];
-  if (!other.agreed && isGroupRecord(consensusRecord)) return consensusRecord;
+  const [consensusRecord, other] = stored.isConsensus ? [stored, record] : [record, stored];
+  if (!other.isConsensus && isGroupRecord(consensusRecord)) return consensusRecord;
   return mergeOrJoin(stored, record, checksum);
 }
 
@@ -215,7 +217,7 @@ function applyLateWrite(
   record: StoredRecord | undefined,
   write: StoredRecord | undefined,
 ): StoredRecord | undefined {
-  if (write === undefined || (record !== undefined && (!record.agreed || isGroupRecord(record))))
+  if (write === undefined || (record !== undefined && (!record.isConsensus || isGroupRecord(record))))
     return record;
   return adoptLateWrite(write.version, { base: record, floorMs: 0, cutoffMs: 0 }) === undefined
     ? record

@@ -5,7 +5,7 @@
 
 import type { CacheLimit, CacheSettings } from '../../core/caches/cache-limits.ts';
 import { badRequest } from '../../core/errors.ts';
-import { roundedSize } from '../../core/text/format-size.ts';
+import { formatRoundedSize } from '../../core/text/format-size.ts';
 import type { Clock } from '../../ports/clock.ts';
 import type { StoreCaches } from '../../storage/caches/store-caches.ts';
 import type { NodeApi } from '../node-api.ts';
@@ -31,7 +31,7 @@ export async function warnOfMassEviction(
     const usedBytes = ownedCount === 0 ? 0 : (await caches.estimate(prefix)) * (owners.length / ownedCount);
     if (bytes * shrinkFactorMax >= usedBytes) continue;
     const keys = prefix === '' ? 'all keys' : `the keys under ${JSON.stringify(prefix)}`;
-    return `${keys} take about ${roundedSize(usedBytes)}, and nearly all would be evicted with a size limit of ${roundedSize(bytes)}`;
+    return `${keys} take about ${formatRoundedSize(usedBytes)}, and nearly all would be evicted with a size limit of ${formatRoundedSize(bytes)}`;
   }
   return undefined;
 }

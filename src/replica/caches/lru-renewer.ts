@@ -11,8 +11,8 @@
  */
 
 import type { Dot } from '../../core/record/dot.ts';
-import { writtenTime } from '../../core/record/former-dot.ts';
-import { copyOf, keyOf, keyText, type KeyBytes } from '../../core/record/key-bytes.ts';
+import { originalWriteTime } from '../../core/record/imported-dot.ts';
+import { copyKey, keyOf, keyToString, type KeyBytes } from '../../core/record/key-bytes.ts';
 import type { Observer } from '../../ports/observer.ts';
 import type { KeyAccessListener } from '../pubsub/key-notifications.ts';
 import type { NodeApi } from '../node-api.ts';
@@ -48,11 +48,11 @@ export class LruRenewer implements KeyAccessListener {
     const { node, trimmer } = this.#options;
     if (dot.wallMs >= trimmer.midpointFor(key)) return;
     if (node.isSaturated || this.#inFlight.size >= inFlightMax) return;
-    const name = keyText(key);
+    const name = keyToString(key);
     if (this.#inFlight.has(name)) return;
     this.#inFlight.add(name);
     // Copies the key, since its bytes may be in a request buffer that will be reused.
-    void this.#renew(copyOf(keyOf(key)), dot).finally(() => this.#inFlight.delete(name));
+    void this.#renew(copyKey(keyOf(key)), dot).finally(() => this.#inFlight.delete(name));
   }
 
   /** Renews a value. If the renewal fails, it is retried at the value's next use. */
@@ -68,7 +68,9 @@ export class LruRenewer implements KeyAccessListener {
         const isSameVersion = current?.isVersion(dot) === true;
         return {
           mutation:
-            isSameVersion && isInGroup ? toPutMutation(current, writtenTime(current.dot)) : { kind: 'keep' },
+            isSameVersion && isInGroup
+              ? toPutMutation(current, originalWriteTime(current.dot))
+              : { kind: 'keep' },
           result: isSameVersion,
         };
       },

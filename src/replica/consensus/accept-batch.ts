@@ -15,7 +15,7 @@
 import type { NodeId } from '../../core/config.ts';
 import { assert } from '../../core/errors.ts';
 import { voteWeight, AckTallies, type ReplicaSet } from '../../core/ring/quorum.ts';
-import { runOf, type EntryRun, type RunPage } from '../../core/record/entry-run.ts';
+import { buildRun, type EntryRun, type RunPage } from '../../core/record/entry-run.ts';
 import type { StoredRecord } from '../../core/record/record.ts';
 import { levelFor } from '../../core/ring/cluster-level.ts';
 import type { RefusedRecord } from '../../protocol/messages.ts';
@@ -96,7 +96,7 @@ export class AcceptBatch {
     const pages: RunPage[] = [];
     for (const proposal of proposals) for (const page of proposal.pages) pages.push(page);
     const records = proposals.map(({ record }) => record);
-    this.#run = runOf(records, nodeContext.checksum, pages);
+    this.#run = buildRun(records, nodeContext.checksum, pages);
     this.#timestampMs = records.reduce((earliest, { wallMs }) => Math.min(earliest, wallMs), Infinity);
     this.#sentAtMs = nodeContext.clock.monotonicNow();
     this.#recipients = replicaSet.replicaIds.filter(
@@ -205,7 +205,7 @@ export class AcceptBatch {
     if (indexes.length === proposals.length) return this.#run;
     const subset = indexes.flatMap((index) => proposals[index] ?? []);
     const records = subset.map(({ record }) => record);
-    return runOf(
+    return buildRun(
       records,
       nodeContext.checksum,
       subset.flatMap(({ pages }) => pages),

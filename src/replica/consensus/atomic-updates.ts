@@ -14,7 +14,7 @@ import { decideFailoverOutcome } from '../../core/consensus/failover-version.ts'
 import { StoreError } from '../../core/errors.ts';
 import { compareTimes } from '../../core/clock/hybrid-logical-clock.ts';
 import { lastWriteTime } from '../../core/record/history.ts';
-import { copyOf, keyBytes, keyOf, type TokenKey } from '../../core/record/key-bytes.ts';
+import { copyKey, keyBytes, keyOf, type TokenKey } from '../../core/record/key-bytes.ts';
 import type { StoredRecord } from '../../core/record/record.ts';
 import type { HomeRegions, LateVersion } from '../../core/ring/home-regions.ts';
 import type { Token } from '../../core/ring/token.ts';
@@ -207,7 +207,7 @@ export class AtomicUpdates implements Consensus {
       span: write.span,
     };
     const request = toMultiKeyRequest({
-      key: copyOf(keyOf(write)),
+      key: copyKey(keyOf(write)),
       decide,
       retryOf: earlierAttempt && [earlierAttempt],
       client,
@@ -284,7 +284,7 @@ export class AtomicUpdates implements Consensus {
   /** Resolves to `changed` if the key was written between the read and the round, for example by another replica's adoption. */
   async #adoptOnce(record: StoredRecord, failover: LateVersion): Promise<'settled' | 'changed' | 'failed'> {
     const { clock, pages, observer, config } = this.#nodeContext;
-    const key = copyOf(keyOf(record));
+    const key = copyKey(keyOf(record));
     const read = await readOnce(this.#nodeContext.partitioner, this.#coordinator, {
       key,
       ...majorityRead(config).options,

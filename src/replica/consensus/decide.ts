@@ -494,7 +494,7 @@ export function assertProposal({ roundRecords, isTransaction }: RoundProposal, b
   for (const { roundRecord, record } of roundRecords) {
     const base = roundRecord.promised.newest;
     assert(
-      record.agreed && base?.isIntent !== true,
+      record.isConsensus && base?.isIntent !== true,
       'a proposal must be a consensus version, and its base must not be an intent',
     );
     assert(

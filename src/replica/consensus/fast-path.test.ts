@@ -164,7 +164,7 @@ test('a plain write that a crashed proposer has missed keeps its version', () =>
     for (const { store } of stage.nodes) {
       const record = await store?.get(plain, murmurHash(plain));
       assert.deepEqual(
-        [record?.version.dot, record?.agreed],
+        [record?.version.dot, record?.isConsensus],
         [written.kind === 'stored' && written.dot, false],
       );
     }

@@ -82,7 +82,7 @@ async function requestLease(
   if (grantor === config.id) return await leases.take(key, config.id);
   const call = calls.askOne(grantor, { kind: 'take-turn', timeoutMs, key }, timeoutMs);
   const result = await awaitUnlessSilent(nodeContext, grantor, call);
-  if (result.kind === 'turn') return result.isWanted ? 'after others' : 'at once';
+  if (result.kind === 'turn') return result.isContended ? 'after others' : 'at once';
   if (result.kind === 'refused' && result.code === 'OVERLOADED') return 'none';
   // The keeper did not grant the lease. Skip it for `peerDownAfterMs`, by which time it has either recovered or been marked down. The
   // keeper is not skipped if the RPC was cancelled by a membership or settings change.

@@ -12,7 +12,7 @@
  */
 
 import { append } from '../../core/append.ts';
-import { RenewedMap } from '../../core/async/short-lived-map.ts';
+import { ShortLivedMap } from '../../core/async/short-lived-map.ts';
 import type { CancelTimer, Clock } from '../../ports/clock.ts';
 import { replicaLimits } from '../replica-limits.ts';
 import type { PendingUpdate } from './pending-update.ts';
@@ -34,7 +34,7 @@ export class KeyQueues<Update extends QueuedUpdate> {
   readonly #clock: Clock;
   readonly #runBatch: (batch: Batch<Update>) => void;
   /** The queues that are locked or not empty, by record name. */
-  readonly #queues = new RenewedMap<string, Queue<Update>>();
+  readonly #queues = new ShortLivedMap<string, Queue<Update>>();
   /** The queues to check at the end of this event loop iteration, because an update in them may be able to start. */
   #due: Queue<Update>[] = [];
   /** Unlocked queues whose first update cannot start because it is waiting in another record's queue. */

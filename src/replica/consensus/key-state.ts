@@ -13,7 +13,7 @@ import { copyHistoryAfter } from '../../core/record/copied-history.ts';
 import type { Dot } from '../../core/record/dot.ts';
 import type { RunPage } from '../../core/record/entry-run.ts';
 import { isExpiredBy } from '../../core/record/expired-stub.ts';
-import { compareWritten } from '../../core/record/former-dot.ts';
+import { compareWriteTimes } from '../../core/record/imported-dot.ts';
 import {
   ancestorsMax,
   nextHistory,
@@ -24,7 +24,7 @@ import {
   type Proposal,
   type WriteTimes,
 } from '../../core/record/history.ts';
-import { hideFields } from '../../core/record/hidden-fields.ts';
+import { encodeLegacyFields } from '../../core/record/legacy-fields.ts';
 import { levelFor } from '../../core/ring/cluster-level.ts';
 import { keyOf, type TokenKey } from '../../core/record/key-bytes.ts';
 import type { Checksum } from '../../core/bytes/crc32.ts';
@@ -67,7 +67,7 @@ export function toCurrentValue(
     isVersion: (versionId) => hasValueOf(record, versionId),
     isImportedFrom: (version) => {
       const time = record.history?.written;
-      return compareWritten(time === undefined ? dot : { ...time, actor: '' }, version) === 0;
+      return compareWriteTimes(time === undefined ? dot : { ...time, actor: '' }, version) === 0;
     },
   };
 }
@@ -217,7 +217,7 @@ export class KeyState {
     const history =
       placement.level >= levelFor.recordFields
         ? (this.#copyHistory(limit, transaction) ?? this.#buildHistory(limit, transaction))
-        : hideFields(this.#buildHistory(limit, transaction), countMax);
+        : encodeLegacyFields(this.#buildHistory(limit, transaction), countMax);
     const { value = noBytes, contentType = '', expiresAtMs = 0, tombstone = false, isTree = false } = content;
     const fields = { key: keyOf(key), dot, history, value, contentType, expiresAtMs, tombstone, isTree };
     const encode = encodeRecord(fields, format.checksum, key.token);

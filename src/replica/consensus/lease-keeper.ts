@@ -9,7 +9,7 @@
  */
 
 import type { NodeId } from '../../core/config.ts';
-import { keyText, type KeyBytes } from '../../core/record/key-bytes.ts';
+import { keyToString, type KeyBytes } from '../../core/record/key-bytes.ts';
 import type { CancelTimer, Clock } from '../../ports/clock.ts';
 import { replicaLimits } from '../replica-limits.ts';
 
@@ -60,7 +60,7 @@ export class LeaseKeeper {
 
   /** Requests the lease on `key` for `node`. Resolves when the lease is granted, or with `none` if the node should retry. */
   take(key: KeyBytes, node: NodeId): Promise<LeaseGiven> {
-    const name = keyText(key);
+    const name = keyToString(key);
     const lease = this.#leases.get(name);
     if (lease === undefined) {
       this.#begin(name, node, []);
@@ -89,7 +89,7 @@ export class LeaseKeeper {
    * the node has either continued without the lease, or will request it again for another transaction.
    */
   end(key: KeyBytes, node: NodeId): void {
-    const name = keyText(key);
+    const name = keyToString(key);
     const lease = this.#leases.get(name);
     if (lease?.node === node) return this.#next(name);
     const place = lease?.waiting.findIndex((waiter) => waiter.node === node) ?? -1;

@@ -119,7 +119,13 @@ test('a proposer resolves an intent first, even below a later plain version', as
     const ask: RemoteCalls['ask'] = (peers, _, __, onResult) => {
       for (const [index, peer] of peers.entries()) {
         const records = [held[index]];
-        onResult(peer, { kind: 'claimed', records, refusals: [], floorsMs: [0], unsure: new Set() });
+        onResult(peer, {
+          kind: 'claimed',
+          records,
+          refusals: [],
+          floorsMs: [0],
+          nonAuthoritative: new Set(),
+        });
       }
     };
     const clock = new ManualClock();

@@ -7,17 +7,17 @@
  * version that was written without Paxos. Rule ids refer to docs/internals/consensus.md.
  */
 
-import { countWithin } from '../../core/bytes/bytes.ts';
+import { countFitting } from '../../core/bytes/bytes.ts';
 import type { NodeId } from '../../core/config.ts';
 import { isGroupRecord } from '../../core/groups/group-record.ts';
 import { voteWeight, AckTallies, type ReplicaSet } from '../../core/ring/quorum.ts';
 import { compareDots } from '../../core/record/dot.ts';
-import { runOf, type EntryRun, type RunPage } from '../../core/record/entry-run.ts';
+import { buildRun, type EntryRun, type RunPage } from '../../core/record/entry-run.ts';
 import { decodeIntent, type Resolution } from '../../core/record/write-intent.ts';
 import type { StoredRecord } from '../../core/record/record.ts';
 import { mergeOrJoin, toSingleValueRecord } from '../../core/siblings/sibling-record.ts';
 import type { Span } from '../../ports/tracing.ts';
-import type { PromiseReply, HeldRecords } from '../../protocol/messages.ts';
+import type { PromiseReply, ReplicaRecords } from '../../protocol/messages.ts';
 import type { CallResult } from '../peers/rpc/remote-calls.ts';
 import { contextFor, type NodeContext } from '../node-context.ts';
 import { RouteBatches } from '../requests/coordinator/request-routes.ts';
@@ -119,14 +119,14 @@ export class PaxosPhases {
           if (promise.newest.isIntent && (intent === undefined || compareDots(promise.newest, intent) > 0))
             intent = promise.newest;
           if (
-            promise.newest.agreed &&
+            promise.newest.isConsensus &&
             (newestConsensus === undefined || compareDots(promise.newest, newestConsensus) > 0)
           )
             newestConsensus = promise.newest;
           // A key group may have the same name as an ordinary key. A replica that missed the group's creation may hold a later plain write
           // of that key. That write must not replace the whole group. No quorum can have stored the write, so hinted handoff will deliver
           // it later.
-          if (!newest.agreed && newestConsensus !== undefined && isGroupRecord(newestConsensus))
+          if (!newest.isConsensus && newestConsensus !== undefined && isGroupRecord(newestConsensus))
             newest = newestConsensus;
         }
         floorMs = Math.max(floorMs, promise?.floorMs ?? 0);
@@ -140,7 +140,7 @@ export class PaxosPhases {
         const value = isEvicted
           ? undefined
           : newest && toSingleValueRecord(newest, clock.wallNow(), checksum);
-        const shadowedIntent = value?.agreed === true ? undefined : intent;
+        const shadowedIntent = value?.isConsensus === true ? undefined : intent;
         const promised = {
           newest: value,
           floorMs,
@@ -201,8 +201,8 @@ export class PaxosPhases {
     const liveReplicas = replicaIds.filter((replicaId) => replicaId === config.id || isUp(replicaId));
     let rest = pages;
     while (totalPageBytes(rest) > config.valueBytesMax) {
-      const count = countWithin(rest, config.valueBytesMax, ({ record }) => record.length);
-      const run = runOf([], this.nodeContext.checksum, rest.slice(0, count));
+      const count = countFitting(rest, config.valueBytesMax, ({ record }) => record.length);
+      const run = buildRun([], this.nodeContext.checksum, rest.slice(0, count));
       await Promise.all(liveReplicas.map((replicaId) => this.#sendPages(replicaId, run)));
       rest = rest.slice(count);
     }
@@ -238,7 +238,7 @@ export class PaxosPhases {
     const tracedSpan = prepares.find(({ span }) => span !== undefined)?.span;
     const { config, calls, replica, checksum, isUp } = contextFor(this.nodeContext, tracedSpan);
     const { requestTimeoutMs: timeoutMs } = config.timing;
-    const run = runOf(
+    const run = buildRun(
       prepares.map(({ record }) => record),
       checksum,
     );
@@ -264,7 +264,7 @@ export class PaxosPhases {
   #onPromise(replicaId: NodeId, prepare: Prepare, reply: PromiseReply, index: number): void {
     const bounds = { floorMs: reply.floorsMs[index] ?? 0, cutoffMs: reply.cutoffsMs?.[index] ?? 0 };
     const newest = reply.records[index];
-    if (newest !== undefined || !reply.unsure.has(index)) {
+    if (newest !== undefined || !reply.nonAuthoritative.has(index)) {
       this.#reportPromise(replicaId, prepare, { newest, ...bounds });
       return;
     }
@@ -272,13 +272,13 @@ export class PaxosPhases {
     // promise.
     const { calls, config, replica } = this.nodeContext;
     const { requestTimeoutMs: timeoutMs } = config.timing;
-    const onRecords = (stored: HeldRecords | undefined): void => {
+    const onRecords = (stored: ReplicaRecords | undefined): void => {
       if (stored?.records.length !== 1) prepare.onReply(replicaId, undefined, false);
       else
         this.#reportPromise(replicaId, prepare, {
           newest: stored.records[0],
           ...bounds,
-          isUnreadable: stored.unsure.has(0),
+          isUnreadable: stored.nonAuthoritative.has(0),
         });
     };
     const keys = [prepare.record];

@@ -5,12 +5,12 @@
  */
 
 import { append } from '../../core/append.ts';
-import { takeBytes } from '../../core/bytes/byte-pool.ts';
+import { allocateBytes } from '../../core/bytes/byte-pool.ts';
 import { equalBytes } from '../../core/bytes/bytes.ts';
 import type { NodeId } from '../../core/config.ts';
 import { limits } from '../../core/limits.ts';
 import type { Dot } from '../../core/record/dot.ts';
-import { copyOf, keyBytes, keyText, type TokenKey } from '../../core/record/key-bytes.ts';
+import { copyKey, keyBytes, keyToString, type TokenKey } from '../../core/record/key-bytes.ts';
 import type { StoredRecord } from '../../core/record/record.ts';
 import type { Partitioner } from '../../core/ring/partitioner.ts';
 import type { CancelTimer, Clock } from '../../ports/clock.ts';
@@ -164,8 +164,8 @@ export class PendingUpdate {
   findOrRequestRecord(key: Uint8Array): NamedKey | undefined {
     const first = this.records[0];
     if (first !== undefined && equalBytes(first.source, key)) return first;
-    const record = this.#byName?.get(keyText(keyBytes(key)));
-    if (record === undefined) this.missingKeys.push(copyOf(key));
+    const record = this.#byName?.get(keyToString(keyBytes(key)));
+    if (record === undefined) this.missingKeys.push(copyKey(key));
     return record;
   }
 
@@ -265,9 +265,15 @@ export class PendingUpdate {
 
 /** Copies the key, since the caller may reuse its buffer before the update runs. */
 function toNamedKey(key: Uint8Array, { tokenOf }: Partitioner): NamedKey {
-  const source = takeBytes(key.length);
+  const source = allocateBytes(key.length);
   source.set(key);
-  return { source, keyStart: 0, keyLength: key.length, token: tokenOf(key), name: keyText(keyBytes(source)) };
+  return {
+    source,
+    keyStart: 0,
+    keyLength: key.length,
+    token: tokenOf(key),
+    name: keyToString(keyBytes(source)),
+  };
 }
 
 export function isRewrite({ request }: PendingUpdate): boolean {

@@ -14,7 +14,7 @@
 
 import { formatDot } from '../../core/record/dot.ts';
 import type { StoredRecord } from '../../core/record/record.ts';
-import { partitionOf, textOfToken } from '../../core/ring/token.ts';
+import { partitionOf, formatToken } from '../../core/ring/token.ts';
 import type { Store } from '../../storage/store.ts';
 import { BackgroundTask } from '../background-task.ts';
 import { replicaLimits } from '../replica-limits.ts';
@@ -101,5 +101,5 @@ export class PromiseSweep {
 
 /** Returns a unique name for a promise. It includes the key's token, because promises for two keys may have the same ballot. */
 function promiseId({ token, version }: StoredRecord): string {
-  return `${textOfToken(token)} ${formatDot(version.dot)}`;
+  return `${formatToken(token)} ${formatDot(version.dot)}`;
 }

@@ -87,7 +87,7 @@ class ScriptedOwners {
         reads: {
           records: () => {
             this.fastPathTries++;
-            return { records: [undefined], unsure: new Set([0]) };
+            return { records: [undefined], nonAuthoritative: new Set([0]) };
           },
         },
         promises: { stagedRecord: () => undefined },

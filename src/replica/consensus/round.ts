@@ -35,7 +35,7 @@ import { encodeRecord, readsAsDeleted, type StoredRecord } from '../../core/reco
 import type { Token } from '../../core/ring/token.ts';
 import { hasSiblings, toSingleValueRecord } from '../../core/siblings/sibling-record.ts';
 import type { Span } from '../../ports/tracing.ts';
-import type { HeldRecords } from '../../protocol/messages.ts';
+import type { ReplicaRecords } from '../../protocol/messages.ts';
 import type { NodeContext } from '../node-context.ts';
 import { replicaLimits } from '../replica-limits.ts';
 import type { ReadOutcome } from '../requests/api/request-outcomes.ts';
@@ -177,7 +177,11 @@ export class Round {
     return this.#reserveTimestamps(records, mode, stored);
   }
 
-  #reserveTimestamps(records: Records, mode: Ballot['mode'], stored: HeldRecords | undefined): StageResult {
+  #reserveTimestamps(
+    records: Records,
+    mode: Ballot['mode'],
+    stored: ReplicaRecords | undefined,
+  ): StageResult {
     const copies = stored && this.#loadLocalCopies(records, stored);
     if (mode !== 'prepared' && copies === undefined) return 'needs prepare';
     const reservation = this.#nodeContext.nodeClock.reserve(mode === 'fast');
@@ -259,18 +263,21 @@ export class Round {
    * Returns the local copies for use as bases. Returns undefined if any copy is not authoritative (for example after data loss), holds
    * siblings (concurrent values), or is an intent that can't be resolved locally.
    */
-  #loadLocalCopies(records: Records, stored: HeldRecords): readonly RoundRecord[] | undefined {
+  #loadLocalCopies(records: Records, stored: ReplicaRecords): readonly RoundRecord[] | undefined {
     const { replica, groupKeys } = this.#nodeContext;
     let roundRecords: RoundRecord[] = [];
     for (const key of records) {
       const index = roundRecords.length;
       const copy = replica.promises.stagedRecord(key) ?? stored.records[index];
       const newest = copy?.isIntent === true ? this.#options.ledgers.resolveLocally(copy) : copy;
-      if (stored.unsure.has(index) || (copy !== undefined && (newest === undefined || hasSiblings(newest))))
+      if (
+        stored.nonAuthoritative.has(index) ||
+        (copy !== undefined && (newest === undefined || hasSiblings(newest)))
+      )
         return undefined;
       // The local copy is a plain write, but other replicas may store a key group in this record. Only a prepare phase would find that
       // group.
-      if (copy?.agreed === false && groupKeys.has(key)) return undefined;
+      if (copy?.isConsensus === false && groupKeys.has(key)) return undefined;
       this.#hasIntentCopy ||= copy !== newest;
       if (!this.#blocksPlainWrites(stored.records[index])) (this.#unguarded ??= []).push(key);
       const cutoffMs = newest === undefined ? replica.promises.cutoffFor(key) : 0;
@@ -285,7 +292,7 @@ export class Round {
    */
   #blocksPlainWrites(stored: StoredRecord | undefined): boolean {
     const { clock, config } = this.#nodeContext;
-    if (stored?.agreed !== true) return false;
+    if (stored?.isConsensus !== true) return false;
     if (!stored.tombstone && stored.expiresAtMs === 0) return true;
     const nowMs = clock.wallNow();
     return !readsAsDeleted(stored, nowMs) || stored.wallMs > nowMs - config.timing.floorLagMs / 2;

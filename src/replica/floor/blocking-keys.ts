@@ -5,9 +5,9 @@
 
 import type { NodeId } from '../../core/config.ts';
 import type { ErrorCode } from '../../core/errors.ts';
-import { copyOf } from '../../core/record/key-bytes.ts';
+import { copyKey } from '../../core/record/key-bytes.ts';
 import type { StoredRecord } from '../../core/record/record.ts';
-import { textOfToken } from '../../core/ring/token.ts';
+import { formatToken } from '../../core/ring/token.ts';
 import type { Clock } from '../../ports/clock.ts';
 
 export interface RecordTransfer {
@@ -57,7 +57,7 @@ export class BlockingKeys {
     if (previous === undefined && this.#refusals.size >= keysMax) return false;
     const firstAtMs =
       previous !== undefined && nowMs - previous.lastAtMs < expireAfterMs ? previous.firstAtMs : nowMs;
-    const key = previous?.key ?? copyOf(record.key);
+    const key = previous?.key ?? copyKey(record.key);
     this.#refusals.set(name, { kind, peer, key, code, firstAtMs, lastAtMs: nowMs });
     return nowMs - firstAtMs >= blockingAfterMs;
   }
@@ -84,5 +84,5 @@ export class BlockingKeys {
 }
 
 function transferId({ kind, peer }: RecordTransfer, { token }: StoredRecord): string {
-  return `${kind} ${peer} ${textOfToken(token)}`;
+  return `${kind} ${peer} ${formatToken(token)}`;
 }

@@ -3,7 +3,7 @@ import { describe, test } from 'node:test';
 
 import { defaultTiming, type NodeId } from '../../core/config.ts';
 import { errorCodeOf } from '../../core/errors.ts';
-import { formerDot } from '../../core/record/former-dot.ts';
+import { chooseImportedDot } from '../../core/record/imported-dot.ts';
 import { ManualClock } from '../../../test/support/sim/manual-clock.ts';
 import { NodeClock } from '../peers/clock/node-clock.ts';
 import { ClosedTimestamp, InFlightWrites } from './closed-timestamp.ts';
@@ -69,9 +69,9 @@ describe('the closed timestamp', () => {
     for (let round = 0; round < 20; round++) {
       await closedTimestamp.advance();
       const beforeMs = clock.wallNow() - 2 * 100 - 50;
-      const { wallMs: timestamp } = formerDot(
+      const { wallMs: timestamp } = chooseImportedDot(
         { wallMs: 1, counter: 0, actor: 'n1' },
-        { held: undefined, beforeMs, actor: 'n1' },
+        { stored: undefined, beforeMs, actor: 'n1' },
       );
       clock.advance(100);
       assert.equal(isRefused(closedTimestamp, timestamp), false);

@@ -11,7 +11,7 @@
 
 import type { Timing } from '../../core/config.ts';
 import { StoreError } from '../../core/errors.ts';
-import { formerMsMax } from '../../core/record/former-dot.ts';
+import { importedAgeMsMax } from '../../core/record/imported-dot.ts';
 import type { Clock } from '../../ports/clock.ts';
 import type { StoreStatus } from '../../storage/store.ts';
 import type { NodeClock } from '../peers/clock/node-clock.ts';
@@ -69,7 +69,7 @@ export class ClosedTimestamp {
     const { timing } = options.config;
     // Values imported from another cluster or a file get timestamps in the past. The lag must be at least the age of those timestamps.
     // Otherwise the replicas would refuse the values, and only the coordinator would store them.
-    this.#lagMs = Math.max(timing.floorLagMs, formerMsMax(timing));
+    this.#lagMs = Math.max(timing.floorLagMs, importedAgeMsMax(timing));
     const closedBeforeRestartMs = options.identity.clockBoundAtStartMs - this.#lagMs;
     this.#closedMs = Math.max(0, closedBeforeRestartMs, options.store.status().floorMaxMs);
   }

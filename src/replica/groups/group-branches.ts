@@ -5,7 +5,7 @@
  */
 
 import { segmentEnd, type BranchCount, type BranchList } from '../../core/keys/key-branch.ts';
-import { copyOf, keyBytes } from '../../core/record/key-bytes.ts';
+import { copyKey, keyBytes } from '../../core/record/key-bytes.ts';
 import { equalBytes } from '../../core/bytes/bytes.ts';
 import { allTokens } from '../../core/ring/token.ts';
 import { withPages } from '../pages/tree-pages.ts';
@@ -76,7 +76,7 @@ function branchAt(tree: GroupTree, rank: number, nowMs: number): BranchCount | u
   if (first === undefined || (first.expiresAtMs !== 0 && first.expiresAtMs <= nowMs)) return undefined;
   const end = segmentEnd(keyBytes(first.key), 0);
   if (end === 0 || end === first.key.length) return undefined;
-  const name = copyOf(first.key.subarray(0, end));
+  const name = copyKey(first.key.subarray(0, end));
   const upperBound = name.map((byte, index) => (index === end - 1 ? byte + 1 : byte));
   return { name, keys: tree.rankOf(upperBound) - rank };
 }

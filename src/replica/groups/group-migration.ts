@@ -18,7 +18,7 @@ import type { GroupKeys } from '../../core/groups/group-keys.ts';
 import { filterForMembers } from '../../core/groups/named-groups.ts';
 import { equalBytes } from '../../core/bytes/bytes.ts';
 import type { KeyFilter } from '../../core/keys/key-branch.ts';
-import { copyOf, keyBytes } from '../../core/record/key-bytes.ts';
+import { copyKey, keyBytes } from '../../core/record/key-bytes.ts';
 import { readsAsDeleted } from '../../core/record/record.ts';
 import { levelFor } from '../../core/ring/cluster-level.ts';
 import type { ClusterRecord } from '../../core/ring/cluster-record.ts';
@@ -162,7 +162,7 @@ export class GroupMigration {
     const group = readsAsDeleted(fingerprint, records.wallNow()) ? undefined : keys.groupOf(keyBytes(key));
     if (group === undefined || equalBytes(group, key)) return [];
     // Copy the bytes, so that a key that is kept for a retry does not hold a whole page of records in memory.
-    return [{ group: copyOf(group), key: copyOf(key) }];
+    return [{ group: copyKey(group), key: copyKey(key) }];
   }
 }
 

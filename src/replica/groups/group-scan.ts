@@ -10,7 +10,7 @@ import { compareBytes, equalBytes } from '../../core/bytes/bytes.ts';
 import type { GroupKeys } from '../../core/groups/group-keys.ts';
 import type { KeyFilter } from '../../core/keys/key-branch.ts';
 import { limits } from '../../core/limits.ts';
-import { beginsWith, keyBytes } from '../../core/record/key-bytes.ts';
+import { startsWith, keyBytes } from '../../core/record/key-bytes.ts';
 import { compareTokens, type Token } from '../../core/ring/token.ts';
 import type { Partitioner } from '../../core/ring/partitioner.ts';
 import type { KeyValueApi } from '../node-api.ts';
@@ -152,7 +152,7 @@ async function listKeys(
       if (prefix === undefined) return tree.keysAfter(last, count + 1);
       const isWithinPrefix = last instanceof Uint8Array && compareBytes(last, prefix) >= 0;
       const following = tree.keysAfter(isWithinPrefix ? last : tree.rankOf(prefix), count + 1);
-      return following.filter(({ key }) => beginsWith(keyBytes(key), prefix));
+      return following.filter(({ key }) => startsWith(keyBytes(key), prefix));
     });
     if (found === undefined) return undefined;
     keys.push(...found.result.slice(0, count));

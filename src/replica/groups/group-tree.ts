@@ -34,11 +34,11 @@ import { noPages, BTree, type KeyEdit } from '../../core/btree/btree.ts';
 import type { Entry } from '../../core/btree/page.ts';
 import { compareDots, type Dot } from '../../core/record/dot.ts';
 import { compareTimes, type HlcTime } from '../../core/clock/hybrid-logical-clock.ts';
-import { formerDot, writtenTime } from '../../core/record/former-dot.ts';
+import { chooseImportedDot, originalWriteTime } from '../../core/record/imported-dot.ts';
 import type { WriteTimes } from '../../core/record/history.ts';
-import { keyBytes, keyText } from '../../core/record/key-bytes.ts';
+import { keyBytes, keyToString } from '../../core/record/key-bytes.ts';
 import type { Version } from '../../core/record/record.ts';
-import { actorTexts, contentTypes, readText, writeText } from '../../core/record/record-text.ts';
+import { actorInterner, contentTypeInterner, readText, writeText } from '../../core/record/record-text.ts';
 import { replicaLimits } from '../replica-limits.ts';
 import {
   createCurrentValue,
@@ -188,7 +188,7 @@ export class GroupTree {
   ): Mutation {
     const { times } = this.getMigrationState(key);
     if (times === undefined) return { kind: 'keep' };
-    const written = writtenTime(late.dot);
+    const written = originalWriteTime(late.dot);
     const isLatest = compareTimes(written, times.written) > 0;
     const outlastsExpiryUpdates =
       late.tombstone && compareTimes(written, times.valueWritten ?? times.written) > 0;
@@ -245,7 +245,7 @@ export class GroupTree {
     const isMigrated = mayHaveUngroupedCopy === undefined;
     const expiredMax = mutations.length + replicaLimits.expiredPerUpdate;
     for (const { key } of isMigrated ? this.#tree.findExpired(nowMs, expiredMax) : []) {
-      edits.set(keyText(keyBytes(key)), { key });
+      edits.set(keyToString(keyBytes(key)), { key });
     }
     let isChanged = false;
     for (const { key, mutation } of mutations) {
@@ -253,7 +253,7 @@ export class GroupTree {
       isChanged = true;
       if (isMigrated && mutation.kind === 'delete' && absentKeys?.has(key) === true) continue;
       const flags = mayHaveUngroupedCopy?.(key) === true ? ungroupedCopyFlag : 0;
-      edits.set(keyText(keyBytes(key)), { key, entry: this.#buildEntry({ key, mutation }, dot, flags) });
+      edits.set(keyToString(keyBytes(key)), { key, entry: this.#buildEntry({ key, mutation }, dot, flags) });
     }
     if (!isChanged) return { kind: 'keep' };
     // A delete of a missing key also counts as a change: it must win over an earlier write that is still in flight.
@@ -311,7 +311,7 @@ function computeWriteTimes(
   if (isExpiryOnly === true) return { written: dot, valueWritten: times.valueWritten ?? times.written };
   // A cache protects a value from eviction by writing it again with its existing timestamp. Such a renewal does not count as a client
   // write.
-  const isRenewal = written !== undefined && compareTimes(written, writtenTime(previousDot)) === 0;
+  const isRenewal = written !== undefined && compareTimes(written, originalWriteTime(previousDot)) === 0;
   return isRenewal ? times : undefined;
 }
 
@@ -335,7 +335,7 @@ type Content = Pick<CurrentValue, 'value' | 'trees'> & {
 
 /** The dot of an imported value, which encodes its original write time. */
 function toImportedDot(written: HlcTime, { wallMs, actor }: Dot): Dot {
-  return formerDot({ ...written, actor }, { held: undefined, beforeMs: wallMs, actor });
+  return chooseImportedDot({ ...written, actor }, { stored: undefined, beforeMs: wallMs, actor });
 }
 
 function encodeEntry(
@@ -408,15 +408,15 @@ function decodeEntry(tree: BTree, entry: Entry): DecodedEntry {
   const actorStart = actorOffset(flags);
   const typeStart = actorStart + actorBytes;
   const { wallMs, counter } = readTime(bytes, 0);
-  const dot = { wallMs, counter, actor: readText(actorTexts, bytes, actorStart, actorBytes) };
+  const dot = { wallMs, counter, actor: readText(actorInterner, bytes, actorStart, actorBytes) };
   return {
     dot,
-    contentType: readText(contentTypes, bytes, typeStart, typeBytes),
+    contentType: readText(contentTypeInterner, bytes, typeStart, typeBytes),
     value: bytes.subarray(typeStart + typeBytes),
     trees,
     mayHaveUngroupedCopy: (flags & ungroupedCopyFlag) !== 0,
     times: {
-      written: (flags & writtenFlag) === 0 ? writtenTime(dot) : readTime(bytes, headerBytes),
+      written: (flags & writtenFlag) === 0 ? originalWriteTime(dot) : readTime(bytes, headerBytes),
       valueWritten: (flags & valueWrittenFlag) === 0 ? undefined : readTime(bytes, headerBytes + timeBytes),
     },
   };

@@ -7,12 +7,12 @@
  * must first migrate its key could finish late, and overwrite a later write.
  */
 
-import { countWithin } from '../../core/bytes/bytes.ts';
+import { countFitting } from '../../core/bytes/bytes.ts';
 import { limits } from '../../core/limits.ts';
 import { compareDots, noDot, type Dot } from '../../core/record/dot.ts';
-import { compareWritten } from '../../core/record/former-dot.ts';
+import { compareWriteTimes } from '../../core/record/imported-dot.ts';
 import { pageLimits } from '../../core/btree/btree.ts';
-import { copyOf as copyOfKey, keyBytes, keyOf, keyText } from '../../core/record/key-bytes.ts';
+import { copyKey as copyOfKey, keyBytes, keyOf, keyToString } from '../../core/record/key-bytes.ts';
 import type { WriteOutcome } from '../requests/api/request-outcomes.ts';
 import {
   writeToMutation,
@@ -55,7 +55,7 @@ export class GroupWrites {
 
   /** Queues writes to a group. Never throws: errors are reported through each write's `onOutcome`. */
   add(group: Uint8Array, writes: readonly WriteRequest[]): void {
-    const name = keyText(keyBytes(group));
+    const name = keyToString(keyBytes(group));
     const queues = this.#queues.get(name) ?? new Map<object, QueuedWrite[]>();
     const queuedAtMs = this.#options.clock.nowMs();
     for (const write of writes) {
@@ -80,7 +80,7 @@ export class GroupWrites {
     const queues = this.#queues.get(name);
     const queue = queues?.get(writer) ?? [];
     while (queue.length > 0) {
-      await this.#write(queue.splice(0, countWithin(queue, this.#options.valueBytesMax(), estimateBytes)));
+      await this.#write(queue.splice(0, countFitting(queue, this.#options.valueBytesMax(), estimateBytes)));
       this.#refuseTimedOut(queue);
     }
     queues?.delete(writer);
@@ -142,13 +142,13 @@ function decideWrites(
   for (const write of writes) {
     const key = keyOf(write);
     const newer = findSupersedingDot(write, getValue);
-    if (newer === undefined) last.set(keyText(write), { key, mutation: writeToMutation(write), write });
+    if (newer === undefined) last.set(keyToString(write), { key, mutation: writeToMutation(write), write });
     else dots.set(write, newer);
   }
   const result = writes.map((write) => {
     // Clients use the dot to identify a value. So if a later write in this update overwrites the same key, the earlier write gets a
     // different dot, which matches no stored value.
-    const isLast = last.get(keyText(write))?.write === write;
+    const isLast = last.get(keyToString(write))?.write === write;
     return dots.get(write) ?? (isLast ? dot : dotBefore(dot));
   });
   return { mutations: [...last.values()], result };
@@ -171,7 +171,7 @@ function findSupersedingDot(write: WriteRequest, getValue: KeyValues): Dot | und
   const { context, writtenAs: originalVersion } = options;
   if (currentDot === undefined) return context;
   const isInContext = context !== undefined && compareDots(currentDot, context) <= 0;
-  return isInContext || compareWritten(currentDot, originalVersion) < 0 ? undefined : currentDot;
+  return isInContext || compareWriteTimes(currentDot, originalVersion) < 0 ? undefined : currentDot;
 }
 
 function toWriteOutcome(outcome: UpdateOutcome<Dots>, index: number): WriteOutcome {

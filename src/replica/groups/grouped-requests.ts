@@ -5,7 +5,7 @@
 
 import type { GroupKeys } from '../../core/groups/group-keys.ts';
 import { MissingPagesError } from '../../core/btree/btree.ts';
-import { copyOf, keyBytes, keyOf, keyText, type KeyBytes } from '../../core/record/key-bytes.ts';
+import { copyKey, keyBytes, keyOf, keyToString, type KeyBytes } from '../../core/record/key-bytes.ts';
 import type { NodeApi } from '../node-api.ts';
 import { DelegatingPageLoader, pagesUnavailable, withPages } from '../pages/tree-pages.ts';
 import type {
@@ -70,9 +70,9 @@ export class GroupedRequests implements ClientRequests {
     const ungrouped = requests.filter((request, index) => {
       const group = this.#options.groupOf(request);
       if (group === undefined) return true;
-      const name = keyText(keyBytes(group)) + (needsOwnBatch(request) ? `\0${index}` : '');
+      const name = keyToString(keyBytes(group)) + (needsOwnBatch(request) ? `\0${index}` : '');
       const known = groupBatches.get(name);
-      if (known === undefined) groupBatches.set(name, { group: copyOf(group), requests: [request] });
+      if (known === undefined) groupBatches.set(name, { group: copyKey(group), requests: [request] });
       else known.requests.push(request);
       return false;
     });

@@ -15,7 +15,7 @@ import {
 } from '../../../test/support/replica/stage-harness-contract.ts';
 import { crc32 } from '../../core/bytes/crc32.ts';
 import { compareDots } from '../../core/record/dot.ts';
-import { writtenTime } from '../../core/record/former-dot.ts';
+import { originalWriteTime } from '../../core/record/imported-dot.ts';
 import { encodeRecord, readsAsDeleted } from '../../core/record/record.ts';
 import { latestLevel, levelFor } from '../../core/ring/cluster-level.ts';
 import { murmurHash } from '../../core/ring/token.ts';
@@ -103,7 +103,9 @@ describe('a hinted write of a key that has joined a group since', () => {
       await key.write(key.other(0), 'new');
       await key.rewrite(a);
       await defineGroup(key);
-      await key.update(a, (held) => (held ? toPutMutation(held, writtenTime(held.dot)) : { kind: 'keep' }));
+      await key.update(a, (held) =>
+        held ? toPutMutation(held, originalWriteTime(held.dot)) : { kind: 'keep' },
+      );
       assert.equal(await key.settled(), 'new');
     }));
 

@@ -8,7 +8,7 @@ import type { NodeConfig } from '../../core/config.ts';
 import { StoreError } from '../../core/errors.ts';
 import type { GroupKeys } from '../../core/groups/group-keys.ts';
 import type { Dot } from '../../core/record/dot.ts';
-import { keyBytes, keyText } from '../../core/record/key-bytes.ts';
+import { keyBytes, keyToString } from '../../core/record/key-bytes.ts';
 import { hasPassed, type TimeBounds } from '../../core/clock/time-bounds.ts';
 import {
   hasMutation,
@@ -122,7 +122,7 @@ export class RequestRecords {
       this.accessedDisabledGroup = true;
       throw new StoreError(groupsNotEnabled.code, groupsNotEnabled.message);
     }
-    const name = keyText(keyBytes(record));
+    const name = keyToString(keyBytes(record));
     this.#accessByGroup ??= new Map();
     let group = this.#accessByGroup.get(name);
     if (group === undefined) {

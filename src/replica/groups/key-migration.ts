@@ -18,16 +18,16 @@
  * with the current time is written to its outside record, even if no value is stored there. A late write then loses to that tombstone.
  */
 
-import { countWithin, equalBytes } from '../../core/bytes/bytes.ts';
+import { countFitting, equalBytes } from '../../core/bytes/bytes.ts';
 import { assert } from '../../core/errors.ts';
 import type { BTree } from '../../core/btree/btree.ts';
 import type { Entry } from '../../core/btree/page.ts';
 import type { PageLimits } from '../../core/btree/page-split.ts';
 import type { HlcTime } from '../../core/clock/hybrid-logical-clock.ts';
 import { compareDots, type Dot } from '../../core/record/dot.ts';
-import { writtenTime } from '../../core/record/former-dot.ts';
+import { originalWriteTime } from '../../core/record/imported-dot.ts';
 import { getWriteTimes } from '../../core/record/history.ts';
-import { copyOf, keyBytes, keyOf, keyText } from '../../core/record/key-bytes.ts';
+import { copyKey, keyBytes, keyOf, keyToString } from '../../core/record/key-bytes.ts';
 import type { StoredRecord } from '../../core/record/record.ts';
 import { toCurrentValue } from '../consensus/key-state.ts';
 import type { ReadOutcome } from '../requests/api/request-outcomes.ts';
@@ -122,7 +122,9 @@ export class KeyMigration {
       if (migrationId === undefined) {
         // The group's entry now contains or supersedes the write. Delete the outside copy, so that scans do not list it.
         const isCopied = isInGroup && !write.tombstone && !equalBytes(key, group);
-        return !isCopied || (await this.#deleteUngrouped(key, writtenTime(write.version.dot))) === undefined;
+        return (
+          !isCopied || (await this.#deleteUngrouped(key, originalWriteTime(write.version.dot))) === undefined
+        );
       }
       // A migration of the key is in progress, and may have read the value before the late write arrived. Finish the migration, then retry.
       if ('code' in (await this.#replaceMarker(group, key, migrationId))) return false;
@@ -188,7 +190,7 @@ export class KeyMigration {
       if (value === undefined)
         return { mutation: tree.putMigrated(key, undefined, dot, times ?? neverWritten), result: {} };
       const mutation = tree.putMigrated(key, { ...value, trees: state.copiedTrees }, dot, times);
-      return { mutation, result: { times: times ?? { written: writtenTime(value.dot) } } };
+      return { mutation, result: { times: times ?? { written: originalWriteTime(value.dot) } } };
     });
     return replaced.kind === 'done' ? replaced.result : toMigrationRefusal(replaced);
   }
@@ -285,7 +287,7 @@ export class UnmigratedKeys {
   }
 
   #needsMigration(key: Uint8Array, deletesOrExpires: boolean): boolean {
-    const migratedForDelete = this.#migrated.get(keyText(keyBytes(key)));
+    const migratedForDelete = this.#migrated.get(keyToString(keyBytes(key)));
     // A key with the same name as its group has no outside record, because that name belongs to the group's record.
     return (
       !equalBytes(key, this.#group) &&
@@ -295,7 +297,7 @@ export class UnmigratedKeys {
 
   #enqueue(key: Uint8Array, deletesOrExpires: boolean): void {
     if (this.#needsMigration(key, deletesOrExpires))
-      this.#pending.set(keyText(keyBytes(key)), { key: copyOf(key), deletesOrExpires });
+      this.#pending.set(keyToString(keyBytes(key)), { key: copyKey(key), deletesOrExpires });
   }
 
   /** Migrates all registered keys. Resolves to a refusal if that fails. */
@@ -332,7 +334,7 @@ function readEntryBatch(tree: BTree, start: number, bytesMax: number): readonly 
   const entries = tree.slice(start, start + replicaLimits.entriesPerCopyBatch);
   const entryBytes = ({ key, value }: (typeof entries)[number]): number =>
     key.length + ('length' in value ? value.length : 0);
-  const copied = entries.slice(0, countWithin(entries, bytesMax, entryBytes));
+  const copied = entries.slice(0, countFitting(entries, bytesMax, entryBytes));
   const values = tree.valuesOf(copied);
   return copied.map(({ key, expiresAtMs }, index) => ({ key, value: values[index] ?? noValue, expiresAtMs }));
 }

@@ -6,7 +6,7 @@
 import type { NodeConfig, NodeId } from '../../core/config.ts';
 import type { GroupKeys } from '../../core/groups/group-keys.ts';
 import type { BranchList } from '../../core/keys/key-branch.ts';
-import { underWayMs } from '../../core/record/former-dot.ts';
+import { inFlightMsMax } from '../../core/record/imported-dot.ts';
 import { levelFor } from '../../core/ring/cluster-level.ts';
 import type { PlacementTable } from '../../core/ring/placement.ts';
 import { yieldToEventLoop, type Clock } from '../../ports/clock.ts';
@@ -162,6 +162,6 @@ export class NodeGroups extends GroupedKeys {
   /** Whether the group settings have been in effect for longer than any write or hint can be in flight. */
   #hasGraceElapsed(): boolean {
     const { clock, fileConfig } = this.#options;
-    return clock.monotonicNow() - this.#appliedAtMs >= underWayMs(fileConfig.timing);
+    return clock.monotonicNow() - this.#appliedAtMs >= inFlightMsMax(fileConfig.timing);
   }
 }

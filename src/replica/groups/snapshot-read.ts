@@ -4,7 +4,7 @@
  */
 
 import { hasValueOf } from '../../core/record/history.ts';
-import { copyOf, keyBytes, keyText } from '../../core/record/key-bytes.ts';
+import { copyKey, keyBytes, keyToString } from '../../core/record/key-bytes.ts';
 import { exactTime } from '../../core/clock/time-bounds.ts';
 import type { SnapshotOutcome } from '../node-api.ts';
 import { DelegatingPageLoader, type TreePages } from '../pages/tree-pages.ts';
@@ -50,7 +50,7 @@ export async function readSnapshot(
   const deadlineMs = records.wallNow() + timeoutMs;
   const recordKeys = new Map<string, Uint8Array>();
   const addRecord = (record: Uint8Array): undefined =>
-    void recordKeys.set(keyText(keyBytes(record)), copyOf(record));
+    void recordKeys.set(keyToString(keyBytes(record)), copyKey(record));
   const readAll = (): Promise<readonly SuccessfulRead[] | Unavailable> =>
     readUntilStable(
       [...recordKeys.values()],
@@ -71,7 +71,7 @@ export async function readSnapshot(
       found.map((item, index) => [names[index], extractValue(item, nowMs, trees[index])]),
     );
     const getRecordValue = (record: Uint8Array): CurrentValue | undefined => {
-      const name = keyText(keyBytes(record));
+      const name = keyToString(keyBytes(record));
       return valuesByName.has(name) ? valuesByName.get(name) : addRecord(record);
     };
     const { values } = new KeyView(request, getRecordValue, exactTime(nowMs));

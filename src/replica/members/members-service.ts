@@ -24,7 +24,7 @@ import {
 } from '../../core/ring/cluster-record.ts';
 import { findActiveActiveOverlap } from '../../core/ring/home-transfer.ts';
 import { withStartTimes, type SiblingPrefix } from '../../core/siblings/sibling-keys.ts';
-import type { NodeCondition } from '../../protocol/messages.ts';
+import type { NodeStatus } from '../../protocol/messages.ts';
 import type { MembersApi, MemberStatus, RemovedMember } from '../node-api.ts';
 import { RegionsService, type RegionsServiceOptions } from '../regions/regions-service.ts';
 import type { Membership } from './membership.ts';
@@ -38,7 +38,7 @@ export interface MembersServiceOptions {
   readonly levelWith: (node: NodeId) => number | undefined;
   readonly isUp: (node: NodeId) => boolean;
   readonly silentMs: (node: NodeId) => number | undefined;
-  readonly statusOf: (node: NodeId) => NodeCondition | undefined;
+  readonly statusOf: (node: NodeId) => NodeStatus | undefined;
   /** The highest timestamp that this node has seen, in wall-clock milliseconds. */
   readonly lastTimestampMs: () => number;
   readonly regions: Pick<RegionsServiceOptions, 'peers' | 'scan'>;
@@ -68,7 +68,7 @@ export class MembersService implements MembersApi {
     // Ignore a report based on another version of the cluster record, because its count refers to a different partition assignment.
     const toFetch = (id: NodeId): number | undefined => {
       const peerStatus = statusOf(id);
-      return peerStatus?.epoch === version ? peerStatus.toFetch : undefined;
+      return peerStatus?.epoch === version ? peerStatus.partitionsToFetch : undefined;
     };
     return members.map((member) => ({
       member,
@@ -96,7 +96,7 @@ export class MembersService implements MembersApi {
         member,
         isUp: isUp(id),
         silentMs: silentMs(id),
-        toHandOver: knowsOfRemoval ? peerStatus.toHandOver : undefined,
+        toHandOver: knowsOfRemoval ? peerStatus.recordsToHandOff : undefined,
       };
     });
   }

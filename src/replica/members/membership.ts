@@ -40,7 +40,7 @@ import { serializeClusterRecord } from '../../core/ring/cluster-record-json.ts';
 import { sleep, type Clock } from '../../ports/clock.ts';
 import type { Observer } from '../../ports/observer.ts';
 import type { Random } from '../../ports/random.ts';
-import type { NodeCondition } from '../../protocol/messages.ts';
+import type { NodeStatus } from '../../protocol/messages.ts';
 import type {
   ClusterRecordReply,
   ClusterRecordRequest,
@@ -70,7 +70,7 @@ export interface MembershipOptions {
   readonly isUp: (node: NodeId) => boolean;
   /** The generation (random id) of a peer's disk, as reported in its handshake. */
   readonly diskIdOf: (peer: NodeId) => string | undefined;
-  readonly statusOf: (node: NodeId) => NodeCondition | undefined;
+  readonly statusOf: (node: NodeId) => NodeStatus | undefined;
   readonly levelWith: LevelUpgradeOptions['levelWith'];
   readonly isNew: LevelUpgradeOptions['isNew'];
   readonly adoptedId: LevelUpgradeOptions['adoptedId'];
@@ -527,7 +527,7 @@ export class Membership {
         return ifUnchanged((current) => this.levelUpgrade.assignId(current));
       const departed = record.members.find((member) => {
         const status = statusOf(member.id);
-        return hasLeft(record, member) && status?.epoch === version && status.toHandOver === 0;
+        return hasLeft(record, member) && status?.epoch === version && status.recordsToHandOff === 0;
       });
       if (departed !== undefined) return ifUnchanged((current) => dropLeftMember(current, departed.id));
       const done = record.removed?.find(({ id }) => this.#canStopAwaiting(id));
@@ -540,7 +540,7 @@ export class Membership {
     }
     const areDone = findGainingMembers(record, next).every((id) => {
       const status = statusOf(id);
-      return status?.epoch === version && status.toFetch === 0;
+      return status?.epoch === version && status.partitionsToFetch === 0;
     });
     // The members of the new placement must have a live majority, so that they can decide on later changes.
     return areDone && hasVoterMajority(next, isUp) ? ifUnchanged(finishRebalance) : undefined;
@@ -557,7 +557,7 @@ export class Membership {
     if (sinceMs === undefined || isUp(id)) this.#awaitedSinceMs.set(id, nowMs);
     else if (nowMs - sinceMs >= config.timing.awaitRemovedMs) return true;
     const status = statusOf(id);
-    return isUp(id) && status?.epoch === this.#record.version && status.toHandOver === 0;
+    return isUp(id) && status?.epoch === this.#record.version && status.recordsToHandOff === 0;
   }
 
   #createNoMajorityError(base: ClusterRecord): StoreError {

@@ -51,7 +51,9 @@ describe('why', () => {
       assert.equal(away.isInSync, false);
       assert.equal(ways(away)['n3'], 'down');
       const hints = away.nodes.flatMap(({ id, reply }) =>
-        (reply?.hints ?? []).map(({ target, copy }) => `${id} for ${target} at ${copy.digest.dot.wallMs}`),
+        (reply?.hints ?? []).map(
+          ({ target, copy }) => `${id} for ${target} at ${copy.fingerprint.dot.wallMs}`,
+        ),
       );
       assert.deepEqual(hints, [`n1 for n3 at ${away.newest?.dot.wallMs}`]);
       cluster.start(nodes[2]);
@@ -126,7 +128,7 @@ test('the siblings of a key are listed, with how each arrived', () => {
 });
 
 test('replicas are in sync only if all answered and hold the newest version with the same checksum', () => {
-  const digest = {
+  const fingerprint = {
     dot: { wallMs: 5, counter: 0, actor: 'n1.a' },
     tombstone: false,
     expiresAtMs: 0,
@@ -136,13 +138,13 @@ test('replicas are in sync only if all answered and hold the newest version with
     role,
     reply: {
       kind: 'key-trace' as const,
-      vouches: true,
+      isAuthoritative: true,
       failure: undefined,
       hints: [],
       copy:
         checksum === undefined
           ? undefined
-          : { digest: { ...digest, checksum }, valueBytes: 1, arrival: undefined, siblings: [] },
+          : { fingerprint: { ...fingerprint, checksum }, valueBytes: 1, arrival: undefined, siblings: [] },
     },
   });
   const inSync = (...nodes: Parameters<typeof isInSync>[0]): boolean => isInSync(nodes, findNewest(nodes));
@@ -155,7 +157,9 @@ test('replicas are in sync only if all answered and hold the newest version with
   assert.equal(inSync({ role: 'owner', reply: unreadable }), false);
   const hinted = {
     ...node(undefined).reply,
-    hints: [{ target: 'n2' as NodeId, copy: { digest, valueBytes: 1, arrival: undefined, siblings: [] } }],
+    hints: [
+      { target: 'n2' as NodeId, copy: { fingerprint, valueBytes: 1, arrival: undefined, siblings: [] } },
+    ],
   };
   assert.equal(inSync({ role: 'owner', reply: hinted }), false);
 });

@@ -7,11 +7,11 @@
 
 import { decodeTreeValue, countPages, estimateTreeBytes } from '../../core/btree/tree-value.ts';
 import type { NodeId } from '../../core/config.ts';
-import { limitText } from '../../core/text/format-duration.ts';
+import { formatTimeout } from '../../core/text/format-duration.ts';
 import { errorCodeOf, errorMessageOf } from '../../core/errors.ts';
 import { compareVersions } from '../../core/record/merge.ts';
 import { decodeIntent } from '../../core/record/write-intent.ts';
-import type { StoredRecord, VersionDigest } from '../../core/record/record.ts';
+import type { StoredRecord, VersionFingerprint } from '../../core/record/record.ts';
 import { joinedActor, readSiblings } from '../../core/siblings/sibling-record.ts';
 import { partitionOf, type Token } from '../../core/ring/token.ts';
 import type { KeyTraceReply, TracedCopy } from '../../protocol/key-trace-messages.ts';
@@ -35,7 +35,7 @@ export interface KeyTrace {
   /** All members: the key's replicas first, in preference order, then the fallback nodes. */
   readonly nodes: readonly TracedNode[];
   /** The latest version among all copies and hints. */
-  readonly newest: VersionDigest | undefined;
+  readonly newest: VersionFingerprint | undefined;
   /** True if all replicas replied, and either all hold the newest version with the same checksum or none holds the key. */
   readonly isInSync: boolean;
   /** When the trace was requested. */
@@ -71,15 +71,9 @@ export class KeyTracer {
     try {
       const record = await this.#store.get(key, token);
       const copy = record && (await this.#describeCopy(record));
-      return { kind: 'key-trace', vouches: isAuthoritative, failure: undefined, copy, hints };
+      return { kind: 'key-trace', isAuthoritative, failure: undefined, copy, hints };
     } catch (error) {
-      return {
-        kind: 'key-trace',
-        vouches: isAuthoritative,
-        failure: errorCodeOf(error),
-        copy: undefined,
-        hints,
-      };
+      return { kind: 'key-trace', isAuthoritative, failure: errorCodeOf(error), copy: undefined, hints };
     }
   }
 
@@ -116,7 +110,7 @@ export class KeyTracer {
         case 'unreachable':
           return { ...noReply, state: 'down', message: 'it cannot be reached' };
         default:
-          return { ...noReply, state: 'silent', message: `no reply within ${limitText(timeoutMs)}` };
+          return { ...noReply, state: 'silent', message: `no reply within ${formatTimeout(timeoutMs)}` };
       }
     } catch (error) {
       return { ...noReply, state: 'refused', message: errorMessageOf(error) };
@@ -131,7 +125,7 @@ export class KeyTracer {
     const { checksum: computeChecksum, replica } = this.#nodeContext;
     const { siblings: merged } = record.actor === joinedActor ? readSiblings(record) : { siblings: [] };
     const siblings = merged.map((sibling) => ({
-      digest: {
+      fingerprint: {
         dot: sibling.dot,
         expiresAtMs: sibling.expiresAtMs,
         tombstone: false,
@@ -146,7 +140,7 @@ export class KeyTracer {
       .toSorted((left, right) => right.atWallMs - left.atWallMs)[0];
     return {
       siblings,
-      digest: { dot, expiresAtMs, tombstone, checksum },
+      fingerprint: { dot, expiresAtMs, tombstone, checksum },
       valueBytes: value.length + (isTree === true ? estimateSubtreeBytes(value) : 0),
       arrival: replica.arrivals.find(stored) ?? lastWrite,
     };
@@ -169,13 +163,13 @@ function estimateSubtreeBytes(value: Uint8Array): number {
 }
 
 /** The latest version among all copies and hints. */
-export function findNewest(nodes: readonly Pick<TracedNode, 'reply'>[]): VersionDigest | undefined {
-  let newest: VersionDigest | undefined;
+export function findNewest(nodes: readonly Pick<TracedNode, 'reply'>[]): VersionFingerprint | undefined {
+  let newest: VersionFingerprint | undefined;
   for (const { reply } of nodes) {
     const copies = [reply?.copy, ...(reply?.hints ?? []).map(({ copy }) => copy)];
     for (const copy of copies) {
       if (copy === undefined) continue;
-      if (newest === undefined || compareVersions(copy.digest, newest) > 0) newest = copy.digest;
+      if (newest === undefined || compareVersions(copy.fingerprint, newest) > 0) newest = copy.fingerprint;
     }
   }
   return newest;
@@ -184,12 +178,12 @@ export function findNewest(nodes: readonly Pick<TracedNode, 'reply'>[]): Version
 /** True if the replicas are in sync: every replica replied and holds the newest version. */
 export function isInSync(
   nodes: readonly Pick<TracedNode, 'role' | 'reply'>[],
-  newest: VersionDigest | undefined,
+  newest: VersionFingerprint | undefined,
 ): boolean {
   return nodes.every(({ role, reply }) => {
     if (role !== 'owner') return true;
     if (reply === undefined || reply.failure !== undefined) return false;
     if (newest === undefined) return reply.copy === undefined;
-    return reply.copy !== undefined && compareVersions(reply.copy.digest, newest) === 0;
+    return reply.copy !== undefined && compareVersions(reply.copy.fingerprint, newest) === 0;
   });
 }

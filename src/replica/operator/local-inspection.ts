@@ -64,10 +64,7 @@ export class NodeInspection implements LocalInspection {
     readonly limit: number;
   }): Promise<{ readonly entries: readonly KeyEntry[]; readonly next: ScanCursor | undefined }> {
     const page = await this.#store.scan(options);
-    return {
-      entries: page.entries.map(({ key, digest }) => ({ key, fingerprint: digest })),
-      next: page.next,
-    };
+    return { entries: page.entries.map(({ key, fingerprint }) => ({ key, fingerprint })), next: page.next };
   }
 }
 

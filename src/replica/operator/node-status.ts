@@ -1,11 +1,11 @@
 /** Builds the status that a node reports to operators: ring, peers, storage, hints, and the number of records left to hand over. */
 
-import { durationText } from '../../core/text/format-duration.ts';
+import { formatRoughDuration } from '../../core/text/format-duration.ts';
 import type { NodeConfig, NodeId } from '../../core/config.ts';
 import { isLeaving, type ClusterRecord } from '../../core/ring/cluster-record.ts';
 import { currentReplicas, type PlacementTable } from '../../core/ring/placement.ts';
-import { partitionOf, textOfToken, type Token } from '../../core/ring/token.ts';
-import type { NodeCondition } from '../../protocol/messages.ts';
+import { partitionOf, formatToken, type Token } from '../../core/ring/token.ts';
+import type { NodeStatus } from '../../protocol/messages.ts';
 import type { Store, StoreStatus } from '../../storage/store.ts';
 import type { Health, HintStatus, KeyPlacement, PeerStatus, RingStatus } from '../node-api.ts';
 import type { PeerHealth } from '../peers/liveness/peer-health.ts';
@@ -33,7 +33,7 @@ export function buildRingStatus({ config, placement }: RingConfig): RingStatus {
 export function buildKeyPlacement(token: Token, placement: PlacementTable): KeyPlacement {
   const partition = partitionOf(token, placement.partitions);
   return {
-    token: textOfToken(token),
+    token: formatToken(token),
     partition,
     owners: placement.replicaIds(partition),
     fallbacks: placement.fallbacks(partition),
@@ -66,7 +66,7 @@ export function buildPeerStatus(
 export function checkStorageHealth({ state, reason, slowCommitMs }: StoreStatus): Health | undefined {
   if (state === 'open') {
     if (slowCommitMs === undefined) return undefined;
-    const message = `the disk takes ${durationText(slowCommitMs)} for each write: replace it, or check what else is using it`;
+    const message = `the disk takes ${formatRoughDuration(slowCommitMs)} for each write: replace it, or check what else is using it`;
     return { ok: false, code: 'DISK_SLOW', message };
   }
   if (state === 'full') return { ok: false, code: 'DISK_FULL', message: reason };
@@ -77,10 +77,10 @@ export function checkStorageHealth({ state, reason, slowCommitMs }: StoreStatus)
 /** The storage-related fields of the status that a node reports in heartbeats. */
 export function buildStorageFlags(
   store: Pick<Store, 'status' | 'homes'>,
-): Pick<NodeCondition, 'takesRecords' | 'hasSlowDisk' | 'isMovingHomes'> {
+): Pick<NodeStatus, 'isWritable' | 'hasSlowDisk' | 'isMovingHomes'> {
   const { state, slowCommitMs } = store.status();
   return {
-    takesRecords: state === 'open',
+    isWritable: state === 'open',
     ...(slowCommitMs === undefined ? {} : { hasSlowDisk: true }),
     ...(store.homes.isBusy ? { isMovingHomes: true } : {}),
   };

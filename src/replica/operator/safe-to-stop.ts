@@ -15,7 +15,7 @@
  */
 
 import type { NodeId } from '../../core/config.ts';
-import type { NodeCondition } from '../../protocol/messages.ts';
+import type { NodeStatus } from '../../protocol/messages.ts';
 import { replicaLimits } from '../replica-limits.ts';
 import type { OldestHint, Store } from '../../storage/store.ts';
 import { ownedPartitions } from '../../core/ring/owned-partitions.ts';
@@ -101,8 +101,8 @@ export class SafeToStopCheck {
   async #findPeerProblems(peer: NodeId, others: readonly NodeId[]): Promise<readonly string[]> {
     const { calls, clock, config, placement } = this.#nodeContext;
     const timeoutMs = config.timing.requestTimeoutMs;
-    const { takesRecords, hasSlowDisk } = await this.#fetchDiskState(peer);
-    if (!takesRecords) return [`${peer} cannot write to its disk`];
+    const { isWritable, hasSlowDisk } = await this.#fetchDiskState(peer);
+    if (!isWritable) return [`${peer} cannot write to its disk`];
     const slowDisk = `the disk of ${peer} is slow`;
     if (hasSlowDisk === true) return [slowDisk];
     const recordReply = await calls.askOne(peer, { kind: 'record', step: 'ask', timeoutMs }, timeoutMs);
@@ -134,12 +134,12 @@ export class SafeToStopCheck {
   }
 
   /** Queries the peer's current disk state, since the disk may have become full or slow after the last heartbeat. */
-  async #fetchDiskState(peer: NodeId): Promise<Pick<NodeCondition, 'takesRecords' | 'hasSlowDisk'>> {
+  async #fetchDiskState(peer: NodeId): Promise<Pick<NodeStatus, 'isWritable' | 'hasSlowDisk'>> {
     const { calls, config } = this.#nodeContext;
     const ping = { kind: 'ping', logEntries: this.#store.status().logEntries } as const;
     const reply = await calls.askOne(peer, ping, config.timing.requestTimeoutMs);
-    const status = reply.kind === 'pong' ? reply.condition : undefined;
-    return status ?? { takesRecords: this.#isWritable(peer) };
+    const status = reply.kind === 'pong' ? reply.status : undefined;
+    return status ?? { isWritable: this.#isWritable(peer) };
   }
 
   #describeOldHints(nodeId: NodeId, oldest: OldestHint | undefined): readonly string[] {

@@ -2,7 +2,7 @@
 
 import type { NodeId } from '../../core/config.ts';
 import { keyBytes } from '../../core/record/key-bytes.ts';
-import type { NodeCondition } from '../../protocol/messages.ts';
+import type { NodeStatus } from '../../protocol/messages.ts';
 import type { StoreStatus } from '../../storage/store.ts';
 import type { Membership } from '../members/membership.ts';
 import type {
@@ -68,11 +68,9 @@ export class StatusReporter implements StatusApi {
       isAuthoritative: (node, partition) =>
         node === config.id
           ? authority.isAuthoritative(partition)
-          : health.conditionOf(node)?.vouches !== false,
+          : health.conditionOf(node)?.isAuthoritative !== false,
       isWritable: (node) =>
-        node === config.id
-          ? this.storage().state === 'open'
-          : health.conditionOf(node)?.takesRecords !== false,
+        node === config.id ? this.storage().state === 'open' : health.conditionOf(node)?.isWritable !== false,
       refusal: this.refusal,
       writeRefusal: nodeClock.mintProblem?.message,
       unreachableHome: regions.unreachableHome,
@@ -129,16 +127,16 @@ export class StatusReporter implements StatusApi {
   }
 
   /** This node's state, as reported in heartbeats. */
-  status(): NodeCondition {
+  status(): NodeStatus {
     const epoch = this.#epoch();
     const { nodeClock, store, regions } = this.#services;
     return {
       wallMs: nodeClock.reportWallTime(),
       epoch: epoch.placement.epoch,
-      toFetch: epoch.authority.partitionsToFetch,
-      toHandOver: countRecordsToHandOver(epoch, this.#parts.membership().record, store),
-      vouches: epoch.authority.isFullyAuthoritative,
-      takesMessages: true,
+      partitionsToFetch: epoch.authority.partitionsToFetch,
+      recordsToHandOff: countRecordsToHandOver(epoch, this.#parts.membership().record, store),
+      isAuthoritative: epoch.authority.isFullyAuthoritative,
+      supportsPubSub: true,
       ...(this.#parts.liveness.isClusterNew ? { isNew: true } : {}),
       ...buildStorageFlags(store),
       ...regions.statusFields,

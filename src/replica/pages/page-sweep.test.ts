@@ -11,7 +11,7 @@ import { NewPages, encodeVersionId } from '../../core/btree/page-id.ts';
 import { noPages, pageLimits, BTree } from '../../core/btree/btree.ts';
 import { formatTreeName } from '../../core/btree/tree-name.ts';
 import { encodeTreeValue } from '../../core/btree/tree-value.ts';
-import { runOf } from '../../core/record/entry-run.ts';
+import { buildRun } from '../../core/record/entry-run.ts';
 import { encodeRecord, type StoredRecord } from '../../core/record/record.ts';
 import { partitionOf } from '../../core/ring/token.ts';
 import { murmur3 } from '../../core/ring/partitioner.ts';
@@ -43,7 +43,7 @@ async function write(store: LogStore, wallMs: number, limits = pageLimits): Prom
     tree: formatTreeName(root.token, began),
     record: encodeRecord({ key: id, dot, value: bytes }, crc32, murmur3),
   }));
-  await store.mergeRun(runOf([root], crc32, pages), 'write');
+  await store.mergeRun(buildRun([root], crc32, pages), 'write');
   return root;
 }
 
@@ -120,7 +120,7 @@ test('a node whose disk is the slowest of all replicas deletes pages too', async
   const decided = recordAt(await write(store, 20), 30);
   const pages = (): number => store.pages.stored()[0]?.pages ?? 0;
   const ofVersion = pages() / 2;
-  await sweep(store, decided, { meanwhile: () => store.mergeRun(runOf([decided], crc32), 'write') });
+  await sweep(store, decided, { meanwhile: () => store.mergeRun(buildRun([decided], crc32), 'write') });
   assert.equal(pages(), ofVersion);
 });
 
@@ -160,7 +160,7 @@ test('pages from below the stability floor are kept while their version comes', 
     checksum: crc32,
   });
   const replica: Replica = replicaOn(store, { trees });
-  assert.deepEqual(await replica.putDurably(runOf([root], crc32), { origin: 0, path: 'hand-back' }), []);
+  assert.deepEqual(await replica.putDurably(buildRun([root], crc32), { origin: 0, path: 'hand-back' }), []);
   assert.ok(sweeps > 0);
   assert.deepEqual(store.pages.stored(), giver.pages.stored());
 });

@@ -160,7 +160,7 @@ export class PageSweep {
     let until = lastDotAt(this.#store.floorOf(partition));
     let live: Awaited<ReturnType<TreeCompleteness['listReachablePages']>> = [];
     // If the key has no version written by consensus, all pages up to the tombstone GC watermark are dead.
-    if (record?.agreed === true) {
+    if (record?.isConsensus === true) {
       const chosen = await this.#recommit(record, signal);
       if (chosen === undefined) return 'next-sweep';
       until = chosen.version.dot;

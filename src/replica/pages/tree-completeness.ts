@@ -18,7 +18,7 @@ import { formatTreeName, type TreeName } from '../../core/btree/tree-name.ts';
 import { decodeTreeValue, splitTreeValue } from '../../core/btree/tree-value.ts';
 import type { Checksum } from '../../core/bytes/crc32.ts';
 import type { Dot } from '../../core/record/dot.ts';
-import { runOf, type RunPage } from '../../core/record/entry-run.ts';
+import { buildRun, type RunPage } from '../../core/record/entry-run.ts';
 import { determineOutcome } from '../../core/record/history.ts';
 import { possibleRecords } from '../../core/record/write-intent.ts';
 import type { StoredRecord } from '../../core/record/record.ts';
@@ -125,7 +125,7 @@ export class TreeCompleteness {
       const childNames = records.flatMap((record) => scanReferencedIds(record.version.value));
       if (!(await this.#fetchMissing(tree, childNames, received))) return false;
       const pages = records.map((record): RunPage => ({ tree, record }));
-      await store.put(runOf([], this.#checksum, pages));
+      await store.put(buildRun([], this.#checksum, pages));
     }
     return true;
   }
@@ -213,7 +213,7 @@ export class TreeCompleteness {
       return true;
     });
     // A failure is harmless: missing pages are fetched when their version is stored.
-    await this.#exchange.store.put(runOf([], this.#checksum, storable)).catch(() => undefined);
+    await this.#exchange.store.put(buildRun([], this.#checksum, storable)).catch(() => undefined);
   }
 }
 

@@ -5,10 +5,10 @@
 
 import type { NodeId } from '../../core/config.ts';
 import { assert, errorMessageOf, type ErrorCode } from '../../core/errors.ts';
-import { serialValues, unwrapSerial } from '../../core/clock/serial-number.ts';
+import { serialModulus, unwrapSerial } from '../../core/clock/serial-number.ts';
 import type { Observer } from '../../ports/observer.ts';
 import type { PeerIdentity } from '../../ports/transport.ts';
-import type { ForwardEnd, ForwardRequest } from '../../protocol/forward-messages.ts';
+import type { ForwardCancel, ForwardRequest } from '../../protocol/forward-messages.ts';
 import type { Reply } from '../../protocol/messages.ts';
 import { regionLimits } from '../regions/region-limits.ts';
 import type { WaitingClient } from '../requests/admission/admission-gate.ts';
@@ -49,7 +49,7 @@ export interface ForwardedRequestsOptions {
   readonly name: 'home' | 'workers';
   readonly call: (
     peer: NodeId,
-    request: ForwardRequest | ForwardEnd,
+    request: ForwardRequest | ForwardCancel,
     timeoutMs: number,
     onResult: OnResult,
   ) => void;
@@ -110,7 +110,7 @@ export class ForwardedRequests {
   /** Serves a request from a peer, or answers it with `refusal`. Returns undefined for a duplicate request. Never rejects. */
   outcome(
     from: PeerIdentity,
-    request: ForwardRequest | ForwardEnd,
+    request: ForwardRequest | ForwardCancel,
     refusal?: Reply,
   ): Promise<Reply> | undefined {
     const inbound = this.#getInbound(from);
@@ -216,7 +216,7 @@ class InboundRequests {
   tryAccept(lowBits: number): boolean {
     // The sender's count may have wrapped before its first request arrived here, so the low bits can be anything, even 0.
     const number =
-      this.#highest === undefined ? serialValues + lowBits : unwrapSerial(lowBits, this.#highest);
+      this.#highest === undefined ? serialModulus + lowBits : unwrapSerial(lowBits, this.#highest);
     this.#highest = Math.max(this.#highest ?? 0, number);
     if (number <= this.#contiguousUpTo || this.#outOfOrder.has(number)) return false;
     this.#outOfOrder.add(number);

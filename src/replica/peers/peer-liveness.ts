@@ -6,7 +6,7 @@ import { initialVersion } from '../../core/ring/cluster-record.ts';
 import type { Clock } from '../../ports/clock.ts';
 import type { Observer } from '../../ports/observer.ts';
 import type { PeerIdentity, Transport } from '../../ports/transport.ts';
-import type { NodeCondition } from '../../protocol/messages.ts';
+import type { NodeStatus } from '../../protocol/messages.ts';
 import type { Membership } from '../members/membership.ts';
 import type { MasterTracker } from '../advertised-node/master-tracker.ts';
 import type { NodeOptions } from '../node-options.ts';
@@ -23,7 +23,7 @@ interface LivenessParts {
   readonly epoch: () => EpochState;
   readonly membership: () => Membership;
   /** This node's state, as reported in heartbeats. */
-  readonly status: () => NodeCondition;
+  readonly status: () => NodeStatus;
   /** Called when a peer shows that the cluster, which this node took for new, already exists. */
   readonly onClusterExists: () => void;
 }
@@ -71,7 +71,7 @@ export class PeerLiveness {
   readonly isUp = (node: NodeId): boolean =>
     node === this.#id || this.health.isUp(node, this.#parts.clock.monotonicNow());
 
-  readonly statusOf = (node: NodeId): NodeCondition | undefined =>
+  readonly statusOf = (node: NodeId): NodeStatus | undefined =>
     node === this.#id ? this.#parts.status() : this.health.conditionOf(node);
 
   /** The highest compatibility level that both `node` and this node support. */
@@ -169,25 +169,25 @@ export class PeerLiveness {
     observer.log('info', event, `${peer} ${message}`, { peer });
   }
 
-  #onPong(peer: NodeId, { sharedSum, condition }: Pong, sentAtMs: number): void {
+  #onPong(peer: NodeId, { sharedHash, status }: Pong, sentAtMs: number): void {
     const { epoch, membership, master } = this.#parts;
     const { nodeClock, keyWatch, serving } = this.#parts.lasting();
-    if (condition !== undefined) {
+    if (status !== undefined) {
       // Ignore the clocks of removed members.
       if (!epoch().removed.includes(peer))
-        nodeClock.recordPeerTime(peer, condition.wallMs, sentAtMs, condition.confirmedMs);
-      this.health.told(peer, condition);
-      this.#checkWhetherNew(condition);
+        nodeClock.recordPeerTime(peer, status.wallMs, sentAtMs, status.confirmedMs);
+      this.health.told(peer, status);
+      this.#checkWhetherNew(status);
       keyWatch.onPeerUp(peer);
       master.recompute();
       if (this.isBehind(peer)) membership().onNewerEpoch(peer);
     }
     serving.onPeerReply(peer);
-    if (sharedSum !== undefined) epoch().antiEntropyRequests.onSharedHash(peer, sharedSum);
+    if (sharedHash !== undefined) epoch().antiEntropyRequests.onSharedHash(peer, sharedHash);
   }
 
   /** Bootstraps a new cluster once enough members are up, or learns from a peer that the cluster already exists. */
-  #checkWhetherNew({ epoch, isNew = false }: NodeCondition): void {
+  #checkWhetherNew({ epoch, isNew = false }: NodeStatus): void {
     if (!this.#isClusterNew || this.#parts.epoch().placement.epoch !== initialVersion) return;
     if (isNew) this.#parts.membership().onHeartbeat();
     else if (epoch === initialVersion) {

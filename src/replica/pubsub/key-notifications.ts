@@ -11,7 +11,7 @@
 
 import type { NodeId } from '../../core/config.ts';
 import type { Dot } from '../../core/record/dot.ts';
-import { copyOf, keyBytes, keyText, type KeyBytes } from '../../core/record/key-bytes.ts';
+import { copyKey, keyBytes, keyToString, type KeyBytes } from '../../core/record/key-bytes.ts';
 import type { CancelTimer, Clock } from '../../ports/clock.ts';
 import type {
   UpdateOutcome,
@@ -157,7 +157,7 @@ export class KeyNotifications {
         return hasSubscribers() || hasEvictionListener();
       },
       onGone: (key) => {
-        this.#notify([[keyText(keyBytes(key)), null]]);
+        this.#notify([[keyToString(keyBytes(key)), null]]);
         if (hasEvictionListener()) this.goneKeys?.onGone(key);
       },
     };
@@ -167,7 +167,7 @@ export class KeyNotifications {
   withNotification(write: WriteRequest): WriteRequest {
     return withWriteCallback(write, (outcome) => {
       const { tombstone = false, expiresAtMs = 0 } = write;
-      if (outcome.kind !== 'refused') this.#notify([[keyText(write), tombstone ? null : expiresAtMs]]);
+      if (outcome.kind !== 'refused') this.#notify([[keyToString(write), tombstone ? null : expiresAtMs]]);
       write.onOutcome(outcome);
     });
   }
@@ -194,7 +194,7 @@ export class KeyNotifications {
       const key = keyBytes(name);
       // Copy the key: its bytes may belong to a request buffer that is reused.
       if (accessListener?.isTracked(key) === true)
-        accesses.set(keyText(key), { key: keyBytes(copyOf(name)), dot });
+        accesses.set(keyToString(key), { key: keyBytes(copyKey(name)), dot });
     };
     const outcome = await run({
       ...request,
@@ -236,7 +236,7 @@ export class KeyNotifications {
     this.#notify(
       records
         .filter((record) => !isGroupRecord(record))
-        .map((record) => [keyText(record), record.tombstone ? null : record.expiresAtMs]),
+        .map((record) => [keyToString(record), record.tombstone ? null : record.expiresAtMs]),
     );
   }
 
@@ -383,7 +383,7 @@ function trackRead(read: ReadRequest, accessListener: KeyAccessListener): ReadRe
 
 function toChangeEntries({ key, mutation }: KeyMutation): readonly ChangeEntry[] {
   if (mutation.kind === 'keep') return [];
-  return [[keyText(keyBytes(key)), mutation.kind === 'delete' ? null : (mutation.expiresAtMs ?? 0)]];
+  return [[keyToString(keyBytes(key)), mutation.kind === 'delete' ? null : (mutation.expiresAtMs ?? 0)]];
 }
 
 function latin1ToBytes(text: string): Uint8Array {

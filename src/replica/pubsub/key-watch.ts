@@ -10,8 +10,8 @@ import type { NodeId } from '../../core/config.ts';
 import type { HlcTime } from '../../core/clock/hybrid-logical-clock.ts';
 import type { MaybePromise } from '../../core/async/maybe-promise.ts';
 import { Fingerprints, pushToken } from '../../core/record/fingerprint.ts';
-import type { VersionDigest } from '../../core/record/record.ts';
-import { textOfToken, type Token } from '../../core/ring/token.ts';
+import type { VersionFingerprint } from '../../core/record/record.ts';
+import { formatToken, type Token } from '../../core/ring/token.ts';
 import type { Partitioner } from '../../core/ring/partitioner.ts';
 import type { Clock } from '../../ports/clock.ts';
 import type { PeerIdentity, Transport } from '../../ports/transport.ts';
@@ -72,9 +72,9 @@ export class KeyWatch {
    * Calls `onChange` when a replica holds a version other than `knownVersion`, and again for each further version. Returns a function that cancels
    * the watch. See `NodeApi.watch` for usage.
    */
-  watch(key: Uint8Array, knownVersion: VersionDigest | undefined, onChange: () => void): () => void {
+  watch(key: Uint8Array, knownVersion: VersionFingerprint | undefined, onChange: () => void): () => void {
     const token = this.#options.partitioner.tokenOf(key);
-    const name = textOfToken(token);
+    const name = formatToken(token);
     const watched: WatchedKey = this.#watched.get(name) ?? {
       token,
       listeners: new Set(),
@@ -83,7 +83,7 @@ export class KeyWatch {
     this.#watched.set(name, watched);
     watched.listeners.add(onChange);
     const fingerprint = toFingerprints(knownVersion);
-    const isStale = [...watched.pendingPolls.values()].some((reported) => !reported.isSame(0, fingerprint));
+    const isStale = [...watched.pendingPolls.values()].some((reported) => !reported.equalsAt(0, fingerprint));
     this.#pollReplicas(watched, fingerprint);
     // A replica has already reported a version other than `known`, so notify the new listener now.
     if (isStale) void Promise.resolve().then(() => watched.listeners.has(onChange) && onChange());
@@ -157,7 +157,7 @@ export class KeyWatch {
     const tokens: number[] = [];
     pushToken(tokens, token);
     const compare = (current: Fingerprints): void => {
-      if (!current.isSame(0, knownVersion)) respond(current);
+      if (!current.equalsAt(0, knownVersion)) respond(current);
     };
     const current = this.#options.fingerprints(tokens);
     if (current instanceof Promise) void current.catch(createUnknownFingerprint).then(compare);
@@ -194,9 +194,10 @@ export class KeyWatch {
             watched,
             replicaId,
             result.fingerprints,
-            result.fingerprints.isSame(0, knownVersion) ? this.#longPollMs : undefined,
+            result.fingerprints.equalsAt(0, knownVersion) ? this.#longPollMs : undefined,
           );
-          if (!result.fingerprints.isSame(0, knownVersion)) for (const onChange of [...listeners]) onChange();
+          if (!result.fingerprints.equalsAt(0, knownVersion))
+            for (const onChange of [...listeners]) onChange();
           return;
         case 'timeout':
           return this.#poll(watched, replicaId, knownVersion, this.#longPollMs);
@@ -232,20 +233,20 @@ export class KeyWatch {
   #dropIfUnused(watched: WatchedKey): void {
     const { token, listeners, pendingPolls } = watched;
     if (listeners.size > 0 || pendingPolls.size > 0) return;
-    this.#watched.delete(textOfToken(token));
+    this.#watched.delete(formatToken(token));
     for (const undelivered of this.#undelivered.values()) undelivered.delete(watched);
   }
 }
 
-function toFingerprints(version: VersionDigest | undefined): Fingerprints {
+function toFingerprints(version: VersionFingerprint | undefined): Fingerprints {
   const fingerprints = new Fingerprints();
-  if (version === undefined) fingerprints.addNothing();
+  if (version === undefined) fingerprints.addAbsent();
   else fingerprints.addVersion(version.dot, version.checksum);
   return fingerprints;
 }
 
 function createUnknownFingerprint(): Fingerprints {
   const fingerprints = new Fingerprints();
-  fingerprints.addUnsure();
+  fingerprints.addUnknown();
   return fingerprints;
 }

@@ -3,7 +3,7 @@
  */
 
 import { matchesGlob } from '../../core/keys/glob.ts';
-import { keyBytes, keyText } from '../../core/record/key-bytes.ts';
+import { keyBytes, keyToString } from '../../core/record/key-bytes.ts';
 import type { ChannelMessage, SubscriptionKind } from '../../protocol/pubsub-messages.ts';
 import { allChannels, ChannelCounts } from './channel-filter.ts';
 
@@ -65,7 +65,7 @@ export class Subscriptions {
   }
 
   add(kind: ListenerKind, name: Uint8Array, subscriber: Subscriber): void {
-    const text = keyText(keyBytes(name));
+    const text = keyToString(keyBytes(name));
     const existing = this.#byKind[kind].get(text);
     if (existing === undefined) {
       this.#byKind[kind].set(text, { name: Uint8Array.from(name), subscribers: new Set([subscriber]) });
@@ -74,7 +74,7 @@ export class Subscriptions {
   }
 
   remove(kind: ListenerKind, name: Uint8Array, subscriber: Subscriber): void {
-    const text = keyText(keyBytes(name));
+    const text = keyToString(keyBytes(name));
     const subscribers = this.#byKind[kind].get(text)?.subscribers;
     if (subscribers?.delete(subscriber) !== true || subscribers.size > 0) return;
     this.#byKind[kind].delete(text);
@@ -95,7 +95,7 @@ export class Subscriptions {
     isInternal = false,
   }: ChannelMessage): { readonly subscriber: Subscriber; readonly pattern: Uint8Array | undefined }[] {
     const { channels, shards, patterns, nodes } = this.#byKind;
-    const direct = (isInternal ? nodes : isSharded ? shards : channels).get(keyText(keyBytes(channel)));
+    const direct = (isInternal ? nodes : isSharded ? shards : channels).get(keyToString(keyBytes(channel)));
     const matching =
       isSharded || isInternal ? [] : [...patterns.values()].filter(({ name }) => matchesGlob(name, channel));
     return [

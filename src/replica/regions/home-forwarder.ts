@@ -18,7 +18,7 @@ import { anyRegion } from '../../core/ring/home-transfer.ts';
 import type { Regions } from '../../core/ring/regions.ts';
 import type { Observer } from '../../ports/observer.ts';
 import type { PeerIdentity } from '../../ports/transport.ts';
-import type { ForwardEnd, ForwardRequest } from '../../protocol/forward-messages.ts';
+import type { ForwardCancel, ForwardRequest } from '../../protocol/forward-messages.ts';
 import type { Reply } from '../../protocol/messages.ts';
 import {
   ForwardedRequests,
@@ -60,7 +60,7 @@ export interface RegionTransport {
    * with the region.
    */
   nodesFor(region: string, key: Uint8Array): Promise<readonly NodeId[]>;
-  call(peer: NodeId, request: ForwardRequest | ForwardEnd, timeoutMs: number, onResult: OnResult): void;
+  call(peer: NodeId, request: ForwardRequest | ForwardCancel, timeoutMs: number, onResult: OnResult): void;
 }
 
 export class HomeForwarder implements HomeApi {
@@ -118,7 +118,7 @@ export class HomeForwarder implements HomeApi {
   }
 
   /** Serves a request from a node in another region. Returns undefined for a duplicate request. Never rejects. */
-  handle(from: PeerIdentity, request: ForwardRequest | ForwardEnd): Promise<Reply> | undefined {
+  handle(from: PeerIdentity, request: ForwardRequest | ForwardCancel): Promise<Reply> | undefined {
     return this.#requests.outcome(from, request);
   }
 

@@ -12,7 +12,7 @@ import {
 } from '../../core/ring/cluster-record.ts';
 import { anyRegion, startTransfers } from '../../core/ring/home-transfer.ts';
 import type { PrefixHome } from '../../core/ring/regions.ts';
-import type { NodeCondition } from '../../protocol/messages.ts';
+import type { NodeStatus } from '../../protocol/messages.ts';
 import { ManualClock } from '../../../test/support/sim/manual-clock.ts';
 import { NodeClock } from '../peers/clock/node-clock.ts';
 import { applyHomes, HomeMoves } from './home-moves.ts';
@@ -26,7 +26,7 @@ const met = withRegions(founded, regions);
 const giving = withHomes(met, startTransfers(regions, new Map([['session:', anyRegion]]), []));
 
 interface Told {
-  readonly conditions?: Partial<Record<string, Partial<NodeCondition>>>;
+  readonly conditions?: Partial<Record<string, Partial<NodeStatus>>>;
   readonly down?: readonly string[];
   readonly records?: readonly ClusterRecord[];
   readonly nowMs?: number;
@@ -41,7 +41,7 @@ function nextHomes(
     config: { quorum: { n: 3, r: 2, w: 2 }, timing: defaultTiming },
     peers: { records, findDueEdit: () => undefined },
     isUp: (id) => !down.includes(id),
-    statusOf: (id) => ({ epoch: record.version, ...conditions[id] }) as NodeCondition,
+    statusOf: (id) => ({ epoch: record.version, ...conditions[id] }) as NodeStatus,
     nodeClock: { last: { wallMs: nowMs + 300, counter: 0 }, wallNow: nowMs },
   });
   return moves.findDueEdit(record)?.(record).regions?.homes;

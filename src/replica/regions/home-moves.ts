@@ -25,7 +25,7 @@ import {
   finishReconciliation,
 } from '../../core/ring/home-transfer.ts';
 import type { HomeRegions } from '../../core/ring/home-regions.ts';
-import type { NodeCondition } from '../../protocol/messages.ts';
+import type { NodeStatus } from '../../protocol/messages.ts';
 import { quorumSizes } from '../consensus/quorum-sizes.ts';
 import type { RecordEdit } from '../members/membership.ts';
 import type { NodeClock } from '../peers/clock/node-clock.ts';
@@ -35,7 +35,7 @@ export interface HomeMovesOptions {
   readonly config: Pick<NodeConfig, 'quorum' | 'timing'>;
   readonly peers: Pick<RegionPeers, 'records' | 'findDueEdit'>;
   readonly isUp: (node: NodeId) => boolean;
-  readonly statusOf: (node: NodeId) => NodeCondition | undefined;
+  readonly statusOf: (node: NodeId) => NodeStatus | undefined;
   readonly nodeClock: Pick<NodeClock, 'last' | 'wallNow'>;
 }
 

@@ -3,7 +3,7 @@
 import { errorCodeOf, errorMessageOf } from '../../core/errors.ts';
 import type { Clock } from '../../ports/clock.ts';
 import type { Observer } from '../../ports/observer.ts';
-import type { NodeCondition, Reply } from '../../protocol/messages.ts';
+import type { NodeStatus, Reply } from '../../protocol/messages.ts';
 import type { Membership } from '../members/membership.ts';
 import type { NodeOptions } from '../node-options.ts';
 import type { Heartbeat } from '../peers/liveness/heartbeat.ts';
@@ -26,7 +26,7 @@ export function createRegionPeers(
     readonly clock: Clock;
     readonly observer: Observer;
     readonly nodeClock: NodeClock;
-    readonly status: () => NodeCondition;
+    readonly status: () => NodeStatus;
     readonly current: () => CurrentComponents;
     /** The heartbeat that probes the members of this node's own region. */
     readonly heartbeat: Pick<Heartbeat, 'announce'>;

@@ -17,7 +17,7 @@ import { errorMessageOf } from '../../core/errors.ts';
 import { currentReplicas } from '../../core/ring/placement.ts';
 import { ownedPartitions } from '../../core/ring/owned-partitions.ts';
 import type { Store } from '../../storage/store.ts';
-import type { NodeCondition, RegionLag } from '../../protocol/messages.ts';
+import type { NodeStatus, RegionLag } from '../../protocol/messages.ts';
 import { BackgroundTask } from '../background-task.ts';
 import { AntiEntropyThrottle } from '../repair/anti-entropy-throttle.ts';
 import { AntiEntropySession, settleMs } from '../repair/anti-entropy-session.ts';
@@ -39,7 +39,7 @@ export interface RegionAntiEntropyOptions {
   readonly regions: Pick<RegionPeers, 'activeRegions' | 'isUp' | 'incarnationOf' | 'clockAheadMs'>;
   readonly health: Pick<PeerHealth, 'conditionOf'>;
   /** The status that this node reports in heartbeats. */
-  readonly status: () => NodeCondition;
+  readonly status: () => NodeStatus;
   readonly receiver: Pick<RegionReceiver, 'storeFetched' | 'unresolvedCount'>;
 }
 
@@ -141,16 +141,16 @@ export class RegionAntiEntropy {
     const { nodeContext, authority, health, status } = this.#options;
     const { config, placement, isUp } = nodeContext;
     const localStatus = status();
-    const statusOf = (replicaId: NodeId): NodeCondition | undefined =>
+    const statusOf = (replicaId: NodeId): NodeStatus | undefined =>
       replicaId === config.id ? localStatus : health.conditionOf(replicaId);
     const isWritable = (replicaId: NodeId): boolean =>
-      isUp(replicaId) && statusOf(replicaId)?.takesRecords !== false;
-    const reachesRegion = (replicaId: NodeId): boolean => statusOf(replicaId)?.lacksRegion !== true;
+      isUp(replicaId) && statusOf(replicaId)?.isWritable !== false;
+    const reachesRegion = (replicaId: NodeId): boolean => statusOf(replicaId)?.isRegionUnreachable !== true;
     const isAssigned = (partition: number): boolean => {
       const isAuthoritative = (replicaId: NodeId): boolean =>
         replicaId === config.id
           ? authority.isAuthoritative(partition)
-          : health.conditionOf(replicaId)?.vouches !== false;
+          : health.conditionOf(replicaId)?.isAuthoritative !== false;
       const writable = currentReplicas(placement, partition).filter(isWritable);
       // If no replica can reach the other region, choose a replica anyway, so that the lag is still reported.
       const eligible = writable.some(reachesRegion) ? writable.filter(reachesRegion) : writable;

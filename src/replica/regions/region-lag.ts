@@ -6,10 +6,10 @@
  * differ.
  */
 
-import type { NodeCondition, RegionLag } from '../../protocol/messages.ts';
+import type { NodeStatus, RegionLag } from '../../protocol/messages.ts';
 
 /** The lag of a region, from the heartbeats of its nodes; undefined if none has reported a lag. */
-export function combineLag(statuses: readonly (NodeCondition | undefined)[]): RegionLag | undefined {
+export function combineLag(statuses: readonly (NodeStatus | undefined)[]): RegionLag | undefined {
   const lags = statuses.flatMap((status) => status?.regionLag ?? []);
   if (lags.length === 0) return undefined;
   return {

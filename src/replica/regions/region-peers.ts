@@ -35,13 +35,13 @@ import type { Observer } from '../../ports/observer.ts';
 import type { PeerIdentity, Transport } from '../../ports/transport.ts';
 import { anyEpoch } from '../../protocol/pubsub-messages.ts';
 import type { FloorRequest } from '../../protocol/floor-messages.ts';
-import type { ForwardEnd, ForwardRequest } from '../../protocol/forward-messages.ts';
+import type { ForwardCancel, ForwardRequest } from '../../protocol/forward-messages.ts';
 import { decodeMessage, encodeReply } from '../../protocol/message-codec.ts';
 import type { MessageHeader } from '../../protocol/message-frame.ts';
-import type { NodeCondition, PutRequest, RegionLag, Reply, Request } from '../../protocol/messages.ts';
+import type { NodeStatus, PutRequest, RegionLag, Reply, Request } from '../../protocol/messages.ts';
 import type { GetPagesRequest } from '../../protocol/page-messages.ts';
 import type { ClusterRecordRequest } from '../../protocol/cluster-record-messages.ts';
-import { longTailOf } from '../../protocol/request-codec.ts';
+import { largeTail } from '../../protocol/request-codec.ts';
 import type { OnPeerLog } from '../repair/anti-entropy-requests.ts';
 import type { MerkleRequest } from '../repair/merkle-responder.ts';
 import type { RecordEdit } from '../members/membership.ts';
@@ -78,7 +78,7 @@ export interface RegionPeersOptions {
   readonly clockReading: () => HlcTime;
   readonly logEntries: () => number;
   readonly onPeerLog: OnPeerLog;
-  readonly status: () => NodeCondition;
+  readonly status: () => NodeStatus;
   readonly handleRecordRequest: (request: ClusterRecordRequest) => Promise<Reply>;
   /** Serves a request under the current placement. Never rejects. */
   readonly handle: (request: RegionRequest, from: NodeId) => Promise<Reply>;
@@ -159,7 +159,7 @@ export class RegionPeers {
           await sleep(options.clock, regionLimits.firstContactPollMs);
         }
       },
-      call: (peer: NodeId, request: ForwardRequest | ForwardEnd, timeoutMs: number, onResult: OnResult) =>
+      call: (peer: NodeId, request: ForwardRequest | ForwardCancel, timeoutMs: number, onResult: OnResult) =>
         this.#controlCalls.ask([peer], request, timeoutMs, onResult),
     };
     this.forwarder = new HomeForwarder(regionTransport, options.observer, options.serialStart);
@@ -178,7 +178,7 @@ export class RegionPeers {
     return this.#health.incarnationOf(peer);
   }
 
-  statusOf(peer: NodeId): NodeCondition | undefined {
+  statusOf(peer: NodeId): NodeStatus | undefined {
     return this.#health.conditionOf(peer);
   }
 
@@ -204,10 +204,12 @@ export class RegionPeers {
   }
 
   /** The fields of this node's heartbeat replies that concern other regions. */
-  get statusFields(): Pick<NodeCondition, 'lacksRegion' | 'regionLag'> {
-    const lacksRegion = this.#regions.some(({ region }) => !region.nodes.some(({ id }) => this.isUp(id)));
+  get statusFields(): Pick<NodeStatus, 'isRegionUnreachable' | 'regionLag'> {
+    const isRegionUnreachable = this.#regions.some(
+      ({ region }) => !region.nodes.some(({ id }) => this.isUp(id)),
+    );
     return {
-      ...(lacksRegion ? { lacksRegion } : {}),
+      ...(isRegionUnreachable ? { isRegionUnreachable } : {}),
       ...(this.#localLag === undefined ? {} : { regionLag: this.#localLag }),
     };
   }
@@ -237,7 +239,7 @@ export class RegionPeers {
         up: ids.filter((id) => this.isUp(id)),
         silentMs: silences.length === 0 ? undefined : Math.min(...silences),
         problem: this.#findBlocker(regionState) ?? '',
-        isAuthoritative: ids.every((id) => !this.isUp(id) || this.statusOf(id)?.vouches !== false),
+        isAuthoritative: ids.every((id) => !this.isUp(id) || this.statusOf(id)?.isAuthoritative !== false),
         lag: this.#computeLag(regionState),
         clockAheadMs: this.clockAheadMs,
       };
@@ -344,7 +346,7 @@ export class RegionPeers {
       ...replicaIds.filter((id) => up.includes(id)),
       ...up.filter((id) => !replicaIds.includes(id)),
     ];
-    const unhealthy = nodes.filter((id) => this.statusOf(id)?.naming?.isEligible === false);
+    const unhealthy = nodes.filter((id) => this.statusOf(id)?.masterView?.isEligible === false);
     if (unhealthy.length === 0) return nodes;
     const healthy = nodes.filter((id) => !unhealthy.includes(id));
     const areMostUnhealthy = 2 * replicaIds.filter((id) => unhealthy.includes(id)).length > replicaIds.length;
@@ -397,12 +399,12 @@ export class RegionPeers {
     this.#heartbeat.beat();
   }
 
-  #onPong(peer: NodeId, { condition }: Pong): void {
+  #onPong(peer: NodeId, { status }: Pong): void {
     const regionState = this.#regionByNode.get(peer);
-    if (regionState === undefined || condition === undefined) return;
-    this.#health.told(peer, condition);
-    this.#clockOffsetsMs.set(peer, condition.wallMs - this.#options.clock.monotonicNow());
-    if (condition.epoch !== regionState.record?.version) void this.#fetchRecord(peer, regionState);
+    if (regionState === undefined || status === undefined) return;
+    this.#health.told(peer, status);
+    this.#clockOffsetsMs.set(peer, status.wallMs - this.#options.clock.monotonicNow());
+    if (status.epoch !== regionState.record?.version) void this.#fetchRecord(peer, regionState);
   }
 
   /**
@@ -483,7 +485,7 @@ export class RegionPeers {
     if (reply === undefined) return;
     const { epoch, incarnation, sequence, sentTick } = header;
     const frame = encodeReply({ epoch, incarnation, sequence, sentTick, clock: clockReading() }, reply);
-    for (let attempt = 1; !transport.send(from.id, frame, longTailOf(reply)); attempt++) {
+    for (let attempt = 1; !transport.send(from.id, frame, largeTail(reply)); attempt++) {
       observer.count('replies.dropped');
       // A forwarded client request is never resent, so retry sending its reply. Other replies can be dropped, because the peer repeats the
       // request.
@@ -500,8 +502,8 @@ export class RegionPeers {
     const { status, onPeerLog, handleRecordRequest, handle } = this.#options;
     if (request.kind === 'ping') {
       onPeerLog(from, request.logEntries);
-      if (request.rumours !== undefined) this.onSuspectGossip(from.id, request.rumours);
-      return { kind: 'pong', condition: status() };
+      if (request.suspects !== undefined) this.onSuspectGossip(from.id, request.suspects);
+      return { kind: 'pong', status: status() };
     }
     if (request.kind === 'forward' || request.kind === 'forward-end') {
       return await this.forwarder.handle(from, request);

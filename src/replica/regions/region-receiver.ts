@@ -13,10 +13,10 @@
 
 import type { NodeId } from '../../core/config.ts';
 import { decodeIntent } from '../../core/record/write-intent.ts';
-import { runOf, type RunPage } from '../../core/record/entry-run.ts';
+import { buildRun, type RunPage } from '../../core/record/entry-run.ts';
 import type { StoredRecord } from '../../core/record/record.ts';
 import { partitionOf } from '../../core/ring/token.ts';
-import type { PutRequest, RefusedRecord, StoredReply } from '../../protocol/messages.ts';
+import type { PutRequest, RefusedRecord, PutReply } from '../../protocol/messages.ts';
 import { sendRecords, type NodeContext } from '../node-context.ts';
 
 /** A record to be stored on one replica, with its index in the received batch. */
@@ -53,7 +53,7 @@ export class RegionReceiver {
   }
 
   /** Stores records that another region has sent. Reports a record as refused if fewer than W replicas hold it. */
-  async handlePut({ run: { records, pages } }: Pick<PutRequest, 'run'>, from: NodeId): Promise<StoredReply> {
+  async handlePut({ run: { records, pages } }: Pick<PutRequest, 'run'>, from: NodeId): Promise<PutReply> {
     const { w } = this.#nodeContext.config.quorum;
     const { replicaCounts } = await this.#store(records, from, pages);
     const refusals = replicaCounts.flatMap((count, index): RefusedRecord | readonly [] =>
@@ -139,7 +139,7 @@ export class RegionReceiver {
   ): Promise<readonly RefusedRecord[]> {
     const { replica, checksum } = this.#nodeContext;
     const origin = replica.arrivals.encodeOrigin('anti-entropy', from);
-    return await replica.put(runOf(toRecords(batch), checksum, pages), { origin });
+    return await replica.put(buildRun(toRecords(batch), checksum, pages), { origin });
   }
 
   /** Sends records to a replica in this region. Resolves to the records that it refused. */
@@ -147,7 +147,7 @@ export class RegionReceiver {
     const { checksum, config } = this.#nodeContext;
     return new Promise((resolve) => {
       sendRecords(this.#nodeContext, {
-        run: runOf(toRecords(batch), checksum),
+        run: buildRun(toRecords(batch), checksum),
         nodeIds: [replicaId],
         hintFor: undefined,
         path: 'handoff',

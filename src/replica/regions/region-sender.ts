@@ -5,10 +5,10 @@
  * unreachable, records are dropped, and anti-entropy delivers them later (region-anti-entropy.ts).
  */
 
-import { countWithin } from '../../core/bytes/bytes.ts';
+import { countFitting } from '../../core/bytes/bytes.ts';
 import type { NodeId } from '../../core/config.ts';
 import { limits } from '../../core/limits.ts';
-import { runOf, type EntryRun, type RunPage } from '../../core/record/entry-run.ts';
+import { buildRun, type EntryRun, type RunPage } from '../../core/record/entry-run.ts';
 import type { StoredRecord } from '../../core/record/record.ts';
 import { partitionOf } from '../../core/ring/token.ts';
 import type { NodeContext } from '../node-context.ts';
@@ -97,7 +97,7 @@ export class RegionSender {
   async #confirm(record: StoredRecord, deadlineMs: number): Promise<boolean> {
     const { nodeContext, regions } = this.#options;
     const { clock, checksum } = nodeContext;
-    const run = runOf([record], checksum);
+    const run = buildRun([record], checksum);
     const confirmIn = async (region: ActiveRegion): Promise<boolean> => {
       for (const replicaId of this.#liveReplicas(region, record)) {
         const remainingMs = deadlineMs - clock.monotonicNow();
@@ -131,7 +131,7 @@ export class RegionSender {
   #countBatchSize(waiting: readonly QueuedRecord[]): number {
     const { valueBytesMax } = this.#options.nodeContext.config;
     const bytesMax = Math.min(replicaLimits.hintReplayFrameBytes, valueBytesMax);
-    return countWithin(waiting.slice(0, limits.hintReplayBatchMax), bytesMax, ({ bytes }) => bytes);
+    return countFitting(waiting.slice(0, limits.hintReplayBatchMax), bytesMax, ({ bytes }) => bytes);
   }
 
   #sendTo(
@@ -148,7 +148,7 @@ export class RegionSender {
     };
     if (replicaId === undefined) return onDone(0);
     queue.inFlightMessages++;
-    const run = runOf(
+    const run = buildRun(
       batch.map(({ record }) => record),
       checksum,
       batch.flatMap(({ pages }) => pages),

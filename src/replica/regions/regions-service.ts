@@ -7,7 +7,7 @@
  */
 
 import type { NodeConfig, NodeId } from '../../core/config.ts';
-import { durationText } from '../../core/text/format-duration.ts';
+import { formatRoughDuration } from '../../core/text/format-duration.ts';
 import { badRequest, StoreError } from '../../core/errors.ts';
 import {
   knownRegions,
@@ -31,7 +31,7 @@ import {
   type Regions,
   type PrefixHome,
 } from '../../core/ring/regions.ts';
-import type { NodeCondition } from '../../protocol/messages.ts';
+import type { NodeStatus } from '../../protocol/messages.ts';
 import type { Membership } from '../members/membership.ts';
 import type { MembersApi } from '../node-api.ts';
 import type { ScanOutcome, ScanPosition } from '../requests/api/request-outcomes.ts';
@@ -47,7 +47,7 @@ export interface RegionsServiceOptions {
   readonly members: Pick<MembersApi, 'settings'>;
   readonly peers: Pick<RegionPeers, 'status' | 'forwarder' | 'wallNow'>;
   readonly isUp: (node: NodeId) => boolean;
-  readonly statusOf: (node: NodeId) => NodeCondition | undefined;
+  readonly statusOf: (node: NodeId) => NodeStatus | undefined;
   readonly scan: (from: ScanPosition) => Promise<ScanOutcome>;
 }
 
@@ -171,7 +171,9 @@ export class RegionsService implements RegionsApi {
       throw badRequest(message);
     }
     const { membership, isUp, statusOf } = this.#options;
-    const notInSync = membership.record.members.find(({ id }) => isUp(id) && statusOf(id)?.vouches !== true);
+    const notInSync = membership.record.members.find(
+      ({ id }) => isUp(id) && statusOf(id)?.isAuthoritative !== true,
+    );
     if (notInSync !== undefined) {
       const message = `can't force a failover while ${notInSync.id} is waiting to sync with the other region. Remove that region instead`;
       throw badRequest(message);
@@ -237,7 +239,7 @@ export class RegionsService implements RegionsApi {
   #checkMembers(): void {
     const { membership, isUp, statusOf } = this.#options;
     const ids = membership.record.members.map(({ id }) => id);
-    const notInSync = ids.filter((id) => !isUp(id) || statusOf(id)?.vouches !== true);
+    const notInSync = ids.filter((id) => !isUp(id) || statusOf(id)?.isAuthoritative !== true);
     if (notInSync.length === 0) return;
     const message = `all nodes must be up and in sync, but these are not: ${notInSync.join(', ')}`;
     throw new StoreError('BAD_REQUEST', message, { retryable: true });
@@ -289,7 +291,7 @@ function findMoveBlocker({
   const { ms = 0 } = lag ?? {};
   if (ms < regionLimits.lagMsMax) return undefined;
   if (clockAheadMs < 0) {
-    return `its clocks are ${durationText(-clockAheadMs)} behind this region's, and it accepts a write only once its clocks have reached the write's timestamp`;
+    return `its clocks are ${formatRoughDuration(-clockAheadMs)} behind this region's, and it accepts a write only once its clocks have reached the write's timestamp`;
   }
-  return `it is ${ms === Infinity ? 'still in its initial sync' : `${durationText(ms)} behind`}, and the maximum allowed lag is ${durationText(regionLimits.lagMsMax)}`;
+  return `it is ${ms === Infinity ? 'still in its initial sync' : `${formatRoughDuration(ms)} behind`}, and the maximum allowed lag is ${formatRoughDuration(regionLimits.lagMsMax)}`;
 }

@@ -24,7 +24,7 @@ import {
   type VersionsReply,
 } from '../../protocol/anti-entropy-messages.ts';
 import type { TraceKeyRequest } from '../../protocol/key-trace-messages.ts';
-import { frameBytes } from '../../protocol/message-form.ts';
+import { frameBytes } from '../../protocol/codec-table.ts';
 import { askUntilAborted, type RemoteCalls } from '../peers/rpc/remote-calls.ts';
 
 export interface RecordPage {

@@ -43,17 +43,15 @@ export class AntiEntropyRequests {
   onPing(from: PeerIdentity, ping: Ping, isSameEpoch: boolean): Reply & { readonly kind: 'pong' } {
     this.#options.onPeerLog(from, ping.logEntries);
     if (!isSameEpoch) return { kind: 'pong' };
-    if (ping.sharedSum !== undefined) this.onSharedHash(from.id, ping.sharedSum);
+    if (ping.sharedHash !== undefined) this.onSharedHash(from.id, ping.sharedHash);
     const sharedHash = this.#antiEntropy.sharedHash(from.id);
-    return sharedHash === undefined ? { kind: 'pong' } : { kind: 'pong', sharedSum: sharedHash };
+    return sharedHash === undefined ? { kind: 'pong' } : { kind: 'pong', sharedHash };
   }
 
   createPing(peer: NodeId): Ping {
     const { logEntries } = this.#options.store.status();
     const sharedHash = this.#antiEntropy.sharedHash(peer);
-    return sharedHash === undefined
-      ? { kind: 'ping', logEntries }
-      : { kind: 'ping', logEntries, sharedSum: sharedHash };
+    return sharedHash === undefined ? { kind: 'ping', logEntries } : { kind: 'ping', logEntries, sharedHash };
   }
 
   onSharedHash(from: NodeId, peerHash: RangeHash): void {

@@ -16,7 +16,7 @@ import { isGroupRecord } from '../../core/groups/group-record.ts';
 import { wallMsMax } from '../../core/clock/hybrid-logical-clock.ts';
 import { replicaLimits } from '../replica-limits.ts';
 import { limits } from '../../core/limits.ts';
-import { runOf } from '../../core/record/entry-run.ts';
+import { buildRun } from '../../core/record/entry-run.ts';
 import type { StoredRecord } from '../../core/record/record.ts';
 import { compareTokens, partitionOf, type Token, type TokenRange } from '../../core/ring/token.ts';
 import { splitRanges, MerkleWalk, type WalkRequest } from '../../core/merkle/merkle-walk.ts';
@@ -259,7 +259,7 @@ export class AntiEntropySession {
         const { isExhaustive = false, nodeContext } = this.#dependencies;
         const includesOlder =
           isExhaustive || (scope.upToMs === undefined && !nodeContext.groupKeys.isMigrated);
-        walk.onVersions({ own: includesOlder ? [] : local, theirs: versions, rest: from, sparse });
+        walk.onVersions({ local: includesOlder ? [] : local, remote: versions, rest: from, sparse });
         return;
       }
       case 'range': {
@@ -320,7 +320,7 @@ export class AntiEntropySession {
     let refused = 0;
     let localError: StoreError | undefined;
     const merge = async (slice: readonly StoredRecord[]): Promise<void> => {
-      const { storeRecords = (records) => replica.put(runOf(records, checksum), { origin }) } =
+      const { storeRecords = (records) => replica.put(buildRun(records, checksum), { origin }) } =
         this.#dependencies;
       const refusals = await storeRecords(slice);
       const refusalsByIndex = new Map(refusals.map((refusal) => [refusal.index, refusal]));
@@ -372,7 +372,7 @@ export class AntiEntropySession {
   #conflictsWithGroup(fetched: StoredRecord, refusal: RefusedRecord | undefined): boolean {
     const { replica, groupKeys } = this.#dependencies.nodeContext;
     if (!groupKeys.isGroupName(fetched)) return false;
-    if (!fetched.agreed) return refusal?.code === 'NOT_READY';
+    if (!fetched.isConsensus) return refusal?.code === 'NOT_READY';
     return refusal === undefined && isGroupRecord(fetched) && !replica.hasConsensusVersion(fetched.token);
   }
 

@@ -19,7 +19,7 @@ import { compareTimes, type HlcTime } from '../../core/clock/hybrid-logical-cloc
 import { replicaLimits } from '../replica-limits.ts';
 import type { StoredRecord } from '../../core/record/record.ts';
 import { mergeOrJoin } from '../../core/siblings/sibling-record.ts';
-import { compareTokens, textOfToken, type Token } from '../../core/ring/token.ts';
+import { compareTokens, formatToken, type Token } from '../../core/ring/token.ts';
 import { equalHashes, RunningHash } from '../../core/merkle/range-hash.ts';
 import { sleep } from '../../ports/clock.ts';
 import type { TokenSummary } from '../../protocol/anti-entropy-messages.ts';
@@ -176,7 +176,7 @@ export class CorruptionRecovery {
       if (!(await store.replaceCorrupt(version, newestPerKey(records, nodeContext)))) continue;
       replaced++;
       observer.count('damage.replaced');
-      const token = textOfToken(version.token);
+      const token = formatToken(version.token);
       const message =
         `${config.id} can no longer read the version with timestamp ${version.wallMs} at token ${token}. ` +
         "That version was never acknowledged and exists on no other replica, so it was replaced with the other replicas' version. " +
@@ -256,7 +256,7 @@ function verifySummary(
 }
 
 function versionId({ token, wallMs, counter, checksum }: CorruptVersion): string {
-  return `${textOfToken(token)} ${wallMs} ${counter} ${checksum}`;
+  return `${formatToken(token)} ${wallMs} ${counter} ${checksum}`;
 }
 
 function filterByToken(records: readonly StoredRecord[], token: Token): StoredRecord[] {

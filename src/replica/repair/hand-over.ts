@@ -8,7 +8,7 @@
 
 import type { NodeId } from '../../core/config.ts';
 import type { ErrorCode } from '../../core/errors.ts';
-import { runOf } from '../../core/record/entry-run.ts';
+import { buildRun } from '../../core/record/entry-run.ts';
 import type { StoredRecord } from '../../core/record/record.ts';
 import type { PutRequest, RefusedRecord } from '../../protocol/messages.ts';
 import type { NodeContext } from '../node-context.ts';
@@ -29,7 +29,7 @@ export async function handOver(
   records: readonly StoredRecord[],
   path: PutRequest['path'] = 'handoff',
 ): Promise<HandOverResult> {
-  const run = runOf(records, checksum);
+  const run = buildRun(records, checksum);
   if (receiver === config.id) {
     const refusals = await replica.putDurably(run, {
       origin: replica.arrivals.encodeOrigin(path, receiver),

@@ -158,7 +158,7 @@ export class HintedHandoff {
     const transfer = { kind: 'hint', peer: target } as const;
     if (refusal !== undefined && !canDeleteCopy(refusal)) {
       const isBlocking = blockingKeys?.onRefused(transfer, record, refusal) === true;
-      if (!isBlocking || !record.agreed || refusal.startsWith('DISK_')) return;
+      if (!isBlocking || !record.isConsensus || refusal.startsWith('DISK_')) return;
     }
     blockingKeys?.onSettled(transfer, record);
     await this.#store.removeHint(target, record);

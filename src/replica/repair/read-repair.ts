@@ -6,7 +6,7 @@
 
 import type { NodeId } from '../../core/config.ts';
 import { replicaLimits } from '../replica-limits.ts';
-import { runOf } from '../../core/record/entry-run.ts';
+import { buildRun } from '../../core/record/entry-run.ts';
 import type { StoredRecord } from '../../core/record/record.ts';
 import { sendRecords, type NodeContext } from '../node-context.ts';
 
@@ -29,7 +29,7 @@ export class ReadRepair {
     }
     this.#inFlight += replicaIds.length;
     sendRecords(this.#nodeContext, {
-      run: runOf([record], checksum),
+      run: buildRun([record], checksum),
       nodeIds: replicaIds,
       hintFor: undefined,
       path: 'read',

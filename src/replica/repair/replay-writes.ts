@@ -34,7 +34,7 @@ export function needsQuorum(
   record: StoredRecord,
 ): boolean {
   return (
-    !record.agreed &&
+    !record.isConsensus &&
     !siblingKeys.has(record) &&
     !hasSiblings(record) &&
     homes?.runsConsensusFor(record) !== false

@@ -15,7 +15,7 @@
 
 import { assert } from '../../core/errors.ts';
 import { compareDots, formatDot, type Dot } from '../../core/record/dot.ts';
-import { copyOf, keyBytes, keyText } from '../../core/record/key-bytes.ts';
+import { copyKey, keyBytes, keyToString } from '../../core/record/key-bytes.ts';
 import { decodeIntent, type Resolution } from '../../core/record/write-intent.ts';
 import type { StoredRecord } from '../../core/record/record.ts';
 import type { Token } from '../../core/ring/token.ts';
@@ -287,7 +287,7 @@ export class TransactionLedgers {
     decide: (entries: readonly LedgerEntry[]) => { readonly added?: LedgerEntry; readonly result: Result },
     graceMs = 0,
   ): Promise<{ readonly kind: 'done'; readonly result: Result } | { readonly kind: 'unknown' | 'refused' }> {
-    const name = keyText(keyBytes(ledger));
+    const name = keyToString(keyBytes(ledger));
     let batch = this.#batches.get(name);
     const edit: Edit = decide;
     if (batch === undefined || batch.graceMs < graceMs) {
@@ -357,14 +357,14 @@ export class TransactionLedgers {
   #recoverCommitted(ledger: Uint8Array, entries: readonly LedgerEntry[]): void {
     for (const { dot, isCommitted, keys } of entries) {
       if (!isCommitted || this.#states.has(formatDot(dot))) continue;
-      const keyCopies = keys.map(copyOf);
+      const keyCopies = keys.map(copyKey);
       void this.rollForward({ dot: { ...dot }, ledger, keys: keyCopies });
     }
   }
 
   /** Schedules the removal of obsolete transaction records, in case the ledger becomes idle. On a busy ledger, each commit removes them. */
   async #scheduleCleanup(ledger: Uint8Array): Promise<void> {
-    const name = keyText(keyBytes(ledger));
+    const name = keyToString(keyBytes(ledger));
     if (this.#cleaning.has(name)) return;
     this.#cleaning.add(name);
     const { clock } = this.#options.nodeContext();

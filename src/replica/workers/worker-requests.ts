@@ -14,7 +14,7 @@ import { sleep, type Clock } from '../../ports/clock.ts';
 import type { Observer } from '../../ports/observer.ts';
 import type { PeerIdentity, Transport } from '../../ports/transport.ts';
 import { anyEpoch } from '../../protocol/pubsub-messages.ts';
-import type { ForwardEnd, ForwardRequest } from '../../protocol/forward-messages.ts';
+import type { ForwardCancel, ForwardRequest } from '../../protocol/forward-messages.ts';
 import type { MessageHeader } from '../../protocol/message-frame.ts';
 import type { Reply } from '../../protocol/messages.ts';
 import {
@@ -134,7 +134,7 @@ export class WorkerRequests implements WorkersApi {
   /** Serves a request that has been in transit for `ageMs`. `send` returns false if the transport has dropped the reply. */
   answer(
     from: PeerIdentity,
-    request: ForwardRequest | ForwardEnd,
+    request: ForwardRequest | ForwardCancel,
     ageMs: number,
     send: (reply: Reply) => boolean,
   ): void {
@@ -205,6 +205,6 @@ export class WorkerRequests implements WorkersApi {
     const { health, suspicion } = this.#options;
     if (!this.#isUp(worker) || suspicion.isSuspect(worker)) return false;
     const condition = health.conditionOf(worker);
-    return condition !== undefined && condition.takesRecords && condition.hasSlowDisk !== true;
+    return condition !== undefined && condition.isWritable && condition.hasSlowDisk !== true;
   }
 }

@@ -221,8 +221,10 @@ async function bytesHeld(cluster: SimCluster, { partitions }: SwarmPlan): Promis
     const [first] = cluster.placement.replicaIds(partition);
     const store = cluster.nodes.find(({ id }) => id === first)?.store;
     const page = await store?.scan({ partition, limit: 1_000 });
-    for (const { key, digest } of page?.entries ?? []) {
-      const record = digest.tombstone ? undefined : await store?.get(key, store.partitioner.tokenOf(key));
+    for (const { key, fingerprint } of page?.entries ?? []) {
+      const record = fingerprint.tombstone
+        ? undefined
+        : await store?.get(key, store.partitioner.tokenOf(key));
       if (decoder.decode(key).startsWith(prefix)) bytes += key.length + (record?.version.value.length ?? 0);
     }
   }

@@ -9,8 +9,8 @@
 
 import type { CacheCutoff } from '../../core/caches/cache-limits.ts';
 import { StoreError } from '../../core/errors.ts';
-import { beginsWith, type KeyBytes } from '../../core/record/key-bytes.ts';
-import { murmurHash, textOfToken } from '../../core/ring/token.ts';
+import { startsWith, type KeyBytes } from '../../core/record/key-bytes.ts';
+import { murmurHash, formatToken } from '../../core/ring/token.ts';
 import { isInternalKey } from '../../core/transactions/ledger.ts';
 
 interface KnownCache extends CacheCutoff {
@@ -58,7 +58,7 @@ export class CacheCutoffs {
   labelOf(key: KeyBytes): string {
     // Internal keys, such as the key that stores Redis function libraries, are never evicted.
     for (const { bytes, label } of this.#known)
-      if (beginsWith(key, bytes)) return isInternalKey(key) ? '' : label;
+      if (startsWith(key, bytes)) return isInternalKey(key) ? '' : label;
     return '';
   }
 
@@ -115,7 +115,7 @@ export class CacheCutoffs {
           cutMs: Math.max(...samePrefix.map(({ cutMs }) => cutMs)),
           isApart: samePrefix.some(({ isApart }) => isApart === true),
           bytes,
-          label: textOfToken(murmurHash(bytes)),
+          label: formatToken(murmurHash(bytes)),
         };
       })
       .toSorted((left, right) => right.bytes.length - left.bytes.length);

@@ -4,7 +4,7 @@ import { test, type TestContext } from 'node:test';
 import { totalBytes } from '../../core/caches/age-histogram.ts';
 import { crc32 } from '../../core/bytes/crc32.ts';
 import { errorCodeOf } from '../../core/errors.ts';
-import { runOf } from '../../core/record/entry-run.ts';
+import { buildRun } from '../../core/record/entry-run.ts';
 import { encodeIntent } from '../../core/record/write-intent.ts';
 import type { StoredRecord } from '../../core/record/record.ts';
 import { murmurHash } from '../../core/ring/token.ts';
@@ -92,7 +92,7 @@ test('a key older than the cutoff of its cache is evicted, and does not come bac
     assert.equal(store.status().keys, 2);
     await assert.rejects(store.merge(old), (error) => errorCodeOf(error) === 'STALE_VERSION');
     await assert.rejects(store.merge(recordOf({ key: 'cache:old', wallMs: 2_000, tombstone: true })));
-    const [outcome] = await store.mergeRun(runOf([old], crc32));
+    const [outcome] = await store.mergeRun(buildRun([old], crc32));
     assert.equal(errorCodeOf(outcome), 'STALE_VERSION');
   }
   await opened.store.backup('backup');
@@ -151,7 +151,7 @@ test('a new cache finds all its existing keys, and reads no key with another fir
     const opened = await CachingStore.open(t);
     const keys = [...sessions, ...others];
     await opened.store.mergeRun(
-      runOf(
+      buildRun(
         keys.map((key) => recordOf({ key, wallMs: 1_000 })),
         crc32,
       ),

@@ -23,7 +23,7 @@ import { equalBytes } from '../../core/bytes/bytes.ts';
 import { errorMessageOf } from '../../core/errors.ts';
 import { parseTreeToken } from '../../core/btree/tree-name.ts';
 import { keyBytes, type KeyBytes } from '../../core/record/key-bytes.ts';
-import { partitionOf, textOfToken, type Token } from '../../core/ring/token.ts';
+import { partitionOf, formatToken, type Token } from '../../core/ring/token.ts';
 import type { Clock } from '../../ports/clock.ts';
 import type { Disk } from '../../ports/disk.ts';
 import type { Observer } from '../../ports/observer.ts';
@@ -359,14 +359,14 @@ export class StoreCaches {
     const trees = new Map<string, number>();
     await this.#visitAll((table, slot, partition) => {
       if (!index.isEvictedAt(table, slot)) return false;
-      if (table.isConsensusAt(slot)) trees.set(textOfToken(table.tokenAt(slot)), table.wallMsAt(slot));
+      if (table.isConsensusAt(slot)) trees.set(formatToken(table.tokenAt(slot)), table.wallMsAt(slot));
       if (reportedPartitions.has(partition) && !table.isTombstoneAt(slot)) this.#reportEviction(table, slot);
       index.removeSlot(index.ownSpace, table, slot);
       return true;
     });
     if (trees.size === 0) return;
     for (const tree of [...index.trees.keys()]) {
-      const wallMs = trees.get(textOfToken(parseTreeToken(tree)));
+      const wallMs = trees.get(formatToken(parseTreeToken(tree)));
       if (wallMs === undefined) continue;
       await this.#store?.pages.deleteUnreferenced(tree, {
         live: [],

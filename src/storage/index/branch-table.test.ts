@@ -12,7 +12,7 @@ import {
 import { recordOf, type RecordSketch } from '../../../test/support/storage/store-contract-records.ts';
 import { branchesOf, countReads, keysUnder } from '../../../test/support/storage/store-listing.ts';
 import { crc32 } from '../../core/bytes/crc32.ts';
-import { runOf } from '../../core/record/entry-run.ts';
+import { buildRun } from '../../core/record/entry-run.ts';
 import type { LogStore } from '../log-store.ts';
 import { limits } from '../../core/limits.ts';
 
@@ -24,7 +24,7 @@ async function write(
   more: Partial<RecordSketch> = {},
 ): Promise<void> {
   await store.mergeRun(
-    runOf(
+    buildRun(
       keys.map((key) => recordOf({ key, ...more })),
       crc32,
     ),

@@ -24,7 +24,7 @@ import {
   type BranchList,
   type KeyFilter,
 } from '../../core/keys/key-branch.ts';
-import { beginsWith, copyOf, keyBytes, keyOf, type KeyBytes } from '../../core/record/key-bytes.ts';
+import { startsWith, copyKey, keyBytes, keyOf, type KeyBytes } from '../../core/record/key-bytes.ts';
 import { limits } from '../../core/limits.ts';
 import { readBranch, readExpiry, isTombstoneSlot, type SlotListener } from './index-slot.ts';
 
@@ -96,7 +96,7 @@ export class BranchTable implements SlotListener {
     }
     const branch = length <= limits.branchBytesMax ? this.#allocateEntry() : undefined;
     if (branch === undefined) return hashedOrdinal(hash);
-    this.#assignName(branch, copyOf(keyOf({ source, keyStart, keyLength: length })));
+    this.#assignName(branch, copyKey(keyOf({ source, keyStart, keyLength: length })));
     return branch.ordinal;
   }
 
@@ -151,8 +151,8 @@ export class BranchTable implements SlotListener {
     if (length > 0) selected[hashedOrdinal(hashOf(prefixKey, length))] = 1;
     else selected.fill(1, firstHashed).fill(1, noBranch, noBranch + 1);
     for (const { name, ordinal } of this.#byOrdinal.slice(firstNamed)) {
-      const isPrefixInBranch = beginsWith(prefixKey, name) && (length === 0 || name.length === length);
-      if (isPrefixInBranch || beginsWith(keyBytes(name), prefix)) selected[ordinal] = 1;
+      const isPrefixInBranch = startsWith(prefixKey, name) && (length === 0 || name.length === length);
+      if (isPrefixInBranch || startsWith(keyBytes(name), prefix)) selected[ordinal] = 1;
     }
   }
 

@@ -19,7 +19,7 @@
  * keys, lookups take linear time but stay correct.
  */
 
-import { giveBack } from '../../core/bytes/byte-pool.ts';
+import { freeBytes } from '../../core/bytes/byte-pool.ts';
 import { assert, outOfRange, StoreError } from '../../core/errors.ts';
 import type { Token } from '../../core/ring/token.ts';
 import { equalHashes, RunningHash, subtractHashes, type RangeHash } from '../../core/merkle/range-hash.ts';
@@ -482,7 +482,7 @@ export class PartitionIndex {
       layout = this.#layOut(source);
     }
     // Free the old array immediately. Otherwise the old arrays of many tables would pile up until the next garbage collection.
-    giveBack(this.#words);
+    freeBytes(this.#words);
     this.#setWords(layout.words);
     this.#emptyBelow = 0;
   }

@@ -6,7 +6,7 @@
  */
 
 import { copyRange, writeUint32, type ByteRange } from '../../core/bytes/bytes.ts';
-import { joinChecksums, type Checksum } from '../../core/bytes/crc32.ts';
+import { combineChecksums, type Checksum } from '../../core/bytes/crc32.ts';
 import { storageLimits } from '../storage-limits.ts';
 import { limits } from '../../core/limits.ts';
 import type { EntryRun } from '../../core/record/entry-run.ts';
@@ -121,7 +121,7 @@ export class Batch<Entry = unknown, Rows = unknown> {
       this.#checksummed.push({ at: payloadStart, length: payloadBytes, checksum, external });
       this.#externalBytes += payloadBytes;
       const headerChecksum = this.#checksum(buffer, 0, start + 8, payloadStart);
-      writeUint32(buffer, start + 4, joinChecksums(headerChecksum, checksum, payloadBytes));
+      writeUint32(buffer, start + 4, combineChecksums(headerChecksum, checksum, payloadBytes));
     } else {
       copyRange(payload, buffer, payloadStart);
       this.#used = payloadStart + payloadBytes;
@@ -164,7 +164,7 @@ export class Batch<Entry = unknown, Rows = unknown> {
     let checksummedTo = batchHeaderBytes;
     for (const { at, length, external, checksum: rangeChecksum } of this.#checksummed) {
       if (at > checksummedTo) checksum = this.#checksum(buffer, checksum, checksummedTo, at);
-      checksum = joinChecksums(checksum, rangeChecksum, length);
+      checksum = combineChecksums(checksum, rangeChecksum, length);
       checksummedTo = at;
       if (external === undefined) {
         checksummedTo += length;

@@ -5,7 +5,7 @@
  * the reader verifies the whole entry, because a flipped bit could make one key look like two.
  */
 
-import { takeBytes } from '../../core/bytes/byte-pool.ts';
+import { allocateBytes } from '../../core/bytes/byte-pool.ts';
 import { equalBytes, readUint16, readUint32, readUint48 } from '../../core/bytes/bytes.ts';
 import type { Checksum } from '../../core/bytes/crc32.ts';
 import { errorMessageOf, StoreError } from '../../core/errors.ts';
@@ -149,7 +149,7 @@ export class EntryReader {
    * this entry.
    */
   readRecordSync(location: EntryLocation, nameLength: number): StoredRecord {
-    const bytes = takeBytes(location.length);
+    const bytes = allocateBytes(location.length);
     let read: number;
     try {
       read = location.segment.file.readSync(bytes, location.offset);

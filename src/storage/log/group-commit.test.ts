@@ -102,7 +102,7 @@ describe('group commit', () => {
     const first = store.merge(older);
     await until(() => waiting() === 1);
     assert.equal(await store.get(older.key, older.token), undefined);
-    assert.equal(await store.digest(older.key, older.token), undefined);
+    assert.equal(await store.fingerprint(older.key, older.token), undefined);
     assert.equal((await store.scan({ limit: 1 })).entries.length, 0);
     release();
     await first;

@@ -9,7 +9,7 @@ import {
 } from '../../../test/support/storage/store-contract-records.ts';
 import type { NodeId } from '../../core/config.ts';
 import { crc32 } from '../../core/bytes/crc32.ts';
-import { runOf } from '../../core/record/entry-run.ts';
+import { buildRun } from '../../core/record/entry-run.ts';
 import type { StoredRecord } from '../../core/record/record.ts';
 import { silentObserver } from '../../ports/observer.ts';
 import { SimDisk } from '../../sim/disk/sim-disk.ts';
@@ -38,7 +38,7 @@ const options = {
 async function write(store: LogStore, sketches: readonly RecordSketch[]): Promise<readonly StoredRecord[]> {
   const records = sketches.map(recordOf);
   for (let from = 0; from < records.length; from += 25) {
-    await store.mergeRun(runOf(records.slice(from, from + 25), crc32));
+    await store.mergeRun(buildRun(records.slice(from, from + 25), crc32));
     await new Promise(setImmediate);
   }
   return records;

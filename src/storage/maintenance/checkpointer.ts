@@ -7,7 +7,7 @@
  * checkpoint without them has become durable.
  */
 
-import { giveBack } from '../../core/bytes/byte-pool.ts';
+import { freeBytes } from '../../core/bytes/byte-pool.ts';
 import type { Checksum } from '../../core/bytes/crc32.ts';
 import { storageLimits } from '../storage-limits.ts';
 import { yieldToEventLoop, type Clock } from '../../ports/clock.ts';
@@ -140,7 +140,7 @@ export class Checkpointer {
         yield { spaceName: space.name, table: number, words };
         copiedBytes += words.byteLength;
         // The consumer has written the copy, so its memory can be freed.
-        giveBack(words);
+        freeBytes(words);
         if (copiedBytes < storageLimits.checkpointTickBytes) continue;
         copiedBytes = 0;
         await yieldToEventLoop(this.#options.clock);

@@ -5,7 +5,7 @@
  * holds the sequence number at which the next segment starts, and shows that the file is complete.
  */
 
-import { giveBack } from '../../core/bytes/byte-pool.ts';
+import { freeBytes } from '../../core/bytes/byte-pool.ts';
 import { writeUint32 } from '../../core/bytes/bytes.ts';
 import type { Checksum } from '../../core/bytes/crc32.ts';
 import { storageLimits } from '../storage-limits.ts';
@@ -62,7 +62,7 @@ export class CompactionFile {
     if (needed > this.#buffer.length) {
       const grown = new Uint8Array(Math.max(needed, this.#buffer.length * 2));
       grown.set(this.#buffer.subarray(0, this.#used));
-      giveBack(this.#buffer);
+      freeBytes(this.#buffer);
       this.#buffer = grown;
     }
     this.#buffer.set(entry, this.#used);
@@ -87,7 +87,7 @@ export class CompactionFile {
     await this.flush();
     this.#sequence = endSequence;
     await this.#writeBatch();
-    giveBack(this.#buffer);
+    freeBytes(this.#buffer);
     await this.#file.sync();
   }
 

@@ -18,12 +18,8 @@
 import type { Checksum } from '../../core/bytes/crc32.ts';
 import { assert, outOfRange } from '../../core/errors.ts';
 import { storageLimits } from '../storage-limits.ts';
-import {
-  expiryOfEncoded,
-  isEncodedDeleteOrExpiry,
-  tokenOfEncoded,
-} from '../../core/record/encoded-record.ts';
-import { isExpiredBy, stubOf } from '../../core/record/expired-stub.ts';
+import { encodedExpiry, isEncodedDeleteOrExpiry, encodedToken } from '../../core/record/encoded-record.ts';
+import { isExpiredBy, createStub } from '../../core/record/expired-stub.ts';
 import { decodeRecord } from '../../core/record/record.ts';
 import type { Token } from '../../core/ring/token.ts';
 import { yieldToEventLoop, sleep, type Clock } from '../../ports/clock.ts';
@@ -40,7 +36,7 @@ import { logDirectory, segmentPath } from '../log/segment-name.ts';
 import { Segment } from '../log/segment.ts';
 import type { TombstoneFloors } from '../floor/tombstone-floors.ts';
 import { throwIfStopped, CpuThrottle } from './cpu-throttle.ts';
-import { giveBack } from '../../core/bytes/byte-pool.ts';
+import { freeBytes } from '../../core/bytes/byte-pool.ts';
 
 /** A segment is "sparse" if at most this fraction of it is live. Only its live entries are read, at offsets taken from the index. */
 const sparseShareMax = 1 / 8;
@@ -238,9 +234,9 @@ class Compaction {
   #stubEntry(entry: EntryView, bytes: Uint8Array): Uint8Array | undefined {
     const { expiryHorizonMs, checksum, index } = this.#options;
     if (entry.kind !== recordKind) return undefined;
-    const expiresAtMs = expiryOfEncoded(bytes, entry.payloadStart);
+    const expiresAtMs = encodedExpiry(bytes, entry.payloadStart);
     if (!isExpiredBy({ expiresAtMs }, expiryHorizonMs)) return undefined;
-    const stub = stubOf(decodeRecord(payloadOf(entry, bytes), index.partitioner), checksum);
+    const stub = createStub(decodeRecord(payloadOf(entry, bytes), index.partitioner), checksum);
     return stub && withPayload(bytes.subarray(entry.start, entry.payloadStart), stub.bytes, checksum);
   }
 
@@ -249,7 +245,7 @@ class Compaction {
     const { index, keepsDrops } = this.#options;
     if (entry.kind === recordKind) {
       // Read only the token. Most entries are dead, and decoding them in full would dominate the cost.
-      const token = tokenOfEncoded(bytes, index.partitioner, entry.payloadStart, entry.start + entry.length);
+      const token = encodedToken(bytes, index.partitioner, entry.payloadStart, entry.start + entry.length);
       const space = index.findSpace(entry.spaceName);
       if (space === undefined || index.slotAt(space.table(token), token, location) < 0) return undefined;
       if (!space.isOwn && !space.isTree) this.#mayHoldHints = true;
@@ -384,7 +380,7 @@ class MoveList {
     if (at === this.#words.length) {
       const grown = new Uint32Array(this.#words.length * 2);
       grown.set(this.#words);
-      giveBack(this.#words);
+      freeBytes(this.#words);
       this.#words = grown;
     }
     const words = this.#words;
@@ -399,7 +395,7 @@ class MoveList {
   }
 
   clear(): void {
-    giveBack(this.#words);
+    freeBytes(this.#words);
     this.#words = new Uint32Array(initialWords);
     this.#count = 0;
   }

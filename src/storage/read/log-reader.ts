@@ -14,7 +14,7 @@ import type { SiblingKeys } from '../../core/siblings/sibling-keys.ts';
 import { mergeOrJoin } from '../../core/siblings/sibling-record.ts';
 import { storageLimits } from '../storage-limits.ts';
 import { rejectWith, type MaybePromise } from '../../core/async/maybe-promise.ts';
-import type { StoredRecord, VersionDigest } from '../../core/record/record.ts';
+import type { StoredRecord, VersionFingerprint } from '../../core/record/record.ts';
 import { allTokens, compareTokens, partitionOf, type Token, type TokenRange } from '../../core/ring/token.ts';
 import type { EntryLocation, EntryReader } from '../log/entry-reader.ts';
 import type { KeySpace, LogIndex } from '../index/log-index.ts';
@@ -129,13 +129,13 @@ export class LogReader {
    * corrupt, it is read again. Without this retry, one transient disk error would make the digest unavailable until a client read the whole
    * record.
    */
-  digest(space: KeySpace, key: Uint8Array, token: Token): MaybePromise<VersionDigest | undefined> {
+  fingerprint(space: KeySpace, key: Uint8Array, token: Token): MaybePromise<VersionFingerprint | undefined> {
     try {
       const slot = this.#index.find(space, key, token);
       const table = space.table(token);
       if (slot < 0 || (space.isOwn && this.#index.isEvictedAt(table, slot))) return undefined;
       if (table.isCorruptAt(slot)) return this.#getAsync(space, key, token).then((record) => record?.version);
-      return this.#index.digestOf(space, table, slot);
+      return this.#index.fingerprintOf(space, table, slot);
     } catch (error) {
       return rejectWith(error);
     }
@@ -143,13 +143,13 @@ export class LogReader {
 
   /** Returns the version fingerprints for many tokens, using only the index. */
   fingerprints(space: KeySpace, tokens: readonly number[]): Fingerprints {
-    const found = Fingerprints.of(tokens.length / tokenWords);
+    const found = Fingerprints.withCapacity(tokens.length / tokenWords);
     for (let at = 0; at < tokens.length; at += tokenWords) {
       const token = { high: (tokens[at] ?? 0) >>> 0, low: (tokens[at + 1] ?? 0) >>> 0 };
       const table = space.table(token);
       const slot = this.#firstVisibleSlot(space, table, table.find(token));
-      if (slot < 0) found.addNothing();
-      else if (table.isCorruptAt(slot) || table.findNext(slot) >= 0) found.addUnsure();
+      if (slot < 0) found.addAbsent();
+      else if (table.isCorruptAt(slot) || table.findNext(slot) >= 0) found.addUnknown();
       else found.addWords(table.words, slot * slotWords + 2);
     }
     return found;

@@ -73,8 +73,8 @@ function entryAt(
     return undefined;
   }
   try {
-    const digest = index.digestOf(index.ownSpace, table, slot);
-    return { key, token, digest, recordBytes: location.length - entryHeaderBytes };
+    const fingerprint = index.fingerprintOf(index.ownSpace, table, slot);
+    return { key, token, fingerprint, recordBytes: location.length - entryHeaderBytes };
   } catch (error) {
     if (errorCodeOf(error) === 'RECORD_CORRUPT') return undefined;
     throw error;

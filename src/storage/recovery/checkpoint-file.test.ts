@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
-import { encoded } from '../../core/bytes/field-codecs.ts';
+import { encodeField } from '../../core/bytes/field-codecs.ts';
 import { crc32 } from '../../core/bytes/crc32.ts';
 import { StoreError } from '../../core/errors.ts';
 import { storageLimits } from '../storage-limits.ts';
@@ -217,7 +217,7 @@ test('the visitor that takes the tables may reject the checkpoint', async () => 
 test('a table that claims more slots than the file could hold is not allocated', async () => {
   const table = tableOf('', 0, 2);
   const disk = await crafted((writer) => {
-    writer.append(1, encoded(headField, head));
+    writer.append(1, encodeField(headField, head));
     const record = writer.reserve(2, partOverheadBytes(table) + 2 * slotBytes);
     writePart(record, table, 0, 2);
     record.fill(0xff, 4, 8);
@@ -232,34 +232,34 @@ test('sections in another order, of another kind or in another number are reject
     writePart(writer.reserve(2, partOverheadBytes(table) + slotBytes), table, slot, slot + 1);
   const cases: readonly [RegExp, (writer: SectionWriter) => void][] = [
     [/lacks its head/, () => undefined],
-    [/lacks its head or its tail/, (writer) => writer.append(1, encoded(headField, head))],
-    [/out of order/, (writer) => writer.append(5, encoded(tailField, counts))],
+    [/lacks its head or its tail/, (writer) => writer.append(1, encodeField(headField, head))],
+    [/out of order/, (writer) => writer.append(5, encodeField(tailField, counts))],
     [
       /unknown/,
       (writer) => {
-        writer.append(1, encoded(headField, head));
+        writer.append(1, encodeField(headField, head));
         writer.append(9, Uint8Array.of(1));
       },
     ],
     [
       /do not match its tail/,
       (writer) => {
-        writer.append(1, encoded(headField, head));
-        writer.append(5, encoded(tailField, { ...counts, actors: 1 }));
+        writer.append(1, encodeField(headField, head));
+        writer.append(5, encodeField(tailField, { ...counts, actors: 1 }));
       },
     ],
     [
       /do not match its tail/,
       (writer) => {
-        writer.append(1, encoded(headField, head));
+        writer.append(1, encodeField(headField, head));
         part(writer, 0);
-        writer.append(5, encoded(tailField, counts));
+        writer.append(5, encodeField(tailField, counts));
       },
     ],
     [
       /does not follow/,
       (writer) => {
-        writer.append(1, encoded(headField, head));
+        writer.append(1, encodeField(headField, head));
         part(writer, 0);
         const other = tableOf('', 1, 2);
         writePart(writer.reserve(2, partOverheadBytes(other) + slotBytes), other, 1, 2);
@@ -268,7 +268,7 @@ test('sections in another order, of another kind or in another number are reject
     [
       /another byte order/,
       (writer) => {
-        const record = encoded(headField, head);
+        const record = encodeField(headField, head);
         record.subarray(24, 28).reverse();
         writer.append(1, record);
       },
@@ -276,7 +276,7 @@ test('sections in another order, of another kind or in another number are reject
     [
       /ends after/,
       (writer) => {
-        writer.append(1, encoded(headField, head));
+        writer.append(1, encodeField(headField, head));
         writer.append(3, Uint8Array.of(5, 65));
       },
     ],

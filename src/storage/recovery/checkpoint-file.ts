@@ -15,13 +15,13 @@
  * A "branch" is a top-level key prefix, which prefix scans use as a filter. An "actor" is the writer id in a version id.
  */
 
-import { giveBack } from '../../core/bytes/byte-pool.ts';
+import { freeBytes } from '../../core/bytes/byte-pool.ts';
 import type { Checksum } from '../../core/bytes/crc32.ts';
 import { StoreError } from '../../core/errors.ts';
 import { storageLimits } from '../storage-limits.ts';
 import type { Disk } from '../../ports/disk.ts';
 import { FieldReader } from '../../core/bytes/field-io.ts';
-import { encoded } from '../../core/bytes/field-codecs.ts';
+import { encodeField } from '../../core/bytes/field-codecs.ts';
 import {
   actorField,
   branchField,
@@ -103,22 +103,22 @@ export async function writeCheckpoint(
   let bytes = 0;
   await writeAtomically(disk, checkpointPath(options.head.number), async (file) => {
     const writer = new SectionWriter({ file, checksum, format: { ...checkpointFormat, format } });
-    writer.append(headKind, encoded(headField, options.head));
+    writer.append(headKind, encodeField(headField, options.head));
     let slots = 0;
     for await (const table of options.tables) {
       slots += table.words.length / slotWords;
       const words =
         width === slotWords ? table.words : resizeSlots(table.words, { from: slotWords, to: width });
       await writeTable(writer, { ...table, words }, width);
-      if (words !== table.words) giveBack(words);
+      if (words !== table.words) freeBytes(words);
     }
     const { actors, branches, segments, hasDataLoss } = await options.finish();
-    for (const actor of actors) writer.append(actorKind, encoded(actorField, actor));
+    for (const actor of actors) writer.append(actorKind, encodeField(actorField, actor));
     if (format > legacyCheckpointFormat)
-      for (const name of branches) writer.append(branchKind, encoded(branchField, name));
-    for (const segment of segments) writer.append(segmentKind, encoded(segmentField, segment));
+      for (const name of branches) writer.append(branchKind, encodeField(branchField, name));
+    for (const segment of segments) writer.append(segmentKind, encodeField(segmentField, segment));
     const counts = { slots, actors: actors.length, segments: segments.length, hasDataLoss };
-    writer.append(tailKind, encoded(tailField, counts));
+    writer.append(tailKind, encodeField(tailField, counts));
     bytes = await writer.finish();
   });
   return bytes;
@@ -201,7 +201,7 @@ class CheckpointReader {
     const reader = new FieldReader(payload, 0, (problem) => malformed(`a section ${problem}`));
     if (kind === headKind) this.head = headField.read(reader);
     else if (kind === tailKind) this.#readTail(tailField.read(reader));
-    while (reader.restBytes > 0) {
+    while (reader.remainingBytes > 0) {
       if (kind === partKind)
         await this.#readPart(decodePart(reader, slotWidth(format)), payload.length + bytesLeft);
       else if (kind === actorKind) this.#actors.push(actorField.read(reader));
@@ -226,7 +226,7 @@ class CheckpointReader {
     this.#table = undefined;
     const words =
       width === slotWords ? table.words : resizeSlots(table.words, { from: width, to: slotWords });
-    if (words !== table.words) giveBack(table.words);
+    if (words !== table.words) freeBytes(table.words);
     await this.#visit({ ...table, words });
   }
 

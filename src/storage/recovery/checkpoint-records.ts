@@ -31,7 +31,7 @@ import { StoreError } from '../../core/errors.ts';
 import { FieldWriter, type FieldReader } from '../../core/bytes/field-io.ts';
 import {
   flag,
-  group,
+  struct,
   shortBytes,
   shortText,
   uint16,
@@ -106,10 +106,10 @@ export const slotBytes = slotWords * 4;
 const partHeaderBytes = 16;
 const byteOrderMark = new Uint8Array(Uint32Array.of(0x01020304).buffer);
 
-const headFields = group<CheckpointHead>({
+const headFields = struct<CheckpointHead>({
   number: uint32,
   partitions: uint32,
-  position: group<CheckpointHead['position']>({ segmentId: uint32, offset: uint48 }),
+  position: struct<CheckpointHead['position']>({ segmentId: uint32, offset: uint48 }),
   sequence: uint48,
 });
 
@@ -165,7 +165,7 @@ export const actorField = shortText;
 export const branchField = shortBytes;
 
 type Flags = 'sealed' | 'mayHoldHints' | 'isCorrupt';
-const segmentHead = group<
+const segmentHead = struct<
   Omit<CheckpointSegment, Flags | 'fileName'> & { readonly flags: number; readonly nameLength: number }
 >({
   ordinal: uint16,
@@ -208,7 +208,7 @@ export interface TailCounts {
   readonly hasDataLoss: boolean;
 }
 
-export const tailField = group<TailCounts>({
+export const tailField = struct<TailCounts>({
   slots: uint32,
   actors: uint32,
   segments: uint32,

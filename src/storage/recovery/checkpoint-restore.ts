@@ -5,7 +5,7 @@
  * Any inconsistency causes the checkpoint to be rejected. This is safe, because the log has all data and a checkpoint only saves time.
  */
 
-import { giveBack } from '../../core/bytes/byte-pool.ts';
+import { freeBytes } from '../../core/bytes/byte-pool.ts';
 import type { Checksum } from '../../core/bytes/crc32.ts';
 import { StoreError } from '../../core/errors.ts';
 import type { Disk } from '../../ports/disk.ts';
@@ -128,5 +128,5 @@ function loadTable(index: LogIndex, loaded: CheckpointTable, counts: SlotCounts)
     if (table.actorAt(slot) > counts.actorMax) counts.actorMax = table.actorAt(slot);
   }
   space.adjustCounts(table.count, bytes);
-  giveBack(loaded.words);
+  freeBytes(loaded.words);
 }

@@ -15,7 +15,7 @@
  * before memory is allocated. Reading a corrupt file returns a reason instead of throwing, since callers can recover without the file.
  */
 
-import { giveBack } from '../../core/bytes/byte-pool.ts';
+import { freeBytes } from '../../core/bytes/byte-pool.ts';
 import { readUint16, readUint32, writeUint16, writeUint32 } from '../../core/bytes/bytes.ts';
 import type { Checksum } from '../../core/bytes/crc32.ts';
 import { assert, StoreError } from '../../core/errors.ts';
@@ -95,7 +95,7 @@ export class SectionWriter {
     for (const chunk of chunks) {
       this.#position += chunk.length;
       // No other chunk shares this buffer, so all of it can be freed.
-      giveBack(new Uint8Array(chunk.buffer));
+      freeBytes(new Uint8Array(chunk.buffer));
     }
     if (this.#position - this.#syncedEnd < storageLimits.maintenanceSyncBytes) return;
     this.#syncedEnd = this.#position;
@@ -109,7 +109,7 @@ export class SectionWriter {
     this.#used = sectionHeaderBytes;
     this.#seal();
     await this.drain();
-    giveBack(this.#section);
+    freeBytes(this.#section);
     return this.#position;
   }
 

@@ -115,12 +115,12 @@ export class AcceptorRules {
 }
 
 function checkByPath(state: AcceptorState, record: StoredRecord, path: MergePath): Nack | undefined {
-  const { agreed } = record;
+  const { isConsensus } = record;
   const { dot } = record.version;
   switch (path) {
     case 'write':
     case 'replay':
-      return agreed ? checkAccept(state, dot) : checkPlainWrite(state);
+      return isConsensus ? checkAccept(state, dot) : checkPlainWrite(state);
     case 'change':
       return checkFastAccept(state, {
         ballot: dot,
@@ -128,9 +128,9 @@ function checkByPath(state: AcceptorState, record: StoredRecord, path: MergePath
         mayKeepAbsent: record.isIntent || (record.tombstone && record.history?.written !== undefined),
       });
     case 'read':
-      return checkWriteBack(state, { dot, isConsensus: agreed });
+      return checkWriteBack(state, { dot, isConsensus });
     case 'handoff':
     case 'hand-back':
-      return checkRepair(state, { dot, isConsensus: agreed });
+      return checkRepair(state, { dot, isConsensus });
   }
 }

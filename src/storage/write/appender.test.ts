@@ -5,7 +5,7 @@ import { crc32 } from '../../core/bytes/crc32.ts';
 import { StoreError } from '../../core/errors.ts';
 import { encodeVersionId } from '../../core/btree/page-id.ts';
 import { formatTreeName } from '../../core/btree/tree-name.ts';
-import { runOf } from '../../core/record/entry-run.ts';
+import { buildRun } from '../../core/record/entry-run.ts';
 import { HomeRegions } from '../../core/ring/home-regions.ts';
 import { murmur3 } from '../../core/ring/partitioner.ts';
 import { SiblingKeys } from '../../core/siblings/sibling-keys.ts';
@@ -51,7 +51,7 @@ test('a full disk leaves no state in memory for new trees that it refused', asyn
   for (let wallMs = 1; wallMs < 4; wallMs++) {
     const tree = formatTreeName(token, encodeVersionId({ wallMs, counter: 0, actor: 'n1.a' }));
     const pages = [1, 2].map((page) => ({ tree, record: recordOf({ key: `page ${page}`, wallMs }) }));
-    const [outcome] = await appender.addPages(runOf([], crc32, pages));
+    const [outcome] = await appender.addPages(buildRun([], crc32, pages));
     assert.ok(outcome instanceof StoreError);
   }
   assert.equal(index.trees.size, 0);

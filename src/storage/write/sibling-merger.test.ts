@@ -5,7 +5,7 @@ import { LogStoreHarness } from '../../../test/support/storage/log-store-harness
 import type { NodeId } from '../../core/config.ts';
 import { crc32 } from '../../core/bytes/crc32.ts';
 import { errorCodeOf } from '../../core/errors.ts';
-import { runOf } from '../../core/record/entry-run.ts';
+import { buildRun } from '../../core/record/entry-run.ts';
 import type { History } from '../../core/record/history.ts';
 import { encodeRecord, type StoredRecord } from '../../core/record/record.ts';
 import { joinContexts, emptyContext, contextForDot } from '../../core/siblings/causal-context.ts';
@@ -67,7 +67,7 @@ async function withStore(body: (store: LogStore, harness: LogStoreHarness) => Pr
 test('writes that arrive together are all kept, even after a restart from the log', async () => {
   await withStore(async (store, harness) => {
     const plain = encodeRecord({ key: encoder.encode('plain'), dot: dotAt(5), value: key }, crc32, murmur3);
-    const run = runOf([writeAt(1, 'a'), plain, writeAt(2, 'b')], crc32);
+    const run = buildRun([writeAt(1, 'a'), plain, writeAt(2, 'b')], crc32);
     const outcomes = await Promise.all([store.mergeRun(run, 'write'), store.merge(writeAt(3, 'c'))]);
     assert.deepEqual(outcomes, [
       [{ changed: true }, { changed: true }, { changed: true }],
@@ -86,7 +86,7 @@ test('a write replaces what its client had read, and a repeated one changes noth
     const again = await store.merge(writeAt(1, 'a'));
     assert.equal(again.changed, false);
     await store.merge(writeAt(4, undefined, [2, 3]));
-    assert.equal((await store.digest(key, writeAt(1, 'a').token))?.tombstone, true);
+    assert.equal((await store.fingerprint(key, writeAt(1, 'a').token))?.tombstone, true);
   });
 });
 
@@ -159,13 +159,13 @@ test('versions from an old disk below the floor are replaced by the version of t
 test('a client that never reads is refused early enough to leave space for repair', async () => {
   await withStore(async (store) => {
     const long = 'x'.repeat(1_200_000);
-    const taken = await store.mergeRun(runOf([writeAt(1, long)], crc32), 'write');
-    const [refused] = await store.mergeRun(runOf([writeAt(2, long)], crc32), 'write');
+    const taken = await store.mergeRun(buildRun([writeAt(1, long)], crc32), 'write');
+    const [refused] = await store.mergeRun(buildRun([writeAt(2, long)], crc32), 'write');
     assert.deepEqual(taken, [{ changed: true }]);
     assert.equal(errorCodeOf(refused), 'LIMIT_EXCEEDED');
     await store.merge(writeAt(2, long));
     assert.equal((await stored(store)).length, 2);
-    const [resolved] = await store.mergeRun(runOf([writeAt(3, 'short', [1, 2])], crc32), 'write');
+    const [resolved] = await store.mergeRun(buildRun([writeAt(3, 'short', [1, 2])], crc32), 'write');
     assert.deepEqual(resolved, { changed: true });
   });
 });
@@ -198,11 +198,11 @@ test('a key that begins to keep siblings is no longer bound by earlier consensus
   await withStore(async (store) => {
     siblings.follow([]);
     const consensus = plainAt(5, 'agreed', { ancestors: [], isComplete: true, isRewrite: false });
-    await store.mergeRun(runOf([consensus], crc32), 'write');
+    await store.mergeRun(buildRun([consensus], crc32), 'write');
     const prepare = encodeRecord({ key, dot: dotAt(90) }, crc32, murmur3);
     await store.prepare([prepare]);
     siblings.follow([{ prefix: 'cart/', redis: 'refuse' }]);
-    const [taken] = await store.mergeRun(runOf([writeAt(20, 'sibling')], crc32), 'write');
+    const [taken] = await store.mergeRun(buildRun([writeAt(20, 'sibling')], crc32), 'write');
     assert.deepEqual(taken, { changed: true });
     assert.deepEqual(await stored(store), ['agreed', 'sibling']);
   });
@@ -217,12 +217,12 @@ test('an earlier large collection stays whole until a writer has read it', async
       crc32,
       murmur3,
     );
-    await store.mergeRun(runOf([tree], crc32), 'write');
+    await store.mergeRun(buildRun([tree], crc32), 'write');
     siblings.follow([{ prefix: 'cart/', redis: 'refuse' }]);
-    const [beside] = await store.mergeRun(runOf([writeAt(20, 'beside')], crc32), 'write');
+    const [beside] = await store.mergeRun(buildRun([writeAt(20, 'beside')], crc32), 'write');
     assert.equal(errorCodeOf(beside), 'LIMIT_EXCEEDED');
     assert.equal((await store.get(key, tree.token))?.isTree, true);
-    await store.mergeRun(runOf([writeAt(30, 'instead', [5])], crc32), 'write');
+    await store.mergeRun(buildRun([writeAt(30, 'instead', [5])], crc32), 'write');
     assert.deepEqual(await stored(store), ['instead']);
   });
 });

@@ -14,7 +14,7 @@
 import type { Checksum } from '../../core/bytes/crc32.ts';
 import { errorCodeOf, StoreError } from '../../core/errors.ts';
 import { compareDots } from '../../core/record/dot.ts';
-import { keyText } from '../../core/record/key-bytes.ts';
+import { keyToString } from '../../core/record/key-bytes.ts';
 import { compareVersions } from '../../core/record/merge.ts';
 import { possibleRecords } from '../../core/record/write-intent.ts';
 import type { StoredRecord } from '../../core/record/record.ts';
@@ -57,7 +57,7 @@ export class SiblingMerger {
   }
 
   async merge(space: KeySpace, record: StoredRecord, path: MergePath): Promise<MergeResult> {
-    const queueKey = `${space.name} ${keyText(record)}`;
+    const queueKey = `${space.name} ${keyToString(record)}`;
     const previous = this.#queues.get(queueKey) ?? Promise.resolve();
     const merge = (): Promise<MergeResult> =>
       space.isOwn ? this.#mergeOwn(space, record, path) : this.#mergeHint(space, record);

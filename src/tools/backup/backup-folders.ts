@@ -1,8 +1,8 @@
 /** Opens the folders of a backup for reading, and reads its large collections in the parts that the HTTP API accepts. */
 
 import { StoreError } from '../../core/errors.ts';
-import { partFrom, type CollectionPart } from '../../frontends/values/collection-chunks.ts';
-import { longValueOf } from '../../frontends/values/redis-value.ts';
+import { readChunk, type CollectionChunk } from '../../frontends/values/collection-chunks.ts';
+import { openLargeValue } from '../../frontends/values/redis-value.ts';
 import { FileDisk } from '../../platform/disk/file-disk.ts';
 import { SystemClock } from '../../platform/system-clock.ts';
 import { SystemRandom } from '../../platform/system-random.ts';
@@ -21,16 +21,16 @@ export function openBackup(folders: readonly string[], partitions: number): Prom
 }
 
 /** Yields a large collection in parts; undefined for any other value. The collection's B+tree pages may be spread over several nodes. */
-export function partsOf({ pages, version }: KeyContent): AsyncGenerator<CollectionPart> | undefined {
+export function partsOf({ pages, version }: KeyContent): AsyncGenerator<CollectionChunk> | undefined {
   return pages && partsIn(pages, version.contentType);
 }
 
 /** Yields the parts of a large collection. Throws `RECORD_CORRUPT` if one of its B+tree pages is missing from all stores. */
-async function* partsIn(pages: TreePages, contentType: string): AsyncGenerator<CollectionPart> {
+async function* partsIn(pages: TreePages, contentType: string): AsyncGenerator<CollectionChunk> {
   for (let start = 0; ;) {
     const read = await withPages(pages, () => {
-      const value = longValueOf({ trees: pages.trees, contentType });
-      return value.kind === 'string' ? undefined : { part: partFrom(value, start), size: value.size };
+      const value = openLargeValue({ trees: pages.trees, contentType });
+      return value.kind === 'string' ? undefined : { part: readChunk(value, start), size: value.size };
     });
     if (read?.result === undefined)
       throw new StoreError('RECORD_CORRUPT', 'a part of this collection is missing from the backup');

@@ -10,10 +10,10 @@ import { multibulk, startRedisHarness } from '../../../test/support/redis/test-h
 import { StoreError } from '../../core/errors.ts';
 import { siblingsContentType } from '../../core/siblings/sibling-codec.ts';
 import { decodeCollection, type Collection } from '../../frontends/values/collection-codec.ts';
-import { partsOf } from '../../frontends/values/collection-chunks.ts';
-import { jsonOf } from '../../frontends/values/json-value.ts';
-import { streamOfContent } from '../../frontends/values/streams/stream-content.ts';
-import { idOf } from '../../frontends/values/streams/stream-id.ts';
+import { splitIntoChunks } from '../../frontends/values/collection-chunks.ts';
+import { collectionToJson } from '../../frontends/values/json-value.ts';
+import { buildStream } from '../../frontends/values/streams/stream-content.ts';
+import { createStreamId } from '../../frontends/values/streams/stream-id.ts';
 import { importKeys } from '../import-keys.ts';
 import { LongTask } from '../long-task.ts';
 import { RetryingClient } from '../retrying-client.ts';
@@ -22,8 +22,8 @@ import { HeldExpiries } from './held-expiries.ts';
 import { entriesOfRedis } from './redis-file.ts';
 import { CommandSender } from './sent-commands.ts';
 
-const id = (ms: number): bigint => idOf(BigInt(ms), 1n);
-const stream = streamOfContent({
+const id = (ms: number): bigint => createStreamId(BigInt(ms), 1n);
+const stream = buildStream({
   entries: [1, 2, 3].map((ms) => ({ id: id(ms), fields: ['f', `\xff${ms}`] })),
   lastId: id(7),
   maxDeletedId: id(6),
@@ -38,7 +38,7 @@ const stream = streamOfContent({
     },
   ],
 });
-const empty = streamOfContent({ entries: [], lastId: 0n, maxDeletedId: 0n, entriesAdded: 0, groups: [] });
+const empty = buildStream({ entries: [], lastId: 0n, maxDeletedId: 0n, entriesAdded: 0, groups: [] });
 assert.ok(stream !== undefined && empty !== undefined);
 
 const collections: Readonly<Record<string, Collection>> = {
@@ -77,7 +77,7 @@ test('all types come back from the commands that make them, in their databases a
   const commands = [write('@db0/scripts', { value: Buffer.from('x'), contentType: '' })];
   assert.equal(commands[0]?.length, 0);
   for (const [key, collection] of Object.entries(collections)) {
-    const parts = [...partsOf(collection)];
+    const parts = [...splitIntoChunks(collection)];
     for (const [index, { start, ...part }] of parts.entries())
       commands.push(write(key, part, start, index === parts.length - 1));
   }
@@ -105,7 +105,7 @@ test('all types come back from the commands that make them, in their databases a
     const found = decodeCollection(version);
     assert.ok(found !== undefined, key);
     const unseen = (json: string): string => json.replace(/\["ada",\d+\]/, '');
-    assert.equal(unseen(jsonOf(found)), unseen(jsonOf(collection)));
+    assert.equal(unseen(collectionToJson(found)), unseen(collectionToJson(collection)));
     assert.equal(version.expiresAtMs, expiresAtMs);
   }
   assert.deepEqual([...(harness.node.records.get('string')?.version.value ?? [])], [0, 255, 10]);

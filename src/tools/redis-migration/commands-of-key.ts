@@ -13,11 +13,11 @@ import {
 } from '../../frontends/redis/functions/stored-libraries.ts';
 import { decodeCollection, type Collection } from '../../frontends/values/collection-codec.ts';
 import {
-  contentOfStream,
+  toStreamContent,
   type GroupContent,
   type StreamContent,
 } from '../../frontends/values/streams/stream-content.ts';
-import { leastId, textOfId } from '../../frontends/values/streams/stream-id.ts';
+import { minStreamId, formatStreamId } from '../../frontends/values/streams/stream-id.ts';
 import type { BinaryText } from '../../frontends/values/text-codec.ts';
 import type { ExportedPart } from '../unexpired-parts.ts';
 import { fieldWords, groupedByExpiry } from './field-words.ts';
@@ -58,13 +58,13 @@ export class CommandWriter {
     else {
       if (first === 0) commands.push(['DEL', key]);
       if (collection.kind === 'stream') {
-        const content = contentOfStream(collection);
+        const content = toStreamContent(collection);
         const name = Buffer.from(key).toString('latin1');
         const start = first === 0 ? content : (this.#streams.get(name) ?? content);
         if (isLast) this.#streams.delete(name);
         else this.#streams.set(name, { ...start, entries: [] });
         for (const { id, fields } of content.entries)
-          commands.push(['XADD', key, textOfId(id), ...fields.map(wordOf)]);
+          commands.push(['XADD', key, formatStreamId(id), ...fields.map(wordOf)]);
         if (isLast) commands.push(...endOfStream(key, start, first + content.entries.length === 0));
       } else commands.push(...elementsOf(key, collection));
     }
@@ -136,10 +136,10 @@ function endOfStream(
     ['XGROUP', 'CREATE', key, 'none', '0', 'MKSTREAM'],
     ['XGROUP', 'DESTROY', key, 'none'],
   ];
-  const marks = ['ENTRIESADDED', String(entriesAdded), 'MAXDELETEDID', textOfId(maxDeletedId)];
+  const marks = ['ENTRIESADDED', String(entriesAdded), 'MAXDELETEDID', formatStreamId(maxDeletedId)];
   return [
     ...(isEmpty ? made : []),
-    ...(lastId === leastId ? [] : [['XSETID', key, textOfId(lastId), ...marks]]),
+    ...(lastId === minStreamId ? [] : [['XSETID', key, formatStreamId(lastId), ...marks]]),
     ...groups.flatMap((group) => commandsOfGroup(key, group)),
   ];
 }
@@ -151,10 +151,10 @@ function commandsOfGroup(
   const group = wordOf(name);
   const read = entriesRead === undefined ? [] : ['ENTRIESREAD', String(entriesRead)];
   return [
-    ['XGROUP', 'CREATE', key, group, textOfId(lastId), ...read],
+    ['XGROUP', 'CREATE', key, group, formatStreamId(lastId), ...read],
     ...consumers.map((consumer) => ['XGROUP', 'CREATECONSUMER', key, group, wordOf(consumer.name)]),
     ...pending.map(({ id, consumer, deliveredMs, deliveries }) => [
-      ...['XCLAIM', key, group, wordOf(consumer), '0', textOfId(id), 'TIME', String(deliveredMs)],
+      ...['XCLAIM', key, group, wordOf(consumer), '0', formatStreamId(id), 'TIME', String(deliveredMs)],
       ...['RETRYCOUNT', String(deliveries), 'FORCE', 'JUSTID'],
     ]),
   ];

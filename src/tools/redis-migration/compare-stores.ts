@@ -9,8 +9,8 @@ import { setTimeout as sleep } from 'node:timers/promises';
 
 import { StoreError } from '../../core/errors.ts';
 import { decodeCollection } from '../../frontends/values/collection-codec.ts';
-import { jsonOf } from '../../frontends/values/json-value.ts';
-import { contentOfStream } from '../../frontends/values/streams/stream-content.ts';
+import { collectionToJson } from '../../frontends/values/json-value.ts';
+import { toStreamContent } from '../../frontends/values/streams/stream-content.ts';
 import { CommandFailure } from '../../program/command-failure.ts';
 import type { LongTask } from '../long-task.ts';
 import { forEachAtOnce } from '../retrying-client.ts';
@@ -174,7 +174,7 @@ function comparable({ value = new Uint8Array(0), contentType = '' }: KeyVersion)
     case 'set':
       return JSON.stringify([...collection.keys()].toSorted());
     case 'stream': {
-      const { groups, ...content } = contentOfStream(collection);
+      const { groups, ...content } = toStreamContent(collection);
       const unseen = groups.map(({ consumers, ...group }) => ({
         ...group,
         consumers: consumers.map(({ name }) => name),
@@ -184,6 +184,6 @@ function comparable({ value = new Uint8Array(0), contentType = '' }: KeyVersion)
       );
     }
     default:
-      return jsonOf(collection);
+      return collectionToJson(collection);
   }
 }

@@ -7,7 +7,7 @@ import { startHarness } from '../../../test/support/frontends/test-harness.ts';
 import { valueOfReply } from '../../../test/support/redis/command-keys.ts';
 import { startRedisHarness } from '../../../test/support/redis/test-harness.ts';
 import type { MemoryNode } from '../../../test/support/frontends/memory-node.ts';
-import { dumpOf } from '../../frontends/redis/keys/dump-codec.ts';
+import { encodeDump } from '../../frontends/redis/keys/dump-codec.ts';
 import { Hash } from '../../frontends/values/collections/hash.ts';
 import { exportKeys } from '../export-keys.ts';
 import type { ExportedPart } from '../unexpired-parts.ts';
@@ -82,7 +82,7 @@ function snapshotWith(size: number): Buffer {
   const hash = new Hash().append(
     Array.from({ length: size }, (_, at) => [`f${at}`, 'v', at === 1 ? late : early]),
   );
-  const dump = dumpOf(hash);
+  const dump = encodeDump(hash);
   const expiry = Buffer.alloc(9, 0xfc);
   expiry.writeBigUInt64LE(BigInt(keyMs), 1);
   const entry = [expiry, dump.subarray(0, 1), Buffer.from('\x01k'), dump.subarray(1, -10)];

@@ -3,10 +3,10 @@
  */
 
 import { StoreError } from '../../core/errors.ts';
-import { valueOfDump } from '../../frontends/redis/keys/dump-codec.ts';
+import { decodeDump } from '../../frontends/redis/keys/dump-codec.ts';
 import { CommandError } from '../../frontends/redis/protocol/reply.ts';
 import { encodeCollection } from '../../frontends/values/collection-codec.ts';
-import { endingWithFields } from '../../frontends/values/field-expiry.ts';
+import { withRecordExpiry } from '../../frontends/values/field-expiry.ts';
 import { storageLimits } from '../../storage/storage-limits.ts';
 import { KeyRefused, type RetryingClient } from '../retrying-client.ts';
 import { writeVersion, type KeyVersion } from '../version-writer.ts';
@@ -91,7 +91,7 @@ export async function copyKey({ source, node, mayRemove }: KeyCopying, from: Red
   }
   const written = await writeVersion(client, {
     ...version,
-    ...(value && endingWithFields({ value, contentType, expiresAtMs })),
+    ...(value && withRecordExpiry({ value, contentType, expiresAtMs })),
   });
   if (written === 'expired') await writeVersion(client, { key, value: undefined });
   return written === 'expired' ? 0 : (value?.length ?? 0);
@@ -108,10 +108,7 @@ async function refusing<Result>(work: () => Promise<Result>): Promise<Result> {
 
 function storedIn(dump: RedisReply): { readonly value: Uint8Array; readonly contentType: string } {
   try {
-    const value = valueOfDump(
-      Buffer.isBuffer(dump) ? dump : Buffer.alloc(0),
-      storageLimits.valueBytesCeiling,
-    );
+    const value = decodeDump(Buffer.isBuffer(dump) ? dump : Buffer.alloc(0), storageLimits.valueBytesCeiling);
     if (value.kind === 'string') return { value: value.bytes, contentType: '' };
     return encodeCollection(value, Infinity);
   } catch (error) {

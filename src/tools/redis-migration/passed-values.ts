@@ -8,7 +8,7 @@
  */
 
 import { isStreamType } from '../../frontends/redis/keys/dump-stream-codec.ts';
-import { lengthIn, stringBytesIn } from '../../frontends/redis/keys/dump-primitives.ts';
+import { readLength, readStringHeader } from '../../frontends/redis/keys/dump-primitives.ts';
 import type { PulledBytes } from './pulled-bytes.ts';
 
 /** The layout of each value type, by RDB type code. */
@@ -32,15 +32,15 @@ const layouts: ReadonlyMap<number, string> = new Map([
 type Pass = (bytes: PulledBytes) => Promise<void>;
 
 const passers: Readonly<Record<string, Pass>> = {
-  s: async (bytes) => bytes.pass(await bytes.read(stringBytesIn)),
-  n: async (bytes) => void (await bytes.read(lengthIn)),
+  s: async (bytes) => bytes.pass(await bytes.read(readStringHeader)),
+  n: async (bytes) => void (await bytes.read(readLength)),
   f: async (bytes) => {
     const length = await bytes.read((reader) => reader.byte());
     // The length bytes 253 to 255 encode NaN and the infinities, and no text follows them.
     if (length < 0xfd) await bytes.pass(length);
   },
   v: async (bytes) => {
-    for (let kind = await bytes.read(lengthIn); kind !== 0; kind = await bytes.read(lengthIn)) {
+    for (let kind = await bytes.read(readLength); kind !== 0; kind = await bytes.read(readLength)) {
       const layout = ['', 'n', 'n', '4', '8', 's'][kind];
       if (layout === undefined) throw new RangeError('unknown opcode in module data');
       await pass(bytes, layout);
@@ -48,7 +48,7 @@ const passers: Readonly<Record<string, Pass>> = {
   },
   a: async (bytes) => {
     await pass(bytes, 'n');
-    const layout = ['s', '8', '8', 's'][await bytes.read(lengthIn)];
+    const layout = ['s', '8', '8', 's'][await bytes.read(readLength)];
     if (layout === undefined) throw new RangeError('unknown array element type');
     await pass(bytes, layout);
   },
@@ -59,8 +59,8 @@ const arrayType = 28;
 /** Skips a value. Throws `RangeError` for an unknown type. */
 export async function passValue(bytes: PulledBytes, type: number): Promise<void> {
   if (type === arrayType) {
-    const count = await bytes.read(lengthIn);
-    const hasNextIndex = (await bytes.read(lengthIn)) === 1;
+    const count = await bytes.read(readLength);
+    const hasNextIndex = (await bytes.read(readLength)) === 1;
     await pass(bytes, hasNextIndex ? 'n' : '');
     for (let left = count; left > 0; left--) await pass(bytes, 'a');
     return;
@@ -89,7 +89,7 @@ export async function pass(bytes: PulledBytes, layout: string): Promise<void> {
   for (let index = 0; index < layout.length; index++) {
     const part = layout.charAt(index);
     if (part === '*') {
-      for (let left = await bytes.read(lengthIn); left > 0; left--)
+      for (let left = await bytes.read(readLength); left > 0; left--)
         await pass(bytes, layout.slice(index + 1));
       return;
     }

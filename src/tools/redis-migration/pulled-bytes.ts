@@ -5,7 +5,7 @@
  */
 
 import { Crc64 } from '../../frontends/redis/keys/crc64.ts';
-import { DumpEnds, DumpReader } from '../../frontends/redis/keys/compact-encodings.ts';
+import { TruncatedDumpError, DumpReader } from '../../frontends/redis/keys/compact-encodings.ts';
 import { storageLimits } from '../../storage/storage-limits.ts';
 import { CommandFailure } from '../../program/command-failure.ts';
 
@@ -35,19 +35,19 @@ export class PulledBytes {
   }
 
   get position(): number {
-    return this.#bytesBefore + this.#reader.at;
+    return this.#bytesBefore + this.#reader.offset;
   }
 
   /** Reads a piece. Throws `PieceTooLong`, or `InputEnds` if the input ends before the piece is complete. */
   async read<Piece>(piece: (reader: DumpReader) => Piece, { isLong = this.#isLive } = {}): Promise<Piece> {
     for (;;) {
       const reader = this.#reader;
-      const start = reader.at;
+      const start = reader.offset;
       try {
         return piece(reader);
       } catch (error) {
-        reader.at = start;
-        if (!(error instanceof DumpEnds)) throw error;
+        reader.offset = start;
+        if (!(error instanceof TruncatedDumpError)) throw error;
         await this.#fetch(error.missingBytes, isLong ? answerBytesMax : pieceBytesMax);
       }
     }
@@ -56,7 +56,7 @@ export class PulledBytes {
   /** Yields the next `bytes` bytes as they arrive. */
   async *take(bytes: number): AsyncGenerator<Buffer> {
     for (let left = bytes; left > 0;) {
-      const there = this.#reader.bytes.length - this.#reader.at;
+      const there = this.#reader.bytes.length - this.#reader.offset;
       if (there === 0) await this.#fetch(1);
       else {
         const part = this.#reader.take(Math.min(left, there));
@@ -73,7 +73,7 @@ export class PulledBytes {
 
   /** Whether all input has been consumed. */
   async isAtEnd(): Promise<boolean> {
-    if (this.#reader.at < this.#reader.bytes.length) return false;
+    if (this.#reader.offset < this.#reader.bytes.length) return false;
     const next = await this.#source.next();
     if (next.done === true) return true;
     this.#forget();
@@ -97,10 +97,10 @@ export class PulledBytes {
 
   /** Drops the consumed bytes from the buffer, and returns the rest. */
   #forget(): Buffer {
-    const { bytes, at } = this.#reader;
-    this.#checksum?.add(bytes.subarray(0, at));
-    this.#bytesBefore += at;
-    const kept = bytes.subarray(at);
+    const { bytes, offset } = this.#reader;
+    this.#checksum?.add(bytes.subarray(0, offset));
+    this.#bytesBefore += offset;
+    const kept = bytes.subarray(offset);
     this.#reader = new DumpReader(kept);
     return kept;
   }

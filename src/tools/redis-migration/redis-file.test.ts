@@ -2,8 +2,8 @@ import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
 
 import { multibulk, startRedisHarness, type RedisHarness } from '../../../test/support/redis/test-harness.ts';
-import { crc64Of } from '../../frontends/redis/keys/crc64.ts';
-import { lengthBytes } from '../../frontends/redis/keys/dump-primitives.ts';
+import { computeCrc64 } from '../../frontends/redis/keys/crc64.ts';
+import { encodeLength } from '../../frontends/redis/keys/dump-primitives.ts';
 import { importKeys, type ImportResult } from '../import-keys.ts';
 import { LongTask } from '../long-task.ts';
 import { RetryingClient } from '../retrying-client.ts';
@@ -59,7 +59,7 @@ test('commands run in order and in their databases, after a snapshot or alone', 
     'SELECT 2',
     'SET n 7',
   );
-  const { counts } = await imported(harness, Buffer.concat([empty, crc64Of(empty), commands]));
+  const { counts } = await imported(harness, Buffer.concat([empty, computeCrc64(empty), commands]));
   assert.deepEqual([counts.written, faults], [54, []]);
   assert.equal(await harness.ask('GET', 'n'), '$2\r\n55\r\n');
   assert.equal(await harness.ask('LRANGE', 'l', '0', '-1'), '*3\r\n$1\r\na\r\n$1\r\nb\r\n$1\r\nc\r\n');
@@ -74,10 +74,10 @@ test('the function libraries of a snapshot are loaded, and an invalid library is
   ];
   const body = Buffer.concat([
     Buffer.from('REDIS0010'),
-    ...codes.flatMap((code) => [Buffer.of(0xf5), lengthBytes(code.length), Buffer.from(code)]),
+    ...codes.flatMap((code) => [Buffer.of(0xf5), encodeLength(code.length), Buffer.from(code)]),
     Buffer.of(0xff),
   ]);
-  const { counts } = await imported(harness, Buffer.concat([body, crc64Of(body)]));
+  const { counts } = await imported(harness, Buffer.concat([body, computeCrc64(body)]));
   assert.deepEqual([counts.written, counts.refused], [1, 1]);
   assert.match(faults.join(), /^Function library #!lua name=old: ERR /);
   assert.equal(await harness.ask('FCALL', 'one', '0'), ':1\r\n');
@@ -232,7 +232,7 @@ test('a corrupt command aborts the import, after the preceding commands have run
 function snapshot(keys: string, version = 10): Buffer {
   const entries = keys.split('').flatMap((key) => [Buffer.of(0, 1), Buffer.from(key), Buffer.of(1, 0x78)]);
   const body = Buffer.concat([Buffer.from(`REDIS00${version}`), ...entries, Buffer.of(0xff)]);
-  return Buffer.concat([body, crc64Of(body)]);
+  return Buffer.concat([body, computeCrc64(body)]);
 }
 
 test('an end mark or another snapshot may follow a snapshot, and anything else is reported', async (t) => {

@@ -89,7 +89,7 @@ async function* entriesIn(
   else if (start === 'other') {
     const from = bytes.position;
     while (!(await bytes.isAtEnd()))
-      await bytes.read((reader) => reader.take(reader.bytes.length - reader.at));
+      await bytes.read((reader) => reader.take(reader.bytes.length - reader.offset));
     const left = bytes.position - from;
     // A snapshot from a diskless sync is followed by an EOF marker, which is not an error.
     if (left !== endMarkBytes)
@@ -102,7 +102,9 @@ async function* entriesIn(
 
 async function startOf(bytes: PulledBytes): Promise<'snapshot' | 'commands' | 'other' | 'end'> {
   if (await bytes.isAtEnd()) return 'end';
-  const start = await bytes.read((reader) => String.fromCharCode(reader.bytes[reader.at] ?? reader.byte()));
+  const start = await bytes.read((reader) =>
+    String.fromCharCode(reader.bytes[reader.offset] ?? reader.byte()),
+  );
   return /[RV]/.test(start) ? 'snapshot' : /[*#]/.test(start) ? 'commands' : 'other';
 }
 

@@ -145,7 +145,7 @@ async function* untilMark(client: RedisClient, mark: Buffer): AsyncGenerator<Buf
   for (;;) {
     const chunk = await client.bytes.read((reader) => {
       if (reader.isAtEnd) reader.take(1);
-      return reader.take(reader.bytes.length - reader.at);
+      return reader.take(reader.bytes.length - reader.offset);
     });
     held = Buffer.concat([held, chunk]);
     yield held.subarray(0, -endMarkBytes);

@@ -7,7 +7,7 @@
  * Lines end with CR LF. https://redis.io/docs/latest/develop/reference/protocol-spec/
  */
 
-import { DumpEnds, type DumpReader } from '../../frontends/redis/keys/compact-encodings.ts';
+import { TruncatedDumpError, type DumpReader } from '../../frontends/redis/keys/compact-encodings.ts';
 
 export type Word = string | Uint8Array;
 
@@ -22,11 +22,11 @@ const wordsMax = 1024 * 1024;
 
 /** The next line, without its line terminator. */
 export function lineIn(reader: DumpReader): string {
-  const end = reader.bytes.indexOf(lineFeed, reader.at);
-  if ((end < 0 ? reader.bytes.length : end) - reader.at > lineBytesMax)
+  const end = reader.bytes.indexOf(lineFeed, reader.offset);
+  if ((end < 0 ? reader.bytes.length : end) - reader.offset > lineBytesMax)
     throw new RangeError(`line exceeds ${lineBytesMax} bytes`);
-  if (end < 0) throw new DumpEnds(1);
-  const line = reader.text(end + 1 - reader.at);
+  if (end < 0) throw new TruncatedDumpError(1);
+  const line = reader.text(end + 1 - reader.offset);
   return line.endsWith('\r\n') ? line.slice(0, -2) : line.slice(0, -1);
 }
 

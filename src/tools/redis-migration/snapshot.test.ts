@@ -6,14 +6,14 @@ import { List } from '../../frontends/values/collections/list.ts';
 import { MemberSet } from '../../frontends/values/collections/member-set.ts';
 import { SortedSet } from '../../frontends/values/collections/sorted-set.ts';
 import { streams } from '../../../test/support/values/random-streams.ts';
-import { crc64Of } from '../../frontends/redis/keys/crc64.ts';
-import { dumpOf } from '../../frontends/redis/keys/dump-codec.ts';
-import { lengthBytes } from '../../frontends/redis/keys/dump-primitives.ts';
+import { computeCrc64 } from '../../frontends/redis/keys/crc64.ts';
+import { encodeDump } from '../../frontends/redis/keys/dump-codec.ts';
+import { encodeLength } from '../../frontends/redis/keys/dump-primitives.ts';
 import { decodeCollection, type Collection } from '../../frontends/values/collection-codec.ts';
-import { withPart } from '../../frontends/values/collection-chunks.ts';
-import { jsonOf } from '../../frontends/values/json-value.ts';
-import type { KeyValue } from '../../frontends/values/redis-value.ts';
-import { idOf } from '../../frontends/values/streams/stream-id.ts';
+import { appendChunk } from '../../frontends/values/collection-chunks.ts';
+import { collectionToJson } from '../../frontends/values/json-value.ts';
+import type { RedisValue } from '../../frontends/values/redis-value.ts';
+import { createStreamId } from '../../frontends/values/streams/stream-id.ts';
 import { Stream } from '../../frontends/values/streams/stream.ts';
 import { storageLimits } from '../../storage/storage-limits.ts';
 import { CommandFailure } from '../../program/command-failure.ts';
@@ -71,7 +71,9 @@ function shownOf(entry: SnapshotEntry): unknown {
   if ('reason' in entry) return entry.reason;
   const collection = decodeCollection(entry.stored);
   const value =
-    collection === undefined ? Buffer.from(entry.stored.value).toString('latin1') : jsonOf(collection);
+    collection === undefined
+      ? Buffer.from(entry.stored.value).toString('latin1')
+      : collectionToJson(collection);
   if (collection?.kind === 'hash' && collection.hasExpiries) return [value, [...collection.expiries]];
   return entry.expiresAtMs === 0 ? value : [value, entry.expiresAtMs];
 }
@@ -100,36 +102,36 @@ test('the snapshots of several servers are read, however their bytes are chunked
 
 const name = fc.uint8Array({ maxLength: 80 }).map((bytes) => Buffer.from(bytes).toString('latin1'));
 const names = fc.uniqueArray(name, { minLength: 1 });
-const values: fc.Arbitrary<KeyValue> = fc.oneof(
-  fc.uint8Array().map((bytes): KeyValue => ({ kind: 'string', bytes, contentType: '' })),
-  names.map((items): KeyValue => new List(items)),
-  names.map((members): KeyValue => MemberSet.of(members)),
-  names.map((all): KeyValue => new Hash(new Map(all.map((field) => [field, `of ${field}`])))),
-  names.map((all): KeyValue => new SortedSet(new Map(all.map((member, at) => [member, at / 3])))),
-  streams.map((stream): KeyValue => stream),
+const values: fc.Arbitrary<RedisValue> = fc.oneof(
+  fc.uint8Array().map((bytes): RedisValue => ({ kind: 'string', bytes, contentType: '' })),
+  names.map((items): RedisValue => new List(items)),
+  names.map((members): RedisValue => MemberSet.of(members)),
+  names.map((all): RedisValue => new Hash(new Map(all.map((field) => [field, `of ${field}`])))),
+  names.map((all): RedisValue => new SortedSet(new Map(all.map((member, at) => [member, at / 3])))),
+  streams.map((stream): RedisValue => stream),
 );
 
 /** A snapshot of database 5. */
-function snapshotOf(keys: readonly (readonly [string, KeyValue])[]): Buffer {
+function snapshotOf(keys: readonly (readonly [string, RedisValue])[]): Buffer {
   const body = Buffer.concat([
     Buffer.from('REDIS0010'),
     Buffer.of(0xfe, 5),
     ...keys.flatMap(([key, value]) => {
-      const dump = dumpOf(value);
+      const dump = encodeDump(value);
       return [
         dump.subarray(0, 1),
-        lengthBytes(key.length),
+        encodeLength(key.length),
         Buffer.from(key, 'latin1'),
         dump.subarray(1, -10),
       ];
     }),
     Buffer.of(0xff),
   ]);
-  return Buffer.concat([body, crc64Of(body)]);
+  return Buffer.concat([body, computeCrc64(body)]);
 }
 
-function jsonOfValue(value: KeyValue): string {
-  return value.kind === 'string' ? Buffer.from(value.bytes).toString('latin1') : jsonOf(value);
+function jsonOfValue(value: RedisValue): string {
+  return value.kind === 'string' ? Buffer.from(value.bytes).toString('latin1') : collectionToJson(value);
 }
 
 const keyed = fc.uniqueArray(fc.tuple(name, values), { selector: ([key]) => key, maxLength: 6 });
@@ -229,7 +231,7 @@ test('supported values of the latest servers are read, and the rest is reported'
 });
 
 test('values of modules are skipped, and the next key is read', async () => {
-  const word = (text: string): Buffer => Buffer.concat([lengthBytes(text.length), Buffer.from(text)]);
+  const word = (text: string): Buffer => Buffer.concat([encodeLength(text.length), Buffer.from(text)]);
   const time = Buffer.alloc(8, 1);
   const details = [Buffer.of(0xf3, 1), time.subarray(4), Buffer.of(5), word('of a module'), Buffer.of(0)];
   const parts = [
@@ -266,8 +268,8 @@ test('a large stream is read in parts, with its consumer groups in the last part
   const stream = new Stream();
   const value = 'x'.repeat(100);
   for (let index = 1; index <= 5_500; index++)
-    stream.add({ id: idOf(BigInt(index), 0n), fields: ['f', value] });
-  stream.addGroup('g', { lastId: idOf(7n, 0n), entriesRead: 7 }).see('ada', 5);
+    stream.add({ id: createStreamId(BigInt(index), 0n), fields: ['f', value] });
+  stream.addGroup('g', { lastId: createStreamId(7n, 0n), entriesRead: 7 }).touchConsumer('ada', 5);
   let joined: Collection | undefined;
   let parts = 0;
   for await (const entry of snapshotEntries(pulled(snapshotOf([['s', stream]]), 10_000))) {
@@ -275,11 +277,11 @@ test('a large stream is read in parts, with its consumer groups in the last part
     const part = decodeCollection(entry.stored);
     assert.ok(part !== undefined);
     assert.equal(entry.first, joined?.size ?? 0);
-    joined = joined === undefined ? part : withPart(joined, part);
+    joined = joined === undefined ? part : appendChunk(joined, part);
     parts++;
   }
   assert.ok(joined?.kind === 'stream' && parts > 2);
-  assert.equal(jsonOf(joined), jsonOf(stream));
+  assert.equal(collectionToJson(joined), collectionToJson(stream));
 });
 
 test('oversized values are skipped without being buffered, and the other values are read', async () => {
@@ -289,7 +291,7 @@ test('oversized values are skipped without being buffered, and the other values 
     yield await Promise.resolve(Buffer.from('REDIS0010'));
     // A string, and a list whose second item is too long.
     for (const start of [Buffer.of(0, 1, 0x61), Buffer.of(1, 1, 0x6c, 3, 1, 0x78)]) {
-      yield Buffer.concat([start, lengthBytes(long)]);
+      yield Buffer.concat([start, encodeLength(long)]);
       for (let left = long; left > 0; left -= chunk.length) yield chunk.subarray(0, left);
     }
     yield Buffer.concat([Buffer.of(1, 0x79, 0, 1, 0x62, 1, 0x78, 0xff), Buffer.alloc(8)]);

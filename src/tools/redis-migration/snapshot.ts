@@ -7,17 +7,25 @@
  * https://github.com/redis/redis/blob/7.0/src/rdb.h lists the opcodes that can appear instead of a value type.
  */
 
-import { sizeText } from '../../core/text/format-size.ts';
-import { isStreamType, nodeInDump, streamEndIn } from '../../frontends/redis/keys/dump-stream-codec.ts';
-import { formIn, lackIn } from '../../frontends/redis/keys/dump-codec.ts';
-import { lengthIn, stringIn } from '../../frontends/redis/keys/dump-primitives.ts';
+import { formatExactSize } from '../../core/text/format-size.ts';
+import {
+  isStreamType,
+  readStreamNode,
+  readStreamMetadata,
+} from '../../frontends/redis/keys/dump-stream-codec.ts';
+import { readCollectionEncoding, findUnsupportedReason } from '../../frontends/redis/keys/dump-codec.ts';
+import { readLength, readString } from '../../frontends/redis/keys/dump-primitives.ts';
 import type { DumpReader } from '../../frontends/redis/keys/compact-encodings.ts';
 import { CommandError } from '../../frontends/redis/protocol/reply.ts';
-import { collectionOf, encodeCollection, type StoredValue } from '../../frontends/values/collection-codec.ts';
+import {
+  createCollection,
+  encodeCollection,
+  type StoredValue,
+} from '../../frontends/values/collection-codec.ts';
 import type { Element } from '../../frontends/values/collections/collection.ts';
-import { keyNameOf } from '../../frontends/values/json-key.ts';
-import { streamOfContent, type StreamContent } from '../../frontends/values/streams/stream-content.ts';
-import { leastId } from '../../frontends/values/streams/stream-id.ts';
+import { toPropertyName } from '../../frontends/values/json-key.ts';
+import { buildStream, type StreamContent } from '../../frontends/values/streams/stream-content.ts';
+import { minStreamId } from '../../frontends/values/streams/stream-id.ts';
 import type { StreamEntry } from '../../frontends/values/streams/stream.ts';
 import { storageLimits } from '../../storage/storage-limits.ts';
 import { CommandFailure } from '../../program/command-failure.ts';
@@ -61,7 +69,7 @@ export interface SnapshotLibrary {
  */
 export class UnknownValue extends CommandFailure {
   constructor({ key }: SnapshotKey, type: number) {
-    const name = JSON.stringify(keyNameOf(key.subarray(0, shownBytesMax)));
+    const name = JSON.stringify(toPropertyName(key.subarray(0, shownBytesMax)));
     super(
       `${name} has value type ${type}, which comes from a newer server version. The rest of the snapshot cannot be read.`,
     );
@@ -132,7 +140,7 @@ export async function* snapshotEntries(
       if (code === codes.end) break;
       const layout = passedCodesOf[maker].get(String(code));
       if (layout !== undefined) await pass(bytes, layout);
-      else if (code === codes.database) database = await bytes.read(lengthIn);
+      else if (code === codes.database) database = await bytes.read(readLength);
       else if (code === codes.expiryMs) expiresAtMs = Math.max(1, Number(await bytes.read(integerOf(8))));
       else if (code === codes.expirySeconds)
         expiresAtMs = Math.max(1, 1000 * Number(await bytes.read(integerOf(4))));
@@ -165,7 +173,7 @@ function integerOf(length: number): (reader: DumpReader) => bigint {
 }
 
 function textIn(reader: DumpReader): Buffer {
-  return Buffer.from(stringIn(reader, limits));
+  return Buffer.from(readString(reader, limits));
 }
 
 /** Yields the value of a key in parts. If mini-dynamo cannot store some or all of the value, a final entry reports the reason. */
@@ -176,9 +184,9 @@ async function* entriesOf(
   fieldExpiry: FieldExpiry,
 ): AsyncGenerator<SnapshotEntry> {
   const lack = await bytes.read((reader) => {
-    const { at } = reader;
-    const reason = lackIn(reader, type);
-    reader.at = at;
+    const { offset } = reader;
+    const reason = findUnsupportedReason(reader, type);
+    reader.offset = offset;
     return reason;
   });
   if (lack !== undefined) {
@@ -190,12 +198,12 @@ async function* entriesOf(
   const form =
     type === stringType || isStreamType(type)
       ? undefined
-      : await bytes.read((reader) => formIn(reader, type));
-  const isCounted = form?.isCounted ?? isStreamType(type);
+      : await bytes.read((reader) => readCollectionEncoding(reader, type));
+  const isCounted = form?.hasChunkCount ?? isStreamType(type);
   const pieces = <Piece>(read: (reader: DumpReader) => Piece): AsyncGenerator<Piece> =>
     piecesOf(bytes, { type, isCounted, read, missing });
   if (form !== undefined) {
-    const elements = pieces((reader) => [...form.next(reader, limits)]);
+    const elements = pieces((reader) => [...form.readChunk(reader, limits)]);
     let lastMs = 0;
     for await (const { items, first, isLast } of inParts(elements, lengthOfElement)) {
       // Redis does not store empty collections, but some Redis versions have written them to snapshots.
@@ -206,21 +214,21 @@ async function* entriesOf(
         atMs && fieldExpiry(about, atMs),
       ]);
       for (const [, , atMs = 0] of timed) lastMs = Math.max(lastMs, atMs === 0 ? Infinity : atMs);
-      const stored = encodeCollection(collectionOf(form.kind, timed), Infinity);
+      const stored = encodeCollection(createCollection(form.kind, timed), Infinity);
       yield { ...about, stored, first, ...(isLast && lastMs < Infinity ? { lastFieldMs: lastMs } : {}) };
     }
   } else if (isStreamType(type)) {
-    const nodes = pieces((reader) => nodeInDump(reader, limits));
+    const nodes = pieces((reader) => readStreamNode(reader, limits));
     for await (const { items, first, isLast } of inParts(nodes, lengthOfEntry)) {
       const end = isLast
         ? await bytes.read(
-            (reader) => streamEndIn(reader, type, { ...limits, entries: first + items.length }),
+            (reader) => readStreamMetadata(reader, type, { ...limits, entries: first + items.length }),
             {
               isLong: true,
             },
           )
         : endBehind(items, first);
-      const stream = streamOfContent({ entries: items, ...end });
+      const stream = buildStream({ entries: items, ...end });
       if (stream === undefined) throw new RangeError('inconsistent stream data');
       yield { ...about, stored: encodeCollection(stream, Infinity), first };
     }
@@ -253,13 +261,13 @@ async function* piecesOf<Piece>(
     readonly missing: string[];
   },
 ): AsyncGenerator<Piece> {
-  for (let left = isCounted ? await bytes.read(lengthIn) : 1; left > 0; left--) {
+  for (let left = isCounted ? await bytes.read(readLength) : 1; left > 0; left--) {
     let piece: Piece;
     try {
       piece = await bytes.read(read);
     } catch (error) {
       if (error instanceof PieceTooLong)
-        missing.push(`the value exceeds the maximum size of ${sizeText(limits.bytesMax)}`);
+        missing.push(`the value exceeds the maximum size of ${formatExactSize(limits.bytesMax)}`);
       else if (error instanceof CommandError) missing.push(error.message.replace(/^\w+ /, ''));
       else throw error;
       await passPiece(bytes, type);
@@ -300,6 +308,6 @@ function lengthOfEntry({ fields }: StreamEntry): number {
 
 /** Provisional metadata for a partially read stream. The real metadata follows the last entry in the snapshot. */
 function endBehind(entries: readonly StreamEntry[], first: number): Omit<StreamContent, 'entries'> {
-  const lastId = entries.at(-1)?.id ?? leastId;
-  return { lastId, maxDeletedId: leastId, entriesAdded: first + entries.length, groups: [] };
+  const lastId = entries.at(-1)?.id ?? minStreamId;
+  return { lastId, maxDeletedId: minStreamId, entriesAdded: first + entries.length, groups: [] };
 }

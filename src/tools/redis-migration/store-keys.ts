@@ -8,8 +8,8 @@ import {
   toKeyName,
   toStoredKey,
 } from '../../frontends/redis/databases/database.ts';
-import { endingWithFields } from '../../frontends/values/field-expiry.ts';
-import { keyNameOf } from '../../frontends/values/json-key.ts';
+import { withRecordExpiry } from '../../frontends/values/field-expiry.ts';
+import { toPropertyName } from '../../frontends/values/json-key.ts';
 import type { KeyVersion } from '../version-writer.ts';
 import type { SnapshotEntry } from './snapshot.ts';
 
@@ -23,7 +23,7 @@ const shownBytesMax = 200;
 /** The name of a key in messages. */
 export function shownKeyOf({ database, key }: RedisKey): string {
   const name =
-    JSON.stringify(keyNameOf(key.subarray(0, shownBytesMax))) + (key.length > shownBytesMax ? '…' : '');
+    JSON.stringify(toPropertyName(key.subarray(0, shownBytesMax))) + (key.length > shownBytesMax ? '…' : '');
   return database === 0 ? name : `${name} in database ${database}`;
 }
 
@@ -56,7 +56,7 @@ export function versionOfEntry(entry: SnapshotEntry): KeyVersion {
   if ('reason' in entry) throw refused(entry.reason);
   const { stored, first, expiresAtMs, lastFieldMs } = entry;
   const whole = { ...stored, expiresAtMs };
-  return { key, first, ...(lastFieldMs === undefined ? whole : endingWithFields(whole, lastFieldMs)) };
+  return { key, first, ...(lastFieldMs === undefined ? whole : withRecordExpiry(whole, lastFieldMs)) };
 }
 
 function refused(reason: string): StoreError {

@@ -12,7 +12,7 @@ import { murmur3 } from '../../../src/core/ring/partitioner.ts';
 import type { CachesApi } from '../../../src/replica/caches/caches-api.ts';
 import type { NodeId } from '../../../src/core/config.ts';
 import { compareDots, type Dot } from '../../../src/core/record/dot.ts';
-import { formerDot } from '../../../src/core/record/former-dot.ts';
+import { chooseImportedDot } from '../../../src/core/record/imported-dot.ts';
 import { StoreError } from '../../../src/core/errors.ts';
 import { mergeRecords, supersedes } from '../../../src/core/record/merge.ts';
 import type { VersionFields } from '../../../src/core/record/record-fields.ts';
@@ -20,7 +20,7 @@ import {
   encodeRecord,
   readsAsDeleted,
   type StoredRecord,
-  type VersionDigest,
+  type VersionFingerprint,
 } from '../../../src/core/record/record.ts';
 import type { AdmissionStatus } from '../../../src/replica/requests/admission/admission-gate.ts';
 import type {
@@ -207,7 +207,7 @@ export class MemoryNode implements NodeApi {
     return new Set([...this.watchers].map(({ name }) => name)).size;
   }
 
-  watch(key: Uint8Array, known: VersionDigest | undefined, onNews: () => void): () => void {
+  watch(key: Uint8Array, known: VersionFingerprint | undefined, onNews: () => void): () => void {
     const watcher = { name: textOf(key), onNews };
     this.watchers.add(watcher);
     if (this.records.get(watcher.name)?.version.checksum !== known?.checksum) onNews();
@@ -553,9 +553,9 @@ export class MemoryNode implements NodeApi {
     return { 'puts.acknowledged': this.puts.length };
   }
 
-  #mintDot({ writtenAs: originalVersion, context: held }: RequestOptions = {}): Dot {
+  #mintDot({ writtenAs: originalVersion, context: stored }: RequestOptions = {}): Dot {
     if (originalVersion !== undefined && originalVersion.wallMs <= this.wallMs) {
-      return formerDot(originalVersion, { held, beforeMs: this.wallMs - 4_500, actor: 'n1.test' });
+      return chooseImportedDot(originalVersion, { stored, beforeMs: this.wallMs - 4_500, actor: 'n1.test' });
     }
     return { wallMs: this.wallMs, counter: this.#counter++, actor: 'n1.test' };
   }

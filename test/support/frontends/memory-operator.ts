@@ -27,9 +27,9 @@ export function memoryOperator(node: OperatedNode): OperatorApi {
       const copy =
         version === undefined
           ? undefined
-          : { digest: version, valueBytes: version.value.length, arrival, siblings: [] };
+          : { fingerprint: version, valueBytes: version.value.length, arrival, siblings: [] };
       const hints = copy === undefined ? [] : [{ target: 'n2' as NodeId, copy }];
-      const reply = { kind: 'key-trace', vouches: true, failure: undefined, copy, hints } as const;
+      const reply = { kind: 'key-trace', isAuthoritative: true, failure: undefined, copy, hints } as const;
       const down = { state: 'down', message: 'it cannot be reached', reply: undefined } as const;
       return {
         token: { high: 0x0000_00ab, low: 0xcdef_0123 },

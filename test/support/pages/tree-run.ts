@@ -6,7 +6,7 @@ import type { BTree } from '../../../src/core/btree/btree.ts';
 import { formatTreeName } from '../../../src/core/btree/tree-name.ts';
 import { encodeTreeValue } from '../../../src/core/btree/tree-value.ts';
 import type { Dot } from '../../../src/core/record/dot.ts';
-import { runOf, type EntryRun } from '../../../src/core/record/entry-run.ts';
+import { buildRun, type EntryRun } from '../../../src/core/record/entry-run.ts';
 import { encodeRecord } from '../../../src/core/record/record.ts';
 import { murmur3 } from '../../../src/core/ring/partitioner.ts';
 
@@ -29,7 +29,7 @@ export function treeRun(
     tree: formatTreeName(root.token, began),
     record: encodeRecord({ key: id, dot, value: bytes }, crc32, murmur3),
   }));
-  return runOf(
+  return buildRun(
     [root],
     crc32,
     pages.filter((_, page) => has(page)),

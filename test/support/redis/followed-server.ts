@@ -9,8 +9,8 @@ import { once } from 'node:events';
 import { connect, createServer, type AddressInfo, type Server, type Socket } from 'node:net';
 import type { TestContext } from 'node:test';
 
-import { crc64Of } from '../../../src/frontends/redis/keys/crc64.ts';
-import { lengthBytes } from '../../../src/frontends/redis/keys/dump-primitives.ts';
+import { computeCrc64 } from '../../../src/frontends/redis/keys/crc64.ts';
+import { encodeLength } from '../../../src/frontends/redis/keys/dump-primitives.ts';
 import type { DumpReader } from '../../../src/frontends/redis/keys/compact-encodings.ts';
 import { PulledBytes } from '../../../src/tools/redis-migration/pulled-bytes.ts';
 import { bytesOfCommand, commandIn, replyIn } from '../../../src/tools/redis-migration/resp.ts';
@@ -181,27 +181,27 @@ export class FollowedServer {
     const libraries = (await this.#dumpBy('FUNCTION', 'DUMP')) ?? Buffer.alloc(0);
     const version = this.isLater ? 'REDIS0099' : 'REDIS0010';
     const parts: Uint8Array[] = [Buffer.from(version), libraries.subarray(0, -10), Buffer.of(0xfe, 0)];
-    if (this.isLater) parts.push(Buffer.of(0x60), lengthBytes(5), Buffer.from('later'), Buffer.of(1, 2, 3));
+    if (this.isLater) parts.push(Buffer.of(0x60), encodeLength(5), Buffer.from('later'), Buffer.of(1, 2, 3));
     for (const key of this.#harness.node.records.keys()) {
       const dump = await this.#dumpBy('DUMP', key);
       if (dump === undefined) continue;
       parts.push(
         dump.subarray(0, 1),
-        lengthBytes(Buffer.byteLength(key)),
+        encodeLength(Buffer.byteLength(key)),
         Buffer.from(key),
         dump.subarray(1, -10),
       );
     }
     const body = Buffer.concat([...parts, Buffer.of(0xff)]);
-    return Buffer.concat([body, crc64Of(body)]);
+    return Buffer.concat([body, computeCrc64(body)]);
   }
 }
 
 /** Reads one complete reply and returns its raw bytes. */
 function wholeReplyIn(reader: DumpReader): Buffer {
-  const start = reader.at;
+  const start = reader.offset;
   replyIn(reader);
-  return Buffer.from(reader.bytes.subarray(start, reader.at));
+  return Buffer.from(reader.bytes.subarray(start, reader.offset));
 }
 
 function randomId(): string {

@@ -8,7 +8,7 @@
 import type { EntryRun } from '../../../src/core/record/entry-run.ts';
 import { compareDots } from '../../../src/core/record/dot.ts';
 import { compareVersions, supersedes } from '../../../src/core/record/merge.ts';
-import type { StoredRecord, VersionDigest } from '../../../src/core/record/record.ts';
+import type { StoredRecord, VersionFingerprint } from '../../../src/core/record/record.ts';
 import { compareTokens, partitionOf, type Token, type TokenRange } from '../../../src/core/ring/token.ts';
 import { RunningHash, type RangeHash } from '../../../src/core/merkle/range-hash.ts';
 import type { MergeResult, ScanCursor, ScanPage, Store, VersionPage } from '../../../src/storage/store.ts';
@@ -18,7 +18,7 @@ import { keyText } from './store-contract-records.ts';
 export type ModelledStore = Pick<
   Store,
   | 'get'
-  | 'digest'
+  | 'fingerprint'
   | 'merge'
   | 'mergeRun'
   | 'scan'
@@ -53,7 +53,7 @@ export class MemoryStore implements ModelledStore {
     return 0;
   }
 
-  digest(key: Uint8Array): VersionDigest | undefined {
+  fingerprint(key: Uint8Array): VersionFingerprint | undefined {
     return this.get(key)?.version;
   }
 
@@ -72,7 +72,7 @@ export class MemoryStore implements ModelledStore {
       ({ token }) => partition === undefined || partitionOf(token, this.#partitions) === partition,
     );
     const entries = all.slice(from, from + limit).map(({ key, token, version, length }) => {
-      return { key, token, digest: version, recordBytes: length };
+      return { key, token, fingerprint: version, recordBytes: length };
     });
     const next = from + limit < all.length ? (String(from + limit) as ScanCursor) : undefined;
     return Promise.resolve({ entries, next });

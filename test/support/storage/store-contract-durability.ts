@@ -13,7 +13,7 @@ import type { WithStore } from './with-store.ts';
 import type { Store } from '../../../src/storage/store.ts';
 
 async function assertNotOlder(store: Store, record: StoredRecord): Promise<void> {
-  const held = await store.digest(record.key, record.token);
+  const held = await store.fingerprint(record.key, record.token);
   assert.ok(held !== undefined, `${keyText(record.key)} is held`);
   assert.ok(!supersedes(record.version, held), `${keyText(record.key)} is not older than acknowledged`);
   const read = await store.get(record.key, record.token);
@@ -60,7 +60,7 @@ export function contractOfDurability(withStore: WithStore): void {
       store.merge(newer).catch(() => undefined);
       const result = await store.merge(older);
       const after = await harness.crash();
-      const held = await after.digest(older.key, older.token);
+      const held = await after.fingerprint(older.key, older.token);
       assert.ok(held !== undefined && !supersedes(heldAfter(older, result), held));
     },
   );
@@ -71,10 +71,11 @@ export function contractOfDurability(withStore: WithStore): void {
     );
     const { key, token } = recordOf({ key: 'hot' });
     for (const record of records) store.merge(record).catch(() => undefined);
-    let seen = await store.digest(key, token);
-    for (let reads = 0; reads < 200 && seen === undefined; reads++) seen = await store.digest(key, token);
+    let seen = await store.fingerprint(key, token);
+    for (let reads = 0; reads < 200 && seen === undefined; reads++)
+      seen = await store.fingerprint(key, token);
     const after = await harness.crash();
-    const held = await after.digest(key, token);
+    const held = await after.fingerprint(key, token);
     if (seen !== undefined) assert.ok(held !== undefined && !supersedes(seen, held));
   });
 

@@ -22,8 +22,8 @@ async function holds(
   for (const { token } of tokensOf) pushToken(tokens, token);
   const fingerprints = new Fingerprints();
   for (const each of expected) {
-    if (each === 'nothing') fingerprints.addNothing();
-    else if (each === 'unsure') fingerprints.addUnsure();
+    if (each === 'nothing') fingerprints.addAbsent();
+    else if (each === 'unsure') fingerprints.addUnknown();
     else fingerprints.addVersion(each.version.dot, each.version.checksum);
   }
   assert.deepEqual((await store.fingerprints(tokens)).words, fingerprints.words);

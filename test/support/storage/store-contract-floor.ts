@@ -35,7 +35,7 @@ function setVouched(store: Store, isVouched: boolean): void {
 
 async function assertNothing(store: Store, { key, token }: StoredRecord): Promise<void> {
   assert.equal(await store.get(key, token), undefined);
-  assert.equal(await store.digest(key, token), undefined);
+  assert.equal(await store.fingerprint(key, token), undefined);
 }
 
 async function assertStale(attempt: Promise<unknown>): Promise<void> {

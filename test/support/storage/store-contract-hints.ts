@@ -46,7 +46,7 @@ export function contractOfHints(withStore: WithStore): void {
     assert.deepEqual(Buffer.from(hint?.bytes ?? []), Buffer.from(record.bytes));
     assert.equal(others.length, 0);
     assert.equal(await store.get(record.key, record.token), undefined);
-    assert.equal(await store.digest(record.key, record.token), undefined);
+    assert.equal(await store.fingerprint(record.key, record.token), undefined);
     assert.equal(store.status().keys, 0);
   });
 

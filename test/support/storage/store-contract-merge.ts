@@ -31,7 +31,7 @@ async function assertHolds(store: Store, expected: StoredRecord): Promise<void> 
   const held = await store.get(expected.key, expected.token);
   assert.ok(held !== undefined, `${keyText(expected.key)} is held`);
   assert.deepEqual(Buffer.from(held.bytes), Buffer.from(expected.bytes));
-  const digest = await store.digest(expected.key, expected.token);
+  const digest = await store.fingerprint(expected.key, expected.token);
   assert.ok(digest !== undefined);
   assert.deepEqual(digestOf(digest), digestOf(expected.version));
 }
@@ -40,7 +40,7 @@ export function contractOfMerging(withStore: WithStore): void {
   withStore('an empty store holds nothing', async (store) => {
     const { key, token } = recordOf({ key: 'absent' });
     assert.equal(await store.get(key, token), undefined);
-    assert.equal(await store.digest(key, token), undefined);
+    assert.equal(await store.fingerprint(key, token), undefined);
   });
 
   withStore('a merged record is read back byte for byte', async (store) => {
@@ -151,7 +151,7 @@ export function contractOfMerging(withStore: WithStore): void {
     assert.equal(await store.get(absent.key, absent.token), undefined);
     const reopened = await harness.reopen();
     for (const record of held) await assertHolds(reopened, record);
-    assert.equal(await reopened.digest(absent.key, absent.token), undefined);
+    assert.equal(await reopened.fingerprint(absent.key, absent.token), undefined);
   });
 
   withStore('large values are read back whole', async (store, harness) => {

@@ -9,7 +9,7 @@ import { crc32 } from '../../../src/core/bytes/crc32.ts';
 import { encodeVersionId, type PageId } from '../../../src/core/btree/page-id.ts';
 import { formatTreeName } from '../../../src/core/btree/tree-name.ts';
 import type { Dot } from '../../../src/core/record/dot.ts';
-import { runOf, type RunPage } from '../../../src/core/record/entry-run.ts';
+import { buildRun, type RunPage } from '../../../src/core/record/entry-run.ts';
 import { encodeRecord, type StoredRecord } from '../../../src/core/record/record.ts';
 import { murmur3 } from '../../../src/core/ring/partitioner.ts';
 import type { Store } from '../../../src/storage/store.ts';
@@ -45,7 +45,7 @@ function versionAt(wallMs: number): { readonly root: StoredRecord; readonly page
 
 async function write(store: Store, wallMs: number): Promise<void> {
   const { root, pages } = versionAt(wallMs);
-  const [outcome] = await store.mergeRun(runOf([root], crc32, pages), 'write');
+  const [outcome] = await store.mergeRun(buildRun([root], crc32, pages), 'write');
   assert.deepEqual(outcome, { changed: true });
 }
 
@@ -95,7 +95,7 @@ export function contractOfPages(withStore: WithStore): void {
       const long = [0, 1].map((at) =>
         store.merge(recordOf({ key: `long ${at}`, wallMs, value: 'x'.repeat(1_200_000) })),
       );
-      const written = store.mergeRun(runOf([root], crc32, pages), 'write');
+      const written = store.mergeRun(buildRun([root], crc32, pages), 'write');
       for (let turn = 0; turn < wallMs % 6; turn++) await new Promise((resolve) => setImmediate(resolve));
       void Promise.allSettled([...long, written]);
       store = await harness.crash();
@@ -105,9 +105,9 @@ export function contractOfPages(withStore: WithStore): void {
   });
 
   withStore('pages are in no sum, no list and no hint', async (store) => {
-    await store.mergeRun(runOf([recordOf({ key: 'a' })], crc32));
+    await store.mergeRun(buildRun([recordOf({ key: 'a' })], crc32));
     const sums = Array.from({ length: 16 }, (_, partition) => store.partitionHash(partition));
-    await store.pages.put(runOf([], crc32, [pageOf(5, 0), pageOf(5, 1)]));
+    await store.pages.put(buildRun([], crc32, [pageOf(5, 0), pageOf(5, 1)]));
     assert.deepEqual(
       Array.from({ length: 16 }, (_, partition) => store.partitionHash(partition)),
       sums,
@@ -121,7 +121,7 @@ export function contractOfPages(withStore: WithStore): void {
     async (first, harness) => {
       let store: Store = first;
       for (const wallMs of [1_000, 1_001, 1_002]) await write(store, wallMs);
-      await store.pages.put(runOf([], crc32, [pageOf(7, 0, other)]));
+      await store.pages.put(buildRun([], crc32, [pageOf(7, 0, other)]));
       const live = [nameOf(1_000, 1)];
       assert.equal(await store.pages.deleteUnreferenced(tree, { live, until: dotAt(1_001) }), 3);
       assert.deepEqual(await readable(store, [1_000, 1_001, 1_002]), [
@@ -137,7 +137,7 @@ export function contractOfPages(withStore: WithStore): void {
       store = await harness.crash();
       assert.deepEqual(await readable(store, [1_002]), namesOf(1_002));
       assert.ok(store.pages.has(tree, nameOf(1_000, 1)));
-      await store.pages.put(runOf([], crc32, [pageOf(1_000, 0)]));
+      await store.pages.put(buildRun([], crc32, [pageOf(1_000, 0)]));
       assert.deepEqual(await readable(store, [1_000]), namesOf(1_000));
     },
   );
@@ -150,7 +150,7 @@ export function contractOfPages(withStore: WithStore): void {
     await store.scrub({ bytesPerSecond: 1e9 });
     assert.deepEqual(store.pages.stored(), [{ tree, pages: 2, corruptPages: 1 }]);
     assert.deepEqual(await readable(store, [1_000]), [textOfName(nameOf(1_000, 1))]);
-    await store.pages.put(runOf([], crc32, [page]));
+    await store.pages.put(buildRun([], crc32, [page]));
     assert.deepEqual(await readable(await harness.reopen(), [1_000]), namesOf(1_000));
   });
 
@@ -166,7 +166,7 @@ export function contractOfPages(withStore: WithStore): void {
   withStore('a full disk refuses a version and its pages together', async (store, harness) => {
     harness.disk.capacityBytes = 0;
     const { root, pages } = versionAt(1_000);
-    const [outcome] = await store.mergeRun(runOf([root], crc32, pages), 'write');
+    const [outcome] = await store.mergeRun(buildRun([root], crc32, pages), 'write');
     assert.equal(outcome !== undefined && 'code' in outcome && outcome.code, 'DISK_FULL');
     assert.deepEqual(store.pages.stored(), []);
   });

@@ -10,7 +10,7 @@ import assert from 'node:assert/strict';
 import { crc32 } from '../../../src/core/bytes/crc32.ts';
 import type { Dot } from '../../../src/core/record/dot.ts';
 import { nextHistory } from '../../../src/core/record/history.ts';
-import { encodeRecord, type StoredRecord, type VersionDigest } from '../../../src/core/record/record.ts';
+import { encodeRecord, type StoredRecord, type VersionFingerprint } from '../../../src/core/record/record.ts';
 import type { TokenRange } from '../../../src/core/ring/token.ts';
 import { murmur3 } from '../../../src/core/ring/partitioner.ts';
 import { emptyRangeHash, RunningHash, type RangeHash } from '../../../src/core/merkle/range-hash.ts';
@@ -63,8 +63,8 @@ export function bytesOf(text: string | Uint8Array): Uint8Array {
   return typeof text === 'string' ? encoder.encode(text) : text;
 }
 
-/** Copies only the `VersionDigest` fields from an object that may have other fields. */
-export function digestOf(version: VersionDigest): VersionDigest {
+/** Copies only the `VersionFingerprint` fields from an object that may have other fields. */
+export function digestOf(version: VersionFingerprint): VersionFingerprint {
   return {
     dot: { wallMs: version.dot.wallMs, counter: version.dot.counter, actor: version.dot.actor },
     tombstone: version.tombstone,
@@ -74,7 +74,7 @@ export function digestOf(version: VersionDigest): VersionDigest {
 }
 
 /** Returns the digest of the version that the store holds after merging the record, according to the merge's `result`. */
-export function heldAfter({ version }: StoredRecord, result: MergeResult): VersionDigest {
+export function heldAfter({ version }: StoredRecord, result: MergeResult): VersionFingerprint {
   return result.changed ? version : result.stored;
 }
 
@@ -102,12 +102,12 @@ export async function sumOfScan(
   const left = new Set(without.map((record) => keyText(record.key)));
   const sum = new RunningHash();
   const limit = 1_000;
-  for (const { key, token, digest } of await scanAll(
+  for (const { key, token, fingerprint } of await scanAll(
     store,
     partition === undefined ? { limit } : { limit, partition },
   )) {
-    const { wallMs, counter } = digest.dot;
-    if (!left.has(keyText(key))) sum.add({ token, wallMs, counter, checksum: digest.checksum });
+    const { wallMs, counter } = fingerprint.dot;
+    if (!left.has(keyText(key))) sum.add({ token, wallMs, counter, checksum: fingerprint.checksum });
   }
   return sum.value();
 }

@@ -44,7 +44,7 @@ export function contractOfScans(withStore: WithStore): void {
         assert.ok(record !== undefined, 'the key was written, and not seen before');
         byKey.delete(keyText(entry.key));
         assert.deepEqual(entry.token, record.token);
-        assert.deepEqual(digestOf(entry.digest), digestOf(record.version));
+        assert.deepEqual(digestOf(entry.fingerprint), digestOf(record.version));
         assert.equal(entry.recordBytes, record.bytes.length);
         const before = entries[index - 1];
         assert.ok(before === undefined || compareTokens(before.token, entry.token) <= 0);
@@ -97,7 +97,7 @@ export function contractOfScans(withStore: WithStore): void {
     await store.merge(newest);
     const entries = await scanAll(store, { limit: 10 });
     assert.deepEqual(
-      entries.map((entry) => digestOf(entry.digest)),
+      entries.map((entry) => digestOf(entry.fingerprint)),
       [digestOf(newest.version)],
     );
   });

@@ -98,7 +98,7 @@ export function contractOfStatus(withStore: WithStore): void {
     for (const record of records) assert.ok((await reopened.get(record.key, record.token)) !== undefined);
     const newest = versions.at(-1);
     assert.ok(newest !== undefined);
-    const held = await reopened.digest(newest.key, newest.token);
+    const held = await reopened.fingerprint(newest.key, newest.token);
     assert.deepEqual(held === undefined ? undefined : digestOf(held), digestOf(newest.version));
   });
 
@@ -127,7 +127,7 @@ export function contractOfStatus(withStore: WithStore): void {
     await store.close();
     const uses: (() => Promise<unknown>)[] = [
       () => Promise.resolve(store.get(record.key, record.token)),
-      () => Promise.resolve(store.digest(record.key, record.token)),
+      () => Promise.resolve(store.fingerprint(record.key, record.token)),
       () => store.merge(recordOf({ key: 'a', wallMs: 2_000 })),
       () => store.merge(record),
       () => store.scan({ limit: 1 }),

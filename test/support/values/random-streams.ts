@@ -3,11 +3,11 @@
 import assert from 'node:assert/strict';
 import fc from 'fast-check';
 import {
-  contentOfStream,
-  streamOfContent,
+  toStreamContent,
+  buildStream,
   type StreamContent,
 } from '../../../src/frontends/values/streams/stream-content.ts';
-import { idOf } from '../../../src/frontends/values/streams/stream-id.ts';
+import { createStreamId } from '../../../src/frontends/values/streams/stream-id.ts';
 import type { Stream } from '../../../src/frontends/values/streams/stream.ts';
 
 const text = fc.oneof(
@@ -19,7 +19,7 @@ const text = fc.oneof(
   fc.constantFrom('x'.repeat(300), 'y'.repeat(5_000)),
 );
 const half = fc.oneof(fc.bigInt({ min: 1n, max: 30n }), fc.constantFrom(1_700_000_000_000n, 2n ** 64n - 1n));
-const id = fc.tuple(half, half).map(([ms, sequence]) => idOf(ms, sequence));
+const id = fc.tuple(half, half).map(([ms, sequence]) => createStreamId(ms, sequence));
 const number = fc.integer({ min: 0, max: Number.MAX_SAFE_INTEGER });
 
 const group = fc.record({
@@ -67,12 +67,12 @@ export const streamContents: fc.Arbitrary<StreamContent> = fc
   });
 
 function streamOf(content: StreamContent): Stream {
-  const stream = streamOfContent(content);
+  const stream = buildStream(content);
   assert.ok(stream !== undefined);
   return stream;
 }
 
 /** Random streams whose groups and consumers were created in name order, as they are after an import. */
 export const streams: fc.Arbitrary<Stream> = streamContents.map((content) =>
-  streamOf(contentOfStream(streamOf(content))),
+  streamOf(toStreamContent(streamOf(content))),
 );

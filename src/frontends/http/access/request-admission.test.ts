@@ -5,7 +5,7 @@ import { test, type TestContext } from 'node:test';
 import fc from 'fast-check';
 import { accessWith, usersWith } from '../../../../test/support/access/known-users.ts';
 import { startHarness, type Harness, type Reply } from '../../../../test/support/frontends/test-harness.ts';
-import { murmurHash, textOfToken } from '../../../core/ring/token.ts';
+import { murmurHash, formatToken } from '../../../core/ring/token.ts';
 import { permissionForKey } from '../../access/permission.ts';
 import type { BackupSnapshotStore } from '../admin/backup-routes.ts';
 
@@ -148,7 +148,7 @@ test('a cursor does not reveal whether a forbidden key exists', async (context) 
   const { ask } = await openDoor(context);
   for (const key of ['cart/1', 'cart/2', 'secret/1']) await ask('PUT', `/kv/${key}`, basic('ops'));
   const cursorAt = async (name: string, key: string, after = 0n): Promise<unknown> => {
-    const place = BigInt(`0x${textOfToken(murmurHash(Buffer.from(key)))}`) + after;
+    const place = BigInt(`0x${formatToken(murmurHash(Buffer.from(key)))}`) + after;
     const target = `/keys?limit=1&cursor=${place.toString(16).padStart(16, '0')}`;
     const page: { readonly cursor: unknown } = JSON.parse(
       (await ask('GET', target, basic(name))).body.toString(),

@@ -4,12 +4,12 @@
  */
 
 import { nodeOfActor } from '../../../core/record/dot.ts';
-import type { StoredRecord, VersionDigest } from '../../../core/record/record.ts';
-import { encodeBase64, keyFieldsOf } from '../../values/json-key.ts';
-import { shapeOf } from '../../values/collection-summary.ts';
+import type { StoredRecord, VersionFingerprint } from '../../../core/record/record.ts';
+import { encodeBase64, toKeyFields } from '../../values/json-key.ts';
+import { summarizeCollection } from '../../values/collection-summary.ts';
 
 /** A version's metadata as JSON, without its value. */
-export function versionMetadataJson(digest: VersionDigest): Record<string, unknown> {
+export function versionMetadataJson(digest: VersionFingerprint): Record<string, unknown> {
   const { dot, tombstone, expiresAtMs, checksum } = digest;
   return {
     ts: dot.wallMs,
@@ -26,11 +26,11 @@ export function versionMetadataJson(digest: VersionDigest): Record<string, unkno
 export function recordJson(record: StoredRecord): Record<string, unknown> {
   const { contentType, value, isTree } = record.version;
   return {
-    ...keyFieldsOf(record.key),
+    ...toKeyFields(record.key),
     value: encodeBase64(value),
     ...versionMetadataJson(record.version),
     ...(contentType === '' ? {} : { content_type: contentType }),
     // A large collection is stored as a B+tree. `value` is then only the root, and the other pages are stored separately.
-    ...(isTree === true ? { is_tree: true, collection: shapeOf(record.version) } : {}),
+    ...(isTree === true ? { is_tree: true, collection: summarizeCollection(record.version) } : {}),
   };
 }

@@ -13,12 +13,12 @@ import type { InspectionRecord, LocalInspection } from '../../../replica/node-ap
 import type { ScanCursor } from '../../../storage/store.ts';
 import { integerSchema } from '../validate-input.ts';
 import { versionMetadataJson, recordJson } from './inspection-json.ts';
-import { decodeBase64, keyFields, keyNameOf, keyOfFields } from '../../values/json-key.ts';
+import { decodeBase64, keyFieldsSchema, toPropertyName, parseKeyFields } from '../../values/json-key.ts';
 import { json, routeWithBody, type Route } from '../route.ts';
 
 const wallMs = integerSchema(0, 2 ** 48 - 1);
 const recordBody = z.strictObject({
-  ...keyFields,
+  ...keyFieldsSchema,
   // Clients of the original Go demo send null as the value of a deleted key.
   value: z.string().nullable().exactOptional(),
   ts: wallMs,
@@ -49,8 +49,8 @@ export function inspectionRoutes({ local, valueBytesMax }: InspectionOptions): r
   // Base64 encodes three bytes as four.
   const putBytesMax = Math.ceil((valueBytesMax * 4) / 3) + clientLimits.inspectionBodyBytesMax;
   return [
-    routeWithBody('POST /internal/get', 'admin', z.strictObject(keyFields), async ({ body }) => {
-      const record = await local.get(keyOfFields(body));
+    routeWithBody('POST /internal/get', 'admin', z.strictObject(keyFieldsSchema), async ({ body }) => {
+      const record = await local.get(parseKeyFields(body));
       return json(record === undefined ? { found: false } : { found: true, record: recordJson(record) });
     }),
     routeWithBody(
@@ -68,7 +68,8 @@ export function inspectionRoutes({ local, valueBytesMax }: InspectionOptions): r
       const page = await local.keys({ after: after === undefined ? undefined : toCursor(after), limit });
       // An object without a prototype treats `__proto__` as a key like any other.
       const keys = Object.create(null) as Record<string, unknown>;
-      for (const entry of page.entries) keys[keyNameOf(entry.key)] = versionMetadataJson(entry.fingerprint);
+      for (const entry of page.entries)
+        keys[toPropertyName(entry.key)] = versionMetadataJson(entry.fingerprint);
       return json({ keys, next: page.next ?? null });
     }),
   ];
@@ -87,7 +88,7 @@ function toInspectionRecord(fields: z.infer<typeof recordBody>, valueBytesMax: n
     throw badRequest('record.value must be empty in a deleted record');
   }
   return {
-    key: keyOfFields(fields, 'record.'),
+    key: parseKeyFields(fields, 'record.'),
     value,
     wallMs: ts,
     counter,

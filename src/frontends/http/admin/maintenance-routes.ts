@@ -13,12 +13,14 @@ import type { RepairReport } from '../../../replica/repair/anti-entropy-status.t
 import type { NodeApi } from '../../../replica/node-api.ts';
 import type { ScrubReport } from '../../../storage/store.ts';
 import { emptyBody, integerSchema } from '../validate-input.ts';
-import { keyOfFields, keyFields } from '../../values/json-key.ts';
+import { parseKeyFields, keyFieldsSchema } from '../../values/json-key.ts';
 import { MaintenanceJob } from './maintenance-job.ts';
 import { json, route, routeWithBody, type Route } from '../route.ts';
 import type { ScrubStatus } from '../../../replica/repair/scrub-loop.ts';
 
-const repairBody = z.strictObject({ partition: integerSchema(0).exactOptional(), ...keyFields }).nullable();
+const repairBody = z
+  .strictObject({ partition: integerSchema(0).exactOptional(), ...keyFieldsSchema })
+  .nullable();
 type RepairFields = NonNullable<z.infer<typeof repairBody>>;
 
 export function maintenanceRoutes(node: NodeApi): readonly Route[] {
@@ -56,7 +58,7 @@ function resolvePartition(node: NodeApi, fields: RepairFields): number | undefin
   if (hasKey && partition !== undefined) {
     throw badRequest('give a partition or a key, not both');
   }
-  if (hasKey) return node.placementOf(keyOfFields(key)).partition;
+  if (hasKey) return node.placementOf(parseKeyFields(key)).partition;
   const { partitions } = node.ring();
   if (partition !== undefined && partition >= partitions) {
     throw badRequest(`partition must be below ${partitions}`);

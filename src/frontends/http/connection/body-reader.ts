@@ -13,9 +13,9 @@
  */
 
 import type { IncomingMessage } from 'node:http';
-import { giveBack } from '../../../core/bytes/byte-pool.ts';
+import { freeBytes } from '../../../core/bytes/byte-pool.ts';
 import { StoreError } from '../../../core/errors.ts';
-import { sizeText } from '../../../core/text/format-size.ts';
+import { formatExactSize } from '../../../core/text/format-size.ts';
 import type { BodyLimits, FrontendLoad } from '../kv/key-exchange.ts';
 
 /** A body that is being received. The connection calls `fail` to abort it. */
@@ -147,7 +147,7 @@ export class BodyReader implements PendingBody {
     if (!this.#charge(capacity - this.#buffer.length)) return false;
     const buffer = Buffer.allocUnsafeSlow(capacity);
     buffer.set(this.#buffer.subarray(0, this.#length));
-    if (this.#isOwnBuffer) giveBack(this.#buffer);
+    if (this.#isOwnBuffer) freeBytes(this.#buffer);
     this.#isOwnBuffer = true;
     this.#buffer = buffer;
     return true;
@@ -161,7 +161,7 @@ export class BodyReader implements PendingBody {
 }
 
 function tooLarge(bodyBytesMax: number): StoreError {
-  return new StoreError('VALUE_TOO_LARGE', `the body exceeds the limit of ${sizeText(bodyBytesMax)}`);
+  return new StoreError('VALUE_TOO_LARGE', `the body exceeds the limit of ${formatExactSize(bodyBytesMax)}`);
 }
 
 function overloaded(): StoreError {

@@ -14,7 +14,7 @@ import { ClientReply } from './client-reply.ts';
 import type { ErrorReply } from './error-reply.ts';
 import { createServer } from './node-http.ts';
 import { FastPathConnection, type FastPathOptions } from './fast-path.ts';
-import { sizeText } from '../../../core/text/format-size.ts';
+import { formatExactSize } from '../../../core/text/format-size.ts';
 
 export interface HttpTimeouts {
   readonly headersMs: number;
@@ -184,7 +184,7 @@ function findUnknownMethod(error: ParseError): string | undefined {
 function toParseErrorReply(error: ParseError): ErrorReply | undefined {
   const code = error.code ?? '';
   if (code === 'HPE_HEADER_OVERFLOW') {
-    const message = `the request line and headers together exceed the limit of ${sizeText(clientLimits.httpHeaderBytesMax)}`;
+    const message = `the request line and headers together exceed the limit of ${formatExactSize(clientLimits.httpHeaderBytesMax)}`;
     return { code: 'HEADERS_TOO_LARGE', message };
   }
   if (code === 'ERR_HTTP_REQUEST_TIMEOUT') {

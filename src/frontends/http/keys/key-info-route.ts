@@ -8,9 +8,9 @@ import type { NodeApi } from '../../../replica/node-api.ts';
 import type { ReadMemoryBudget } from '../../../replica/requests/api/request-outcomes.ts';
 import { clientLimits } from '../../client-limits.ts';
 import { readSummaries } from '../../memory/metered-read.ts';
-import { keyFields, keyFieldsOf, keyOfFields } from '../../values/json-key.ts';
-import { kindOf } from '../../values/redis-value.ts';
-import { shapeOf } from '../../values/collection-summary.ts';
+import { keyFieldsSchema, toKeyFields, parseKeyFields } from '../../values/json-key.ts';
+import { detectKind } from '../../values/redis-value.ts';
+import { summarizeCollection } from '../../values/collection-summary.ts';
 import type { KeyInfoPage, DisplayType } from '../console/console-schemas.ts';
 import { json, routeWithBody, type Route } from '../route.ts';
 
@@ -26,7 +26,7 @@ interface KeyInfo {
   readonly elements: number | undefined;
 }
 
-const body = z.strictObject({ keys: z.array(z.strictObject(keyFields)).max(200) });
+const body = z.strictObject({ keys: z.array(z.strictObject(keyFieldsSchema)).max(200) });
 
 export function keyInfoRoute(node: NodeApi): Route {
   return routeWithBody(
@@ -34,16 +34,16 @@ export function keyInfoRoute(node: NodeApi): Route {
     'user',
     body,
     async ({ body: { keys }, reply: { user, reservation } }) => {
-      const pendingKeys = keys.map((fields) => keyOfFields(fields));
+      const pendingKeys = keys.map((fields) => parseKeyFields(fields));
       const describe = async (
         key: Uint8Array,
         memory: ReadMemoryBudget,
       ): Promise<KeyInfoPage['keys'][number]> => {
         const info = user?.mayRead(key) === false ? undefined : await readKeyInfo(node, key, memory);
-        if (info === undefined) return { ...keyFieldsOf(key), type: null };
+        if (info === undefined) return { ...toKeyFields(key), type: null };
         const { type, version, expiresAtMs, values, bytes, elements = null } = info;
         const expiresAt = expiresAtMs === 0 ? null : expiresAtMs;
-        return { ...keyFieldsOf(key), type, version, values, bytes, elements, expires_at: expiresAt };
+        return { ...toKeyFields(key), type, version, values, bytes, elements, expires_at: expiresAt };
       };
       const infos: KeyInfoPage['keys'] = [];
       // Read in batches, because each read loads a whole value into memory.
@@ -85,9 +85,10 @@ export async function readKeyInfo(
   if (read.kind === 'unavailable') throw new StoreError(read.code, read.message);
   if (read.kind === 'missing') return undefined;
   const { version } = read;
-  const kind = kindOf(version);
+  const kind = detectKind(version);
   const type = kind === 'string' ? textDisplayType(version.contentType) : kind;
-  const shape = kind === 'string' ? undefined : shapeOf(version, node.pagesOf(read), node.wallNow());
+  const shape =
+    kind === 'string' ? undefined : summarizeCollection(version, node.pagesOf(read), node.wallNow());
   const { bytes = version.value.length, elements } = shape ?? {};
   return {
     type,

@@ -17,12 +17,12 @@ import * as z from 'zod';
 import { UpdateQueues } from '../../../client/update-queues.ts';
 import { equalRanges } from '../../../core/bytes/bytes.ts';
 import { badRequest, StoreError } from '../../../core/errors.ts';
-import { keyBytes, keyText } from '../../../core/record/key-bytes.ts';
+import { keyBytes, keyToString } from '../../../core/record/key-bytes.ts';
 import type { KeyChangeListener } from '../../../replica/pubsub/key-notifications.ts';
 import type { NodeApi } from '../../../replica/node-api.ts';
 import type { Access } from '../../access/access.ts';
 import type { User } from '../../access/users.ts';
-import { keyFields, keyFieldsOf, keyOfFields } from '../../values/json-key.ts';
+import { keyFieldsSchema, toKeyFields, parseKeyFields } from '../../values/json-key.ts';
 import type { ClientReply } from '../connection/client-reply.ts';
 import type { EventStreams } from '../connection/event-streams.ts';
 import type { HeapBudgets } from '../connection/heap-budget.ts';
@@ -34,7 +34,7 @@ const bodyBytesMax = 1 << 20;
 /** Events are coalesced for this long, because several replicas report the same change. */
 const coalesceMs = 10;
 
-const keys = z.array(z.strictObject(keyFields)).max(keysMax);
+const keys = z.array(z.strictObject(keyFieldsSchema)).max(keysMax);
 const watchBody = z.strictObject({
   keys: keys.default([]),
   prefixes: z.array(z.string()).max(keysMax).default([]),
@@ -59,7 +59,7 @@ export function keyStreamRoutes({ node, access, streams, heap }: KeyStreamsOptio
       'user',
       watchBody,
       async ({ body, reply }) => {
-        const names = body.keys.map((fields, index) => keyOfFields(fields, `keys.${index}.`));
+        const names = body.keys.map((fields, index) => parseKeyFields(fields, `keys.${index}.`));
         const prefixes = body.prefixes.map((prefix) => Buffer.from(prefix));
         if (names.length + prefixes.length === 0)
           throw badRequest('specify at least one key or prefix to watch');
@@ -89,7 +89,7 @@ export function keyStreamRoutes({ node, access, streams, heap }: KeyStreamsOptio
       'user',
       lockBody,
       ({ body, reply }) => {
-        const names = body.keys.map((fields, index) => keyOfFields(fields, `keys.${index}.`));
+        const names = body.keys.map((fields, index) => parseKeyFields(fields, `keys.${index}.`));
         checkMayWrite(reply.user, names);
         acquireLock(updateQueues, streams, { reply, names });
         return undefined;
@@ -115,7 +115,7 @@ function acquireLock(
   { reply, names }: { readonly reply: ClientReply; readonly names: readonly Uint8Array[] },
 ): void {
   streams.open(reply, { names }, ': in line\n\n', () => {
-    const lock = updateQueues.take(names.map((name) => keyText(keyBytes(name))));
+    const lock = updateQueues.take(names.map((name) => keyToString(keyBytes(name))));
     void lock.begun.then(() => streams.send(reply, 'data: {}\n\n'));
     return lock.end;
   });
@@ -137,7 +137,7 @@ class WatchStream implements KeyChangeListener {
 
   async start(node: NodeApi, names: readonly Uint8Array[], prefixes: readonly Uint8Array[]): Promise<void> {
     for (const key of names)
-      this.#unsubscribers.push(node.watch(key, undefined, () => this.#enqueue(keyFieldsOf(key))));
+      this.#unsubscribers.push(node.watch(key, undefined, () => this.#enqueue(toKeyFields(key))));
     if (prefixes.length > 0) {
       this.#prefixes = prefixes;
       const { keyNotifications } = node.messages;
@@ -155,7 +155,7 @@ class WatchStream implements KeyChangeListener {
   onChange(key: Uint8Array): void {
     const isPrefix = (prefix: Uint8Array): boolean =>
       prefix.length <= key.length && equalRanges(key, 0, prefix, 0, prefix.length);
-    if (this.#prefixes.some(isPrefix) && this.#isReadable(key)) this.#enqueue(keyFieldsOf(key));
+    if (this.#prefixes.some(isPrefix) && this.#isReadable(key)) this.#enqueue(toKeyFields(key));
   }
 
   onGap(): void {

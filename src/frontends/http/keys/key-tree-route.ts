@@ -13,7 +13,7 @@ import { setImmediate as nextTick } from 'node:timers/promises';
 
 import { equalBytes } from '../../../core/bytes/bytes.ts';
 import { badRequest, StoreError } from '../../../core/errors.ts';
-import { literalStartOf, matchesGlob } from '../../../core/keys/glob.ts';
+import { literalPrefix, matchesGlob } from '../../../core/keys/glob.ts';
 import { segmentEnd, type BranchList } from '../../../core/keys/key-branch.ts';
 import { keyBytes } from '../../../core/record/key-bytes.ts';
 import { readsAsDeleted } from '../../../core/record/record.ts';
@@ -26,7 +26,7 @@ import type {
   ScanRequest,
 } from '../../../replica/requests/api/request-outcomes.ts';
 import { scanReadable } from '../../access/scan-readable.ts';
-import { keyFieldsOf, keyNameOf } from '../../values/json-key.ts';
+import { toKeyFields, toPropertyName } from '../../values/json-key.ts';
 import { displayTypes, type DisplayType, type TreePage } from '../console/console-schemas.ts';
 import { readSummaries } from '../../memory/metered-read.ts';
 import { readKeyInfo } from './key-info-route.ts';
@@ -55,7 +55,7 @@ interface TreeQuery {
 
 interface PageBuilder {
   readonly keys: Uint8Array[];
-  /** The number of keys seen in each branch, indexed by `keyNameOf(branch)`. */
+  /** The number of keys seen in each branch, indexed by `toPropertyName(branch)`. */
   readonly branches: Map<string, { readonly branch: Uint8Array; seen: number; estimate?: number }>;
 }
 
@@ -72,7 +72,7 @@ export function keyTreeRoute(node: NodeApi): Route {
       equalBytes(key.subarray(0, prefix.length), prefix) &&
       (pattern === undefined || matchesGlob(pattern, key)) &&
       user?.mayRead(key) !== false;
-    const scanPrefix = prefix.length > 0 || pattern === undefined ? prefix : literalStartOf(pattern);
+    const scanPrefix = prefix.length > 0 || pattern === undefined ? prefix : literalPrefix(pattern);
     const readTypes: TypeReader = (keys) =>
       readSummaries(reservation, keys, (key, memory) => readKeyInfo(node, key, memory));
     const page: PageBuilder = { keys: [], branches: new Map() };
@@ -107,9 +107,9 @@ export function keyTreeRoute(node: NodeApi): Route {
     const more =
       isTopLevel && next !== undefined ? addTopLevelBranches(page, await node.branches(), mayRead) : {};
     return json({
-      keys: page.keys.map(keyFieldsOf),
+      keys: page.keys.map(toKeyFields),
       branches: Array.from(page.branches.values(), ({ branch, seen, estimate }) => ({
-        ...keyFieldsOf(branch),
+        ...toKeyFields(branch),
         seen,
         about: estimate ?? (share > 0 ? Math.round(seen / share) : seen),
       })),
@@ -136,10 +136,10 @@ function addTopLevelBranches(
   for (const { name: branch, keys } of all
     .toSorted((left, right) => right.keys - left.keys)
     .slice(0, branchesMax)) {
-    const seen = page.branches.get(keyNameOf(branch))?.seen ?? 0;
+    const seen = page.branches.get(toPropertyName(branch))?.seen ?? 0;
     // If the index's list is incomplete, its count may cover only part of a branch. The sample is then the better estimate.
     if (isComplete || seen === 0)
-      page.branches.set(keyNameOf(branch), { branch, seen, estimate: Math.max(keys, seen) });
+      page.branches.set(toPropertyName(branch), { branch, seen, estimate: Math.max(keys, seen) });
   }
   return { more_branches: !isComplete || all.length > branchesMax };
 }
@@ -166,7 +166,7 @@ async function addKeys(
       continue;
     }
     const branch = key.subarray(0, end);
-    const name = keyNameOf(branch);
+    const name = toPropertyName(branch);
     const entry = branches.get(name) ?? { branch, seen: 0 };
     entry.seen++;
     branches.set(name, entry);

@@ -14,10 +14,10 @@ import { badRequest, StoreError } from '../../../core/errors.ts';
 import { clientLimits } from '../../client-limits.ts';
 import { scanReadable } from '../../access/scan-readable.ts';
 import { readsAsDeleted } from '../../../core/record/record.ts';
-import { textOfToken } from '../../../core/ring/token.ts';
+import { formatToken } from '../../../core/ring/token.ts';
 import type { NodeApi } from '../../../replica/node-api.ts';
 import type { KeyEntry, ScanPosition } from '../../../replica/requests/api/request-outcomes.ts';
-import { keyFieldsOf } from '../../values/json-key.ts';
+import { toKeyFields } from '../../values/json-key.ts';
 import { percentDecode } from '../kv/key-path.ts';
 import { json, route, type Route } from '../route.ts';
 
@@ -41,7 +41,7 @@ export function keysRoute(node: NodeApi): Route {
         : await node.scan({ from, limit, prefix, splitsGroups: true });
     if (page.kind !== 'page') throw new StoreError(page.code, page.message);
     return json({
-      keys: page.entries.filter(isVisible).map(({ key }) => keyFieldsOf(key)),
+      keys: page.entries.filter(isVisible).map(({ key }) => toKeyFields(key)),
       cursor: page.next === undefined ? null : formatCursor(page.next),
       // `partial` warns that the user's permissions may hide some keys. Otherwise a tool that copies keys would assume that it had seen
       // them all.
@@ -52,7 +52,7 @@ export function keysRoute(node: NodeApi): Route {
 
 export function formatCursor(position: ScanPosition): string {
   const { afterKey } = position;
-  return textOfToken(position) + (afterKey === undefined ? '' : `.${Buffer.from(afterKey).toString('hex')}`);
+  return formatToken(position) + (afterKey === undefined ? '' : `.${Buffer.from(afterKey).toString('hex')}`);
 }
 
 /** Parses a cursor into a scan position; undefined if the cursor is invalid. */

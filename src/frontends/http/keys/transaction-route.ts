@@ -10,7 +10,7 @@ import * as z from 'zod';
 
 import { badRequest, StoreError } from '../../../core/errors.ts';
 import { wallMsMax } from '../../../core/clock/hybrid-logical-clock.ts';
-import { keyBytes, keyText } from '../../../core/record/key-bytes.ts';
+import { keyBytes, keyToString } from '../../../core/record/key-bytes.ts';
 import { ttlStartMs, type TimeBounds } from '../../../core/clock/time-bounds.ts';
 import type { NodeApi } from '../../../replica/node-api.ts';
 import type { Mutation, CurrentValue, KeyMutation } from '../../../replica/requests/api/update-request.ts';
@@ -24,7 +24,7 @@ import { toErrorReply } from '../connection/error-reply.ts';
 import { findRemoteHome } from '../../forwarding/forwarded-message.ts';
 import { forwardToHome } from '../kv/home-exchange.ts';
 import type { KeyExchange } from '../kv/key-exchange.ts';
-import { decodeBase64, keyOfFields } from '../../values/json-key.ts';
+import { decodeBase64, parseKeyFields } from '../../values/json-key.ts';
 import { checkWriteHeaders, versionHeaders } from '../kv/key-headers.ts';
 import { validateExpiry } from '../kv/request-options.ts';
 import { findWorkerForKeys, sendToWorker } from '../kv/worker-exchange.ts';
@@ -131,7 +131,7 @@ function parseUpdates(
 ): readonly KeyUpdate[] {
   checkWriteHeaders(reply.requestHeaders);
   const updates = changes.map((fields, index) => parseUpdate(fields, `changes.${index}.`, node.wallNow()));
-  const names = new Set(updates.map(({ key }) => keyText(keyBytes(key))));
+  const names = new Set(updates.map(({ key }) => keyToString(keyBytes(key))));
   if (names.size < updates.length) throw badRequest('a key appears twice in the transaction');
   return updates;
 }
@@ -184,7 +184,7 @@ function parseUpdate(fields: ChangeFields, fieldPrefix: string, nowMs: number): 
   if (ifMatch !== undefined && dots === undefined)
     throw badRequest(`${fieldPrefix}if_match must be an ETag returned for this key`);
   return {
-    key: keyOfFields(fields, fieldPrefix),
+    key: parseKeyFields(fields, fieldPrefix),
     mutation: parseChange(fields, fieldPrefix, nowMs),
     ttlMs: fields.ttl,
     hasCondition: mustBeAbsent || dots !== undefined,

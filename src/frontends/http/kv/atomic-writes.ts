@@ -18,7 +18,7 @@ import { quorumFailureDetails } from '../connection/error-reply.ts';
 import type { KeyExchange } from './key-exchange.ts';
 import { versionHeaders, type ReplicaCounts } from './key-headers.ts';
 import type { KeyRequestOptions } from './request-options.ts';
-import { fits64Bits, integerIn, type WholeNumber } from '../../values/int64.ts';
+import { fits64Bits, tryParseInt64, type Int64 } from '../../values/int64.ts';
 
 /** A request's condition on the current value. */
 interface Precondition {
@@ -33,7 +33,7 @@ export type AtomicWrite = Partial<Precondition> & {
 } & (
     | { readonly kind: 'put' | 'delete' }
     /** An increment. It is refused if the result would be below `least`. The request's expiry applies only if the key is new. */
-    | { readonly kind: 'add'; readonly by: WholeNumber; readonly least: WholeNumber | undefined }
+    | { readonly kind: 'add'; readonly by: Int64; readonly least: Int64 | undefined }
   );
 
 interface WriteResult {
@@ -141,7 +141,7 @@ export async function writeAtomically(
   if (write.kind !== 'add')
     return reply.send(204, ['ETag', formatEntityTag(reportedVersion(attempt, stored, write))]);
   const version = stored === undefined ? [] : ['ETag', formatEntityTag(stored.dot)];
-  sendNumber(reply, String((stored && integerIn(stored.value)) ?? 0), version);
+  sendNumber(reply, String((stored && tryParseInt64(stored.value)) ?? 0), version);
 }
 
 function decideWrite(
@@ -173,8 +173,8 @@ function decideWrite(
 }
 
 /** Adds `by` to the stored integer; a missing key counts as 0. Throws `NOT_A_NUMBER` or `LIMIT_EXCEEDED`. */
-function computeSum(current: CurrentValue | undefined, by: WholeNumber): string {
-  const number = current === undefined ? 0 : integerIn(current.value);
+function computeSum(current: CurrentValue | undefined, by: Int64): string {
+  const number = current === undefined ? 0 : tryParseInt64(current.value);
   if (number === undefined) {
     throw new StoreError('NOT_A_NUMBER', 'cannot add to the value: it is not a 64-bit integer');
   }

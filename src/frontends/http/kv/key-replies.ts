@@ -4,7 +4,7 @@ import type { OutgoingHttpHeader } from 'node:http';
 import type { Dot } from '../../../core/record/dot.ts';
 import type { Version } from '../../../core/record/record.ts';
 import type { ReadOutcome, WriteOutcome } from '../../../replica/requests/api/request-outcomes.ts';
-import { shownFormOf, shownValueOf, type ReadValue } from '../../values/json-value.ts';
+import { chooseRepresentation, toResponseValue, type ReadValue } from '../../values/json-value.ts';
 import { formatEntityTag, matchesVersion } from './entity-tag.ts';
 import { toErrorReply, refuseNotApplied, quorumFailureDetails } from '../connection/error-reply.ts';
 import type { BodyBudget, IncomingBody, KeyExchange } from './key-exchange.ts';
@@ -40,8 +40,8 @@ export function sendValue(
 ): void {
   const { accept, 'if-none-match': ifNoneMatch } = reply.requestHeaders;
   const isNotModified = ifNoneMatch !== undefined && matchesTags(ifNoneMatch);
-  const rendered = isNotModified ? undefined : shownValueOf(version, accept);
-  const { isCollection, isJson } = rendered ?? shownFormOf(version.contentType, accept);
+  const rendered = isNotModified ? undefined : toResponseValue(version, accept);
+  const { isCollection, isJson } = rendered ?? chooseRepresentation(version.contentType, accept);
   const tag = formatEntityTag(version.dot);
   // The JSON form gets a weak ETag, because a strong ETag would imply that the body equals the stored bytes.
   headers.push('ETag', isJson ? `W/${tag}` : tag, ...noCacheHeaders);

@@ -24,7 +24,7 @@ import { clientLimits } from '../../client-limits.ts';
 import { runMeteredRead, ReadMeter } from '../../memory/metered-read.ts';
 import { isExpiringHash } from '../../values/collection-codec.ts';
 import { checkFieldExpiry } from '../../values/field-expiry.ts';
-import { withWholeValue, type ShownRead } from '../../values/load-full-value.ts';
+import { loadFullValue, type FullRead } from '../../values/load-full-value.ts';
 import type { Span, Tracing } from '../../../ports/tracing.ts';
 import type { NodeApi } from '../../../replica/node-api.ts';
 import type {
@@ -364,12 +364,12 @@ async function sendFullValue(
   first: ReadOutcome | undefined,
 ): Promise<void> {
   const { accept, 'if-none-match': ifNoneMatch } = reply.requestHeaders;
-  const attempt = async (meter: ReadMeter): Promise<ShownRead> => {
+  const attempt = async (meter: ReadMeter): Promise<FullRead> => {
     const outcome = first ?? (await read(store, request, meter));
     first = undefined;
     if (outcome.kind === 'found' && ifNoneMatch !== undefined && matchesEntityTags(outcome, ifNoneMatch))
       return outcome;
-    return await withWholeValue(store.node, outcome, { accept, nowMs: store.node.wallNow(), meter });
+    return await loadFullValue(store.node, outcome, { accept, nowMs: store.node.wallNow(), meter });
   };
   sendRead(reply, await runMeteredRead(reply.reservation, attempt, request.timeoutMs));
 }
@@ -381,7 +381,7 @@ function isSmallRawValue(version: Version): boolean {
   );
 }
 
-function sendRead(reply: KeyExchange, outcome: ShownRead): void {
+function sendRead(reply: KeyExchange, outcome: FullRead): void {
   if (outcome.kind === 'unavailable') return sendNoValue(reply, outcome);
   if (outcome.kind === 'missing') return sendNoValue(reply, outcome, outcome.fingerprint?.dot);
   const { record } = outcome;

@@ -4,7 +4,7 @@
  */
 
 import type { IncomingHttpHeaders } from 'node:http';
-import type { VersionDigest } from '../../../core/record/record.ts';
+import type { VersionFingerprint } from '../../../core/record/record.ts';
 import type { NodeApi } from '../../../replica/node-api.ts';
 import type { KeyRequest } from '../../../replica/requests/api/client-request.ts';
 import { clientLimits } from '../../client-limits.ts';
@@ -28,7 +28,7 @@ export interface PollResult<Outcome> {
   /**
    * The version that was read. The watch reports changes after this version. If the field is absent, the watch starts with an extra read.
    */
-  readonly version?: VersionDigest | undefined;
+  readonly version?: VersionFingerprint | undefined;
   /** When the value expires; 0 for never. Expiry writes no new version, so only a timer can detect it. */
   readonly expiresAtMs?: number | undefined;
 }

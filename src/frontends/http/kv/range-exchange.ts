@@ -11,7 +11,7 @@
  */
 
 import type { IncomingHttpHeaders } from 'node:http';
-import { compareWritten, writtenTime } from '../../../core/record/former-dot.ts';
+import { compareWriteTimes, originalWriteTime } from '../../../core/record/imported-dot.ts';
 import { badRequest } from '../../../core/errors.ts';
 import { formatDot, type Dot } from '../../../core/record/dot.ts';
 import type { PutRequest, ReadOutcome } from '../../../replica/requests/api/request-outcomes.ts';
@@ -22,18 +22,18 @@ import type { ReadMeter } from '../../memory/metered-read.ts';
 import { nextSlice } from '../../operations/time-slices.ts';
 import { decodeCollection, type Collection } from '../../values/collection-codec.ts';
 import {
-  expiryWithPart,
-  partBytesMax,
-  partFrom,
-  withPart,
-  type CollectionPart,
+  expiryAfterChunk,
+  chunkBytesMax,
+  readChunk,
+  appendChunk,
+  type CollectionChunk,
 } from '../../values/collection-chunks.ts';
-import { longValueOf, storedOf, valueIn } from '../../values/redis-value.ts';
+import { openLargeValue, toStored, openValue } from '../../values/redis-value.ts';
 import { runAtomicUpdate, sendConflict, singleKeyOperation } from './atomic-writes.ts';
 import { parseEntityTags, formatEntityTag } from './entity-tag.ts';
 import type { KeyExchange } from './key-exchange.ts';
 import { replicaHeaders, versionHeaders } from './key-headers.ts';
-import { outOfReach } from '../../values/load-full-value.ts';
+import { pagesUnavailableError } from '../../values/load-full-value.ts';
 
 type FoundRead = Extract<ReadOutcome, { readonly kind: 'found' }>;
 
@@ -93,18 +93,18 @@ export class RangeExchange {
   ): Promise<void> {
     const { dot, contentType, expiresAtMs } = found.version;
     const pages = this.#store.node.pagesOf(found);
-    meter.require(partBytesMax);
+    meter.require(chunkBytesMax);
     await nextSlice();
     const read = await withPages(pages && meter.meterPages(pages), () => {
-      const value = longValueOf({ trees: pages?.trees ?? [], contentType });
+      const value = openLargeValue({ trees: pages?.trees ?? [], contentType });
       const size = value.kind === 'string' ? 0 : value.size;
-      return { part: value.kind === 'string' || first >= size ? undefined : partFrom(value, first), size };
+      return { part: value.kind === 'string' || first >= size ? undefined : readChunk(value, first), size };
     });
     const tag = formatEntityTag(dot);
     const cacheKey = toCacheKey(key, dot);
     if (read === undefined) {
       this.#cachedVersions.delete(cacheKey);
-      throw outOfReach();
+      throw pagesUnavailableError();
     }
     const { part, size } = read.result;
     if (part === undefined) {
@@ -160,18 +160,18 @@ export class RangeExchange {
   ): Decision<AppendResult> {
     const refused = { mutation: { kind: 'keep' }, result: 'mismatch' } as const;
     if (current === undefined) return refused;
-    const [{ dot }, expiresAtMs] = [current, expiryWithPart(current.expiresAtMs, part)];
-    const value = valueIn(current);
+    const [{ dot }, expiresAtMs] = [current, expiryAfterChunk(current.expiresAtMs, part)];
+    const value = openValue(current);
     if (value.kind !== part.kind) return refused;
     const isSameOrigin =
       originalVersion === undefined ||
-      (current.isImportedFrom?.(originalVersion) ?? compareWritten(dot, originalVersion) === 0);
+      (current.isImportedFrom?.(originalVersion) ?? compareWriteTimes(dot, originalVersion) === 0);
     const { size } = value;
     if (!isSameOrigin || size < itemRange.start) return refused;
     if (size >= itemRange.end) return { ...refused, result: 'duplicate' };
     if (size > itemRange.start) return refused;
-    const stored = storedOf(withPart(value, part), this.#store.node.treeThresholdBytes);
-    const written = originalVersion && writtenTime(originalVersion);
+    const stored = toStored(appendChunk(value, part), this.#store.node.treeThresholdBytes);
+    const written = originalVersion && originalWriteTime(originalVersion);
     const mutation: Mutation =
       'value' in stored
         ? { kind: 'put', ...stored, expiresAtMs, written }
@@ -180,7 +180,7 @@ export class RangeExchange {
   }
 }
 
-function formatContentRange({ start, end }: CollectionPart, size: number): string {
+function formatContentRange({ start, end }: CollectionChunk, size: number): string {
   return `items ${start}-${end - 1}/${size}`;
 }
 

@@ -14,7 +14,7 @@ import type { NodeConfig } from '../../../core/config.ts';
 import { badRequest, StoreError } from '../../../core/errors.ts';
 import { wallMsMax } from '../../../core/clock/hybrid-logical-clock.ts';
 import { clientLimits } from '../../client-limits.ts';
-import { integerIn, type WholeNumber } from '../../values/int64.ts';
+import { tryParseInt64, type Int64 } from '../../values/int64.ts';
 
 export interface KeyRequestOptions {
   readonly r?: number;
@@ -28,9 +28,9 @@ export interface KeyRequestOptions {
    */
   readonly ttlMs?: number;
   /** The number that a POST adds to the value. */
-  readonly add?: WholeNumber;
+  readonly add?: Int64;
   /** The minimum allowed result of the addition. */
-  readonly least?: WholeNumber;
+  readonly least?: Int64;
 }
 
 /** A parameter whose value is a number. */
@@ -148,8 +148,8 @@ function parseMode(text: string): NodeConfig['quorumMode'] {
   );
 }
 
-function parseWholeNumber(name: string, text: string): WholeNumber {
-  const value = integerIn(Buffer.from(text));
+function parseWholeNumber(name: string, text: string): Int64 {
+  const value = tryParseInt64(Buffer.from(text));
   if (value !== undefined) return value;
   throw badRequest(
     `query parameter "${name}" is ${JSON.stringify(text.slice(0, 64))}; ` +

@@ -18,10 +18,10 @@ import type { KeyRequest } from '../../../replica/requests/api/client-request.ts
 import type { SiblingsOutcome } from '../../../replica/siblings/siblings-api.ts';
 import type { NodeAccess } from '../../operations/execute-operation.ts';
 import { runMeteredRead, type ReadMeter } from '../../memory/metered-read.ts';
-import { shownValueOf } from '../../values/json-value.ts';
+import { toResponseValue } from '../../values/json-value.ts';
 import { formatEntityTag, matchesVersion } from './entity-tag.ts';
 import { toErrorReply, acceptQuality } from '../connection/error-reply.ts';
-import { encodeBase64, utf8TextOf } from '../../values/json-key.ts';
+import { encodeBase64, tryDecodeUtf8 } from '../../values/json-key.ts';
 import type { BodyBudget, KeyExchange } from './key-exchange.ts';
 import { checkWriteHeaders, parseContentType, replicaHeaders } from './key-headers.ts';
 import { tryParseKeyPath, type RequestTarget } from './key-path.ts';
@@ -215,8 +215,8 @@ function sendSiblings(reply: KeyExchange, { siblings }: FoundSiblings, headers: 
 
 function encodeJson(siblings: readonly Sibling[]): string {
   const items = siblings.map((sibling) => {
-    const { value, contentType, isJson } = shownValueOf(sibling);
-    const text = utf8TextOf(value);
+    const { value, contentType, isJson } = toResponseValue(sibling);
+    const text = tryDecodeUtf8(value);
     const storedType = storedTypeHeader(sibling.contentType, isJson);
     return {
       ...(text === undefined ? { value_base64: encodeBase64(value) } : { value: text }),
@@ -233,7 +233,7 @@ function encodeJson(siblings: readonly Sibling[]): string {
 /** Encodes the siblings as a `multipart/mixed` body (RFC 2046, §5.1). */
 function encodeMultipart(siblings: readonly Sibling[], boundary: string): Buffer {
   const parts = siblings.flatMap((sibling) => {
-    const { value, contentType } = shownValueOf(sibling);
+    const { value, contentType } = toResponseValue(sibling);
     const head = [
       `--${boundary}`,
       `Content-Type: ${contentType === '' ? defaultContentType : contentType}`,

@@ -3,7 +3,7 @@
  * counts as a version.
  *
  * The key is read first. Then the value is written with a timestamp a few seconds in the past, so that it loses to any write that arrives
- * after the read. The new version id also encodes the value's original timestamp (core/record/former-dot.ts). So if two imports write the
+ * after the read. The new version id also encodes the value's original timestamp (core/record/imported-dot.ts). So if two imports write the
  * same key, the value with the later original timestamp wins, whichever import runs first.
  *
  * A conditional write through consensus would slow down later writes to the key. This method does not.
@@ -12,7 +12,7 @@
 import type { IncomingHttpHeaders } from 'node:http';
 import { equalBytes } from '../../../core/bytes/bytes.ts';
 import { compareDots, type Dot } from '../../../core/record/dot.ts';
-import { compareWritten } from '../../../core/record/former-dot.ts';
+import { compareWriteTimes } from '../../../core/record/imported-dot.ts';
 import { badRequest } from '../../../core/errors.ts';
 import type { StoredRecord } from '../../../core/record/record.ts';
 import type { KeyValueApi } from '../../../replica/node-api.ts';
@@ -62,7 +62,7 @@ export async function writeUnlessNewer(
     const isMerged = read.record && node.isAlreadyMerged?.(read.record);
     const order =
       isMerged === undefined
-        ? compareWritten(originalDotOf(read) ?? dot, originalVersion)
+        ? compareWriteTimes(originalDotOf(read) ?? dot, originalVersion)
         : isMerged
           ? 1
           : -1;

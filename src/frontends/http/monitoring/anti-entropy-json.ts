@@ -3,10 +3,10 @@
  * rest show the sync state of each peer replica (`peers`), and whether this node may have lost acknowledged writes (`evidence`).
  */
 
-import { textOfToken } from '../../../core/ring/token.ts';
+import { formatToken } from '../../../core/ring/token.ts';
 import type { AntiEntropyStatus, PeerSyncStatus } from '../../../replica/repair/anti-entropy-status.ts';
 import type { User } from '../../access/users.ts';
-import { keyFieldsOf } from '../../values/json-key.ts';
+import { toKeyFields } from '../../values/json-key.ts';
 
 const unreadableListedMax = 100;
 
@@ -50,8 +50,8 @@ export function antiEntropyJson(status: AntiEntropyStatus, user?: User): Record<
     unreadable: {
       count: unreadable.length,
       keys: visible.slice(0, unreadableListedMax).map(({ key, token, partition, wallMs, reason }) => ({
-        ...(key === undefined ? {} : keyFieldsOf(key)),
-        token: textOfToken(token),
+        ...(key === undefined ? {} : toKeyFields(key)),
+        token: formatToken(token),
         partition,
         ts: wallMs,
         reason,

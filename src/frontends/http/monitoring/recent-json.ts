@@ -10,7 +10,7 @@ import {
   type RecordedRequest,
 } from '../../recent/recent-requests.ts';
 import type { RequestHistory } from '../../recent/request-history.ts';
-import { encodeBase64, keyFieldsOf, utf8TextOf } from '../../values/json-key.ts';
+import { encodeBase64, toKeyFields, tryDecodeUtf8 } from '../../values/json-key.ts';
 import type { RequestsPage } from '../console/console-schemas.ts';
 
 const listedMax = 200;
@@ -56,7 +56,7 @@ function requestJson(
     client,
     address,
     request: getVisibleArgs(request, viewer).map(formatArg).join(' '),
-    ...(keys[0] === undefined ? {} : keyFieldsOf(redactTokens(keys[0]))),
+    ...(keys[0] === undefined ? {} : toKeyFields(redactTokens(keys[0]))),
     code,
     ...(acknowledged === undefined ? { result: outcome } : { result: outcome, acknowledged, required }),
     outcome: formatOutcome(failure),
@@ -80,7 +80,7 @@ function formatOutcome(failure: Failure | undefined): string {
 
 /** Formats an argument as a user would type it. */
 function formatArg(arg: Uint8Array): string {
-  const text = utf8TextOf(arg) ?? `base64:${encodeBase64(arg)}`;
+  const text = tryDecodeUtf8(arg) ?? `base64:${encodeBase64(arg)}`;
   return text === '' || /[\s"]/.test(text) ? JSON.stringify(text) : text;
 }
 

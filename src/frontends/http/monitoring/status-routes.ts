@@ -15,13 +15,13 @@ import { scrubJson } from '../admin/maintenance-routes.ts';
 import type { User } from '../../access/users.ts';
 import { antiEntropyJson } from './anti-entropy-json.ts';
 import { prefersJson } from '../connection/error-reply.ts';
-import { decodeBase64, keyFieldsOf, checkKeyLength } from '../../values/json-key.ts';
+import { decodeBase64, toKeyFields, checkKeyLength } from '../../values/json-key.ts';
 import { percentDecode } from '../kv/key-path.ts';
 import type { ProcessStats } from './metric-table.ts';
 import { metricsContentType, renderMetrics } from './metrics-text.ts';
 import { ringRoute } from '../admin/ring-route.ts';
 import { json, route, type RouteResponse, type Route } from '../route.ts';
-import { shapeOf } from '../../values/collection-summary.ts';
+import { summarizeCollection } from '../../values/collection-summary.ts';
 import { whyJson } from './why-json.ts';
 
 /** The paths of this node's data files, for `/debug/persist` and `/debug/hints`. */
@@ -99,7 +99,7 @@ export function statusRoutes(options: StatusOptions): readonly Route[] {
       if (key === undefined) throw new StoreError('MISSING_KEY', 'missing key; use /debug/why?key=…');
       const group = node.groupOf(key);
       const [trace, read] = await Promise.all([node.operator.traceKey(group ?? key), node.get({ key })]);
-      const shape = read.kind === 'found' ? shapeOf(read.version, node.pagesOf(read)) : undefined;
+      const shape = read.kind === 'found' ? summarizeCollection(read.version, node.pagesOf(read)) : undefined;
       return json(whyJson(key, trace, { group, shape }));
     }),
     route('GET /debug/ring', 'monitor', ({ query }) => json(ringJson(node, parseKeyQuery(query)))),
@@ -210,7 +210,7 @@ export function floorJson(status: FloorStatus, user?: User): Record<string, unkn
       reason,
     })),
     blocking_keys: status.blockingKeys.map(({ key, kind, peer, code, blockedMs }) => ({
-      ...(user?.mayRead(key) === false ? {} : keyFieldsOf(key)),
+      ...(user?.mayRead(key) === false ? {} : toKeyFields(key)),
       kind,
       peer,
       code,
@@ -231,7 +231,7 @@ function ringJson(node: NodeApi, key: Uint8Array | undefined): Record<string, un
     removed: node.members.record.removed?.map(({ id }) => id) ?? [],
     partitions_per_node: Object.fromEntries(partitionsPerNode.map((row) => [row.id, row.partitions])),
     first_owners: firstOwners,
-    ...(key === undefined ? {} : { key: { ...keyFieldsOf(key), ...node.placementOf(key) } }),
+    ...(key === undefined ? {} : { key: { ...toKeyFields(key), ...node.placementOf(key) } }),
   };
 }
 

@@ -3,24 +3,24 @@
 import type { KeyTrace, TracedNode } from '../../../replica/operator/key-trace.ts';
 import type { TracedCopy } from '../../../protocol/key-trace-messages.ts';
 import { compareVersions } from '../../../core/record/merge.ts';
-import { readsAsDeleted, type VersionDigest } from '../../../core/record/record.ts';
-import { textOfToken } from '../../../core/ring/token.ts';
-import type { ValueShape } from '../../values/collection-summary.ts';
+import { readsAsDeleted, type VersionFingerprint } from '../../../core/record/record.ts';
+import { formatToken } from '../../../core/ring/token.ts';
+import type { CollectionSummary } from '../../values/collection-summary.ts';
 import { versionMetadataJson } from '../admin/inspection-json.ts';
-import { keyFieldsOf, keyNameOf } from '../../values/json-key.ts';
+import { toKeyFields, toPropertyName } from '../../values/json-key.ts';
 import { describeArrival, summarizeWhy, type WhyFields } from './why-summary.ts';
 
 /** Builds the response. The keys of a key group share one record, so if `key` is in a group, the trace describes that shared record. */
 export function whyJson(
   key: Uint8Array,
   trace: KeyTrace,
-  { group, shape }: { readonly group: Uint8Array | undefined; readonly shape: ValueShape | undefined },
+  { group, shape }: { readonly group: Uint8Array | undefined; readonly shape: CollectionSummary | undefined },
 ): Record<string, unknown> {
   const { token, partition, nodes, newest, isInSync, wallMs } = trace;
   const page = {
-    ...keyFieldsOf(key),
-    group: group === undefined ? null : keyNameOf(group),
-    token: textOfToken(token),
+    ...toKeyFields(key),
+    group: group === undefined ? null : toPropertyName(group),
+    token: formatToken(token),
     partition,
     level: isInSync,
     newest: newest === undefined ? null : versionJson(newest, wallMs),
@@ -41,12 +41,12 @@ export function whyJson(
 
 /** The newest version and the current time, used to mark each copy as stale or expired. */
 interface CopyContext {
-  readonly newest: VersionDigest | undefined;
+  readonly newest: VersionFingerprint | undefined;
   readonly nowWallMs: number;
 }
 
 /** Formats a version as JSON. Adds the `expired` field if the version has an expiry time. */
-function versionJson(digest: VersionDigest, nowWallMs: number): Record<string, unknown> {
+function versionJson(digest: VersionFingerprint, nowWallMs: number): Record<string, unknown> {
   const { expiresAtMs, tombstone } = digest;
   const expiry = expiresAtMs === 0 || tombstone ? {} : { expired: readsAsDeleted(digest, nowWallMs) };
   return { ...versionMetadataJson(digest), ...expiry };
@@ -60,7 +60,7 @@ function nodeJson({ id, role, state, message, reply }: TracedNode, context: Copy
     role,
     state,
     message,
-    witness: reply?.vouches ?? null,
+    witness: reply?.isAuthoritative ?? null,
     failure: reply?.failure ?? null,
     copy: reply?.copy === undefined ? null : copyJson(id, reply.copy, context),
   };
@@ -68,7 +68,7 @@ function nodeJson({ id, role, state, message, reply }: TracedNode, context: Copy
 
 function copyJson(
   nodeId: string,
-  { digest, valueBytes, arrival, siblings = [] }: Partial<TracedCopy> & Omit<TracedCopy, 'siblings'>,
+  { fingerprint, valueBytes, arrival, siblings = [] }: Partial<TracedCopy> & Omit<TracedCopy, 'siblings'>,
   { newest, nowWallMs }: CopyContext,
 ): Record<string, unknown> & { readonly newest: boolean } {
   // Null if the copy was already on disk at startup, or if the node's recent history no longer records how it arrived.
@@ -81,9 +81,9 @@ function copyJson(
           ago_ms: Math.max(0, Math.round(nowWallMs - arrival.atWallMs)),
         };
   return {
-    ...versionJson(digest, nowWallMs),
+    ...versionJson(fingerprint, nowWallMs),
     bytes: valueBytes,
-    newest: newest !== undefined && compareVersions(digest, newest) === 0,
+    newest: newest !== undefined && compareVersions(fingerprint, newest) === 0,
     arrived,
     came: describeArrival(nodeId, { arrived }),
     ...(siblings.length === 0

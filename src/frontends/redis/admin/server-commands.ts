@@ -34,7 +34,7 @@ import {
   type Reply,
 } from '../protocol/reply.ts';
 import type { ServerStats, Session } from '../session.ts';
-import { integerIn } from '../../values/int64.ts';
+import { tryParseInt64 } from '../../values/int64.ts';
 import { createDispatcher, defineSubcommands } from '../command/subcommands.ts';
 
 const configSyntax = 'GET parameter [parameter ...] | SET parameter value [parameter value ...] | RESETSTAT';
@@ -246,7 +246,7 @@ function configSet(session: Session, args: Args): Reply | Promise<Reply> {
         `ERR CONFIG SET can't change '${formatForError(args[index], 128)}'; ${nodesFileHint}`,
         'latin1',
       );
-    const value = Number(integerIn(args[index + 1]) ?? NaN);
+    const value = Number(tryParseInt64(args[index + 1]) ?? NaN);
     const min = name === 'slowlog-max-len' ? 0 : -1;
     const reason = changes.has(name)
       ? 'duplicate parameter'

@@ -4,14 +4,14 @@
  */
 
 import { getVisibleArgs } from '../../recent/recent-requests.ts';
-import { integerIn } from '../../values/int64.ts';
+import { tryParseInt64 } from '../../values/int64.ts';
 import { arrayReply, CommandError, integerReply, okReply, textReply, type Reply } from '../protocol/reply.ts';
 import type { Session } from '../session.ts';
 import type { Subcommands } from '../command/subcommands.ts';
 
 export const slowLog: Subcommands<Session, Reply> = {
   get: (session, args) => {
-    const count = args[2] === undefined ? 10 : integerIn(args[2]);
+    const count = args[2] === undefined ? 10 : tryParseInt64(args[2]);
     if (count === undefined || count < -1)
       throw new CommandError('ERR count should be greater than or equal to -1');
     return latestEntriesReply(session, Number(count));

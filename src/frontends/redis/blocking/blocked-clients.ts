@@ -11,7 +11,7 @@
  */
 
 import { formatDot } from '../../../core/record/dot.ts';
-import type { VersionDigest } from '../../../core/record/record.ts';
+import type { VersionFingerprint } from '../../../core/record/record.ts';
 import type { Span } from '../../../ports/tracing.ts';
 import { clientLimits } from '../../client-limits.ts';
 import { toStoredKey } from '../databases/database.ts';
@@ -193,7 +193,7 @@ class WaiterQueue {
     const server = this.#server;
     for (const waiter of this.#arrived) this.#firstCheck.add(waiter);
     this.#arrived.clear();
-    let newest: VersionDigest | undefined;
+    let newest: VersionFingerprint | undefined;
     let candidates = this.#firstCheck;
     const result = await runOperation(server, [], {
       mode: 'dry run',

@@ -69,7 +69,7 @@ export function estimateSampleBytes(cell: KeyCell, collection: AnyCollection, co
 }
 
 function estimateContentBytes(collection: AnyCollection): number {
-  const [tree] = collection.isLong ? collection.trees : [];
+  const [tree] = collection.isLarge ? collection.trees : [];
   if (tree === undefined) return 0;
   // The tree of a hash also holds its expired fields.
   return (
@@ -81,7 +81,7 @@ function estimateContentBytes(collection: AnyCollection): number {
 /** Reserves the heap for holding every element of these collections at once, as sorting or set algebra does. May abort the operation. */
 export function reserveElements(cell: KeyCell, collections: readonly AnyCollection[]): void {
   const estimateHeapBytes = (collection: AnyCollection): number =>
-    collection.isLong ? collection.size * elementHeapBytes + estimateContentBytes(collection) : 0;
+    collection.isLarge ? collection.size * elementHeapBytes + estimateContentBytes(collection) : 0;
   cell.operation.meter?.reserveScratch(
     collections.reduce((sum, collection) => sum + estimateHeapBytes(collection), 0),
   );

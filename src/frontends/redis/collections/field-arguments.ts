@@ -1,7 +1,7 @@
 /** Parses `FIELDS numfields field [field ...]` and the options around it, with the same errors as Redis. */
 
 import type { BinaryText } from '../../values/text-codec.ts';
-import { integerIn } from '../../values/int64.ts';
+import { tryParseInt64 } from '../../values/int64.ts';
 import { isExpiryOption, toKeyword, formatForError, type Args } from '../command/command-args.ts';
 import { CommandError } from '../protocol/reply.ts';
 import { argToText } from './elements.ts';
@@ -36,7 +36,7 @@ export function parseFieldArguments(
     const option = toKeyword(args[index]);
     const choice = choices.find((names) => names.includes(option));
     if (option === 'fields' && fieldArgs === undefined) {
-      const count = Number(integerIn(args[++index]) ?? 0);
+      const count = Number(tryParseInt64(args[++index]) ?? 0);
       if (count < 1 && isExpire) throw new CommandError('ERR Parameter `numFields` should be greater than 0');
       if (count < 1) throw new CommandError('ERR Number of fields must be a positive integer');
       fieldArgs = args.slice(index + 1, (index += count * step) + 1);

@@ -5,7 +5,7 @@ import { CommandKeys, valueOfReply, wordsOf } from '../../../../test/support/red
 import { ask, startRedisHarness } from '../../../../test/support/redis/test-harness.ts';
 import { decodeCollection } from '../../values/collection-codec.ts';
 import { commands } from '../command/command-table.ts';
-import { dumpOf, valueOfDump } from '../keys/dump-codec.ts';
+import { encodeDump, decodeDump } from '../keys/dump-codec.ts';
 
 const names = Array.from({ length: 60 }, (_, number) => `f${number}`);
 const action = fc.record({
@@ -153,8 +153,8 @@ const dumps = {
 
 test('dumps of Redis and Valkey keep the expiries of their fields, and so does a dump of this store', () => {
   for (const [server, hex] of Object.entries(dumps)) {
-    const restored = valueOfDump(Buffer.from(hex, 'hex'), Infinity);
-    for (const hash of [restored, valueOfDump(dumpOf(restored), Infinity)]) {
+    const restored = decodeDump(Buffer.from(hex, 'hex'), Infinity);
+    for (const hash of [restored, decodeDump(encodeDump(restored), Infinity)]) {
       assert.ok(hash.kind === 'hash');
       assert.deepEqual(
         hash.expiringElements(0, 9).toSorted(([one], [other]) => one.localeCompare(other)),

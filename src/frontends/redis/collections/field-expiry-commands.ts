@@ -89,7 +89,7 @@ function defineExpiryQuery(
       const hash = prefetchFields(cell, names);
       return toArrayReply(names, (field) => {
         if (!hash.has(field)) return integerReply(resultCodes.missing);
-        const atMs = hash.expiryOf(field);
+        const atMs = hash.getFieldExpiry(field);
         return integerReply(atMs === 0 ? resultCodes.noExpiry : toResult(atMs, cell.time));
       });
     },
@@ -108,7 +108,7 @@ function expire(cell: KeyCell, args: Args, option: ExpiryOption): Reply {
   const results = names.map((name) => {
     if (!hash.has(name)) return resultCodes.missing;
     // A field without an expiry is treated as having an infinite TTL.
-    const current = hash.expiryOf(name) || Infinity;
+    const current = hash.getFieldExpiry(name) || Infinity;
     const isMet = {
       nx: current === Infinity,
       xx: current !== Infinity,
@@ -129,7 +129,7 @@ function persist(cell: KeyCell, args: Args): Reply {
   const hash = prefetchFields(cell, names);
   const results = names.map((name) => {
     if (!hash.has(name)) return resultCodes.missing;
-    if (hash.expiryOf(name) === 0) return resultCodes.noExpiry;
+    if (hash.getFieldExpiry(name) === 0) return resultCodes.noExpiry;
     hash.expireAt(name, 0);
     return resultCodes.set;
   });
@@ -144,7 +144,7 @@ function getAndExpire(cell: KeyCell, args: Args): Reply {
   // Build the reply first: if it is too large, the call fails before anything changes.
   const reply = toArrayReply(names, (name) => elementReply(hash.get(name)));
   if (expiry === undefined) return reply;
-  const changed = names.filter((name) => hash.has(name) && hash.expiryOf(name) !== expiry);
+  const changed = names.filter((name) => hash.has(name) && hash.getFieldExpiry(name) !== expiry);
   for (const name of changed) applyExpiry(hash, name, expiry);
   if (changed.length > 0) putExpiries(cell, hash, expiry);
   return reply;

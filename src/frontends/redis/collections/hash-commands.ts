@@ -12,7 +12,7 @@ import { elementReply, estimateReplyBytes, estimateSampleBytes, lazyReply, argTo
 import { sampleRandom, pickRandom, parseRandomRequest } from './random-elements.ts';
 import { parseElementCursor, emptyScanReply, scanReply } from './scan-elements.ts';
 import { parseFieldArguments } from './field-arguments.ts';
-import { integerIn } from '../../values/int64.ts';
+import { tryParseInt64 } from '../../values/int64.ts';
 
 const fullReadHint = 'The command reads the whole hash. Use HSCAN to read it incrementally';
 
@@ -172,7 +172,7 @@ function getHash(cell: KeyCell): Hash {
 /** Like `getHash`, but also prefetches the named fields. For a large hash, their B+tree pages are fetched in one batch. */
 export function prefetchFields(cell: KeyCell, names: readonly BinaryText[]): Hash {
   const fields = getHash(cell);
-  fields.prepare(names);
+  fields.prefetch(names);
   return fields;
 }
 
@@ -213,7 +213,7 @@ function incrementInteger(cell: KeyCell, args: Args): Reply {
   const fields = getHash(cell);
   const field = argToText(args[2]);
   const current = fields.get(field);
-  const number = current === undefined ? 0 : integerIn(Buffer.from(current, 'latin1'));
+  const number = current === undefined ? 0 : tryParseInt64(Buffer.from(current, 'latin1'));
   if (number === undefined) throw new CommandError('ERR hash value is not an integer');
   const sum = addIntegers(number, increment);
   cell.put(fields.update(field, String(sum)));

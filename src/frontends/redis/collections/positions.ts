@@ -3,7 +3,7 @@
 import type { TreeRange } from '../../values/collections/tree-editor.ts';
 import { CommandError } from '../protocol/reply.ts';
 import { parseInteger, parseInt64 } from '../command/numbers.ts';
-import { integerIn } from '../../values/int64.ts';
+import { tryParseInt64 } from '../../values/int64.ts';
 
 const int64Max = 2n ** 63n - 1n;
 
@@ -12,7 +12,7 @@ export function parseCount(
   arg: Buffer | undefined,
   message = 'value is out of range, must be positive',
 ): number {
-  const count = integerIn(arg);
+  const count = tryParseInt64(arg);
   if (count === undefined || count < 0) throw new CommandError(`ERR ${message}`);
   return Number(count);
 }

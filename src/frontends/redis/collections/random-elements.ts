@@ -1,6 +1,6 @@
 /** Picks random elements of a collection, for `SPOP`, `SRANDMEMBER`, `HRANDFIELD` and `ZRANDMEMBER`. */
 
-import type { Positioned } from '../../values/collections/collection.ts';
+import type { Indexable } from '../../values/collections/collection.ts';
 import { syntaxError, toKeyword, type Args } from '../command/command-args.ts';
 import type { KeyCell } from '../engine/key-cell.ts';
 import { CommandError } from '../protocol/reply.ts';
@@ -27,14 +27,14 @@ export function parseRandomRequest(args: Args, option: 'withvalues' | 'withscore
 }
 
 /** Returns one random element. The collection must not be empty. */
-export function pickRandom<Element>(cell: KeyCell, elements: Positioned<Element>): Element {
+export function pickRandom<Element>(cell: KeyCell, elements: Indexable<Element>): Element {
   return elements.at(Math.floor(cell.random() * elements.length)) as Element;
 }
 
 /** Yields up to `count` distinct random elements. For a negative count, yields exactly `-count` elements, which may repeat. */
 export function* sampleRandom<Element>(
   cell: KeyCell,
-  elements: Positioned<Element>,
+  elements: Indexable<Element>,
   count: number,
 ): Generator<Element, void> {
   if (elements.length === 0) return;

@@ -33,7 +33,7 @@ export function parseElementCursor(args: Args): number {
 export function scanReply(args: Args, collection: Hash | MemberSet | SortedSet): Reply {
   const { pattern, withValues, count } = parseScanOptions(args);
   const isOnePage =
-    !collection.isLong &&
+    !collection.isLarge &&
     (collection.size <= count || /^(?:listpack|intset)$/.test(chooseEncoding(collection)));
   const { elements, next } = isOnePage
     ? { elements: collection, next: 0 }

@@ -106,7 +106,7 @@ export function getSet(cell: KeyCell): MemberSet {
 /** Like `getSet`, but also prefetches the named members. For a large set, their B+tree pages are fetched in one batch. */
 function prefetchMembers(cell: KeyCell, names: readonly BinaryText[]): MemberSet {
   const members = getSet(cell);
-  members.prepare(names);
+  members.prefetch(names);
   return members;
 }
 

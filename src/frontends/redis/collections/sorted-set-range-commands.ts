@@ -1,6 +1,6 @@
 /** Commands on a range of a sorted set: `ZRANGE`, its legacy variants, and commands that count or remove members. */
 
-import type { Positioned } from '../../values/collections/collection.ts';
+import type { Indexable } from '../../values/collections/collection.ts';
 import type { TreeRange } from '../../values/collections/tree-editor.ts';
 import type { ScoredMember } from '../../values/collections/sorted-set.ts';
 import type { Command } from '../command/command.ts';
@@ -136,7 +136,7 @@ export function selectRange(
 const memberBatchSize = 1_024;
 
 function* iterateMembers(
-  elements: Positioned<ScoredMember>,
+  elements: Indexable<ScoredMember>,
   { start, end }: TreeRange,
   isReverse: boolean,
 ): Generator<ScoredMember> {

@@ -4,7 +4,7 @@ import type { TreeRange } from '../../values/collections/tree-editor.ts';
 import type { BinaryText } from '../../values/text-codec.ts';
 import { tryParseDouble } from '../command/numbers.ts';
 import { CommandError } from '../protocol/reply.ts';
-import type { RangeEnd, SortedSet } from '../../values/collections/sorted-set.ts';
+import type { RangeBound, SortedSet } from '../../values/collections/sorted-set.ts';
 import { parseBounds, toIndexRange } from './positions.ts';
 
 export type RangeKind = 'rank' | 'score' | 'lex';
@@ -28,24 +28,24 @@ export function parseRangeSelector(
     }
     case 'score': {
       const [min, max] = [parseScoreBound(low), parseScoreBound(high)];
-      return (set) => set.betweenScores(min, max);
+      return (set) => set.findScoreRange(min, max);
     }
     case 'lex': {
       const [min, max] = [parseLexBound(low, { isLow: true }), parseLexBound(high, { isLow: false })];
-      return (set) => set.betweenMembers(min, max);
+      return (set) => set.findLexRange(min, max);
     }
   }
 }
 
 /** Parses a score bound. A leading `(` makes it exclusive. */
-function parseScoreBound(arg: Buffer | undefined): RangeEnd<number> {
+function parseScoreBound(arg: Buffer | undefined): RangeBound<number> {
   const text = arg?.toString('latin1') ?? '';
   const isExclusive = text.startsWith('(');
   const number = isExclusive ? text.slice(1) : text;
   // Redis parses the bound with `strtod`, which reads an empty string as zero.
   const value = number === '' ? 0 : tryParseDouble(number);
   if (value === undefined) throw new CommandError('ERR min or max is not a float');
-  return { value, isOpen: isExclusive };
+  return { value, isExclusive };
 }
 
 /**
@@ -55,10 +55,10 @@ function parseScoreBound(arg: Buffer | undefined): RangeEnd<number> {
 function parseLexBound(
   arg: Buffer | undefined,
   { isLow }: { readonly isLow: boolean },
-): RangeEnd<BinaryText> {
+): RangeBound<BinaryText> {
   const text = arg?.toString('latin1') ?? '';
-  if (text === '-') return { value: '', isOpen: !isLow };
-  if (text === '+') return { value: afterAllMembers, isOpen: true };
+  if (text === '-') return { value: '', isExclusive: !isLow };
+  if (text === '+') return { value: afterAllMembers, isExclusive: true };
   if (!/^[[(]/.test(text)) throw new CommandError('ERR min or max not valid string range item');
-  return { value: text.slice(1), isOpen: text.startsWith('(') };
+  return { value: text.slice(1), isExclusive: text.startsWith('(') };
 }

@@ -21,7 +21,7 @@ export function prefetchScores(
   newScores: readonly number[] = [],
 ): SortedSet {
   const scores = getSortedSet(cell);
-  scores.prepare(names, newScores);
+  scores.prefetch(names, newScores);
   return scores;
 }
 
@@ -35,8 +35,8 @@ export function removeMembers(cell: KeyCell, names: readonly BinaryText[]): numb
 }
 
 /** Throws `CommandError` if more than `removedMax` members would be removed from a large sorted set. Call it before reading the members. */
-export function checkRemoval({ isLong }: SortedSet, count: number): void {
-  if (!isLong || count <= removedMax) return;
+export function checkRemoval({ isLarge }: SortedSet, count: number): void {
+  if (!isLarge || count <= removedMax) return;
   throw new CommandError(`ERR cannot remove ${count} members in one command; the limit is ${removedMax}`);
 }
 

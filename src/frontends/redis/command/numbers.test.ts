@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { addFloats, addIntegers, tryParseDouble, parseDouble, formatDouble, parseInt64 } from './numbers.ts';
-import { integerIn } from '../../values/int64.ts';
+import { tryParseInt64 } from '../../values/int64.ts';
 
 test('a floating-point number is written as `%.17g` writes it in C', () => {
   for (const [value, text] of [
@@ -90,7 +90,7 @@ test('integers have 64 bits and one notation, and are exact', () => {
     [String(longest), longest],
     [String(-longest - 1n), -longest - 1n],
   ];
-  for (const [text, value] of read) assert.equal(integerIn(Buffer.from(text)), value, text);
+  for (const [text, value] of read) assert.equal(tryParseInt64(Buffer.from(text)), value, text);
   for (const text of [
     '',
     '-0',
@@ -104,7 +104,7 @@ test('integers have 64 bits and one notation, and are exact', () => {
     String(longest + 1n),
     '9'.repeat(30),
   ]) {
-    assert.equal(integerIn(Buffer.from(text)), undefined, text);
+    assert.equal(tryParseInt64(Buffer.from(text)), undefined, text);
   }
   assert.throws(
     () => parseInt64(Buffer.from('x')),

@@ -5,7 +5,7 @@
  */
 
 import { CommandError } from '../protocol/reply.ts';
-import { integerIn, fits64Bits, type WholeNumber } from '../../values/int64.ts';
+import { tryParseInt64, fits64Bits, type Int64 } from '../../values/int64.ts';
 
 /** The maximum length of a float's text, as in Redis. */
 const floatBytesMax = 5 * 1024;
@@ -15,8 +15,8 @@ const decimalPattern = /^([+-]?)(?:(\d+)\.?(\d*)|\.(\d+))(?:e([+-]?\d+))?$/i;
 const hexadecimalPattern = /^([+-]?)0x(?=\.?[\da-f])([\da-f]*)\.?([\da-f]*)(?:p([+-]?\d+))?$/i;
 
 /** Parses an integer. Throws `CommandError` for invalid input; `argumentName` names the argument in the error message. */
-export function parseInt64(bytes: Uint8Array | undefined, argumentName = 'value'): WholeNumber {
-  const value = integerIn(bytes);
+export function parseInt64(bytes: Uint8Array | undefined, argumentName = 'value'): Int64 {
+  const value = tryParseInt64(bytes);
   if (value === undefined) throw new CommandError(`ERR ${argumentName} is not an integer or out of range`);
   return value;
 }
@@ -27,7 +27,7 @@ export function parseInteger(bytes: Uint8Array | undefined, argumentName?: strin
 }
 
 /** Adds two integers. Throws `CommandError` if the sum overflows 64 bits. */
-export function addIntegers(left: WholeNumber, right: WholeNumber): WholeNumber {
+export function addIntegers(left: Int64, right: Int64): Int64 {
   if (typeof left === 'number' && typeof right === 'number' && Number.isSafeInteger(left + right)) {
     return left + right;
   }
@@ -37,7 +37,7 @@ export function addIntegers(left: WholeNumber, right: WholeNumber): WholeNumber 
 }
 
 /** Negates a number. Throws `CommandError` for -2^63, whose negation exceeds 64 bits. */
-export function negate(value: WholeNumber): WholeNumber {
+export function negate(value: Int64): Int64 {
   if (typeof value === 'bigint' && !fits64Bits(-value))
     throw new CommandError('ERR decrement would overflow');
   return -value;

@@ -18,7 +18,7 @@ import type { DatabaseContext, Session } from '../session.ts';
 import type { ClientQueryResult } from './peer-clients.ts';
 import { getRedirectId, setCaching, track, trackingInfo } from '../tracking/tracking-commands.ts';
 import { timeoutReply } from '../blocking/take-request.ts';
-import { integerIn } from '../../values/int64.ts';
+import { tryParseInt64 } from '../../values/int64.ts';
 import { createDispatcher } from '../command/subcommands.ts';
 
 const unblockedReply = errorReply('UNBLOCKED client unblocked via CLIENT UNBLOCK');
@@ -158,7 +158,7 @@ function listClients(server: DatabaseContext, args: Args): string {
   if (option === 'type' && args.length === 4) {
     sessions = sessions.filter(createTypeFilter(args[3]));
   } else if (option === 'id' && args.length > 3) {
-    const ids = args.slice(3).map(integerIn);
+    const ids = args.slice(3).map(tryParseInt64);
     if (ids.some((id) => id === undefined || id < 1)) throw new CommandError('ERR Invalid client ID');
     sessions = sessions.filter(({ id }) => ids.includes(id));
   } else if (args.length > 2) {
@@ -192,7 +192,7 @@ function kill(server: DatabaseContext, args: Args, requester: Session | undefine
     const text = value?.toString('latin1') ?? '';
     switch (toKeyword(args[index])) {
       case 'id': {
-        const id = integerIn(value);
+        const id = tryParseInt64(value);
         if (id === undefined || id < 1) throw new CommandError('ERR client-id should be greater than 0');
         conditions.push((candidate) => candidate.id === id);
         break;

@@ -7,7 +7,7 @@
 
 import { compareDots, type Dot } from '../../../core/record/dot.ts';
 import type { CurrentValue } from '../../../replica/requests/api/update-request.ts';
-import { valueIn, type KeyValue } from '../../values/redis-value.ts';
+import { openValue, type RedisValue } from '../../values/redis-value.ts';
 
 /** Identifies a key by its name and its database index. */
 interface CacheKey {
@@ -16,17 +16,17 @@ interface CacheKey {
 }
 
 export class DecodedValueCache {
-  #last: (CacheKey & { readonly dot: Dot; readonly value: KeyValue }) | undefined;
+  #last: (CacheKey & { readonly dot: Dot; readonly value: RedisValue }) | undefined;
 
   /** Returns the decoded value of a key. The object may be shared with other callers, so it must not be modified. */
   decode(
     { name, database }: CacheKey,
     stored: Pick<CurrentValue, 'value' | 'trees' | 'contentType' | 'dot'>,
-  ): KeyValue {
+  ): RedisValue {
     const [last, { dot }] = [this.#last, stored];
     if (last?.database === database && compareDots(last.dot, dot) === 0 && last.name.equals(name))
       return last.value;
-    const value = valueIn(stored);
+    const value = openValue(stored);
     // Do not cache a large collection, because only some of its B+tree pages are loaded. Do not cache a hash with field expiries either,
     // because its contents depend on the time of the read.
     if (

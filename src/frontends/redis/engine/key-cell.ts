@@ -16,11 +16,11 @@ import type { Partitioner } from '../../../core/ring/partitioner.ts';
 import type { Mutation, CurrentValue } from '../../../replica/requests/api/update-request.ts';
 import { checkFieldExpiry } from '../../values/field-expiry.ts';
 import {
-  longValueOf,
-  storedOf,
-  valueIn,
+  openLargeValue,
+  toStored,
+  openValue,
   isEmptyValue,
-  type KeyValue,
+  type RedisValue,
   type ValueKind,
 } from '../../values/redis-value.ts';
 import type { Database } from '../databases/database.ts';
@@ -111,7 +111,7 @@ export interface OperationGroup {
  */
 export type OperationBody<Result = Reply> = (cell: KeyCell) => MaybeParts<Result>;
 
-type ValueOfKind<Kind extends ValueKind> = Extract<KeyValue, { readonly kind: Kind }>;
+type ValueOfKind<Kind extends ValueKind> = Extract<RedisValue, { readonly kind: Kind }>;
 
 const emptyKey: CellKey = { name: Buffer.alloc(0), database: 0 };
 
@@ -125,7 +125,7 @@ export class KeyCell {
   readonly #stored: CurrentValue | undefined;
   /** Whether the stored value has been decoded or replaced. A delete skips decoding, so it also works on a corrupt value. */
   #isDecoded = false;
-  #value: KeyValue | undefined;
+  #value: RedisValue | undefined;
   #expiresAtMs = 0;
   #changes = 0;
   /** The number of changes, out of `#changes`, that affected only the expiry. */
@@ -199,7 +199,7 @@ export class KeyCell {
   #decode(): void {
     if (this.#isDecoded) return;
     const stored = this.#stored;
-    const value = stored && (this.operation.valueCache?.decode(this, stored) ?? valueIn(stored));
+    const value = stored && (this.operation.valueCache?.decode(this, stored) ?? openValue(stored));
     this.#value = value;
     this.#expiresAtMs = stored?.expiresAtMs ?? 0;
     if (value?.kind === 'hash') {
@@ -214,7 +214,7 @@ export class KeyCell {
    * Hides expired hash fields, using the same time bounds as key expiry. Throws `NOT_READY` if clock uncertainty makes it impossible to
    * tell whether a field has expired.
    */
-  #hideExpiredFields(value: KeyValue): void {
+  #hideExpiredFields(value: RedisValue): void {
     if (value.kind !== 'hash' || !value.hasExpiries) return;
     const { nextExpiryMs } = value.hideExpired(this.time.earliestMs);
     if (nextExpiryMs !== 0) hasPassed(nextExpiryMs, this.time);
@@ -235,7 +235,7 @@ export class KeyCell {
   }
 
   /** The current value; undefined if the key does not exist. */
-  get value(): KeyValue | undefined {
+  get value(): RedisValue | undefined {
     this.#decode();
     return this.#value;
   }
@@ -255,14 +255,14 @@ export class KeyCell {
   }
 
   /** Sets the value and keeps the expiry. Must also be called after a value is modified in place. An empty collection deletes the key. */
-  put(value: KeyValue): void {
+  put(value: RedisValue): void {
     if (value !== this.#value) this.#hideExpiredFields(value);
     if (value.kind !== 'string' && isEmptyValue(value)) {
       this.delete();
       return;
     }
     this.#decode();
-    this.#value = value !== this.#value && value.kind === 'hash' ? value.forCopying() : value;
+    this.#value = value !== this.#value && value.kind === 'hash' ? value.toCopyable() : value;
     this.#changes++;
   }
 
@@ -283,9 +283,9 @@ export class KeyCell {
   /** Applies the buffered edits of a large collection now, so that they do not accumulate until the end of the operation. */
   flushEdits(): void {
     if (this.#value?.kind === 'hash') this.#value.removeSomeExpired();
-    const encoded = this.#value && storedOf(this.#value, this.treeThresholdBytes);
+    const encoded = this.#value && toStored(this.#value, this.treeThresholdBytes);
     if (encoded === undefined || !('trees' in encoded)) return;
-    this.#value = longValueOf(encoded);
+    this.#value = openLargeValue(encoded);
     this.#hideExpiredFields(this.#value);
   }
 
@@ -347,11 +347,12 @@ export class KeyCell {
     if (this.#value === undefined) return { kind: 'delete' };
     const value = this.#value;
     if (value.kind === 'hash') value.removeSomeExpired();
-    const expiresAtMs = value.kind === 'hash' ? value.endWith(this.#expiresAtMs) : this.#expiresAtMs;
+    const expiresAtMs =
+      value.kind === 'hash' ? value.updateRecordExpiry(this.#expiresAtMs) : this.#expiresAtMs;
     const isExpiryOnly = this.#changes === this.#expiryChanges;
     if (value.kind === 'string')
       return { kind: 'put', value: value.bytes, contentType: value.contentType, expiresAtMs, isExpiryOnly };
-    const encoded = storedOf(value, this.treeThresholdBytes);
+    const encoded = toStored(value, this.treeThresholdBytes);
     return 'value' in encoded
       ? { kind: 'put', value: encoded.value, contentType: encoded.contentType, expiresAtMs, isExpiryOnly }
       : Object.assign(encoded, { expiresAtMs, isExpiryOnly });

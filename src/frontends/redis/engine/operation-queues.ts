@@ -11,7 +11,7 @@
 import { append } from '../../../core/append.ts';
 import { limits } from '../../../core/limits.ts';
 import { afterParts, type MaybeParts } from '../../../core/async/time-slicing.ts';
-import { RenewedMap } from '../../../core/async/short-lived-map.ts';
+import { ShortLivedMap } from '../../../core/async/short-lived-map.ts';
 import type { Span } from '../../../ports/tracing.ts';
 import { currentSpan } from '../command/command-span.ts';
 import type { KeyCell } from './key-cell.ts';
@@ -49,7 +49,7 @@ const queueTimeoutReply = errorReply(
 const tickMs = 1_000;
 
 /** For each database, its queues by name. */
-const queuesByDatabase = new WeakMap<DatabaseContext, RenewedMap<string, UpdateQueue>>();
+const queuesByDatabase = new WeakMap<DatabaseContext, ShortLivedMap<string, UpdateQueue>>();
 
 /** Whether a queue has updates in flight. */
 export function isQueueBusy(server: DatabaseContext, queue: string): boolean {
@@ -64,7 +64,7 @@ export function enqueueUpdate(
 ): Promise<Reply> {
   const { server } = session;
   let queues = queuesByDatabase.get(server);
-  if (queues === undefined) queuesByDatabase.set(server, (queues = new RenewedMap()));
+  if (queues === undefined) queuesByDatabase.set(server, (queues = new ShortLivedMap()));
   const queue = queues.get(name) ?? new UpdateQueue(server, queues, name);
   const span = server.isTraced ? currentSpan() : undefined;
   return new Promise((resolve) => queue.add({ session, keys, work, resolve, span, queuedAtMs: queue.ageMs }));
@@ -78,7 +78,7 @@ class UpdateQueue implements OperationRequest<readonly Reply[]>, OperationListen
   /** A coarse clock for queue timeouts. It starts when the first request has to wait, and advances by `tickMs`. */
   ageMs = 0;
   readonly #server: DatabaseContext;
-  readonly #queues: RenewedMap<string, UpdateQueue>;
+  readonly #queues: ShortLivedMap<string, UpdateQueue>;
   readonly #name: string;
   #waiting: QueuedRequest[] = [];
   #isRunning = false;
@@ -88,7 +88,7 @@ class UpdateQueue implements OperationRequest<readonly Reply[]>, OperationListen
   #batchOpenUntilMs = 0;
   #isUnavailable = false;
 
-  constructor(server: DatabaseContext, queues: RenewedMap<string, UpdateQueue>, name: string) {
+  constructor(server: DatabaseContext, queues: ShortLivedMap<string, UpdateQueue>, name: string) {
     this.#server = server;
     this.#queues = queues;
     this.#name = name;

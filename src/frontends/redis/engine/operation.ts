@@ -10,7 +10,7 @@ import { errorCodeOf, errorMessageOf } from '../../../core/errors.ts';
 import { MissingPagesError } from '../../../core/btree/btree.ts';
 import { afterParts, isInParts, type MaybeParts, type Parts } from '../../../core/async/time-slicing.ts';
 import { noDot, type Dot } from '../../../core/record/dot.ts';
-import { keyBytes, keyText } from '../../../core/record/key-bytes.ts';
+import { keyBytes, keyToString } from '../../../core/record/key-bytes.ts';
 import type { TimeBounds } from '../../../core/clock/time-bounds.ts';
 import type { Span } from '../../../ports/tracing.ts';
 import type { WaitingClient } from '../../../replica/requests/admission/admission-gate.ts';
@@ -219,7 +219,7 @@ export class RedisOperation<Result> implements Operation<RunResult<Result>>, Ope
   get #usesOneRecord(): boolean {
     const { node, database } = this.server;
     const keys = [...storedKeysOf(database, this.declaredKeys), ...(this.#cells?.storedKeys ?? [])];
-    return new Set(keys.map((key) => keyText(keyBytes(node.groupOf(key) ?? key)))).size === 1;
+    return new Set(keys.map((key) => keyToString(keyBytes(node.groupOf(key) ?? key)))).size === 1;
   }
 
   readonly decide = (current: UpdateInput, time: TimeBounds): OperationDecision<Result> | 'unfinished' => {
@@ -278,7 +278,7 @@ export class RedisOperation<Result> implements Operation<RunResult<Result>>, Ope
       for (const { key, mutation } of changes) {
         // A key in a key group is stored inside the group's record. Deleting it leaves no tombstone, so there is no version to record.
         const leavesNoTombstone = mutation.kind === 'delete' && node.groupOf(key) !== undefined;
-        session.writtenVersions.set(keyText(keyBytes(key)), leavesNoTombstone ? noDot : dot);
+        session.writtenVersions.set(keyToString(keyBytes(key)), leavesNoTombstone ? noDot : dot);
       }
     }
     if (keyspaceEvents.isEnabled)

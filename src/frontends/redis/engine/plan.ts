@@ -8,7 +8,7 @@
 
 import type { AccessMode } from '../../operations/execute-operation.ts';
 import { findRemoteHome } from '../../forwarding/forwarded-message.ts';
-import { textOf } from '../../values/text-codec.ts';
+import { toBinaryText } from '../../values/text-codec.ts';
 import { extractKeys, type Handlers, type Call } from '../command/command.ts';
 import { CommandError, crossSlotError } from '../protocol/reply.ts';
 import type { Session, WatchedKey } from '../session.ts';
@@ -80,7 +80,7 @@ export function planCall(
  * permissions differ between users.
  */
 function groupQueueName({ user }: Session, group: Uint8Array): string {
-  return `group ${JSON.stringify(user?.name ?? null)} ${textOf(group)}`;
+  return `group ${JSON.stringify(user?.name ?? null)} ${toBinaryText(group)}`;
 }
 
 /** The access path of a call that needs no consensus on any key; undefined for all other calls. */

@@ -8,7 +8,7 @@
 
 import { errorMessageOf } from '../../../core/errors.ts';
 import { noDot } from '../../../core/record/dot.ts';
-import { keyBytes, keyOf, keyText, type KeyBytes } from '../../../core/record/key-bytes.ts';
+import { keyBytes, keyOf, keyToString, type KeyBytes } from '../../../core/record/key-bytes.ts';
 import type { SiblingPrefix } from '../../../core/siblings/sibling-keys.ts';
 import type { NodeApi } from '../../../replica/node-api.ts';
 import type { ReadOutcome, WriteOutcome } from '../../../replica/requests/api/request-outcomes.ts';
@@ -99,7 +99,7 @@ export class SiblingResolver implements ClientRequests {
 
   /** Reads a key's siblings and replaces them. Writes of one key are serialised, so that pipelined writes replace each other in order. */
   async #replace(write: Parameters<SiblingsApi['write']>[0]): Promise<WriteOutcome> {
-    const name = keyText(keyBytes(write.key));
+    const name = keyToString(keyBytes(write.key));
     const replace = async (): Promise<WriteOutcome> => {
       const { value: _, ...read } = write;
       const current = await this.#siblings.read(read);

@@ -4,7 +4,7 @@
  * the same {hash tag}.
  */
 
-import { sizeText } from '../../../core/text/format-size.ts';
+import { formatExactSize } from '../../../core/text/format-size.ts';
 import type { ReadOutcome } from '../../../replica/requests/api/request-outcomes.ts';
 import type { AccessMode } from '../../operations/execute-operation.ts';
 import { clientLimits } from '../../client-limits.ts';
@@ -26,7 +26,7 @@ import { distinct, mapInBatches, computeBatchSize } from './key-batches.ts';
 import { runOperation, type OperationRequest } from './operation.ts';
 
 const { clientOutputBytesMax, clientPipelineMax, redisKeyConcurrencyMax } = clientLimits;
-const message = `the values exceed ${sizeText(clientOutputBytesMax)} in total; request fewer keys at once`;
+const message = `the values exceed ${formatExactSize(clientOutputBytesMax)} in total; request fewer keys at once`;
 const tooLargeOutcome = {
   kind: 'unavailable',
   code: 'BAD_REQUEST',

@@ -14,7 +14,7 @@ import { errorCodeOf, errorMessageOf, isErrorCode, type ErrorCode } from '../../
 import { hasContentType } from '../../../core/record/record-value.ts';
 import type { ReadOutcome, WriteOutcome } from '../../../replica/requests/api/request-outcomes.ts';
 import type { AccessMode } from '../../operations/execute-operation.ts';
-import { kindOf } from '../../values/redis-value.ts';
+import { detectKind } from '../../values/redis-value.ts';
 import {
   CommandError,
   errorReply,
@@ -66,7 +66,7 @@ export function readToReply(outcome: ReadOutcome): Reply {
 /** Whether a read found a string. As a fast path, a value without a content type is always a string. */
 function isString(found: Extract<ReadOutcome, { readonly kind: 'found' }>): boolean {
   if (found.record !== undefined && !hasContentType(found.record)) return true;
-  return kindOf(found.version) === 'string';
+  return detectKind(found.version) === 'string';
 }
 
 export function writeToReply(outcome: WriteOutcome): Reply {

@@ -2,7 +2,7 @@
 
 import { matchesGlob } from '../../../core/keys/glob.ts';
 import type { NodeApi } from '../../../replica/node-api.ts';
-import { integerIn } from '../../values/int64.ts';
+import { tryParseInt64 } from '../../values/int64.ts';
 import { argToText } from '../collections/elements.ts';
 import type { Command } from '../command/command.ts';
 import { toKeyword, formatForError, type Args } from '../command/command-args.ts';
@@ -61,7 +61,7 @@ export function functionCommands(runner: ScriptRunner): readonly Command[] {
     const parseCall = (args: Args): ScriptCall => {
       const target = resolveFunction(args);
       if (target === undefined) throw scriptError('Function not found');
-      const count = integerIn(args[2]);
+      const count = tryParseInt64(args[2]);
       if (count === undefined) throw scriptError('Bad number of keys provided');
       return createScriptCall(target.script, { ...splitKeysAndArgs(args, Number(count)), isReadOnly });
     };

@@ -4,8 +4,8 @@
  *   (u8 245 · string code)* · u16 format version · u64 CRC-64 of all preceding bytes, both little-endian
  */
 
-import { crc64Of } from '../keys/crc64.ts';
-import { lengthBytes, stringIn } from '../keys/dump-primitives.ts';
+import { computeCrc64 } from '../keys/crc64.ts';
+import { encodeLength, readString } from '../keys/dump-primitives.ts';
 import { DumpReader } from '../keys/compact-encodings.ts';
 import type { Libraries } from './library.ts';
 import { scriptError } from '../scripts/script-header.ts';
@@ -18,17 +18,17 @@ const footerBytes = 10;
 export function dumpLibraries(libraries: Libraries): Buffer {
   const parts = [...libraries.values()].flatMap(({ code }) => [
     Buffer.of(libraryType),
-    lengthBytes(code.length),
+    encodeLength(code.length),
     code,
   ]);
   const content = Buffer.concat([...parts, Buffer.of(formatVersion, 0)]);
-  return Buffer.concat([content, crc64Of(content)]);
+  return Buffer.concat([content, computeCrc64(content)]);
 }
 
 /** The source code of each library in a dump. Throws `CommandError` for a corrupt or incomplete dump. */
 export function parseLibraryDump(dump: Buffer, bytesMax: number): Buffer[] {
   const content = dump.subarray(0, -8);
-  if (dump.length < footerBytes || !crc64Of(content).equals(dump.subarray(-8))) {
+  if (dump.length < footerBytes || !computeCrc64(content).equals(dump.subarray(-8))) {
     throw scriptError('DUMP payload version or checksum are wrong');
   }
   const reader = new DumpReader(content.subarray(0, -2));
@@ -36,7 +36,7 @@ export function parseLibraryDump(dump: Buffer, bytesMax: number): Buffer[] {
   try {
     while (!reader.isAtEnd) {
       if (reader.byte() !== libraryType) throw scriptError('given type is not a function');
-      sources.push(Buffer.from(stringIn(reader, { bytesMax })));
+      sources.push(Buffer.from(readString(reader, { bytesMax })));
     }
   } catch (error) {
     if (error instanceof RangeError) throw scriptError('failed loading the given functions payload');

@@ -6,7 +6,7 @@
 import type { BinaryText } from '../../values/text-codec.ts';
 
 /** Thrown when a dump is truncated. */
-export class DumpEnds extends RangeError {
+export class TruncatedDumpError extends RangeError {
   readonly missingBytes: number;
 
   constructor(missingBytes: number) {
@@ -15,17 +15,17 @@ export class DumpEnds extends RangeError {
   }
 }
 
-/** Reads the bytes of a dump. Throws `DumpEnds` on a read past the end. */
+/** Reads the bytes of a dump. Throws `TruncatedDumpError` on a read past the end. */
 export class DumpReader {
   readonly bytes: Buffer;
-  at = 0;
+  offset = 0;
 
   constructor(bytes: Buffer) {
     this.bytes = bytes;
   }
 
   get isAtEnd(): boolean {
-    return this.at === this.bytes.length;
+    return this.offset === this.bytes.length;
   }
 
   byte(): number {
@@ -33,8 +33,9 @@ export class DumpReader {
   }
 
   take(length: number): Buffer {
-    if (!(this.at + length <= this.bytes.length)) throw new DumpEnds(this.at + length - this.bytes.length);
-    return this.bytes.subarray(this.at, (this.at += length));
+    if (!(this.offset + length <= this.bytes.length))
+      throw new TruncatedDumpError(this.offset + length - this.bytes.length);
+    return this.bytes.subarray(this.offset, (this.offset += length));
   }
 
   text(length: number): BinaryText {
@@ -50,31 +51,36 @@ export class DumpReader {
   }
 }
 
-export function* listpackIn(bytes: Buffer): Generator<BinaryText> {
+export function* decodeListpack(bytes: Buffer): Generator<BinaryText> {
   const reader = new DumpReader(bytes);
   reader.take(6);
   for (let code = reader.byte(); code !== 0xff; code = reader.byte()) {
-    const start = reader.at - 1;
-    yield listpackEntry(reader, code);
+    const start = reader.offset - 1;
+    yield readListpackEntry(reader, code);
     // Each entry is followed by its length, for backward iteration. Skip that length.
-    reader.take(backwardBytes(reader.at - start));
+    reader.take(backLengthBytes(reader.offset - start));
   }
 }
 
 /** The size of the length field that follows a listpack entry. */
-function backwardBytes(length: number): number {
+function backLengthBytes(length: number): number {
   return length < 128 ? 1 : length < 16_383 ? 2 : length < 2_097_151 ? 3 : length < 268_435_455 ? 4 : 5;
 }
 
 /** Encodes strings and integers as a listpack. */
-export function listpackOf(elements: readonly (BinaryText | number | bigint)[]): Buffer {
+export function encodeListpack(elements: readonly (BinaryText | number | bigint)[]): Buffer {
   const parts = elements.flatMap((element) => {
-    const entry = typeof element === 'string' ? packedText(element) : packedNumber(BigInt(element));
+    const entry =
+      typeof element === 'string' ? encodeListpackText(element) : encodeListpackInteger(BigInt(element));
     const length = entry.reduce((sum, part) => sum + part.length, 0);
-    const backward = Buffer.alloc(backwardBytes(length));
-    for (let at = backward.length - 1, rest = length; at >= 0; at--, rest = Math.floor(rest / 0x80))
-      backward[at] = (rest % 0x80) + (at === 0 ? 0 : 0x80);
-    return [...entry, backward];
+    const backLength = Buffer.alloc(backLengthBytes(length));
+    for (
+      let offset = backLength.length - 1, rest = length;
+      offset >= 0;
+      offset--, rest = Math.floor(rest / 0x80)
+    )
+      backLength[offset] = (rest % 0x80) + (offset === 0 ? 0 : 0x80);
+    return [...entry, backLength];
   });
   const head = Buffer.alloc(6);
   const bytes = Buffer.concat([head, ...parts, Buffer.of(0xff)]);
@@ -84,7 +90,7 @@ export function listpackOf(elements: readonly (BinaryText | number | bigint)[]):
   return bytes;
 }
 
-function packedText(text: BinaryText): Buffer[] {
+function encodeListpackText(text: BinaryText): Buffer[] {
   const { length } = text;
   const bytes = Buffer.from(text, 'latin1');
   if (length < 0x40) return [Buffer.of(0x80 | length), bytes];
@@ -94,14 +100,14 @@ function packedText(text: BinaryText): Buffer[] {
   return [head, bytes];
 }
 
-function packedNumber(value: bigint): Buffer[] {
+function encodeListpackInteger(value: bigint): Buffer[] {
   if (value >= 0n && value < 0x80n) return [Buffer.of(Number(value))];
   const bytes = Buffer.alloc(9, 0xf4);
   bytes.writeBigInt64LE(value, 1);
   return [bytes];
 }
 
-function listpackEntry(reader: DumpReader, code: number): BinaryText {
+function readListpackEntry(reader: DumpReader, code: number): BinaryText {
   if (code < 0x80) return String(code);
   if (code < 0xc0) return reader.text(code & 0x3f);
   if (code < 0xe0) return String(((((code & 0x1f) << 8) | reader.byte()) << 19) >> 19);
@@ -112,17 +118,17 @@ function listpackEntry(reader: DumpReader, code: number): BinaryText {
   return String(reader.integer(size));
 }
 
-export function* ziplistIn(bytes: Buffer): Generator<BinaryText> {
+export function* decodeZiplist(bytes: Buffer): Generator<BinaryText> {
   const reader = new DumpReader(bytes);
   reader.take(10);
   for (let code = reader.byte(); code !== 0xff; code = reader.byte()) {
     // Skip the length of the previous entry.
     if (code === 0xfe) reader.take(4);
-    yield ziplistEntry(reader, reader.byte());
+    yield readZiplistEntry(reader, reader.byte());
   }
 }
 
-function ziplistEntry(reader: DumpReader, code: number): BinaryText {
+function readZiplistEntry(reader: DumpReader, code: number): BinaryText {
   if (code < 0x40) return reader.text(code);
   if (code < 0x80) return reader.text(((code & 0x3f) << 8) | reader.byte());
   if (code === 0x80) return reader.text(reader.take(4).readUInt32BE());
@@ -132,51 +138,52 @@ function ziplistEntry(reader: DumpReader, code: number): BinaryText {
   return String(reader.integer(size));
 }
 
-export function* intsetIn(bytes: Buffer): Generator<BinaryText> {
+export function* decodeIntset(bytes: Buffer): Generator<BinaryText> {
   const reader = new DumpReader(bytes);
   const size = reader.take(4).readUInt32LE();
   if (![2, 4, 8].includes(size)) throw new RangeError('unknown intset encoding');
-  for (let left = reader.take(4).readUInt32LE(); left > 0; left--) yield String(reader.integer(size));
+  for (let remaining = reader.take(4).readUInt32LE(); remaining > 0; remaining--)
+    yield String(reader.integer(size));
 }
 
 /**
  * Decodes a zipmap, the encoding of small hashes before Redis 2.6. Fields and values alternate, and each value may be followed by padding.
  */
-export function* zipmapIn(bytes: Buffer): Generator<BinaryText> {
+export function* decodeZipmap(bytes: Buffer): Generator<BinaryText> {
   const reader = new DumpReader(bytes);
   reader.take(1);
-  const length = (code: number): number => (code === 0xfe ? reader.take(4).readUInt32LE() : code);
+  const readLength = (code: number): number => (code === 0xfe ? reader.take(4).readUInt32LE() : code);
   for (let code = reader.byte(); code !== 0xff; code = reader.byte()) {
-    yield reader.text(length(code));
-    const bytesOfValue = length(reader.byte());
-    const free = reader.byte();
-    yield reader.text(bytesOfValue);
-    reader.take(free);
+    yield reader.text(readLength(code));
+    const valueBytes = readLength(reader.byte());
+    const paddingBytes = reader.byte();
+    yield reader.text(valueBytes);
+    reader.take(paddingBytes);
   }
 }
 
 /** Decompresses data in Marc Lehmann's LZF format. The result must be exactly `length` bytes. */
-export function decompress(packed: Buffer, length: number): Buffer {
-  const reader = new DumpReader(packed);
+export function decompress(compressed: Buffer, length: number): Buffer {
+  const reader = new DumpReader(compressed);
   const bytes = Buffer.alloc(length);
-  let at = 0;
+  let offset = 0;
   while (!reader.isAtEnd) {
     const code = reader.byte();
     if (code < 0x20) {
       const literal = reader.take(code + 1);
-      if (at + literal.length > length)
+      if (offset + literal.length > length)
         throw new RangeError('a compressed string exceeds its declared length');
-      at += literal.copy(bytes, at);
+      offset += literal.copy(bytes, offset);
       continue;
     }
     let count = code >>> 5;
     if (count === 7) count += reader.byte();
-    const from = at - ((code & 0x1f) << 8) - reader.byte() - 1;
-    if (from < 0 || at + count + 2 > length)
+    const from = offset - ((code & 0x1f) << 8) - reader.byte() - 1;
+    if (from < 0 || offset + count + 2 > length)
       throw new RangeError('a compressed string has an out-of-range back-reference');
     // Copy byte by byte, because the source and destination ranges may overlap.
-    for (let index = 0; index < count + 2; index++) bytes[at++] = bytes[from + index] ?? 0;
+    for (let index = 0; index < count + 2; index++) bytes[offset++] = bytes[from + index] ?? 0;
   }
-  if (at !== length) throw new RangeError('a compressed string is shorter than its declared length');
+  if (offset !== length) throw new RangeError('a compressed string is shorter than its declared length');
   return bytes;
 }

@@ -1,7 +1,7 @@
 /** The checksum of `DUMP` payloads and RDB snapshots: CRC-64 with the Jones polynomial 0xad93d23594c935a9, reflected. */
 
 const polynomial = { high: 0x95ac9329, low: 0xac4bc9b5 };
-const [highs, lows] = [new Int32Array(256), new Int32Array(256)];
+const [highTable, lowTable] = [new Int32Array(256), new Int32Array(256)];
 for (let byte = 0; byte < 256; byte++) {
   let [high, low] = [0, byte];
   for (let bit = 0; bit < 8; bit++) {
@@ -10,10 +10,10 @@ for (let byte = 0; byte < 256; byte++) {
     high >>>= 1;
     if (isOdd) [high, low] = [high ^ polynomial.high, low ^ polynomial.low];
   }
-  [highs[byte], lows[byte]] = [high, low];
+  [highTable[byte], lowTable[byte]] = [high, low];
 }
 
-export function crc64Of(bytes: Uint8Array): Buffer {
+export function computeCrc64(bytes: Uint8Array): Buffer {
   return new Crc64().add(bytes).digest();
 }
 
@@ -23,10 +23,10 @@ export class Crc64 {
 
   add(bytes: Uint8Array): this {
     let [high, low] = [this.#high, this.#low];
-    for (let at = 0; at < bytes.length; at++) {
-      const index = (low ^ (bytes[at] ?? 0)) & 0xff;
-      low = ((low >>> 8) | (high << 24)) ^ (lows[index] ?? 0);
-      high = (high >>> 8) ^ (highs[index] ?? 0);
+    for (let offset = 0; offset < bytes.length; offset++) {
+      const index = (low ^ (bytes[offset] ?? 0)) & 0xff;
+      low = ((low >>> 8) | (high << 24)) ^ (lowTable[index] ?? 0);
+      high = (high >>> 8) ^ (highTable[index] ?? 0);
     }
     [this.#high, this.#low] = [high, low];
     return this;

@@ -7,29 +7,29 @@ import { MemberSet } from '../../values/collections/member-set.ts';
 import { SortedSet } from '../../values/collections/sorted-set.ts';
 import { CommandKeys } from '../../../../test/support/redis/command-keys.ts';
 import { streams } from '../../../../test/support/values/random-streams.ts';
-import { jsonOf } from '../../values/json-value.ts';
-import { encodeValue, type KeyValue } from '../../values/redis-value.ts';
+import { collectionToJson } from '../../values/json-value.ts';
+import { encodeValue, type RedisValue } from '../../values/redis-value.ts';
 import { CommandError } from '../protocol/reply.ts';
-import { crc64Of } from './crc64.ts';
+import { computeCrc64 } from './crc64.ts';
 import { dumpCommands } from './dump-commands.ts';
-import { dumpOf, valueOfDump } from './dump-codec.ts';
-import { listpackOf } from './compact-encodings.ts';
+import { encodeDump, decodeDump } from './dump-codec.ts';
+import { encodeListpack } from './compact-encodings.ts';
 
-const text = (value: string): KeyValue => ({
+const text = (value: string): RedisValue => ({
   kind: 'string',
   bytes: Uint8Array.from(Buffer.from(value)),
   contentType: '',
 });
-const list = (...items: string[]): KeyValue => new List(items);
-const hash = (fields: object): KeyValue => new Hash(new Map(Object.entries(fields)));
-const zset = (...scores: [string, number][]): KeyValue => new SortedSet(new Map(scores));
+const list = (...items: string[]): RedisValue => new List(items);
+const hash = (fields: object): RedisValue => new Hash(new Map(Object.entries(fields)));
+const zset = (...scores: [string, number][]): RedisValue => new SortedSet(new Map(scores));
 
-function assertSame(value: KeyValue, expected: KeyValue): void {
+function assertSame(value: RedisValue, expected: RedisValue): void {
   assert.deepEqual(encodeValue(value), encodeValue(expected));
 }
 
 /** As Redis 7.0 dumps them. */
-const dumps: readonly (readonly [KeyValue, string])[] = [
+const dumps: readonly (readonly [RedisValue, string])[] = [
   [text('hello'), 'AAVoZWxsbwoAY3LfdmU0IAo='],
   [text('-12345'), 'AMHHzwoAZ+2iNrTbJtA='],
   [text('ab'.repeat(40)), 'AMMKQFACYWJh4EIBAWFiCgCUnV8Osd6kRQ=='],
@@ -47,14 +47,14 @@ const dumps: readonly (readonly [KeyValue, string])[] = [
   [list('1', '2', '3'), 'ChcXAAAAEgAAAAMAAMABAATAAgAEwAMA/wQAdSM8wDsu6d0='],
 ];
 
-function jsonOfStream(value: KeyValue): string {
+function jsonOfStream(value: RedisValue): string {
   assert.ok(value.kind === 'stream');
-  return jsonOf(value);
+  return collectionToJson(value);
 }
 
 function withFooter(body: Uint8Array): Buffer {
   const content = Buffer.concat([body, Buffer.of(9, 0)]);
-  return Buffer.concat([content, crc64Of(content)]);
+  return Buffer.concat([content, computeCrc64(content)]);
 }
 
 /** A ziplist of short strings, preceded by one integer of each width. */
@@ -73,31 +73,31 @@ const numbers = ['4', '-128', '8388607', '-2147483648', '9223372036854775807'] a
 
 test('dumps of a Redis server are read', () => {
   for (const [value, dump] of dumps) {
-    assertSame(valueOfDump(Buffer.from(dump, 'base64'), 1_000), value);
+    assertSame(decodeDump(Buffer.from(dump, 'base64'), 1_000), value);
   }
   const packed = ziplist('7');
   const field = (type: number, count = ''): Buffer =>
     withFooter(Buffer.concat([Buffer.of(type), Buffer.from(count, 'hex'), Buffer.of(packed.length), packed]));
   const [one, two, three, four, five] = numbers;
-  assertSame(valueOfDump(field(14, '01'), 1_000), list(...numbers, '7'));
-  assertSame(valueOfDump(field(12), 1_000), zset([one, Number(two)], [three, Number(four)], [five, 7]));
-  assertSame(valueOfDump(field(13), 1_000), hash({ [one]: two, [three]: four, [five]: '7' }));
+  assertSame(decodeDump(field(14, '01'), 1_000), list(...numbers, '7'));
+  assertSame(decodeDump(field(12), 1_000), zset([one, Number(two)], [three, Number(four)], [five, 7]));
+  assertSame(decodeDump(field(13), 1_000), hash({ [one]: two, [three]: four, [five]: '7' }));
 });
 
 test('a value survives a round trip through its dump', () => {
   const args = fc.uint8Array({ maxLength: 80 }).map((bytes) => Buffer.from(bytes).toString('latin1'));
   const values = fc.oneof(
-    fc.uint8Array().map((bytes): KeyValue => ({ kind: 'string', bytes, contentType: '' })),
-    fc.array(args, { minLength: 1 }).map((items): KeyValue => new List(items)),
-    fc.array(args, { minLength: 1 }).map((items): KeyValue => MemberSet.of(items)),
-    fc.array(fc.tuple(args, args), { minLength: 1 }).map((all): KeyValue => new Hash(new Map(all))),
+    fc.uint8Array().map((bytes): RedisValue => ({ kind: 'string', bytes, contentType: '' })),
+    fc.array(args, { minLength: 1 }).map((items): RedisValue => new List(items)),
+    fc.array(args, { minLength: 1 }).map((items): RedisValue => MemberSet.of(items)),
+    fc.array(fc.tuple(args, args), { minLength: 1 }).map((all): RedisValue => new Hash(new Map(all))),
     fc
       .array(fc.tuple(args, fc.double({ noNaN: true })), { minLength: 1 })
-      .map((all): KeyValue => new SortedSet(new Map(all))),
+      .map((all): RedisValue => new SortedSet(new Map(all))),
   );
-  fc.assert(fc.property(values, (value) => assertSame(valueOfDump(dumpOf(value), 1_000_000), value)));
+  fc.assert(fc.property(values, (value) => assertSame(decodeDump(encodeDump(value), 1_000_000), value)));
   const long = text('x'.repeat(20_000));
-  assertSame(valueOfDump(dumpOf(long), 1), long);
+  assertSame(decodeDump(encodeDump(long), 1), long);
 });
 
 test('a stream that Redis dumped is read, and survives a round trip through its own dump', () => {
@@ -106,7 +106,7 @@ test('a stream that Redis dumped is read, and survives a round trip through its 
     'EwEQAAAAAAAAAAEAAAAAAAAAAcNATUBgEmAAAAAlAAQBAQECAYFhAoFiAgAgCQAAIAEHAQGBeAIFAQNgCqAMAAIgCAHf/yAFYBoCAgEE4AINAgABBYAND' +
     'IVvdGhlcgbBLAIGAf8EBgABAQECBQIBZwIAgf//////////AgAAAAAAAAABAAAAAAAAAAFayemXogEAAAEAAAAAAAAAAgAAAAAAAAAAWsnpl6IBAAAB' +
     'AgNhZGFayemXogEAAAIAAAAAAAAAAQAAAAAAAAABAAAAAAAAAAIAAAAAAAAAAANib2KHyemXogEAAAABaAUAgf//////////AAAKAISk6mYiz9uR';
-  assert.deepEqual(JSON.parse(jsonOfStream(valueOfDump(Buffer.from(dump, 'base64'), 1_000))), {
+  assert.deepEqual(JSON.parse(jsonOfStream(decodeDump(Buffer.from(dump, 'base64'), 1_000))), {
     entries: [
       ['1-1', ['a', '1', 'b', 'x']],
       ['2-0', ['a', '1', 'b', 'x']],
@@ -135,8 +135,8 @@ test('a stream that Redis dumped is read, and survives a round trip through its 
   });
   fc.assert(
     fc.property(streams, (stream) => {
-      const value: KeyValue = stream;
-      assert.equal(jsonOfStream(valueOfDump(dumpOf(value), 1_000_000)), jsonOfStream(value));
+      const value: RedisValue = stream;
+      assert.equal(jsonOfStream(decodeDump(encodeDump(value), 1_000_000)), jsonOfStream(value));
     }),
   );
 });
@@ -144,7 +144,7 @@ test('a stream that Redis dumped is read, and survives a round trip through its 
 test('a malformed dump is refused, whatever type it claims', () => {
   const isRefused = (dump: Buffer, message: RegExp): void =>
     assert.throws(
-      () => valueOfDump(dump, 1_000),
+      () => decodeDump(dump, 1_000),
       (error) => error instanceof CommandError && message.test(error.message),
     );
   isRefused(Buffer.alloc(0), /version or checksum/);
@@ -155,7 +155,7 @@ test('a malformed dump is refused, whatever type it claims', () => {
   isRefused(withFooter(Buffer.from('0100', 'hex')), /Bad data format/);
   isRefused(withFooter(Buffer.from('000161ff', 'hex')), /Bad data format/);
   // A stream whose only entry has a string in place of its id.
-  const entry = listpackOf([1, 0, 1, 'f', 0, 2, 'x', 0, 'v', 4]);
+  const entry = encodeListpack([1, 0, 1, 'f', 0, 2, 'x', 0, 'v', 4]);
   const stream = [
     Buffer.of(15, 1, 16),
     Buffer.alloc(16, 1),
@@ -168,7 +168,7 @@ test('a malformed dump is refused, whatever type it claims', () => {
   fc.assert(
     fc.property(bodies, ([type, rest]) => {
       try {
-        valueOfDump(withFooter(Buffer.from([type, ...rest])), 1_000);
+        decodeDump(withFooter(Buffer.from([type, ...rest])), 1_000);
       } catch (error) {
         assert.ok(error instanceof CommandError, String(error));
       }
@@ -180,21 +180,21 @@ test('a malformed dump is refused, whatever type it claims', () => {
 test('a value over the size limit is reported as too large, compressed or not, and errors name the key', () => {
   const packed = Buffer.from('AMMKQFACYWJh4EIBAWFiCgCUnV8Osd6kRQ==', 'base64');
   assert.throws(
-    () => valueOfDump(packed, 79),
+    () => decodeDump(packed, 79),
     /^CommandError: VALUE_TOO_LARGE the value is 80 bytes, but the limit is 79 bytes$/,
   );
   const keys = new CommandKeys(dumpCommands);
   const restore = (dump: Buffer): unknown =>
     keys.run([...['RESTORE', 'a b', '0'].map((arg) => Buffer.from(arg)), dump]);
   keys.valueBytesMax = 5;
-  assert.match(String(restore(dumpOf(text('sixths')))), /^-VALUE_TOO_LARGE .* \(in RESTORE a b\)/);
+  assert.match(String(restore(encodeDump(text('sixths')))), /^-VALUE_TOO_LARGE .* \(in RESTORE a b\)/);
   assert.match(String(restore(Buffer.from('x'))), /^-ERR DUMP payload .* \(in RESTORE a b\)/);
 });
 
 test('an expiry beyond the maximum time is capped', () => {
   const keys = new CommandKeys(dumpCommands);
   for (const options of [[], ['ABSTTL']]) {
-    const args = ['RESTORE', 'a', '9000000000000000000', dumpOf(text('x')), 'REPLACE', ...options];
+    const args = ['RESTORE', 'a', '9000000000000000000', encodeDump(text('x')), 'REPLACE', ...options];
     assert.equal(keys.run(args.map((arg) => Buffer.from(arg))), '+OK\r\n');
     assert.equal(keys.held('a')?.expiresAtMs, 2 ** 48 - 1);
   }

@@ -1,14 +1,14 @@
 /** `DUMP` and `RESTORE`, which serialise and deserialise values in a format that is compatible with Redis. */
 
-import { storedBytesOf } from '../../values/redis-value.ts';
+import { estimateStoredBytes } from '../../values/redis-value.ts';
 import type { Command } from '../command/command.ts';
 import { parseExpiryMs, toKeyword, formatForError, syntaxError, type Args } from '../command/command-args.ts';
 import { defineCommand } from '../command/define-command.ts';
 import type { KeyCell } from '../engine/key-cell.ts';
 import { parseInteger } from '../command/numbers.ts';
 import { CommandError, nullReply, okReply, type Reply } from '../protocol/reply.ts';
-import { dumpOf, isAwaitedType, valueOfDump } from './dump-codec.ts';
-import { tooLong } from './dump-primitives.ts';
+import { encodeDump, isBlockingType, decodeDump } from './dump-codec.ts';
+import { valueTooLargeError } from './dump-primitives.ts';
 
 export const dumpCommands: readonly Command[] = [
   defineCommand(
@@ -21,15 +21,16 @@ export const dumpCommands: readonly Command[] = [
     'restore key ttl serialized-value [REPLACE] [ABSTTL] [IDLETIME seconds] [FREQ frequency]',
     'generic write 2.6.0 denyoom @dangerous',
     'Creates a key from a DUMP payload produced by this store or by Redis. The TTL is in milliseconds; 0 means no expiry.',
-    { mayWake: ([, , , payload]) => isAwaitedType(payload?.[0] ?? 0), onKey: restore },
+    { mayWake: ([, , , payload]) => isBlockingType(payload?.[0] ?? 0), onKey: restore },
   ),
 ];
 
 function dump({ value, operation }: KeyCell): Reply {
   if (value === undefined) return nullReply;
   // The payload is copied twice while it is assembled.
-  if (value.kind !== 'string' && value.isLong) operation.meter?.reserveScratch(2 * storedBytesOf(value));
-  return { kind: 'bulk', value: dumpOf(value) };
+  if (value.kind !== 'string' && value.isLarge)
+    operation.meter?.reserveScratch(2 * estimateStoredBytes(value));
+  return { kind: 'bulk', value: encodeDump(value) };
 }
 
 /** Runs `RESTORE`, and adds the key name to any error. A user who moves many keys from Redis with `MIGRATE` sees only the error text. */
@@ -43,11 +44,11 @@ function restore(cell: KeyCell, args: Args): Reply {
 }
 
 function restoreValue(cell: KeyCell, args: Args): Reply {
-  let [replaces, isInstant] = [false, false];
+  let [replaces, isAbsolute] = [false, false];
   for (let index = 4; index < args.length; index++) {
     const option = toKeyword(args[index]);
     if (option === 'replace') replaces = true;
-    else if (option === 'absttl') isInstant = true;
+    else if (option === 'absttl') isAbsolute = true;
     else if ((option === 'idletime' || option === 'freq') && index + 1 < args.length) {
       checkUsage(option, parseInteger(args[++index]));
     } else throw syntaxError();
@@ -55,12 +56,12 @@ function restoreValue(cell: KeyCell, args: Args): Reply {
   const ttl = parseInteger(args[2]);
   if (ttl < 0) throw new CommandError('ERR Invalid TTL value, must be >= 0');
   if (!replaces && cell.exists) throw new CommandError('BUSYKEY Target key name already exists.');
-  const value = valueOfDump(args[3] ?? Buffer.alloc(0), cell.valueBytesMax);
+  const value = decodeDump(args[3] ?? Buffer.alloc(0), cell.valueBytesMax);
   if (value.kind === 'string' && value.bytes.length > cell.valueBytesMax)
-    throw tooLong(value.bytes.length, cell.valueBytesMax);
+    throw valueTooLargeError(value.bytes.length, cell.valueBytesMax);
   if (value.kind === 'hash' && value.hasExpiries) cell.checkFieldExpiry();
-  const about = { time: cell.time, command: 'restore' };
-  const expiresAtMs = ttl === 0 ? 0 : parseExpiryMs(isInstant ? 'pxat' : 'px', args[2], about);
+  const context = { time: cell.time, command: 'restore' };
+  const expiresAtMs = ttl === 0 ? 0 : parseExpiryMs(isAbsolute ? 'pxat' : 'px', args[2], context);
   cell.put(value);
   cell.expireAt(expiresAtMs);
   return okReply;

@@ -2,7 +2,7 @@
 
 import { CommandError } from '../protocol/reply.ts';
 import { decompress, type DumpReader } from './compact-encodings.ts';
-import { sizeText } from '../../../core/text/format-size.ts';
+import { formatExactSize } from '../../../core/text/format-size.ts';
 
 export interface DumpLimits {
   /** The maximum size of a decompressed string. */
@@ -10,41 +10,41 @@ export interface DumpLimits {
 }
 
 /** Reads a string, which may be stored as an integer or compressed. Throws `CommandError` for a compressed string over the limit. */
-export function stringIn(reader: DumpReader, { bytesMax }: DumpLimits): Buffer {
-  const code = reader.bytes[reader.at] ?? 0;
-  if (code < 0xc0) return reader.take(lengthIn(reader));
+export function readString(reader: DumpReader, { bytesMax }: DumpLimits): Buffer {
+  const code = reader.bytes[reader.offset] ?? 0;
+  if (code < 0xc0) return reader.take(readLength(reader));
   reader.byte();
   if (code <= 0xc2) return Buffer.from(String(reader.integer(2 ** (code - 0xc0))));
   if (code !== 0xc3) throw new RangeError('unknown string encoding');
-  const [packed, length] = [lengthIn(reader), lengthIn(reader)];
-  if (length > bytesMax) throw tooLong(length, bytesMax);
-  return decompress(reader.take(packed), length);
+  const [compressedBytes, length] = [readLength(reader), readLength(reader)];
+  if (length > bytesMax) throw valueTooLargeError(length, bytesMax);
+  return decompress(reader.take(compressedBytes), length);
 }
 
 /** Reads the header of a string, and returns the number of bytes that follow it. */
-export function stringBytesIn(reader: DumpReader): number {
-  const code = reader.bytes[reader.at] ?? 0;
-  if (code < 0xc0) return lengthIn(reader);
+export function readStringHeader(reader: DumpReader): number {
+  const code = reader.bytes[reader.offset] ?? 0;
+  if (code < 0xc0) return readLength(reader);
   reader.byte();
   if (code <= 0xc2) return 2 ** (code - 0xc0);
   if (code !== 0xc3) throw new RangeError('unknown string encoding');
-  const packed = lengthIn(reader);
-  lengthIn(reader);
-  return packed;
+  const compressedBytes = readLength(reader);
+  readLength(reader);
+  return compressedBytes;
 }
 
-export function tooLong(bytes: number, bytesMax: number): CommandError {
+export function valueTooLargeError(bytes: number, bytesMax: number): CommandError {
   return new CommandError(
-    `VALUE_TOO_LARGE the value is ${sizeText(bytes)}, but the limit is ${sizeText(bytesMax)}`,
+    `VALUE_TOO_LARGE the value is ${formatExactSize(bytes)}, but the limit is ${formatExactSize(bytesMax)}`,
   );
 }
 
-export function lengthIn(reader: DumpReader): number {
-  return Number(wideLengthIn(reader));
+export function readLength(reader: DumpReader): number {
+  return Number(readLength64(reader));
 }
 
 /** Reads a length as a bigint, since it may use all 64 bits. */
-export function wideLengthIn(reader: DumpReader): bigint {
+export function readLength64(reader: DumpReader): bigint {
   const code = reader.byte();
   if (code < 0x40) return BigInt(code);
   if (code < 0x80) return BigInt(((code & 0x3f) << 8) | reader.byte());
@@ -53,12 +53,12 @@ export function wideLengthIn(reader: DumpReader): bigint {
   throw new RangeError('unknown length encoding');
 }
 
-export function lengthBytes(length: number | bigint): Buffer {
+export function encodeLength(length: number | bigint): Buffer {
   if (length < 0x40) return Buffer.of(Number(length));
   if (length < 0x4000) return Buffer.of(0x40 | (Number(length) >>> 8), Number(length) & 0xff);
-  const isWide = length >= 2 ** 32;
-  const bytes = Buffer.alloc(isWide ? 9 : 5, isWide ? 0x81 : 0x80);
-  if (isWide) bytes.writeBigUInt64BE(BigInt(length), 1);
+  const is64Bit = length >= 2 ** 32;
+  const bytes = Buffer.alloc(is64Bit ? 9 : 5, is64Bit ? 0x81 : 0x80);
+  if (is64Bit) bytes.writeBigUInt64BE(BigInt(length), 1);
   else bytes.writeUInt32BE(Number(length), 1);
   return bytes;
 }

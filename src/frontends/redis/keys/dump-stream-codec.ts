@@ -12,86 +12,94 @@
 
 import type { BinaryText } from '../../values/text-codec.ts';
 import {
-  contentOfStream,
-  streamOfContent,
+  toStreamContent,
+  buildStream,
   type GroupContent,
   type StreamContent,
 } from '../../values/streams/stream-content.ts';
-import { idOf, idOfKey, keyOfId, leastId, type StreamId } from '../../values/streams/stream-id.ts';
+import {
+  createStreamId,
+  decodeStreamId,
+  encodeStreamId,
+  minStreamId,
+  type StreamId,
+} from '../../values/streams/stream-id.ts';
 import type { Stream, StreamEntry } from '../../values/streams/stream.ts';
-import { lengthBytes, lengthIn, stringIn, wideLengthIn, type DumpLimits } from './dump-primitives.ts';
-import { listpackIn, listpackOf, type DumpReader } from './compact-encodings.ts';
+import { encodeLength, readLength, readString, readLength64, type DumpLimits } from './dump-primitives.ts';
+import { decodeListpack, encodeListpack, type DumpReader } from './compact-encodings.ts';
 
 /** Entries per listpack node, as in Redis. */
-const entriesOfNode = 100;
+const entriesPerNode = 100;
 const idBytes = 16;
 /** Flags of a stream entry in a listpack: the entry is deleted; the entry has the same field names as the listpack's master entry. */
 const deletedFlag = 1;
 const sameFieldsFlag = 2;
 /** The consumer name that Redis shows for a pending entry that has no consumer. */
-const nobody = '';
-const half = 64n;
-const halfMax = (1n << half) - 1n;
+const noConsumer = '';
+const halfBits = 64n;
+const halfMax = (1n << halfBits) - 1n;
 
-export function streamParts(stream: Stream): Buffer[] {
-  const { entries, groups, lastId, maxDeletedId, entriesAdded } = contentOfStream(stream);
+export function encodeStream(stream: Stream): Buffer[] {
+  const { entries, groups, lastId, maxDeletedId, entriesAdded } = toStreamContent(stream);
   const nodes: Buffer[] = [];
-  for (let start = 0; start < entries.length; start += entriesOfNode)
-    nodes.push(...nodeParts(entries.slice(start, start + entriesOfNode)));
+  for (let start = 0; start < entries.length; start += entriesPerNode)
+    nodes.push(...encodeNode(entries.slice(start, start + entriesPerNode)));
   return [
-    lengthBytes(Math.ceil(entries.length / entriesOfNode)),
+    encodeLength(Math.ceil(entries.length / entriesPerNode)),
     ...nodes,
-    lengthBytes(entries.length),
-    ...[lastId, entries[0]?.id ?? leastId, maxDeletedId].flatMap(idParts),
-    lengthBytes(entriesAdded),
-    lengthBytes(groups.length),
-    ...groups.flatMap(groupParts),
+    encodeLength(entries.length),
+    ...[lastId, entries[0]?.id ?? minStreamId, maxDeletedId].flatMap(encodeId),
+    encodeLength(entriesAdded),
+    encodeLength(groups.length),
+    ...groups.flatMap(encodeGroup),
   ];
 }
 
-function nodeParts(entries: readonly StreamEntry[]): Buffer[] {
-  const first = entries[0]?.id ?? leastId;
+function encodeNode(entries: readonly StreamEntry[]): Buffer[] {
+  const first = entries[0]?.id ?? minStreamId;
   const elements: (BinaryText | number | bigint)[] = [entries.length, 0, 0, 0];
   for (const { id, fields } of entries) {
-    const distance = [(id >> half) - (first >> half), (id & halfMax) - (first & halfMax)];
-    elements.push(0, ...distance.map((part) => BigInt.asIntN(64, part)), fields.length / 2);
+    const deltas = [(id >> halfBits) - (first >> halfBits), (id & halfMax) - (first & halfMax)];
+    elements.push(0, ...deltas.map((part) => BigInt.asIntN(64, part)), fields.length / 2);
     for (const field of fields) elements.push(field);
     // Each entry ends with its number of listpack elements, which Redis uses to iterate backwards.
     elements.push(fields.length + 4);
   }
-  return [...textParts(keyOfId(first)), ...textParts(listpackOf(elements))];
+  return [...encodeText(encodeStreamId(first)), ...encodeText(encodeListpack(elements))];
 }
 
-function textParts(text: BinaryText | Buffer): Buffer[] {
-  return [lengthBytes(text.length), typeof text === 'string' ? Buffer.from(text, 'latin1') : text];
+function encodeText(text: BinaryText | Buffer): Buffer[] {
+  return [encodeLength(text.length), typeof text === 'string' ? Buffer.from(text, 'latin1') : text];
 }
 
-function idParts(id: StreamId): Buffer[] {
-  return [lengthBytes(id >> half), lengthBytes(id & halfMax)];
+function encodeId(id: StreamId): Buffer[] {
+  return [encodeLength(id >> halfBits), encodeLength(id & halfMax)];
 }
 
-function timeBytes(ms: number): Buffer {
+function encodeTime(ms: number): Buffer {
   const bytes = Buffer.alloc(8);
   bytes.writeBigInt64LE(BigInt(ms));
   return bytes;
 }
 
-function groupParts({ name, lastId, entriesRead, pending, consumers }: GroupContent): Buffer[] {
-  const rawId = (id: StreamId): Buffer => Buffer.from(keyOfId(id), 'latin1');
+function encodeGroup({ name, lastId, entriesRead, pending, consumers }: GroupContent): Buffer[] {
+  const encodeRawId = (id: StreamId): Buffer => Buffer.from(encodeStreamId(id), 'latin1');
   return [
-    ...textParts(name),
-    ...idParts(lastId),
-    lengthBytes(entriesRead ?? halfMax),
-    lengthBytes(pending.length),
+    ...encodeText(name),
+    ...encodeId(lastId),
+    encodeLength(entriesRead ?? halfMax),
+    encodeLength(pending.length),
     ...pending.flatMap(({ id, deliveredMs, deliveries }) => [
-      rawId(id),
-      timeBytes(deliveredMs),
-      lengthBytes(deliveries),
+      encodeRawId(id),
+      encodeTime(deliveredMs),
+      encodeLength(deliveries),
     ]),
-    lengthBytes(consumers.length),
-    ...consumers.flatMap(({ name: own, seenMs }) => {
-      const ids = pending.filter(({ consumer }) => consumer === own).map(({ id }) => rawId(id));
-      return [...textParts(own), timeBytes(seenMs), lengthBytes(ids.length), ...ids];
+    encodeLength(consumers.length),
+    ...consumers.flatMap(({ name: consumerName, seenMs }) => {
+      const ids = pending
+        .filter(({ consumer }) => consumer === consumerName)
+        .map(({ id }) => encodeRawId(id));
+      return [...encodeText(consumerName), encodeTime(seenMs), encodeLength(ids.length), ...ids];
     }),
   ];
 }
@@ -101,107 +109,112 @@ const streamTypes = [15, 19, 21, 26, 27] as const;
 export type StreamType = (typeof streamTypes)[number];
 
 export function isStreamType(type: number): type is StreamType {
-  return streamTypes.some((each) => each === type);
+  return streamTypes.some((candidate) => candidate === type);
 }
 
 /** Reads a stream. Returns undefined if its contents are inconsistent. */
-export function streamInDump(reader: DumpReader, type: StreamType, limits: DumpLimits): Stream | undefined {
+export function readStream(reader: DumpReader, type: StreamType, limits: DumpLimits): Stream | undefined {
   const entries: StreamEntry[] = [];
-  for (let left = lengthIn(reader); left > 0; left--)
-    for (const entry of nodeInDump(reader, limits)) entries.push(entry);
-  return streamOfContent({ entries, ...streamEndIn(reader, type, { ...limits, entries: entries.length }) });
+  for (let remaining = readLength(reader); remaining > 0; remaining--)
+    for (const entry of readStreamNode(reader, limits)) entries.push(entry);
+  return buildStream({
+    entries,
+    ...readStreamMetadata(reader, type, { ...limits, entries: entries.length }),
+  });
 }
 
 /** Reads the entries of one listpack node. */
-export function nodeInDump(reader: DumpReader, limits: DumpLimits): readonly StreamEntry[] {
-  const first = idOfKey(stringIn(reader, limits).toString('latin1'));
-  return [...entriesIn([...listpackIn(stringIn(reader, limits))], first)];
+export function readStreamNode(reader: DumpReader, limits: DumpLimits): readonly StreamEntry[] {
+  const first = decodeStreamId(readString(reader, limits).toString('latin1'));
+  return [...decodeEntries([...decodeListpack(readString(reader, limits))], first)];
 }
 
 /** Reads the metadata and consumer groups that follow a stream's listpack nodes. `entries` is the number of entries in those nodes. */
-export function streamEndIn(
+export function readStreamMetadata(
   reader: DumpReader,
   type: StreamType,
   { entries, ...limits }: DumpLimits & { readonly entries: number },
 ): Omit<StreamContent, 'entries'> {
-  const id = (): StreamId => idOf(wideLengthIn(reader), wideLengthIn(reader));
-  lengthIn(reader);
-  const lastId = id();
-  if (type > 15) id();
-  const maxDeletedId = type === 15 ? leastId : id();
-  const entriesAdded = type === 15 ? entries : countIn(reader);
+  const readId = (): StreamId => createStreamId(readLength64(reader), readLength64(reader));
+  readLength(reader);
+  const lastId = readId();
+  if (type > 15) readId();
+  const maxDeletedId = type === 15 ? minStreamId : readId();
+  const entriesAdded = type === 15 ? entries : readCount(reader);
   const groups: GroupContent[] = [];
-  for (let left = lengthIn(reader); left > 0; left--) groups.push(groupIn(reader, type, limits));
-  if (type >= 26) passProducers(reader, limits);
+  for (let remaining = readLength(reader); remaining > 0; remaining--)
+    groups.push(readGroup(reader, type, limits));
+  if (type >= 26) skipProducers(reader, limits);
   return { lastId, maxDeletedId, entriesAdded, groups };
 }
 
 /** Skips the idempotent producers and their recently sent ids. Redis uses them to deduplicate entries; this store does not. */
-function passProducers(reader: DumpReader, limits: DumpLimits): void {
-  const lengths = (count: number): void => {
-    for (let left = count; left > 0; left--) wideLengthIn(reader);
+function skipProducers(reader: DumpReader, limits: DumpLimits): void {
+  const skipLengths = (count: number): void => {
+    for (let remaining = count; remaining > 0; remaining--) readLength64(reader);
   };
-  lengths(2);
-  for (let producers = lengthIn(reader); producers > 0; producers--) {
-    stringIn(reader, limits);
-    for (let left = lengthIn(reader); left > 0; left--) {
-      stringIn(reader, limits);
-      lengths(2);
+  skipLengths(2);
+  for (let producers = readLength(reader); producers > 0; producers--) {
+    readString(reader, limits);
+    for (let remaining = readLength(reader); remaining > 0; remaining--) {
+      readString(reader, limits);
+      skipLengths(2);
     }
   }
-  lengths(2);
+  skipLengths(2);
 }
 
-function countIn(reader: DumpReader): number {
-  return Math.min(lengthIn(reader), Number.MAX_SAFE_INTEGER);
+function readCount(reader: DumpReader): number {
+  return Math.min(readLength(reader), Number.MAX_SAFE_INTEGER);
 }
 
-function* entriesIn(elements: readonly BinaryText[], first: StreamId): Generator<StreamEntry> {
-  let at = 0;
+function* decodeEntries(elements: readonly BinaryText[], first: StreamId): Generator<StreamEntry> {
+  let index = 0;
   const next = (): BinaryText => {
-    const element = elements[at++];
+    const element = elements[index++];
     if (element === undefined) throw new RangeError("a stream's listpack is truncated");
     return element;
   };
-  const distance = (): bigint => {
+  const readDelta = (): bigint => {
     const text = next();
     if (/^-?\d{1,20}$/.test(text)) return BigInt(text);
     throw new RangeError('a stream entry id is not a number');
   };
-  const several = (count: number): BinaryText[] =>
+  const readElements = (count: number): BinaryText[] =>
     Array.from({ length: Math.min(count, elements.length) }, next);
   const count = Number(next()) + Number(next());
-  const names = several(Number(next()));
+  const names = readElements(Number(next()));
   next();
-  for (let left = count; left > 0; left--) {
+  for (let remaining = count; remaining > 0; remaining--) {
     const flags = Number(next());
-    const [ms, sequence] = [(first >> half) + distance(), (first & halfMax) + distance()];
-    const id = idOf(BigInt.asUintN(64, ms), BigInt.asUintN(64, sequence));
-    const own = (flags & sameFieldsFlag) === 0 ? Number(next()) : undefined;
-    const fields = own === undefined ? names.flatMap((name) => [name, next()]) : several(2 * own);
+    const [ms, sequence] = [(first >> halfBits) + readDelta(), (first & halfMax) + readDelta()];
+    const id = createStreamId(BigInt.asUintN(64, ms), BigInt.asUintN(64, sequence));
+    const fieldCount = (flags & sameFieldsFlag) === 0 ? Number(next()) : undefined;
+    const fields =
+      fieldCount === undefined ? names.flatMap((name) => [name, next()]) : readElements(2 * fieldCount);
     next();
     if ((flags & deletedFlag) === 0) yield { id, fields };
   }
 }
 
-function groupIn(reader: DumpReader, type: StreamType, limits: DumpLimits): GroupContent {
-  const text = (): BinaryText => stringIn(reader, limits).toString('latin1');
-  const rawId = (): StreamId => idOfKey(reader.text(idBytes));
-  const name = text();
-  const lastId = idOf(wideLengthIn(reader), wideLengthIn(reader));
-  const read = type === 15 ? halfMax : wideLengthIn(reader);
+function readGroup(reader: DumpReader, type: StreamType, limits: DumpLimits): GroupContent {
+  const readText = (): BinaryText => readString(reader, limits).toString('latin1');
+  const readRawId = (): StreamId => decodeStreamId(reader.text(idBytes));
+  const name = readText();
+  const lastId = createStreamId(readLength64(reader), readLength64(reader));
+  const rawEntriesRead = type === 15 ? halfMax : readLength64(reader);
   const deliveries = new Map<StreamId, { readonly deliveredMs: number; readonly deliveries: number }>();
-  for (let left = lengthIn(reader); left > 0; left--)
-    deliveries.set(rawId(), { deliveredMs: timeIn(reader), deliveries: countIn(reader) });
+  for (let remaining = readLength(reader); remaining > 0; remaining--)
+    deliveries.set(readRawId(), { deliveredMs: readTime(reader), deliveries: readCount(reader) });
   const consumers: { readonly name: BinaryText; readonly seenMs: number }[] = [];
   const pending: GroupContent['pending'][number][] = [];
-  for (let left = lengthIn(reader); left > 0; left--) {
-    const consumer = { name: text(), seenMs: timeIn(reader) };
+  for (let remaining = readLength(reader); remaining > 0; remaining--) {
+    const consumer = { name: readText(), seenMs: readTime(reader) };
     consumers.push(consumer);
     // Skip the consumer's last active time, which Redis 7.2 added.
-    if (type >= 21) timeIn(reader);
-    for (let ids = lengthIn(reader); ids > 0; ids--) {
-      const id = rawId();
+    if (type >= 21) readTime(reader);
+    for (let ids = readLength(reader); ids > 0; ids--) {
+      const id = readRawId();
       const delivery = deliveries.get(id);
       if (delivery === undefined)
         throw new RangeError("a consumer's pending entry is missing from its group's pending list");
@@ -209,17 +222,17 @@ function groupIn(reader: DumpReader, type: StreamType, limits: DumpLimits): Grou
     }
   }
   // Since Redis 8.8 a consumer can release pending entries, which then have no consumer.
-  const given = Array.from({ length: type >= 27 ? lengthIn(reader) : 0 }, rawId);
-  if (given.length > 0 && consumers.every(({ name: own }) => own !== nobody))
-    consumers.push({ name: nobody, seenMs: 0 });
-  for (const id of given) {
+  const releasedIds = Array.from({ length: type >= 27 ? readLength(reader) : 0 }, readRawId);
+  if (releasedIds.length > 0 && consumers.every(({ name: consumerName }) => consumerName !== noConsumer))
+    consumers.push({ name: noConsumer, seenMs: 0 });
+  for (const id of releasedIds) {
     const delivery = deliveries.get(id);
-    if (delivery !== undefined) pending.push({ id, consumer: nobody, ...delivery });
+    if (delivery !== undefined) pending.push({ id, consumer: noConsumer, ...delivery });
   }
-  const entriesRead = read > BigInt(Number.MAX_SAFE_INTEGER) ? undefined : Number(read);
+  const entriesRead = rawEntriesRead > BigInt(Number.MAX_SAFE_INTEGER) ? undefined : Number(rawEntriesRead);
   return { name, lastId, entriesRead, consumers, pending };
 }
 
-function timeIn(reader: DumpReader): number {
+function readTime(reader: DumpReader): number {
   return Math.max(0, Number(reader.integer(8)));
 }

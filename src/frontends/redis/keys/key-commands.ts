@@ -10,7 +10,7 @@ import type { Command, KeyHandler } from '../command/command.ts';
 import { toKeyword, syntaxError, type Args } from '../command/command-args.ts';
 import { defineCommand, type Version } from '../command/define-command.ts';
 import type { KeyCell } from '../engine/key-cell.ts';
-import { storedBytesOf, type KeyValue } from '../../values/redis-value.ts';
+import { estimateStoredBytes, type RedisValue } from '../../values/redis-value.ts';
 import { parseInteger } from '../command/numbers.ts';
 import {
   errorReply,
@@ -101,7 +101,7 @@ function defineExists(name: string, summary: string, since: Version): Command {
 }
 
 /** Wraps a handler so that it replies null for a missing key. */
-function ifExists(toReply: (value: KeyValue, cell: KeyCell) => Reply): KeyHandler {
+function ifExists(toReply: (value: RedisValue, cell: KeyCell) => Reply): KeyHandler {
   return (cell) => (cell.value === undefined ? nullReply : toReply(cell.value, cell));
 }
 
@@ -109,5 +109,5 @@ function memoryUsage(cell: KeyCell, args: Args): Reply {
   const isSampled = args.length === 5 && toKeyword(args[3]) === 'samples' && parseInteger(args[4]) >= 0;
   if (args.length !== 3 && !isSampled) throw syntaxError();
   if (cell.value === undefined) return nullReply;
-  return integerReply((args[2]?.length ?? 0) + storedBytesOf(cell.value) + overheadBytes);
+  return integerReply((args[2]?.length ?? 0) + estimateStoredBytes(cell.value) + overheadBytes);
 }

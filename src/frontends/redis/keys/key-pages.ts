@@ -1,6 +1,6 @@
 /** Lists the keys of the cluster page by page, as a client sees them. Like a read, each page needs a quorum of R replicas. */
 
-import { literalStartOf, matchesGlob } from '../../../core/keys/glob.ts';
+import { literalPrefix, matchesGlob } from '../../../core/keys/glob.ts';
 import { readsAsDeleted } from '../../../core/record/record.ts';
 import type { Token } from '../../../core/ring/token.ts';
 import { slotOf } from '../../../core/ring/partitioner.ts';
@@ -47,7 +47,7 @@ export async function listKeys(session: Session, { cursor, pattern, count }: Key
 
 /** The prefix shared by all stored keys that match a pattern; undefined if the pattern has no literal prefix. */
 export function getPatternPrefix({ server }: Session, pattern: Buffer | undefined): Uint8Array | undefined {
-  const start = pattern && literalStartOf(pattern.subarray(0, patternBytesMax));
+  const start = pattern && literalPrefix(pattern.subarray(0, patternBytesMax));
   // If the pattern was truncated, its last byte may be a backslash that escapes the next byte. Drop that byte from the prefix.
   const fixedPrefix =
     pattern !== undefined && pattern.length > patternBytesMax ? start?.subarray(0, -1) : start;

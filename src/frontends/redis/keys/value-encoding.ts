@@ -3,8 +3,8 @@
  * actually use the encodings.
  */
 
-import type { KeyValue } from '../../values/redis-value.ts';
-import { integerIn } from '../../values/int64.ts';
+import type { RedisValue } from '../../values/redis-value.ts';
+import { tryParseInt64 } from '../../values/int64.ts';
 
 /** The maximum length of an `embstr` string. Longer strings are `raw`. */
 const embeddedBytesMax = 44;
@@ -19,16 +19,17 @@ export const encodingSettings = {
 } as const;
 
 /** The encoding that Redis would give to a new value with this content. */
-export function chooseEncoding(value: KeyValue): string {
+export function chooseEncoding(value: RedisValue): string {
   switch (value.kind) {
     case 'string':
-      if (integerIn(value.bytes) !== undefined) return 'int';
+      if (tryParseInt64(value.bytes) !== undefined) return 'int';
       return value.bytes.length <= embeddedBytesMax ? 'embstr' : 'raw';
     case 'list':
       return 'quicklist';
     case 'set': {
       const isIntset = value.size <= encodingSettings['set-max-intset-entries'];
-      const isInteger = (member: string): boolean => integerIn(Buffer.from(member, 'latin1')) !== undefined;
+      const isInteger = (member: string): boolean =>
+        tryParseInt64(Buffer.from(member, 'latin1')) !== undefined;
       return isIntset && [...value.keys()].every(isInteger) ? 'intset' : 'hashtable';
     }
     case 'hash':

@@ -6,7 +6,7 @@
  */
 
 import { MemberSet } from '../../values/collections/member-set.ts';
-import { decodeValue, longValueOf, storedOf, type KeyValue } from '../../values/redis-value.ts';
+import { decodeValue, openLargeValue, toStored, type RedisValue } from '../../values/redis-value.ts';
 import { argToText } from '../collections/elements.ts';
 import type { Command } from '../command/command.ts';
 import { toKeyword, syntaxError, arityError, type Args } from '../command/command-args.ts';
@@ -95,7 +95,7 @@ function moveValue(from: KeyCell, to: KeyCell): void {
 }
 
 /** Replaces the value and expiry of a key. An undefined value deletes the key. */
-export function replaceValue(cell: KeyCell, value: KeyValue | undefined, expiresAtMs = 0): void {
+export function replaceValue(cell: KeyCell, value: RedisValue | undefined, expiresAtMs = 0): void {
   cell.delete();
   if (value === undefined) return;
   cell.put(value);
@@ -121,9 +121,9 @@ function copy(cell: KeyCell, args: Args): Reply {
 }
 
 /** Copies a value. Commands modify collections in place, so two keys must not share one object. */
-function cloneValue(value: KeyValue, treeThresholdBytes: number): KeyValue {
-  const stored = storedOf(value, treeThresholdBytes);
-  return 'trees' in stored ? longValueOf(stored) : decodeValue(stored);
+function cloneValue(value: RedisValue, treeThresholdBytes: number): RedisValue {
+  const stored = toStored(value, treeThresholdBytes);
+  return 'trees' in stored ? openLargeValue(stored) : decodeValue(stored);
 }
 
 function sameKeyError(): CommandError {

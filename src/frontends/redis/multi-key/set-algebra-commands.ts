@@ -86,7 +86,7 @@ function intersect(...[sets, reserve]: Parameters<SetOperation>): Set<BinaryText
 
 function filterMembers(names: readonly BinaryText[], members: MemberSet): BinaryText[] {
   return splitIntoBatches(names).flatMap((batch) => {
-    members.prepare(batch);
+    members.prefetch(batch);
     return batch.filter((name) => members.has(name));
   });
 }

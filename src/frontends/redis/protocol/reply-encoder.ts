@@ -9,7 +9,7 @@
  */
 
 import { clientLimits } from '../../client-limits.ts';
-import { valueBytesOf } from '../../../core/record/record-value.ts';
+import { valueByteLength } from '../../../core/record/record-value.ts';
 import type { StoredRecord } from '../../../core/record/record.ts';
 import { formatDouble } from '../command/numbers.ts';
 import { materializeReply, type ProtocolVersion, type Reply, type ReplyShape } from './reply.ts';
@@ -163,7 +163,7 @@ export class ReplyEncoder {
   }
 
   #recordValue(record: StoredRecord): void {
-    const length = valueBytesOf(record);
+    const length = valueByteLength(record);
     const { source, end: to } = record;
     if (length > directCopyBytesMax) return this.#bulk(source.subarray(to - length, to));
     this.#reserve(headerBytesMax + length + 2);

@@ -3,7 +3,7 @@
  * become `{"error":"…"}`, and integers too large for a double become strings.
  */
 
-import { encodeBase64, utf8TextOf } from '../../values/json-key.ts';
+import { encodeBase64, tryDecodeUtf8 } from '../../values/json-key.ts';
 import type { Reply } from './reply.ts';
 import { ReplyEncoder } from './reply-encoder.ts';
 
@@ -41,6 +41,6 @@ class ReplyReader {
     if (type === '*') return Array.from({ length: number }, () => this.next());
     const value = this.#bytes.subarray(this.#offset, this.#offset + number);
     this.#offset += number + 2;
-    return utf8TextOf(value) ?? { base64: encodeBase64(value) };
+    return tryDecodeUtf8(value) ?? { base64: encodeBase64(value) };
   }
 }

@@ -4,8 +4,8 @@
  * Handlers return these values and need not know RESP2 or RESP3; `reply-encoder.ts` writes either. Constant replies are shared objects.
  */
 
-import { valueBytesOf } from '../../../core/record/record-value.ts';
-import { sizeText } from '../../../core/text/format-size.ts';
+import { valueByteLength } from '../../../core/record/record-value.ts';
+import { formatExactSize } from '../../../core/text/format-size.ts';
 import type { ReadOutcome } from '../../../replica/requests/api/request-outcomes.ts';
 import { clientLimits } from '../../client-limits.ts';
 
@@ -119,7 +119,7 @@ export function crossSlotError(reason: string): CommandError {
 
 /** The error for a reply of several elements that exceeds the size limit. */
 export function replyTooLargeError(): CommandError {
-  const limit = sizeText(clientLimits.clientOutputBytesMax);
+  const limit = formatExactSize(clientLimits.clientOutputBytesMax);
   return new CommandError(`ERR the reply exceeds ${limit}; request fewer elements at once`);
 }
 
@@ -183,7 +183,7 @@ export function measureReply(reply: Reply): number {
     case 'lazy':
       return reply.expectedBytes;
     case 'found':
-      return reply.record === undefined ? reply.version.value.length : valueBytesOf(reply.record);
+      return reply.record === undefined ? reply.version.value.length : valueByteLength(reply.record);
     case 'sequence':
       return measureReply(arrayReply(reply.replies));
     case 'array':

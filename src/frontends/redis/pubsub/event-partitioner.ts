@@ -9,7 +9,7 @@
  * divided if the client subscribes on only one node, or has never requested the cluster topology.
  */
 
-import { literalStartOf } from '../../../core/keys/glob.ts';
+import { literalPrefix } from '../../../core/keys/glob.ts';
 import { slotOf } from '../../../core/ring/partitioner.ts';
 import type { ChannelMessage } from '../../../protocol/pubsub-messages.ts';
 import type { NodeApi } from '../../../replica/node-api.ts';
@@ -68,7 +68,7 @@ export class EventPartitioner {
    */
   add(session: Connection, kind: 'channels' | 'patterns', name: Buffer): void {
     if (!this.#server.clusterClients.isKnown(session)) return;
-    const prefix = Buffer.from(kind === 'patterns' ? literalStartOf(name) : name).toString('latin1');
+    const prefix = Buffer.from(kind === 'patterns' ? literalPrefix(name) : name).toString('latin1');
     if (!prefix.startsWith(keyspacePrefix) && !(kind === 'patterns' && keyspacePrefix.startsWith(prefix)))
       return;
     const sessionSubscriptions = this.#subscriptions.get(session) ?? new Map<string, Subscription>();

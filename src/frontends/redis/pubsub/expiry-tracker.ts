@@ -11,7 +11,7 @@
  * So, except during a network partition, the event is raised once even if a node stalls or crashes.
  */
 
-import { keyBytes, keyText } from '../../../core/record/key-bytes.ts';
+import { keyBytes, keyToString } from '../../../core/record/key-bytes.ts';
 import type { KeyChangeListener } from '../../../replica/pubsub/key-notifications.ts';
 import type { NodeApi } from '../../../replica/node-api.ts';
 import type { ScanOutcome, ScanPosition } from '../../../replica/requests/api/request-outcomes.ts';
@@ -89,7 +89,7 @@ export class ExpiryTracker implements KeyChangeListener {
   }
 
   onChange(key: Uint8Array, expiresAtMs: number | undefined): void {
-    if (expiresAtMs === undefined || expiresAtMs === 0) this.#untrack(keyText(keyBytes(key)));
+    if (expiresAtMs === undefined || expiresAtMs === 0) this.#untrack(keyToString(keyBytes(key)));
     else this.#track(key, expiresAtMs);
   }
 
@@ -100,7 +100,7 @@ export class ExpiryTracker implements KeyChangeListener {
 
   /** Tracks a key, and schedules a check at its expiry time. */
   #track(key: Uint8Array, expiresAtMs: number): void {
-    const name = keyText(keyBytes(key));
+    const name = keyToString(keyBytes(key));
     if (!this.#isTracking || this.#due.get(name) === expiresAtMs) return;
     this.#due.delete(name);
     if (!this.#isFull || this.#deadlines.get(name) !== undefined) this.#deadlines.set(name, expiresAtMs);

@@ -1,6 +1,6 @@
 /** The pub/sub subscriptions of one connection, and the delivery of messages to them. */
 
-import { keyBytes, keyText } from '../../../core/record/key-bytes.ts';
+import { keyBytes, keyToString } from '../../../core/record/key-bytes.ts';
 import type { ChannelMessage, SubscriptionKind } from '../../../protocol/pubsub-messages.ts';
 import type { MessagesApi } from '../../../replica/pubsub/message-exchange.ts';
 import type { Subscriber } from '../../../replica/pubsub/subscriptions.ts';
@@ -59,13 +59,13 @@ export class SessionSubscriptions implements Subscriber {
     // Copy the name: it is a view into a larger request, which would otherwise stay in memory.
     const names = this.#names[kind];
     this.total -= names.size;
-    names.set(keyText(keyBytes(name)), Buffer.from(name));
+    names.set(keyToString(keyBytes(name)), Buffer.from(name));
     this.total += names.size;
     if (kind !== 'shards') this.#session.server.eventPartitioner.add(this.#session, kind, name);
   }
 
   remove(kind: SubscriptionKind, name: Buffer): void {
-    if (!this.#names[kind].delete(keyText(keyBytes(name)))) return;
+    if (!this.#names[kind].delete(keyToString(keyBytes(name)))) return;
     this.total--;
     this.#session.node.messages.unsubscribe(kind, name, this);
     if (kind !== 'shards') this.#session.server.eventPartitioner.remove(this.#session, kind, name);

@@ -14,7 +14,7 @@ import {
   type Reply,
 } from '../protocol/reply.ts';
 import type { LuaStack } from './lua-stack.ts';
-import type { WholeNumber } from '../../values/int64.ts';
+import type { Int64 } from '../../values/int64.ts';
 
 /** Pushes a reply as a Lua value. `protocol` is 3 if the script has selected RESP3 with `redis.setresp`. */
 export function pushReply(stack: LuaStack, reply: Reply, protocol: ProtocolVersion): void {
@@ -152,7 +152,7 @@ function toReply(stack: LuaStack, protocol: ProtocolVersion, meter?: OperationMe
 }
 
 /** Truncates a number to an integer. A number outside the signed 64-bit range becomes -2^63, as in C. */
-function truncateToInt64(value: number): WholeNumber {
+function truncateToInt64(value: number): Int64 {
   if (Number.isSafeInteger(Math.trunc(value))) return Math.trunc(value) + 0;
   return Math.abs(value) < 2 ** 63 ? BigInt(value) : -(2n ** 63n);
 }

@@ -1,7 +1,13 @@
 /** Commands on pending entries, which a consumer has read but not acknowledged: `XACK`, `XPENDING`, `XCLAIM` and `XAUTOCLAIM`. */
 
 import type { ConsumerGroup, Delivery, PendingEntry } from '../../values/streams/consumer-group.ts';
-import { greatestId, idAfter, idIn, leastId, type StreamId } from '../../values/streams/stream-id.ts';
+import {
+  maxStreamId,
+  nextStreamId,
+  parseStreamId,
+  minStreamId,
+  type StreamId,
+} from '../../values/streams/stream-id.ts';
 import type { Stream } from '../../values/streams/stream.ts';
 import { clientLimits } from '../../client-limits.ts';
 import { toArrayReply, elementReply, argToText } from '../collections/elements.ts';
@@ -28,7 +34,7 @@ import {
 } from './deliveries.ts';
 import { entryReply, idReply } from './entry-replies.ts';
 import { parseIdArg, parseIdRange, parseRangeStart } from './id-args.ts';
-import { integerIn } from '../../values/int64.ts';
+import { tryParseInt64 } from '../../values/int64.ts';
 
 /** The batch size for reading pending entries. */
 const pendingBatchSize = 1_024;
@@ -47,7 +53,7 @@ export const claimCommands: readonly Command[] = [
         const context = findGroup(cell, args[2]);
         if (context === undefined) return integerReply(0);
         const ids = args.slice(3).map(parseIdArg);
-        context.group.preparePending(ids);
+        context.group.prefetchPending(ids);
         const acknowledged = ids.filter((id) => context.group.acknowledge(id)).length;
         if (acknowledged > 0) cell.put(context.stream);
         return integerReply(acknowledged);
@@ -99,7 +105,7 @@ function xpendingReply(cell: KeyCell, args: Args): Reply {
   if (isIdle && args.length < 8) throw syntaxError();
   const [first, last, size, name] = args.slice(isIdle ? 5 : 3);
   const count = args.length === 3 ? 0 : Math.max(0, parseInteger(size));
-  const [start, end] = args.length === 3 ? [leastId, greatestId] : parseIdRange(first, last);
+  const [start, end] = args.length === 3 ? [minStreamId, maxStreamId] : parseIdRange(first, last);
   const context = findGroup(cell, args[2]);
   if (context === undefined) throw noSuchGroupError(args[1], args[2]);
   const { group } = context;
@@ -108,7 +114,7 @@ function xpendingReply(cell: KeyCell, args: Args): Reply {
   if (name !== undefined && consumer === undefined) return arrayReply([]);
 
   const found: PendingEntry[] = [];
-  const range = group.pendingBetween(start, end, consumer?.number);
+  const range = group.findPendingRange(start, end, consumer?.number);
   for (let from = range.start; from < range.end && found.length < count; from += pendingBatchSize) {
     const requested = minIdleMs > 0 ? pendingBatchSize : Math.min(pendingBatchSize, count - found.length);
     const batch = group.pending({ start: from, end: Math.min(from + requested, range.end) });
@@ -127,7 +133,7 @@ function xpendingReply(cell: KeyCell, args: Args): Reply {
 }
 
 function pendingSummaryReply(group: ConsumerGroup): Reply {
-  const range = group.pendingBetween(leastId);
+  const range = group.findPendingRange(minStreamId);
   const count = range.end - range.start;
   if (count === 0) return arrayReply([integerReply(0), nullReply, nullReply, { kind: 'null-array' }]);
   const boundIds = [range.start, range.end - 1].flatMap((index) =>
@@ -155,7 +161,7 @@ function claim(cell: KeyCell, args: Args): Reply {
   const minIdleMs = parseNumber(args[4], 'Invalid min-idle-time argument for XCLAIM');
   const ids: StreamId[] = [];
   for (const arg of args.slice(5)) {
-    const id = idIn(arg.toString('latin1'));
+    const id = parseStreamId(arg.toString('latin1'));
     if (id === undefined) break;
     ids.push(id);
   }
@@ -167,12 +173,12 @@ function claim(cell: KeyCell, args: Args): Reply {
 
   const isIdle = ({ deliveredMs }: Delivery): boolean =>
     minIdleMs <= 0 || cell.nowMs - deliveredMs >= minIdleMs;
-  group.preparePending(ids);
+  group.prefetchPending(ids);
   const claimer = new Claimer(context, argToText(args[3]), options);
   const claimed: Reply[] = [];
   for (const entry of loadClaimed(stream, ids, options)) {
     const { id, fields } = entry;
-    const delivery = group.deliveryOf(id);
+    const delivery = group.findDelivery(id);
     if (fields === undefined) {
       if (delivery !== undefined) claimer.drop(id);
     } else if (delivery === undefined ? options.isForced : isIdle(delivery)) {
@@ -192,7 +198,7 @@ function loadClaimed(
   { isJustId }: Pick<ClaimOptions, 'isJustId'>,
 ): DeliveredEntry[] {
   if (!isJustId) return loadEntries(stream, ids, clientLimits.streamReadBytesMax);
-  const existing = new Set(stream.those(ids));
+  const existing = new Set(stream.filterExisting(ids));
   return ids.map((id) => (existing.has(id) ? { id, fields: [] } : { id }));
 }
 
@@ -203,7 +209,7 @@ function parseClaimOptions(args: Args, nowMs: number): ClaimOptions {
     boolean,
     boolean,
     StreamId,
-  ] = [nowMs, undefined, false, false, leastId];
+  ] = [nowMs, undefined, false, false, minStreamId];
   for (let index = 0; index < args.length; index++) {
     const option = toKeyword(args[index]);
     const value = args[index + 1];
@@ -280,7 +286,7 @@ function autoClaim(cell: KeyCell, args: Args): Reply {
   for (let index = 6; index < args.length; index++) {
     const option = toKeyword(args[index]);
     if (option === 'count' && index + 1 < args.length) {
-      const requested = integerIn(args[++index]);
+      const requested = tryParseInt64(args[++index]);
       if (requested === undefined || requested < 1 || requested > countMax) {
         throw new CommandError('ERR COUNT must be > 0');
       }
@@ -295,7 +301,7 @@ function autoClaim(cell: KeyCell, args: Args): Reply {
   const options = { deliveredMs: cell.nowMs, deliveries: undefined, isJustId };
   const claimer = new Claimer(context, argToText(args[3]), options);
   const [idle, deletedIds]: [PendingEntry[], StreamId[]] = [[], []];
-  let [next, attemptsLeft] = [leastId, count * attemptsPerClaim];
+  let [next, attemptsLeft] = [minStreamId, count * attemptsPerClaim];
   for (const { exists, ...pending } of iteratePending(context, start)) {
     if (attemptsLeft-- === 0 || idle.length + deletedIds.length === count) {
       next = pending.id;
@@ -323,15 +329,15 @@ function* iteratePending(
   start: StreamId,
 ): Generator<PendingEntry & { readonly exists: boolean }> {
   for (let next: StreamId | undefined = start; next !== undefined;) {
-    const range = group.pendingBetween(next);
+    const range = group.findPendingRange(next);
     const batch = group.pending({
       start: range.start,
       end: Math.min(range.end, range.start + defaultClaimCount + 1),
     });
-    const existing = new Set(stream.those(batch.map(({ id }) => id)));
+    const existing = new Set(stream.filterExisting(batch.map(({ id }) => id)));
     for (const pending of batch) yield { ...pending, exists: existing.has(pending.id) };
     const last = batch.at(-1);
-    next = last && idAfter(last.id);
+    next = last && nextStreamId(last.id);
   }
 }
 
@@ -339,7 +345,7 @@ function* iteratePending(
 const countMax = (2n ** 63n - 1n) / 16n;
 
 function parseNumber(arg: Buffer | undefined, message: string): number {
-  const number = integerIn(arg);
+  const number = tryParseInt64(arg);
   if (number === undefined) throw new CommandError(`ERR ${message}`);
   return Number(number);
 }

@@ -8,7 +8,7 @@ import type {
   PendingEntry,
 } from '../../values/streams/consumer-group.ts';
 import { ReadCounter } from '../../values/streams/read-counter.ts';
-import { greatestId, idAfter, leastId, type StreamId } from '../../values/streams/stream-id.ts';
+import { maxStreamId, nextStreamId, minStreamId, type StreamId } from '../../values/streams/stream-id.ts';
 import type { Stream, StreamEntry } from '../../values/streams/stream.ts';
 import type { KeyCell } from '../engine/key-cell.ts';
 import type { ReadLimits } from './read-args.ts';
@@ -55,7 +55,7 @@ export function touchConsumer(
   activity: 'active' | 'idle',
 ): Consumer {
   if (group.consumer(name) === undefined) cell.events.push('xgroup-createconsumer');
-  return group.see(name, cell.nowMs, activity);
+  return group.touchConsumer(name, cell.nowMs, activity);
 }
 
 /** Whether the stream has entries that have not been delivered to the group. */
@@ -72,12 +72,12 @@ export function deliverNew(
   const { cell, stream, group } = context;
   const consumer = touchConsumer(context, name, needsAck ? 'active' : 'idle');
   const previousPosition = group.position;
-  const { start, end } = stream.between(idAfter(previousPosition.lastId) ?? greatestId);
+  const { start, end } = stream.findRange(nextStreamId(previousPosition.lastId) ?? maxStreamId);
   const entries = stream.slice({ start, end: Math.min(end, start + count) }, { bytesMax });
   const counter = new ReadCounter(stream);
-  group.moveTo(entries.reduce((position, { id }) => counter.after(position, id), previousPosition));
+  group.moveTo(entries.reduce((position, { id }) => counter.advance(position, id), previousPosition));
   if (needsAck) {
-    group.preparePending(entries.map(({ id }) => id));
+    group.prefetchPending(entries.map(({ id }) => id));
     const delivery = { consumer: consumer.number, deliveredMs: cell.nowMs, deliveries: 1 };
     for (const { id } of entries) group.deliver(id, delivery);
   }
@@ -96,7 +96,7 @@ export function undoDelivery(
   if (entries.length === 0 || group.position.lastId !== entries.at(-1)?.id) return;
   group.moveTo(previousPosition);
   for (const { id } of entries) {
-    const delivery = group.deliveryOf(id);
+    const delivery = group.findDelivery(id);
     if (delivery?.consumer === consumer.number && delivery.deliveries === 1) group.acknowledge(id);
   }
   cell.put(stream);
@@ -111,12 +111,12 @@ export function redeliver(
 ): DeliveredEntry[] {
   const { cell, stream, group } = context;
   const { number } = touchConsumer(context, name, 'idle');
-  const { start, end } = group.pendingBetween(idAfter(after) ?? leastId, greatestId, number);
+  const { start, end } = group.findPendingRange(nextStreamId(after) ?? minStreamId, maxStreamId, number);
   const ids = group.pendingIds({ start, end: Math.min(end, start + count) });
   const entries = loadEntries(stream, ids, bytesMax);
-  group.preparePending(ids);
+  group.prefetchPending(ids);
   for (const { id, fields } of entries) {
-    const delivery = group.deliveryOf(id);
+    const delivery = group.findDelivery(id);
     if (fields === undefined || delivery === undefined) continue;
     group.deliver(id, { ...delivery, deliveredMs: cell.nowMs, deliveries: delivery.deliveries + 1 });
   }
@@ -126,7 +126,7 @@ export function redeliver(
 
 /** The entries with these ids, as many as fit into `bytesMax`, but at least one. */
 export function loadEntries(stream: Stream, ids: readonly StreamId[], bytesMax: number): DeliveredEntry[] {
-  return stream.getEach(ids, bytesMax).map((entry, index) => entry ?? { id: ids[index] ?? leastId });
+  return stream.getMany(ids, bytesMax).map((entry, index) => entry ?? { id: ids[index] ?? minStreamId });
 }
 
 /** Maps consumer numbers to names, for the consumers that own these pending entries. */
@@ -135,6 +135,9 @@ export function consumerNames(
   pending: readonly PendingEntry[],
 ): ReadonlyMap<number, BinaryText> {
   return new Map(
-    [...new Set(pending.map(({ consumer }) => consumer))].map((number) => [number, group.nameOf(number)]),
+    [...new Set(pending.map(({ consumer }) => consumer))].map((number) => [
+      number,
+      group.getConsumerName(number),
+    ]),
   );
 }

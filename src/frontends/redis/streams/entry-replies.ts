@@ -1,12 +1,12 @@
 /** Converts stream entries and ids to replies. */
 
-import { textOfId, type StreamId } from '../../values/streams/stream-id.ts';
+import { formatStreamId, type StreamId } from '../../values/streams/stream-id.ts';
 import type { StreamEntry } from '../../values/streams/stream.ts';
 import { elementReply } from '../collections/elements.ts';
 import { arrayReply, textReply, type Reply } from '../protocol/reply.ts';
 
 export function idReply(id: StreamId): Reply {
-  return textReply(textOfId(id));
+  return textReply(formatStreamId(id));
 }
 
 /** The reply for an entry. A deleted entry has null in place of its fields. */

@@ -3,7 +3,7 @@
 import type { BinaryText } from '../../values/text-codec.ts';
 import type { ConsumerGroup, GroupPosition } from '../../values/streams/consumer-group.ts';
 import { ReadCounter } from '../../values/streams/read-counter.ts';
-import { leastId, type StreamId } from '../../values/streams/stream-id.ts';
+import { minStreamId, type StreamId } from '../../values/streams/stream-id.ts';
 import { Stream } from '../../values/streams/stream.ts';
 import { toArrayReply, elementReply, argToText } from '../collections/elements.ts';
 import type { Command } from '../command/command.ts';
@@ -56,7 +56,7 @@ function runXgroup(cell: KeyCell, args: Args): Reply {
   const name = argToText(args[3]);
   const group = stream.group(name);
   const parsePosition = (parseId: (arg: Buffer | undefined) => StreamId): GroupPosition => ({
-    lastId: args[4]?.toString('latin1') === '$' ? stream.marks.lastId : parseId(args[4]),
+    lastId: args[4]?.toString('latin1') === '$' ? stream.metadata.lastId : parseId(args[4]),
     entriesRead,
   });
   const commit = (reply: Reply): Reply => {
@@ -82,7 +82,7 @@ function runXgroup(cell: KeyCell, args: Args): Reply {
   const consumer = group.consumer(argToText(args[4]));
   if (subcommand === 'createconsumer') {
     if (consumer !== undefined) return integerReply(0);
-    group.see(argToText(args[4]), cell.nowMs, 'idle');
+    group.touchConsumer(argToText(args[4]), cell.nowMs, 'idle');
     return commit(integerReply(1));
   }
   if (consumer === undefined) return integerReply(0);
@@ -146,7 +146,7 @@ function readCounterFields(
   group: ConsumerGroup,
   counter: ReadCounter,
 ): Readonly<Record<'entries-read' | 'lag', Reply>> {
-  const [read, lag] = [group.position.entriesRead, counter.lagOf(group)];
+  const [read, lag] = [group.position.entriesRead, counter.computeLag(group)];
   return {
     'entries-read': read === undefined ? nullReply : integerReply(read),
     lag: lag === undefined ? nullReply : integerReply(lag),
@@ -159,7 +159,7 @@ function streamInfoReply(stream: Stream, args: Args): Reply {
     toKeyword(args[3]) === 'full' && (args.length === 4 || toKeyword(args[4]) === 'count');
   if (isFull && (!isValidSyntax || ![4, 6].includes(args.length))) throw subcommandArityError(args);
   const count = args.length === 6 ? parseInteger(args[5]) : defaultFullCount;
-  const { lastId, maxDeletedId, entriesAdded } = stream.marks;
+  const { lastId, maxDeletedId, entriesAdded } = stream.metadata;
   const pages = stream.trees.reduce((sum, tree) => sum + 1 + tree.pages, 0);
   const summary = {
     length: integerReply(stream.size),
@@ -188,7 +188,7 @@ const defaultFullCount = 10;
 
 function fullReply(stream: Stream, summary: Readonly<Record<string, Reply>>, count: number): Reply {
   const counter = new ReadCounter(stream);
-  const { start, end } = stream.between(leastId);
+  const { start, end } = stream.findRange(minStreamId);
   const groups = toArrayReply(stream.groups, (group) => {
     const pending = (consumer?: number): Reply => pendingReply(group, count, consumer);
     return mapReply({
@@ -216,7 +216,7 @@ function fullReply(stream: Stream, summary: Readonly<Record<string, Reply>>, cou
  * The first `count` pending entries of a consumer group. If `consumer` is given, lists only that consumer's entries, and omits its name.
  */
 function pendingReply(group: ConsumerGroup, count: number, consumer?: number): Reply {
-  const { start, end } = group.pendingBetween(leastId, undefined, consumer);
+  const { start, end } = group.findPendingRange(minStreamId, undefined, consumer);
   const pending = group.pending({ start, end: Math.min(end, start + count) });
   const names: ReadonlyMap<number, BinaryText> =
     consumer === undefined ? consumerNames(group, pending) : new Map();

@@ -1,11 +1,17 @@
 /** Parses stream ids in command arguments, with the error messages of Redis. */
 
-import { greatestId, idAfter, idIn, leastId, type StreamId } from '../../values/streams/stream-id.ts';
+import {
+  maxStreamId,
+  nextStreamId,
+  parseStreamId,
+  minStreamId,
+  type StreamId,
+} from '../../values/streams/stream-id.ts';
 import { CommandError } from '../protocol/reply.ts';
 
 /** Parses the id of a single entry. */
 export function parseIdArg(arg: Buffer | undefined): StreamId {
-  const id = arg && idIn(arg.toString('latin1'));
+  const id = arg && parseStreamId(arg.toString('latin1'));
   if (id === undefined) throw invalidIdError();
   return id;
 }
@@ -27,14 +33,14 @@ export function parseIdRange(
 
 export function parseRangeStart(arg: Buffer | undefined): StreamId {
   const { id, isExclusive } = parseRangeBound(arg, 'min');
-  const start = isExclusive ? idAfter(id) : id;
+  const start = isExclusive ? nextStreamId(id) : id;
   if (start === undefined) throw new CommandError('ERR invalid start ID for the interval');
   return start;
 }
 
 function parseRangeEnd(arg: Buffer | undefined): StreamId {
   const { id, isExclusive } = parseRangeBound(arg, 'max');
-  if (isExclusive && id === leastId) throw new CommandError('ERR invalid end ID for the interval');
+  if (isExclusive && id === minStreamId) throw new CommandError('ERR invalid end ID for the interval');
   return isExclusive ? id - 1n : id;
 }
 
@@ -43,9 +49,10 @@ function parseRangeBound(
   defaultSequence: 'min' | 'max',
 ): { readonly id: StreamId; readonly isExclusive: boolean } {
   const text = arg?.toString('latin1') ?? '';
-  if (text === '-' || text === '+') return { id: text === '-' ? leastId : greatestId, isExclusive: false };
+  if (text === '-' || text === '+')
+    return { id: text === '-' ? minStreamId : maxStreamId, isExclusive: false };
   const isExclusive = text.length > 1 && text.startsWith('(');
-  const id = idIn(isExclusive ? text.slice(1) : text, defaultSequence);
+  const id = parseStreamId(isExclusive ? text.slice(1) : text, defaultSequence);
   if (id === undefined) throw invalidIdError();
   return { id, isExclusive };
 }

@@ -5,7 +5,7 @@ import type { CommandKeys } from '../command/command.ts';
 import { toKeyword, syntaxError, type Args } from '../command/command-args.ts';
 import { parseInteger } from '../command/numbers.ts';
 import { CommandError } from '../protocol/reply.ts';
-import { integerIn } from '../../values/int64.ts';
+import { tryParseInt64 } from '../../values/int64.ts';
 
 const { streamEntriesDefault, streamEntriesMax, streamReadBytesMax } = clientLimits;
 
@@ -120,7 +120,7 @@ function groupOnlyError(option: string): CommandError {
 }
 
 function parseTimeoutMs(arg: Buffer): number {
-  const timeoutMs = integerIn(arg);
+  const timeoutMs = tryParseInt64(arg);
   if (timeoutMs === undefined) throw new CommandError('ERR timeout is not an integer or out of range');
   if (timeoutMs < 0) throw new CommandError('ERR timeout is negative');
   return Number(timeoutMs);

@@ -1,6 +1,6 @@
 /** `XREAD` and `XREADGROUP`, which read from one or more streams, and may block until a stream has new entries. */
 
-import { greatestId, idAfter, leastId, type StreamId } from '../../values/streams/stream-id.ts';
+import { maxStreamId, nextStreamId, minStreamId, type StreamId } from '../../values/streams/stream-id.ts';
 import { argToText } from '../collections/elements.ts';
 import type { Args } from '../command/command-args.ts';
 import type { Command } from '../command/command.ts';
@@ -56,10 +56,12 @@ function createReadRequest(args: Args): TakeRequest {
   /** The start id for each stream. It is resolved on the first read, so that `$` and `+` keep their meaning while the client is blocked. */
   const starts: (StreamId | undefined)[] = [];
   const take: TakeRequest['take'] = (cell, keyIndex) => {
-    const first = idAfter((starts[keyIndex] ??= unblockOnError(() => resolveStartId(cell, ids[keyIndex]))));
+    const first = nextStreamId(
+      (starts[keyIndex] ??= unblockOnError(() => resolveStartId(cell, ids[keyIndex]))),
+    );
     const stream = cell.as('stream');
     if (stream === undefined || first === undefined) return undefined;
-    const { start, end } = stream.between(first);
+    const { start, end } = stream.findRange(first);
     if (start === end) return undefined;
     return {
       reply: streamReply(cell, stream.slice({ start, end: Math.min(end, start + count) }, { bytesMax })),
@@ -74,9 +76,13 @@ function createReadRequest(args: Args): TakeRequest {
 function resolveStartId(cell: KeyCell, arg: Buffer | undefined): StreamId {
   const stream = cell.as('stream');
   const text = arg?.toString('latin1');
-  if (text === '$') return stream?.marks.lastId ?? leastId;
+  if (text === '$') return stream?.metadata.lastId ?? minStreamId;
   if (text === '+')
-    return stream === undefined ? leastId : stream.size === 0 ? stream.marks.lastId : stream.topId - 1n;
+    return stream === undefined
+      ? minStreamId
+      : stream.size === 0
+        ? stream.metadata.lastId
+        : stream.topId - 1n;
   if (text === '>') {
     throw new CommandError(
       'ERR The > ID can be specified only when calling XREADGROUP using the GROUP <group> <consumer> option.',
@@ -92,7 +98,7 @@ function createGroupReadRequest(args: Args): TakeRequest {
   const take: TakeRequest['take'] = (cell, keyIndex, attempt) => {
     const context = unblockOnError(() => requireGroup(cell, group));
     const after = parseAfterId(ids[keyIndex]);
-    const isEmpty = after === greatestId && !hasUndelivered(context.stream, context.group);
+    const isEmpty = after === maxStreamId && !hasUndelivered(context.stream, context.group);
     if (isEmpty && (attempt === 'retry' || !needsTouch(context, consumer))) return undefined;
     // A dry run only needs to know whether an update is due, so it skips the expensive delivery.
     if (cell.operation.isDryRun === true) return { reply: okReply };
@@ -115,7 +121,7 @@ function requireGroup(cell: KeyCell, group: Buffer): GroupContext {
   return context;
 }
 
-/** Parses the id after which `XREADGROUP` reads. Returns `greatestId` for `>`, which requests the entries that no consumer has read yet. */
+/** Parses the id after which `XREADGROUP` reads. Returns `maxStreamId` for `>`, which requests the entries that no consumer has read yet. */
 function parseAfterId(arg: Buffer | undefined): StreamId {
   const text = argToText(arg);
   if (text === '$' || text === '+') {
@@ -124,7 +130,7 @@ function parseAfterId(arg: Buffer | undefined): StreamId {
         `specifying a proper ID, or use the > ID to get new messages. The ${text} ID would just return an empty result set.`,
     );
   }
-  return text === '>' ? greatestId : parseIdArg(arg);
+  return text === '>' ? maxStreamId : parseIdArg(arg);
 }
 
 function deliver(
@@ -133,7 +139,7 @@ function deliver(
   options: GroupReadOptions,
 ): TakeResult {
   const consumer = argToText(options.consumer);
-  if (context.after !== greatestId)
+  if (context.after !== maxStreamId)
     return { reply: streamReply(cell, redeliver(context, consumer, context.after, options)) };
   const deliveries = deliverNew(context, consumer, options);
   const putBack = (currentCell: KeyCell): void => {

@@ -18,12 +18,12 @@ export function isReferencePolicy(option: string): option is ReferencePolicy {
 /** Filters `ids` to the entries that every consumer group has read and acknowledged. */
 export function filterUnreferenced({ groups }: Stream, ids: readonly StreamId[]): readonly StreamId[] {
   const read = ids.filter((id) => groups.every(({ position }) => id <= position.lastId));
-  for (const group of groups) group.preparePending(read);
-  return read.filter((id) => groups.every((group) => group.deliveryOf(id) === undefined));
+  for (const group of groups) group.prefetchPending(read);
+  return read.filter((id) => groups.every((group) => group.findDelivery(id) === undefined));
 }
 
 /** Removes entries from the pending lists of all consumer groups. Returns whether any entry was pending. */
 export function removeReferences({ groups }: Stream, ids: readonly StreamId[]): boolean {
-  for (const group of groups) group.preparePending(ids);
+  for (const group of groups) group.prefetchPending(ids);
   return groups.flatMap((group) => ids.filter((id) => group.acknowledge(id))).length > 0;
 }

@@ -1,16 +1,16 @@
 /** Commands on the entries of streams. Commands on consumer groups are in group-commands.ts. */
 
 import {
-  idAfter,
-  idIn,
-  idOf,
-  leastId,
+  nextStreamId,
+  parseStreamId,
+  createStreamId,
+  minStreamId,
   millisecondsOf,
-  newId,
+  generateStreamId,
   type StreamId,
 } from '../../values/streams/stream-id.ts';
 import { Stream } from '../../values/streams/stream.ts';
-import { integerIn } from '../../values/int64.ts';
+import { tryParseInt64 } from '../../values/int64.ts';
 import { toArrayReply, estimateReplyBytes, lazyReply, argToText } from '../collections/elements.ts';
 import type { Command } from '../command/command.ts';
 import { toKeyword, syntaxError, arityError, type Args } from '../command/command-args.ts';
@@ -109,14 +109,14 @@ function add(cell: KeyCell, args: Args): Reply {
   const generateId = parseNewId(args[nextIndex], cell.nowMs);
   const fields = args.slice(nextIndex + 1).map(argToText);
   if (fields.length === 0 || fields.length % 2 !== 0) throw arityError('xadd');
-  if (generateId(leastId) === leastId) {
+  if (generateId(minStreamId) === minStreamId) {
     throw new CommandError('ERR The ID specified in XADD must be greater than 0-0');
   }
   const existing = cell.as('stream');
   if (existing === undefined && requiresStream) return nullReply;
   const stream = existing ?? new Stream();
-  const { lastId } = stream.marks;
-  if (idAfter(lastId) === undefined) {
+  const { lastId } = stream.metadata;
+  if (nextStreamId(lastId) === undefined) {
     throw new CommandError('ERR The stream has exhausted the last possible ID, unable to add more items');
   }
   const id = generateId(lastId);
@@ -135,14 +135,14 @@ function add(cell: KeyCell, args: Args): Reply {
 /** Parses the id argument of `XADD`. Returns a function that computes the new id from the stream's last id. */
 function parseNewId(arg: Buffer | undefined, nowMs: number): (last: StreamId) => StreamId | undefined {
   const text = arg?.toString('latin1') ?? '';
-  if (text === '*') return (last) => newId(last, nowMs);
+  if (text === '*') return (last) => generateStreamId(last, nowMs);
   // With an id such as `1526919030474-*`, only the sequence number is generated.
-  const start = /^\+?\d+-\*$/.test(text) ? idIn(text.slice(0, -2)) : undefined;
+  const start = /^\+?\d+-\*$/.test(text) ? parseStreamId(text.slice(0, -2)) : undefined;
   if (start !== undefined) {
     const ms = millisecondsOf(start);
     return (last) => {
-      if (ms !== millisecondsOf(last)) return idOf(ms, 0n);
-      const nextId = idAfter(last);
+      if (ms !== millisecondsOf(last)) return createStreamId(ms, 0n);
+      const nextId = nextStreamId(last);
       return nextId !== undefined && millisecondsOf(nextId) === ms ? nextId : undefined;
     };
   }
@@ -161,7 +161,7 @@ function parseDeleteArgs(
     const option = toKeyword(args[index]);
     if (isReferencePolicy(option) && references === undefined) references = option;
     else if (option === 'ids' && index + 1 < args.length) {
-      const count = Number(integerIn(args[++index]) ?? 0);
+      const count = Number(tryParseInt64(args[++index]) ?? 0);
       if (count < 1) throw new CommandError('ERR Number of IDs must be a positive integer');
       ids = args.slice(index + 1, (index += count) + 1);
       if (ids.length < count)
@@ -188,7 +188,7 @@ function acknowledgeAndDelete(cell: KeyCell, args: Args): Reply {
   const stream = cell.as('stream');
   const { ids, references } = parseDeleteArgs(args, 3);
   const group = stream?.group(argToText(args[2]));
-  group?.preparePending(ids);
+  group?.prefetchPending(ids);
   return toArrayReply(ids, (id) => {
     if (stream === undefined || group?.acknowledge(id) !== true) return integerReply(-1);
     cell.put(stream);
@@ -207,7 +207,7 @@ function range(cell: KeyCell, args: Args, direction: 'forward' | 'backward'): Re
   const stream = cell.as('stream');
   if (stream === undefined) return arrayReply([]);
   if (count === 0) return { kind: 'null-array' };
-  const matching = stream.between(start, end);
+  const matching = stream.findRange(start, end);
   const selected =
     direction === 'forward'
       ? { start: matching.start, end: Math.min(matching.end, matching.start + count) }
@@ -247,10 +247,10 @@ function setId(cell: KeyCell, args: Args): Reply {
       'ERR The entries_added specified in XSETID is smaller than the target stream length',
     );
   }
-  stream.mark({
+  stream.updateMetadata({
     lastId,
     ...(entriesAdded === undefined ? {} : { entriesAdded }),
-    ...(maxDeletedId === undefined || maxDeletedId === leastId ? {} : { maxDeletedId }),
+    ...(maxDeletedId === undefined || maxDeletedId === minStreamId ? {} : { maxDeletedId }),
   });
   cell.put(stream);
   return okReply;

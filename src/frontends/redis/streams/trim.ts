@@ -6,7 +6,7 @@
  */
 
 import type { TreeRange } from '../../values/collections/tree-editor.ts';
-import { leastId, type StreamId } from '../../values/streams/stream-id.ts';
+import { minStreamId, type StreamId } from '../../values/streams/stream-id.ts';
 import type { Stream } from '../../values/streams/stream.ts';
 import { toKeyword, syntaxError } from '../command/command-args.ts';
 import { parseInteger } from '../command/numbers.ts';
@@ -93,7 +93,7 @@ export function parseTrim(args: readonly Buffer[], command: 'xadd' | 'xtrim'): P
 export function trimStream(stream: Stream, { retention, isExact, limit, references }: TrimOptions): number {
   const { size } = stream;
   const excess =
-    'from' in retention ? stream.between(retention.from).start : Math.max(0, size - retention.length);
+    'from' in retention ? stream.findRange(retention.from).start : Math.max(0, size - retention.length);
   if (excess === 0) return 0;
   const allowed = limit === 0 ? excess : Math.min(excess, limit);
   if (references === 'acked')
@@ -102,7 +102,7 @@ export function trimStream(stream: Stream, { retention, isExact, limit, referenc
   const batchSize =
     isExact || allowed === size ? 1 : Math.max(1, Math.min(entriesPerPageBatch, trimBatch.entries));
   // Batches of 100 entries are aligned to the first entry ever added, not to the oldest remaining entry.
-  const removedBefore = batchSize === trimBatch.entries ? stream.marks.entriesAdded - size : 0;
+  const removedBefore = batchSize === trimBatch.entries ? stream.metadata.entriesAdded - size : 0;
   const count = Math.max(0, allowed - ((removedBefore + allowed) % batchSize));
   if (count === 0) return 0;
   if (references === 'delref') removeReferences(stream, listIds(stream, { start: 0, end: count }));
@@ -120,7 +120,7 @@ function trimAcknowledged(
 ): number {
   const end = Math.min(
     candidateCount,
-    ...stream.groups.map(({ position }) => stream.between(leastId, position.lastId).end),
+    ...stream.groups.map(({ position }) => stream.findRange(minStreamId, position.lastId).end),
   );
   const ids: StreamId[] = [];
   for (let start = 0; start < end && ids.length < count;) {
@@ -129,9 +129,9 @@ function trimAcknowledged(
     start = range.end;
   }
   // A trim must not change `max-deleted-entry-id`.
-  const { maxDeletedId } = stream.marks;
+  const { maxDeletedId } = stream.metadata;
   const removed = stream.remove(ids.slice(0, count));
-  if (removed > 0) stream.mark({ maxDeletedId });
+  if (removed > 0) stream.updateMetadata({ maxDeletedId });
   return removed;
 }
 

@@ -8,7 +8,7 @@ import { parseInteger } from '../command/numbers.ts';
 import { CommandError, integerReply, type Reply } from '../protocol/reply.ts';
 import { toHalfOpenRange } from './string-edit-commands.ts';
 import { getStringBytes, checkLength } from './string-cell.ts';
-import { integerIn } from '../../values/int64.ts';
+import { tryParseInt64 } from '../../values/int64.ts';
 
 /** The number of bits in a 512 MiB string, the maximum size in Redis. */
 const bitsMax = 2 ** 32;
@@ -45,7 +45,7 @@ export const bitCommands: readonly Command[] = [
 
 function setBit(cell: KeyCell, args: Args): Reply {
   const offset = parseBitOffset(args[2]);
-  const bit = integerIn(args[3]);
+  const bit = tryParseInt64(args[3]);
   if (bit !== 0 && bit !== 1) throw new CommandError('ERR bit is not an integer or out of range');
   const current = getStringBytes(cell);
   const length = Math.max(current.length, (offset >>> 3) + 1);
@@ -122,7 +122,7 @@ export function withBit(byte: number, offset: number, isOne: boolean): number {
 }
 
 export function parseBitOffset(arg: Buffer | undefined): number {
-  const offset = integerIn(arg);
+  const offset = tryParseInt64(arg);
   if (typeof offset !== 'number' || offset < 0 || offset >= bitsMax) {
     throw invalidBitOffsetError();
   }

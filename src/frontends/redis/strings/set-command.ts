@@ -6,7 +6,7 @@
  */
 
 import { hasPassed } from '../../../core/clock/time-bounds.ts';
-import { integerIn } from '../../values/int64.ts';
+import { tryParseInt64 } from '../../values/int64.ts';
 import { extractKeys, type Command } from '../command/command.ts';
 import {
   parsePositiveExpiryMs,
@@ -53,7 +53,7 @@ export const msetexCommand: Command = defineCommand(
 );
 
 function setMany(cell: KeyCell, args: Args): Reply {
-  const count = Number(integerIn(args[1]) ?? 0);
+  const count = Number(tryParseInt64(args[1]) ?? 0);
   if (count < 1) throw new CommandError('ERR invalid numkeys value');
   if (2 + 2 * count > args.length) throw new CommandError('ERR wrong number of key-value pairs');
   const { condition, expiry, keepsExpiry, returnsOld } = parseSetOptions(args, 2 + 2 * count);

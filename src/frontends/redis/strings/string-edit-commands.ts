@@ -10,7 +10,7 @@ import type { KeyCell } from '../engine/key-cell.ts';
 import { addFloats, addIntegers, parseInteger, negate, parseInt64 } from '../command/numbers.ts';
 import { CommandError, integerReply, textReply, type Reply } from '../protocol/reply.ts';
 import { getStringBytes, checkLength } from './string-cell.ts';
-import type { WholeNumber } from '../../values/int64.ts';
+import type { Int64 } from '../../values/int64.ts';
 
 const zero = Buffer.from('0');
 const emptyBuffer: Buffer = Buffer.alloc(0);
@@ -61,11 +61,7 @@ export const stringEditCommands: readonly Command[] = [
   ),
 ];
 
-function defineIncrement(
-  syntax: string,
-  summary: string,
-  parseIncrement: (args: Args) => WholeNumber,
-): Command {
+function defineIncrement(syntax: string, summary: string, parseIncrement: (args: Args) => Int64): Command {
   return defineCommand(syntax, 'string write fast 1.0.0 denyoom', summary, {
     event: 'incrby',
     onKey: (cell, args) => {

@@ -6,7 +6,7 @@
  * whole cache. As in Redis, a client gets one invalidation for a key, and no more until it reads the key again.
  */
 
-import { keyBytes, keyText } from '../../../core/record/key-bytes.ts';
+import { keyBytes, keyToString } from '../../../core/record/key-bytes.ts';
 import type { KeyChangeListener } from '../../../replica/pubsub/key-notifications.ts';
 import type { NodeApi } from '../../../replica/node-api.ts';
 import type { Users } from '../../access/users.ts';
@@ -335,7 +335,7 @@ function keysReply(names: readonly Buffer[] | undefined): Reply {
 }
 
 function toMapKey(key: Uint8Array): string {
-  return keyText(keyBytes(key));
+  return keyToString(keyBytes(key));
 }
 
 function startsWith(bytes: Uint8Array | undefined, prefix: Uint8Array): boolean {

@@ -10,7 +10,7 @@ import { setMaxListeners } from 'node:events';
 import { equalBytes } from '../../../core/bytes/bytes.ts';
 import type { NodeId } from '../../../core/config.ts';
 import { StoreError } from '../../../core/errors.ts';
-import { keyBytes, keyText } from '../../../core/record/key-bytes.ts';
+import { keyBytes, keyToString } from '../../../core/record/key-bytes.ts';
 import type { WorkersApi } from '../../../replica/workers/worker-requests.ts';
 import { clientLimits } from '../../client-limits.ts';
 import { encodeForwarded, decodeForwarded } from '../../forwarding/forwarded-message.ts';
@@ -102,7 +102,7 @@ class UpdateRouter {
   }
 
   run(record: Uint8Array, update: RoutedUpdate): Promise<Reply> {
-    const name = keyText(keyBytes(record));
+    const name = keyToString(keyBytes(record));
     const route = this.#routes.get(name) ?? { name, record, running: 0, message: undefined, waiting: [] };
     this.#routes.set(name, route);
     return new Promise((resolve, reject) => {

@@ -12,14 +12,14 @@ export interface AnyCollection {
   readonly kind: string;
   /** The number of fields, members, items or entries. */
   readonly size: number;
-  readonly isLong: boolean;
+  readonly isLarge: boolean;
   /** The content as B+trees. A small collection rebuilds them on each call. */
   readonly trees: readonly BTree[];
   /** The whole content serialised as a single value, in the format of collection-codec.ts. */
-  readonly inline: OnePiece;
+  readonly inline: InlineEncoding;
 }
 
-export interface OnePiece {
+export interface InlineEncoding {
   readonly text: BinaryText;
   /** The scores of a sorted set, which are serialised after `text`. */
   readonly scores?: readonly number[];
@@ -41,14 +41,14 @@ export type Element = readonly [
 ];
 
 /** A sequence of elements that can be accessed by index. For a small collection this is an array. */
-export interface Positioned<Value> {
+export interface Indexable<Value> {
   readonly length: number;
   at(position: number): Value | undefined;
   slice(start: number, end: number): readonly Value[];
 }
 
 /** One batch of a scan. `next` is the cursor for the next batch, or 0 if the scan is complete. */
-export interface ScanPart<Value> {
+export interface ScanBatch<Value> {
   readonly elements: readonly Value[];
   readonly next: number;
 }

@@ -6,12 +6,12 @@
  * (unexpired-fields.ts).
  *
  * If every field has an expiry, the stored record expires at the latest of those times. The store then treats the hash like any other
- * expired key. In this case the key's own expiry (`EXPIRE`) is saved inside the hash, in `HashEnd`.
+ * expired key. In this case the key's own expiry (`EXPIRE`) is saved inside the hash, in `HashExpiry`.
  *
  * A hash with field expiries needs cluster compatibility level 5, and is stored as follows (an expiry of 0 means none):
  *
  *   small (format 2)   record expiry · key expiry · for each field: name, value, expiry
- *   large              tree of fields · two trees for the sorted set of expiries · optional tree with `HashEnd` as its only entry
+ *   large              tree of fields · two trees for the sorted set of expiries · optional tree with `HashExpiry` as its only entry
  *
  * A hash without field expiries uses format 1 if it is small, or a single tree if it is large.
  */
@@ -19,9 +19,16 @@
 import { assert } from '../../../core/errors.ts';
 import { wallMsMax } from '../../../core/clock/hybrid-logical-clock.ts';
 import type { BTree } from '../../../core/btree/btree.ts';
-import { bytesOf, numberText, textOf, TextReader, withLength, type BinaryText } from '../text-codec.ts';
-import type { Element, OnePiece, Positioned, ScanPart } from './collection.ts';
-import { NamedCollection, scanNames, treeOf } from './map-collection.ts';
+import {
+  toBytes,
+  encodeVarint,
+  toBinaryText,
+  TextReader,
+  encodeWithLength,
+  type BinaryText,
+} from '../text-codec.ts';
+import type { Element, InlineEncoding, Indexable, ScanBatch } from './collection.ts';
+import { MapCollection, scanNames, buildTree } from './map-collection.ts';
 import { SortedSet } from './sorted-set.ts';
 import { UnexpiredFields, type Field } from './unexpired-fields.ts';
 
@@ -29,7 +36,7 @@ import { UnexpiredFields, type Field } from './unexpired-fields.ts';
  * The expiry times (wall-clock ms) of a hash in which every field expires. `recordMs` is the latest field expiry, at which the stored
  * record expires too. `keyMs` is the expiry that a client set on the key, or 0.
  */
-export interface HashEnd {
+export interface HashExpiry {
   readonly recordMs: number;
   readonly keyMs: number;
 }
@@ -43,37 +50,37 @@ const expiredPerVisibleMax = 4;
 /** A scan can sort up to this many visible fields in each call, instead of stepping through the expired fields between them. */
 const sortedPerScanMax = 4_096;
 /** The number of fields that an iteration reads at a time, and the least that a scan returns after sorting. */
-const batchFields = 256;
+const fieldBatchSize = 256;
 
-export class Hash extends NamedCollection<BinaryText> {
+export class Hash extends MapCollection<BinaryText> {
   readonly kind = 'hash';
   /** Defined only if the stored record expires together with the last field to expire. */
-  end: HashEnd | undefined;
+  expiry: HashExpiry | undefined;
   #expiries: SortedSet | undefined;
-  /** Fields that expire at or before this time are hidden. They are the first `#hidden` elements of `#expiries`. */
+  /** Fields that expire at or before this time are hidden. They are the first `#hiddenCount` elements of `#expiries`. */
   #hiddenUpToMs = 0;
-  #hidden = 0;
-  #expiriesSet = 0;
+  #hiddenCount = 0;
+  #newExpiryCount = 0;
 
   constructor(content: Map<BinaryText, BinaryText> | readonly BTree[] = new Map()) {
-    super(content, { encode: bytesOf, decode: textOf });
+    super(content, { encode: toBytes, decode: toBinaryText });
     if (content instanceof Map || content.length < 2) return;
     this.#expiries = new SortedSet(content.slice(1, 3));
-    const end = content[3]?.at(0)?.value;
-    this.end = end instanceof Uint8Array ? readEnd(new TextReader(end)) : undefined;
+    const expiry = content[3]?.at(0)?.value;
+    this.expiry = expiry instanceof Uint8Array ? readExpiry(new TextReader(expiry)) : undefined;
   }
 
   static read(reader: TextReader, count: number): Hash {
     const fields = new Map<BinaryText, BinaryText>();
-    for (let index = 0; index < count && reader.isSound; index++) fields.set(reader.text(), reader.text());
+    for (let index = 0; index < count && reader.isValid; index++) fields.set(reader.text(), reader.text());
     return new Hash(fields);
   }
 
   /** Like `read`, but for a hash serialised in `expiringFormat`. */
   static readExpiring(reader: TextReader, count: number): Hash {
     const hash = new Hash();
-    hash.end = readEnd(reader);
-    for (let index = 0; index < count && reader.isSound; index++) {
+    hash.expiry = readExpiry(reader);
+    for (let index = 0; index < count && reader.isValid; index++) {
       const name = reader.text();
       hash.set(name, reader.text()).expireAt(name, readTime(reader));
     }
@@ -81,54 +88,57 @@ export class Hash extends NamedCollection<BinaryText> {
   }
 
   /** Serialises the fields in insertion order. */
-  get inline(): OnePiece {
+  get inline(): InlineEncoding {
     if (!this.hasExpiries) {
       let text = '';
-      for (const [name, value] of this) text += withLength(name) + withLength(value);
+      for (const [name, value] of this) text += encodeWithLength(name) + encodeWithLength(value);
       return { text };
     }
     const { expiries } = this;
-    let text = endText(this.end);
+    let text = encodeExpiry(this.expiry);
     for (const [name, value] of this)
-      text += withLength(name) + withLength(value) + numberText(expiries.get(name) ?? 0);
+      text += encodeWithLength(name) + encodeWithLength(value) + encodeVarint(expiries.get(name) ?? 0);
     return { text, format: expiringFormat };
   }
 
   override get trees(): readonly BTree[] {
     if (this.#expiries === undefined || this.#expiries.size === 0) return super.trees;
-    const end =
-      this.end && treeOf([{ key: Uint8Array.of(0), value: bytesOf(endText(this.end)), expiresAtMs: 0 }]);
-    return [...super.trees, ...this.#expiries.trees, ...(end === undefined ? [] : [end])];
+    const expiry =
+      this.expiry &&
+      buildTree([{ key: Uint8Array.of(0), value: toBytes(encodeExpiry(this.expiry)), expiresAtMs: 0 }]);
+    return [...super.trees, ...this.#expiries.trees, ...(expiry === undefined ? [] : [expiry])];
   }
 
   override get size(): number {
-    return super.size - this.#hidden;
+    return super.size - this.#hiddenCount;
   }
 
   /** Whether any visible field has an expiry. */
   get hasExpiries(): boolean {
-    return (this.#expiries?.size ?? 0) > this.#hidden;
+    return (this.#expiries?.size ?? 0) > this.#hiddenCount;
   }
 
   /** Whether this is a large hash in which the hidden fields far outnumber the visible ones. */
   get isMostlyExpired(): boolean {
-    return this.isLong && this.#hidden > expiredPerVisibleMax * this.size;
+    return this.isLarge && this.#hiddenCount > expiredPerVisibleMax * this.size;
   }
 
   /** Maps each visible field that has an expiry to its expiry time (wall-clock ms). */
   get expiries(): ReadonlyMap<BinaryText, number> {
     const expiries = this.#expiries;
-    return new Map(this.#hidden === 0 ? expiries : expiries?.elements.slice(this.#hidden, expiries.size));
+    return new Map(
+      this.#hiddenCount === 0 ? expiries : expiries?.elements.slice(this.#hiddenCount, expiries.size),
+    );
   }
 
   /** Returns a hash with the same visible fields, for storing under another key. Copying it does not copy a mass of hidden fields. */
-  forCopying(): Hash {
+  toCopyable(): Hash {
     return this.isMostlyExpired ? new Hash().append(this.expiringElements(0, this.size)) : this;
   }
 
   /** The earliest expiry time of a visible field; 0 if no visible field has an expiry. */
   get nextExpiryMs(): number {
-    return this.hasExpiries ? (this.#expiries?.elements.at(this.#hidden)?.[1] ?? 0) : 0;
+    return this.hasExpiries ? (this.#expiries?.elements.at(this.#hiddenCount)?.[1] ?? 0) : 0;
   }
 
   /** The latest field expiry time; 0 if any field has no expiry. */
@@ -140,10 +150,10 @@ export class Hash extends NamedCollection<BinaryText> {
   /** Hides the fields that expire at or before `upToMs`. */
   hideExpired(upToMs: number): this {
     const [from, to] = [
-      { value: 0, isOpen: false },
-      { value: upToMs, isOpen: false },
+      { value: 0, isExclusive: false },
+      { value: upToMs, isExclusive: false },
     ];
-    this.#hidden = this.#expiries?.betweenScores(from, to).end ?? 0;
+    this.#hiddenCount = this.#expiries?.findScoreRange(from, to).end ?? 0;
     this.#hiddenUpToMs = upToMs;
     return this;
   }
@@ -153,59 +163,59 @@ export class Hash extends NamedCollection<BinaryText> {
    * fields are never serialised.
    */
   removeSomeExpired(): void {
-    if (this.isLong) this.#removeHidden(removedPerWrite + 2 * this.#expiriesSet);
-    this.#expiriesSet = 0;
+    if (this.isLarge) this.#removeHidden(removedPerWrite + 2 * this.#newExpiryCount);
+    this.#newExpiryCount = 0;
   }
 
   #removeHidden(countMax: number): void {
     const names = this.#hiddenNames(countMax);
-    if (names.length > 0) this.prepare(names);
+    if (names.length > 0) this.prefetch(names);
     for (const name of names) this.delete(name);
   }
 
   #hiddenNames(countMax = Infinity): readonly BinaryText[] {
-    const count = Math.min(this.#hidden, countMax);
+    const count = Math.min(this.#hiddenCount, countMax);
     return count === 0 ? [] : (this.#expiries?.elements.slice(0, count).map(([name]) => name) ?? []);
   }
 
   #isHidden(name: BinaryText): boolean {
-    return this.#hidden > 0 && (this.#expiries?.get(name) ?? Infinity) <= this.#hiddenUpToMs;
+    return this.#hiddenCount > 0 && (this.#expiries?.get(name) ?? Infinity) <= this.#hiddenUpToMs;
   }
 
   /** Returns the expiry that a client set on the key, or 0 for none. `recordMs` is the stored record's expiry. */
   keyExpiryMs(recordMs: number): number {
-    return this.end?.recordMs === recordMs ? this.end.keyMs : recordMs;
+    return this.expiry?.recordMs === recordMs ? this.expiry.keyMs : recordMs;
   }
 
   /**
-   * Updates `end` from `keyMs`, the expiry that a client set on the key. Returns the expiry to set on the stored record. If this object
+   * Updates `expiry` from `keyMs`, the expiry that a client set on the key. Returns the expiry to set on the stored record. If this object
    * holds only part of a hash, pass the whole hash's `lastExpiryMs` as `lastMs`.
    */
-  endWith(keyMs: number, lastMs = this.lastExpiryMs): number {
-    this.end = lastMs !== 0 && (keyMs === 0 || lastMs < keyMs) ? { recordMs: lastMs, keyMs } : undefined;
-    return this.end?.recordMs ?? keyMs;
+  updateRecordExpiry(keyMs: number, lastMs = this.lastExpiryMs): number {
+    this.expiry = lastMs !== 0 && (keyMs === 0 || lastMs < keyMs) ? { recordMs: lastMs, keyMs } : undefined;
+    return this.expiry?.recordMs ?? keyMs;
   }
 
   /** The expiry of an existing field; 0 for none. */
-  expiryOf(name: BinaryText): number {
+  getFieldExpiry(name: BinaryText): number {
     return this.#expiries?.get(name) ?? 0;
   }
 
   /** Sets the expiry of an existing field. 0 removes the expiry. */
   expireAt(name: BinaryText, expiresAtMs: number): this {
-    if (this.#isHidden(name)) this.#hidden--;
+    if (this.#isHidden(name)) this.#hiddenCount--;
     if (expiresAtMs === 0) this.#expiries?.delete(name);
     else {
       (this.#expiries ??= new SortedSet()).set(name, expiresAtMs);
-      this.#expiriesSet++;
-      if (expiresAtMs <= this.#hiddenUpToMs) this.#hidden++;
+      this.#newExpiryCount++;
+      if (expiresAtMs <= this.#hiddenUpToMs) this.#hiddenCount++;
     }
     return this;
   }
 
-  override prepare(names: readonly BinaryText[]): void {
-    super.prepare(names);
-    this.#expiries?.prepare(names);
+  override prefetch(names: readonly BinaryText[]): void {
+    super.prefetch(names);
+    this.#expiries?.prefetch(names);
   }
 
   override get(name: BinaryText): BinaryText | undefined {
@@ -240,66 +250,66 @@ export class Hash extends NamedCollection<BinaryText> {
   }
 
   override keys(): Iterable<BinaryText> {
-    if (this.isMostlyExpired) return this.#unexpired().names();
-    return this.#hidden === 0 ? super.keys() : this.#shown(super.keys(), (name) => name);
+    if (this.isMostlyExpired) return this.#unexpiredFields().names();
+    return this.#hiddenCount === 0 ? super.keys() : this.#filterVisible(super.keys(), (name) => name);
   }
 
   override [Symbol.iterator](): IterableIterator<Field> {
-    if (this.isMostlyExpired) return inBatches(this.#unexpired());
+    if (this.isMostlyExpired) return iterateInBatches(this.#unexpiredFields());
     const all = super[Symbol.iterator]();
-    return this.#hidden === 0 ? all : this.#shown(all, ([name]) => name);
+    return this.#hiddenCount === 0 ? all : this.#filterVisible(all, ([name]) => name);
   }
 
-  *#shown<Item>(items: Iterable<Item>, nameOf: (item: Item) => BinaryText): Generator<Item> {
+  *#filterVisible<Item>(items: Iterable<Item>, getName: (item: Item) => BinaryText): Generator<Item> {
     const hidden = new Set(this.#hiddenNames());
-    for (const item of items) if (!hidden.has(nameOf(item))) yield item;
+    for (const item of items) if (!hidden.has(getName(item))) yield item;
   }
 
   /** The visible fields, accessible by index. */
-  override get elements(): Positioned<Field> {
-    if (this.#hidden === 0) return super.elements;
-    return this.isLong ? this.#unexpired() : [...this];
+  override get elements(): Indexable<Field> {
+    if (this.#hiddenCount === 0) return super.elements;
+    return this.isLarge ? this.#unexpiredFields() : [...this];
   }
 
-  #unexpired(): UnexpiredFields {
+  #unexpiredFields(): UnexpiredFields {
     const [[fields], [expiring] = []] = [super.trees, this.#expiries?.trees];
     assert(
       fields !== undefined && expiring !== undefined,
       'expected a hash with hidden fields to have expiries',
     );
     const byExpiry = this.#expiries?.elements ?? [];
-    return new UnexpiredFields({ fields, expiring, byExpiry, expired: this.#hidden });
+    return new UnexpiredFields({ fields, expiring, byExpiry, expired: this.#hiddenCount });
   }
 
   /** Returns a range of `elements` with their expiries, in the form that `append` accepts. */
-  expiringElements(start: number, end: number): readonly Element[] {
-    const fields = this.elements.slice(start, end);
-    this.#expiries?.prepare(fields.map(([name]) => name));
-    return fields.map(([name, value]) => [name, value, this.expiryOf(name)]);
+  expiringElements(startIndex: number, expiry: number): readonly Element[] {
+    const fields = this.elements.slice(startIndex, expiry);
+    this.#expiries?.prefetch(fields.map(([name]) => name));
+    return fields.map(([name, value]) => [name, value, this.getFieldExpiry(name)]);
   }
 
-  override scan(hash: number, count: number): ScanPart<Field> {
+  override scan(hash: number, count: number): ScanBatch<Field> {
     if (this.isMostlyExpired && this.size <= sortedPerScanMax) {
-      const { elements: names, next } = scanNames(this.keys(), hash, Math.max(count, batchFields));
-      super.prepare(names);
+      const { elements: names, next } = scanNames(this.keys(), hash, Math.max(count, fieldBatchSize));
+      super.prefetch(names);
       return { elements: names.map((name) => [name, super.get(name) ?? '']), next };
     }
     const { elements, next } = super.scan(hash, count);
-    if (this.#hidden > 0) this.#expiries?.prepare(elements.map(([name]) => name));
+    if (this.#hiddenCount > 0) this.#expiries?.prefetch(elements.map(([name]) => name));
     return { elements: elements.filter(([name]) => !this.#isHidden(name)), next };
   }
 }
 
-function* inBatches(fields: Positioned<Field>): Generator<Field> {
-  for (let start = 0; start < fields.length; start += batchFields)
-    yield* fields.slice(start, start + batchFields);
+function* iterateInBatches(fields: Indexable<Field>): Generator<Field> {
+  for (let start = 0; start < fields.length; start += fieldBatchSize)
+    yield* fields.slice(start, start + fieldBatchSize);
 }
 
-function endText(end: HashEnd | undefined): BinaryText {
-  return numberText(end?.recordMs ?? 0) + numberText(end?.keyMs ?? 0);
+function encodeExpiry(expiry: HashExpiry | undefined): BinaryText {
+  return encodeVarint(expiry?.recordMs ?? 0) + encodeVarint(expiry?.keyMs ?? 0);
 }
 
-function readEnd(reader: TextReader): HashEnd | undefined {
+function readExpiry(reader: TextReader): HashExpiry | undefined {
   const [recordMs, keyMs] = [readTime(reader), readTime(reader)];
   return recordMs === 0 ? undefined : { recordMs, keyMs };
 }

@@ -2,9 +2,9 @@
 
 import { noPages, BTree } from '../../../core/btree/btree.ts';
 import type { Entry } from '../../../core/btree/page.ts';
-import { bytesOf, textOf, withLength, type BinaryText, type TextReader } from '../text-codec.ts';
-import type { AnyCollection, Element, OnePiece, Positioned } from './collection.ts';
-import { entriesIn, type TreeRange } from './tree-editor.ts';
+import { toBytes, toBinaryText, encodeWithLength, type BinaryText, type TextReader } from '../text-codec.ts';
+import type { AnyCollection, Element, InlineEncoding, Indexable } from './collection.ts';
+import { iterateBatches, type TreeRange } from './tree-editor.ts';
 
 const noKey = new Uint8Array(0);
 
@@ -18,11 +18,11 @@ export class List implements AnyCollection, Iterable<BinaryText> {
 
   static read(reader: TextReader, count: number): List {
     const items: BinaryText[] = [];
-    for (let index = 0; index < count && reader.isSound; index++) items.push(reader.text());
+    for (let index = 0; index < count && reader.isValid; index++) items.push(reader.text());
     return new List(items);
   }
 
-  get isLong(): boolean {
+  get isLarge(): boolean {
     return this.#content instanceof BTree;
   }
 
@@ -31,18 +31,18 @@ export class List implements AnyCollection, Iterable<BinaryText> {
   }
 
   get trees(): readonly BTree[] {
-    return [this.#content instanceof BTree ? this.#content : BTree.of(this.#content.map(entryOf), noPages)];
+    return [this.#content instanceof BTree ? this.#content : BTree.of(this.#content.map(toEntry), noPages)];
   }
 
-  get inline(): OnePiece {
+  get inline(): InlineEncoding {
     let text = '';
-    for (const item of this) text += withLength(item);
+    for (const item of this) text += encodeWithLength(item);
     return { text };
   }
 
   slice(start: number, end: number): readonly BinaryText[] {
     if (!(this.#content instanceof BTree)) return this.#content.slice(start, end);
-    return this.#content.valuesOf(this.#content.slice(start, end)).map(textOf);
+    return this.#content.valuesOf(this.#content.slice(start, end)).map(toBinaryText);
   }
 
   /** Negative positions count from the end. */
@@ -51,7 +51,7 @@ export class List implements AnyCollection, Iterable<BinaryText> {
     return start < 0 ? undefined : this.slice(start, start + 1)[0];
   }
 
-  get elements(): Positioned<Element> {
+  get elements(): Indexable<Element> {
     return {
       length: this.size,
       at: (position) => this.slice(position, position + 1).map((item) => [item] as const)[0],
@@ -66,7 +66,7 @@ export class List implements AnyCollection, Iterable<BinaryText> {
   /** Iterates over a range of positions. Items are loaded in batches, so no further pages are read if the caller stops early. */
   walk({ start, end }: TreeRange): Iterable<BinaryText> {
     return this.#content instanceof BTree
-      ? itemsIn(this.#content, start, end)
+      ? iterateItems(this.#content, start, end)
       : this.#content.slice(start, end);
   }
 
@@ -82,15 +82,15 @@ export class List implements AnyCollection, Iterable<BinaryText> {
   replace({ start, end }: TreeRange, added: readonly BinaryText[] = []): void {
     if (this.#content instanceof BTree) {
       const rest = this.#content.removeRange(start, end);
-      this.#content = added.length === 0 ? rest : rest.insertAt(start, added.map(entryOf));
+      this.#content = added.length === 0 ? rest : rest.insertAt(start, added.map(toEntry));
     } else this.#content = this.#content.slice(0, start).concat(added, this.#content.slice(end));
   }
 }
 
-function* itemsIn(tree: BTree, start: number, end: number): Generator<BinaryText> {
-  for (const entries of entriesIn(tree, start, end)) yield* tree.valuesOf(entries).map(textOf);
+function* iterateItems(tree: BTree, start: number, end: number): Generator<BinaryText> {
+  for (const entries of iterateBatches(tree, start, end)) yield* tree.valuesOf(entries).map(toBinaryText);
 }
 
-function entryOf(item: BinaryText): Entry {
-  return { key: noKey, value: bytesOf(item), expiresAtMs: 0 };
+function toEntry(item: BinaryText): Entry {
+  return { key: noKey, value: toBytes(item), expiresAtMs: 0 };
 }

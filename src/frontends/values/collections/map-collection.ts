@@ -7,88 +7,88 @@ import { BTree, noPages } from '../../../core/btree/btree.ts';
 import type { Entry } from '../../../core/btree/page.ts';
 import { decodeKeyHash, encodeHashKey, encodeNameKey } from '../../../core/btree/tree-keys.ts';
 import { compareBytes } from '../../../core/bytes/bytes.ts';
-import { bytesOf, type BinaryText } from '../text-codec.ts';
-import type { AnyCollection, Element, OnePiece, Positioned, ScanPart } from './collection.ts';
-import { EditedTree, entriesIn, hashedNames } from './tree-editor.ts';
+import { toBytes, type BinaryText } from '../text-codec.ts';
+import type { AnyCollection, Element, InlineEncoding, Indexable, ScanBatch } from './collection.ts';
+import { TreeEditor, iterateBatches, hashedMapping } from './tree-editor.ts';
 
 /** Converts an element's value to and from the bytes stored in the tree. */
-export interface ValueBytes<Value> {
+export interface ValueCodec<Value> {
   readonly encode: (value: Value) => Uint8Array;
   readonly decode: (bytes: Uint8Array) => Value;
 }
 
-type Named<Value> = readonly [name: BinaryText, value: Value];
+type MapEntry<Value> = readonly [name: BinaryText, value: Value];
 
-export abstract class NamedCollection<Value> implements AnyCollection, Iterable<Named<Value>> {
+export abstract class MapCollection<Value> implements AnyCollection, Iterable<MapEntry<Value>> {
   abstract readonly kind: string;
-  readonly #valueBytes: ValueBytes<Value>;
+  readonly #codec: ValueCodec<Value>;
   /** The elements of a small collection; undefined for a large collection. */
-  readonly #short: Map<BinaryText, Value> | undefined;
-  #editedTree: EditedTree | undefined;
+  readonly #map: Map<BinaryText, Value> | undefined;
+  #treeEditor: TreeEditor | undefined;
   #treeSize: number;
 
   /** Takes ownership of `content`. */
-  constructor(content: Map<BinaryText, Value> | readonly BTree[], valueBytes: ValueBytes<Value>) {
-    const isShort = content instanceof Map;
-    this.#valueBytes = valueBytes;
-    this.#short = isShort ? content : undefined;
-    this.#editedTree = isShort ? undefined : new EditedTree(content[0], hashedNames);
-    this.#treeSize = isShort ? 0 : (content[0]?.length ?? 0);
+  constructor(content: Map<BinaryText, Value> | readonly BTree[], codec: ValueCodec<Value>) {
+    const isSmall = content instanceof Map;
+    this.#codec = codec;
+    this.#map = isSmall ? content : undefined;
+    this.#treeEditor = isSmall ? undefined : new TreeEditor(content[0], hashedMapping);
+    this.#treeSize = isSmall ? 0 : (content[0]?.length ?? 0);
   }
 
   /** The tree of a large collection. It is created lazily, so a small collection never allocates one. */
-  get #tree(): EditedTree {
-    return (this.#editedTree ??= new EditedTree(undefined, hashedNames));
+  get #tree(): TreeEditor {
+    return (this.#treeEditor ??= new TreeEditor(undefined, hashedMapping));
   }
 
-  get isLong(): boolean {
-    return this.#short === undefined;
+  get isLarge(): boolean {
+    return this.#map === undefined;
   }
 
   get size(): number {
-    return this.#short?.size ?? this.#treeSize;
+    return this.#map?.size ?? this.#treeSize;
   }
 
-  abstract get inline(): OnePiece;
+  abstract get inline(): InlineEncoding;
 
   get trees(): readonly BTree[] {
-    if (this.#short === undefined) return [this.#tree.tree];
-    const entries = Array.from(this.#short, ([name, value]) => ({
-      key: encodeNameKey(bytesOf(name)),
-      value: this.#valueBytes.encode(value),
+    if (this.#map === undefined) return [this.#tree.tree];
+    const entries = Array.from(this.#map, ([name, value]) => ({
+      key: encodeNameKey(toBytes(name)),
+      value: this.#codec.encode(value),
       expiresAtMs: 0,
     }));
-    return [treeOf(entries)];
+    return [buildTree(entries)];
   }
 
   get(name: BinaryText): Value | undefined {
-    if (this.#short !== undefined) return this.#short.get(name);
+    if (this.#map !== undefined) return this.#map.get(name);
     const bytes = this.#tree.bytes(name);
-    return bytes && this.#valueBytes.decode(bytes);
+    return bytes && this.#codec.decode(bytes);
   }
 
   has(name: BinaryText): boolean {
-    return this.#short?.has(name) ?? this.#tree.has(name);
+    return this.#map?.has(name) ?? this.#tree.has(name);
   }
 
   /** Looks up several names before they are read or written, so that the pages of a large collection are fetched together. */
-  prepare(names: readonly BinaryText[], _values?: readonly Value[]): void {
-    if (this.isLong) this.#tree.prepare(names);
+  prefetch(names: readonly BinaryText[], _values?: readonly Value[]): void {
+    if (this.isLarge) this.#tree.prefetch(names);
   }
 
   set(name: BinaryText, value: Value): this {
-    if (this.#short !== undefined) this.#short.set(name, value);
+    if (this.#map !== undefined) this.#map.set(name, value);
     else {
       if (!this.#tree.has(name)) this.#treeSize++;
-      this.#tree.set(name, this.#valueBytes.encode(value));
+      this.#tree.set(name, this.#codec.encode(value));
     }
     return this;
   }
 
   /** Adds or overwrites elements. They must be in the form that this collection's `elements` returns. */
   append(elements: readonly Element[]): this {
-    const pairs = elements.map(([name, value]): Named<Value> => [name, value as Value]);
-    this.prepare(
+    const pairs = elements.map(([name, value]): MapEntry<Value> => [name, value as Value]);
+    this.prefetch(
       pairs.map(([name]) => name),
       pairs.map(([, value]) => value),
     );
@@ -97,7 +97,7 @@ export abstract class NamedCollection<Value> implements AnyCollection, Iterable<
   }
 
   delete(name: BinaryText): boolean {
-    if (this.#short !== undefined) return this.#short.delete(name);
+    if (this.#map !== undefined) return this.#map.delete(name);
     if (!this.#tree.has(name)) return false;
     this.#treeSize--;
     this.#tree.delete(name);
@@ -105,38 +105,38 @@ export abstract class NamedCollection<Value> implements AnyCollection, Iterable<
   }
 
   keys(): Iterable<BinaryText> {
-    return this.#short?.keys() ?? this.#names();
+    return this.#map?.keys() ?? this.#names();
   }
 
   *#names(): Generator<BinaryText> {
-    for (const entries of entriesIn(this.#tree.tree))
-      for (const entry of entries) yield this.#tree.nameOf(entry);
+    for (const batch of iterateBatches(this.#tree.tree))
+      for (const entry of batch) yield this.#tree.nameOf(entry);
   }
 
   /** All elements: a new array for a small collection, and a lazy view for a large collection. */
-  get elements(): Positioned<Named<Value>> {
-    if (this.#short !== undefined) return [...this.#short];
+  get elements(): Indexable<MapEntry<Value>> {
+    if (this.#map !== undefined) return [...this.#map];
     const { tree } = this.#tree;
     return {
       length: tree.length,
-      at: (position) => this.#named(tree.slice(position, position + 1))[0],
-      slice: (start, end) => this.#named(tree.slice(start, end)),
+      at: (position) => this.#decodeEntries(tree.slice(position, position + 1))[0],
+      slice: (start, end) => this.#decodeEntries(tree.slice(start, end)),
     };
   }
 
-  [Symbol.iterator](): IterableIterator<Named<Value>> {
-    return this.#short?.entries() ?? this.#walk();
+  [Symbol.iterator](): IterableIterator<MapEntry<Value>> {
+    return this.#map?.entries() ?? this.#walk();
   }
 
-  *#walk(): Generator<Named<Value>> {
-    for (const entries of entriesIn(this.#tree.tree)) yield* this.#named(entries);
+  *#walk(): Generator<MapEntry<Value>> {
+    for (const entries of iterateBatches(this.#tree.tree)) yield* this.#decodeEntries(entries);
   }
 
-  #named(entries: readonly Entry[]): readonly Named<Value>[] {
+  #decodeEntries(entries: readonly Entry[]): readonly MapEntry<Value>[] {
     const values = this.#tree.tree.valuesOf(entries);
-    return entries.map((entry, at) => [
+    return entries.map((entry, index) => [
       this.#tree.nameOf(entry),
-      this.#valueBytes.decode(values[at] ?? entry.key),
+      this.#codec.decode(values[index] ?? entry.key),
     ]);
   }
 
@@ -145,37 +145,41 @@ export abstract class NamedCollection<Value> implements AnyCollection, Iterable<
    * together. Hash codes never change, so a full scan finds every element that exists for the whole duration of the scan. This holds even
    * if the collection is converted to a tree in the meantime.
    */
-  scan(hash: number, count: number): ScanPart<Named<Value>> {
-    if (this.#short !== undefined) return scanMap(this.#short, hash, count);
+  scan(hash: number, count: number): ScanBatch<MapEntry<Value>> {
+    if (this.#map !== undefined) return scanMap(this.#map, hash, count);
     const { tree } = this.#tree;
     const start = tree.rankOf(encodeHashKey(hash));
-    for (let wanted = count; ; wanted *= 2) {
-      const found = tree.slice(start, start + wanted + 1);
-      if (found.length <= wanted) return { elements: this.#named(found), next: 0 };
-      const after = decodeKeyHash(found.at(-1)?.key ?? encodeHashKey(0));
-      const elements = found.filter(({ key }) => decodeKeyHash(key) < after);
-      if (elements.length > 0) return { elements: this.#named(elements), next: after };
+    for (let limit = count; ; limit *= 2) {
+      const found = tree.slice(start, start + limit + 1);
+      if (found.length <= limit) return { elements: this.#decodeEntries(found), next: 0 };
+      const nextHash = decodeKeyHash(found.at(-1)?.key ?? encodeHashKey(0));
+      const elements = found.filter(({ key }) => decodeKeyHash(key) < nextHash);
+      if (elements.length > 0) return { elements: this.#decodeEntries(elements), next: nextHash };
     }
   }
 }
 
-/** Like `NamedCollection.scan`, for names that are in no particular order. */
-export function scanNames(names: Iterable<BinaryText>, from: number, count: number): ScanPart<BinaryText> {
-  const ordered = Array.from(names, (name) => ({ name, hash: decodeKeyHash(encodeNameKey(bytesOf(name))) }))
+/** Like `MapCollection.scan`, for names that are in no particular order. */
+export function scanNames(names: Iterable<BinaryText>, from: number, count: number): ScanBatch<BinaryText> {
+  const ordered = Array.from(names, (name) => ({ name, hash: decodeKeyHash(encodeNameKey(toBytes(name))) }))
     .filter(({ hash }) => hash >= from)
-    .sort((one, other) => one.hash - other.hash);
+    .sort((left, right) => left.hash - right.hash);
   let end = count;
   while (end < ordered.length && ordered[end]?.hash === ordered[end - 1]?.hash) end++;
   return { elements: ordered.slice(0, end).map(({ name }) => name), next: ordered[end]?.hash ?? 0 };
 }
 
-function scanMap<Value>(map: Map<BinaryText, Value>, from: number, count: number): ScanPart<Named<Value>> {
+function scanMap<Value>(
+  map: Map<BinaryText, Value>,
+  from: number,
+  count: number,
+): ScanBatch<MapEntry<Value>> {
   const { elements, next } = scanNames(map.keys(), from, count);
   return { elements: elements.map((name) => [name, map.get(name) as Value]), next };
 }
 
 /** Builds a tree from unsorted entries. */
-export function treeOf(entries: Entry[]): BTree {
+export function buildTree(entries: Entry[]): BTree {
   return BTree.of(
     entries.sort((left, right) => compareBytes(left.key, right.key)),
     noPages,

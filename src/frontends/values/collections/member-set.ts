@@ -1,13 +1,13 @@
 /** A Redis set, implemented as a map from each member to an empty value. */
 
 import type { BTree } from '../../../core/btree/btree.ts';
-import { withLength, type BinaryText, type TextReader } from '../text-codec.ts';
-import type { OnePiece } from './collection.ts';
-import { NamedCollection } from './map-collection.ts';
+import { encodeWithLength, type BinaryText, type TextReader } from '../text-codec.ts';
+import type { InlineEncoding } from './collection.ts';
+import { MapCollection } from './map-collection.ts';
 
 const noValue = new Uint8Array(0);
 
-export class MemberSet extends NamedCollection<undefined> {
+export class MemberSet extends MapCollection<undefined> {
   readonly kind = 'set';
 
   constructor(content: Map<BinaryText, undefined> | readonly BTree[] = new Map()) {
@@ -20,7 +20,7 @@ export class MemberSet extends NamedCollection<undefined> {
 
   static read(reader: TextReader, count: number): MemberSet {
     const set = new MemberSet();
-    for (let index = 0; index < count && reader.isSound; index++) set.set(reader.text(), undefined);
+    for (let index = 0; index < count && reader.isValid; index++) set.set(reader.text(), undefined);
     return set;
   }
 
@@ -29,9 +29,9 @@ export class MemberSet extends NamedCollection<undefined> {
   }
 
   /** Serialises the members in insertion order. */
-  get inline(): OnePiece {
+  get inline(): InlineEncoding {
     let text = '';
-    for (const member of this.keys()) text += withLength(member);
+    for (const member of this.keys()) text += encodeWithLength(member);
     return { text };
   }
 }

@@ -6,54 +6,61 @@
 import type { BTree } from '../../../core/btree/btree.ts';
 import type { Entry } from '../../../core/btree/page.ts';
 import { encodeScoreKey, scoreBytes, decodeKeyScore } from '../../../core/btree/tree-keys.ts';
-import { bytesOf, textFrom, textOf, withLength, type BinaryText, type TextReader } from '../text-codec.ts';
-import type { OnePiece, Positioned } from './collection.ts';
-import { EditedTree, entriesIn, type TreeRange } from './tree-editor.ts';
-import { NamedCollection, treeOf } from './map-collection.ts';
+import {
+  toBytes,
+  toBinaryTextFrom,
+  toBinaryText,
+  encodeWithLength,
+  type BinaryText,
+  type TextReader,
+} from '../text-codec.ts';
+import type { InlineEncoding, Indexable } from './collection.ts';
+import { TreeEditor, iterateBatches, type TreeRange } from './tree-editor.ts';
+import { MapCollection, buildTree } from './map-collection.ts';
 
 export type ScoredMember = readonly [member: BinaryText, score: number];
 
 /** One end of a range of scores or members. */
-export interface RangeEnd<Value> {
+export interface RangeBound<Value> {
   readonly value: Value;
   /** Whether the bound is exclusive. */
-  readonly isOpen: boolean;
+  readonly isExclusive: boolean;
 }
 
 const noValue = new Uint8Array(0);
 
-export class SortedSet extends NamedCollection<number> {
+export class SortedSet extends MapCollection<number> {
   readonly kind = 'zset';
   /** The score index of a large set. Each key is a score followed by a member. */
-  readonly #byScore: EditedTree;
+  readonly #byScore: TreeEditor;
   /** The cached sort order of a small set. Any change invalidates it. */
-  #inOrder: readonly ScoredMember[] | undefined;
+  #sorted: readonly ScoredMember[] | undefined;
 
   constructor(content: Map<BinaryText, number> | readonly BTree[] = new Map()) {
     super(content, { encode: (score) => encodeScoreKey(score), decode: decodeKeyScore });
-    this.#byScore = new EditedTree(content instanceof Map ? undefined : content[1]);
+    this.#byScore = new TreeEditor(content instanceof Map ? undefined : content[1]);
   }
 
   static read(reader: TextReader, count: number): SortedSet {
     const members: BinaryText[] = [];
-    for (let index = 0; index < count && reader.isSound; index++) members.push(reader.text());
+    for (let index = 0; index < count && reader.isValid; index++) members.push(reader.text());
     return new SortedSet(new Map(members.map((member) => [member, reader.score()])));
   }
 
   override get trees(): readonly BTree[] {
-    if (this.isLong) return [...super.trees, this.#byScore.tree];
+    if (this.isLarge) return [...super.trees, this.#byScore.tree];
     const entries = Array.from(this, ([member, score]) => ({
-      key: encodeScoreKey(score, bytesOf(member)),
+      key: encodeScoreKey(score, toBytes(member)),
       value: noValue,
       expiresAtMs: 0,
     }));
-    return [...super.trees, treeOf(entries)];
+    return [...super.trees, buildTree(entries)];
   }
 
-  get inline(): OnePiece {
+  get inline(): InlineEncoding {
     const members = this.elements.slice(0, this.size);
     let text = '';
-    for (const [member] of members) text += withLength(member);
+    for (const [member] of members) text += encodeWithLength(member);
     return { text, scores: members.map(([, score]) => score) };
   }
 
@@ -61,91 +68,92 @@ export class SortedSet extends NamedCollection<number> {
    * Prefetches the pages that hold `members` in both trees. In the score index, each member is looked up under its current score and under
    * its new score in `scores`.
    */
-  override prepare(members: readonly BinaryText[], scores: readonly number[] = []): void {
-    if (!this.isLong) return;
-    super.prepare(members);
-    const places = members.flatMap((member, index) => {
+  override prefetch(members: readonly BinaryText[], scores: readonly number[] = []): void {
+    if (!this.isLarge) return;
+    super.prefetch(members);
+    const indexKeys = members.flatMap((member, index) => {
       const [score, next] = [this.get(member), scores[index]];
-      const held = score === undefined ? [] : [placeOf(member, score)];
-      return next === undefined ? held : [...held, placeOf(member, next)];
+      const currentKeys = score === undefined ? [] : [toIndexKey(member, score)];
+      return next === undefined ? currentKeys : [...currentKeys, toIndexKey(member, next)];
     });
-    this.#byScore.prepare(places);
+    this.#byScore.prefetch(indexKeys);
   }
 
   override set(member: BinaryText, score: number): this {
-    this.#leave(member);
-    if (this.isLong) this.#byScore.set(placeOf(member, score), noValue);
+    this.#unindex(member);
+    if (this.isLarge) this.#byScore.set(toIndexKey(member, score), noValue);
     return super.set(member, score);
   }
 
   override delete(member: BinaryText): boolean {
-    this.#leave(member);
+    this.#unindex(member);
     return super.delete(member);
   }
 
   /** Removes a member from the score index, and invalidates the cached sort order. */
-  #leave(member: BinaryText): void {
-    this.#inOrder = undefined;
-    const score = this.isLong ? this.get(member) : undefined;
-    if (score !== undefined) this.#byScore.delete(placeOf(member, score));
+  #unindex(member: BinaryText): void {
+    this.#sorted = undefined;
+    const score = this.isLarge ? this.get(member) : undefined;
+    if (score !== undefined) this.#byScore.delete(toIndexKey(member, score));
   }
 
   /** The members in score order. */
-  override get elements(): Positioned<ScoredMember> {
-    if (!this.isLong) return (this.#inOrder ??= [...super[Symbol.iterator]()].sort(compareScored));
+  override get elements(): Indexable<ScoredMember> {
+    if (!this.isLarge) return (this.#sorted ??= [...super[Symbol.iterator]()].sort(compareScored));
     const { tree } = this.#byScore;
     return {
       length: tree.length,
-      at: (position) => tree.slice(position, position + 1).map(scoredIn)[0],
-      slice: (start, end) => tree.slice(start, end).map(scoredIn),
+      at: (position) => tree.slice(position, position + 1).map(decodeScoredMember)[0],
+      slice: (start, end) => tree.slice(start, end).map(decodeScoredMember),
     };
   }
 
   override [Symbol.iterator](): IterableIterator<ScoredMember> {
-    return this.isLong ? this.#walk() : this.elements.slice(0, this.size)[Symbol.iterator]();
+    return this.isLarge ? this.#walk() : this.elements.slice(0, this.size)[Symbol.iterator]();
   }
 
   *#walk(): Generator<ScoredMember> {
-    for (const entries of entriesIn(this.#byScore.tree)) yield* entries.map(scoredIn);
+    for (const entries of iterateBatches(this.#byScore.tree)) yield* entries.map(decodeScoredMember);
   }
 
   /** The rank of `member`, given its score. */
   rankOf(member: BinaryText, score: number): number {
-    if (this.isLong) return this.#byScore.tree.rankOf(encodeScoreKey(score, bytesOf(member)));
-    return this.#firstWhere((scored) => compareScored(scored, [member, score]) >= 0);
+    if (this.isLarge) return this.#byScore.tree.rankOf(encodeScoreKey(score, toBytes(member)));
+    return this.#findFirst((scored) => compareScored(scored, [member, score]) >= 0);
   }
 
-  betweenScores(min: RangeEnd<number>, max: RangeEnd<number>): TreeRange {
-    const start = this.#behind(min.value, min.isOpen);
-    return { start, end: Math.max(start, this.#behind(max.value, !max.isOpen)) };
+  findScoreRange(min: RangeBound<number>, max: RangeBound<number>): TreeRange {
+    const start = this.#rankOfScore(min.value, min.isExclusive);
+    return { start, end: Math.max(start, this.#rankOfScore(max.value, !max.isExclusive)) };
   }
 
   /**
-   * The rank of the first member whose score is at least `score`. If `isBehind` is true, the rank of the first member whose score is
+   * The rank of the first member whose score is at least `score`. If `isExclusive` is true, the rank of the first member whose score is
    * greater.
    */
-  #behind(score: number, isBehind: boolean): number {
-    if (this.isLong) return this.#byScore.tree.rankOf(isBehind ? behindScore(score) : encodeScoreKey(score));
-    return this.#firstWhere(([, other]) => (isBehind ? other > score : other >= score));
+  #rankOfScore(score: number, isExclusive: boolean): number {
+    if (this.isLarge)
+      return this.#byScore.tree.rankOf(isExclusive ? keyAfterScore(score) : encodeScoreKey(score));
+    return this.#findFirst(([, other]) => (isExclusive ? other > score : other >= score));
   }
 
   /**
    * The rank range of the members that lie lexicographically between `min` and `max`. As in Redis, all scores must be equal, because
    * otherwise the members are not sorted by name.
    */
-  betweenMembers(min: RangeEnd<BinaryText>, max: RangeEnd<BinaryText>): TreeRange {
-    const start = this.#firstWhere(([member]) => (min.isOpen ? member > min.value : member >= min.value));
-    const end = this.#firstWhere(([member]) => (max.isOpen ? member >= max.value : member > max.value));
+  findLexRange(min: RangeBound<BinaryText>, max: RangeBound<BinaryText>): TreeRange {
+    const start = this.#findFirst(([member]) => (min.isExclusive ? member > min.value : member >= min.value));
+    const end = this.#findFirst(([member]) => (max.isExclusive ? member >= max.value : member > max.value));
     return { start, end: Math.max(start, end) };
   }
 
-  /** Binary search for the rank of the first member that satisfies `isSo`. All later members must satisfy it too. */
-  #firstWhere(isSo: (member: ScoredMember) => boolean): number {
+  /** Binary search for the rank of the first member that satisfies `predicate`. All later members must satisfy it too. */
+  #findFirst(predicate: (member: ScoredMember) => boolean): number {
     const { elements } = this;
     let [low, high] = [0, elements.length];
     while (low < high) {
       const middle = (low + high) >>> 1;
-      if (isSo(elements.at(middle) ?? ['', 0])) high = middle;
+      if (predicate(elements.at(middle) ?? ['', 0])) high = middle;
       else low = middle + 1;
     }
     return low;
@@ -159,16 +167,16 @@ function compareScored([member, score]: ScoredMember, [otherMember, otherScore]:
   return member < otherMember ? -1 : 1;
 }
 
-function placeOf(member: BinaryText, score: number): BinaryText {
-  return textOf(encodeScoreKey(score, bytesOf(member)));
+function toIndexKey(member: BinaryText, score: number): BinaryText {
+  return toBinaryText(encodeScoreKey(score, toBytes(member)));
 }
 
-function scoredIn({ key }: Entry): ScoredMember {
-  return [textFrom(key, scoreBytes), decodeKeyScore(key)];
+function decodeScoredMember({ key }: Entry): ScoredMember {
+  return [toBinaryTextFrom(key, scoreBytes), decodeKeyScore(key)];
 }
 
 /** A key that sorts after all members with this score. */
-function behindScore(score: number): Uint8Array {
+function keyAfterScore(score: number): Uint8Array {
   const key = encodeScoreKey(score);
   for (let at = key.length - 1; at >= 0; at--) {
     key[at] = ((key[at] ?? 0) + 1) & 0xff;

@@ -11,8 +11,8 @@ import { assert, StoreError } from '../../../core/errors.ts';
 import type { BTree } from '../../../core/btree/btree.ts';
 import type { Entry } from '../../../core/btree/page.ts';
 import { hashBytes, encodeNameKey } from '../../../core/btree/tree-keys.ts';
-import { bytesOf, textFrom, textOf, type BinaryText } from '../text-codec.ts';
-import type { Positioned } from './collection.ts';
+import { toBytes, toBinaryTextFrom, toBinaryText, type BinaryText } from '../text-codec.ts';
+import type { Indexable } from './collection.ts';
 import type { ScoredMember } from './sorted-set.ts';
 
 export type Field = readonly [name: BinaryText, value: BinaryText];
@@ -23,7 +23,7 @@ export interface HashTrees {
   /** The fields that have an expiry, under the same keys as in `fields`. */
   readonly expiring: BTree;
   /** The same fields in the order of their expiry times. The first `expired` of them have expired. */
-  readonly byExpiry: Positioned<ScoredMember>;
+  readonly byExpiry: Indexable<ScoredMember>;
   readonly expired: number;
 }
 
@@ -42,19 +42,19 @@ interface Span {
 }
 
 /** A span of at most this many fields is read whole. That is a few pages, which costs about as much as dividing the span further. */
-const readWholeMax = 128;
+const leafSpanMax = 128;
 
-export class UnexpiredFields implements Positioned<Field> {
+export class UnexpiredFields implements Indexable<Field> {
   readonly length: number;
   readonly #trees: HashTrees;
-  readonly #all: Span;
+  readonly #rootSpan: Span;
 
   constructor(trees: HashTrees) {
     const { fields, expiring, expired } = trees;
     this.#trees = trees;
     this.length = fields.length - expired;
     const to = { position: fields.length, persistent: fields.length - expiring.length };
-    this.#all = { from: { position: 0, persistent: 0 }, to };
+    this.#rootSpan = { from: { position: 0, persistent: 0 }, to };
   }
 
   at(position: number): Field | undefined {
@@ -64,23 +64,26 @@ export class UnexpiredFields implements Positioned<Field> {
   slice(start: number, end: number): readonly Field[] {
     const entries = this.#entries(start, end);
     const values = this.#trees.fields.valuesOf(entries);
-    return entries.map(({ key }, at) => [textFrom(key, hashBytes), textOf(values[at] ?? key)]);
+    return entries.map(({ key }, index) => [
+      toBinaryTextFrom(key, hashBytes),
+      toBinaryText(values[index] ?? key),
+    ]);
   }
 
   /** The names of all unexpired fields. Does not read long values. */
   names(): readonly BinaryText[] {
-    return this.#entries(0, this.length).map(({ key }) => textFrom(key, hashBytes));
+    return this.#entries(0, this.length).map(({ key }) => toBinaryTextFrom(key, hashBytes));
   }
 
   #entries(start: number, end: number): readonly Entry[] {
     const { fields, byExpiry, expired } = this.#trees;
-    const { persistent } = this.#all.to;
+    const { persistent } = this.#rootSpan.to;
     const entries: Entry[] = [];
-    this.#collectPersistent(this.#all, { start, end }, entries);
+    this.#collectPersistent(this.#rootSpan, { start, end }, entries);
     if (end <= persistent) return entries;
     const first = expired - persistent;
     const expiring = byExpiry.slice(first + Math.max(start, persistent), first + end);
-    for (const entry of fields.findMany(expiring.map(([name]) => encodeNameKey(bytesOf(name))))) {
+    for (const entry of fields.findMany(expiring.map(([name]) => encodeNameKey(toBytes(name))))) {
       if (entry === undefined)
         throw new StoreError('RECORD_INVALID', 'invalid hash: it has an expiry for a missing field');
       entries.push(entry);
@@ -90,21 +93,21 @@ export class UnexpiredFields implements Positioned<Field> {
 
   #collectPersistent(
     span: Span,
-    wanted: { readonly start: number; readonly end: number },
+    range: { readonly start: number; readonly end: number },
     found: Entry[],
   ): void {
     const { from, to } = span;
-    const [start, end] = [Math.max(wanted.start, from.persistent), Math.min(wanted.end, to.persistent)];
+    const [start, end] = [Math.max(range.start, from.persistent), Math.min(range.end, to.persistent)];
     if (start >= end) return;
-    if (to.position - from.position > readWholeMax) {
-      for (const half of (span.halves ??= this.#halvesOf(span))) this.#collectPersistent(half, wanted, found);
+    if (to.position - from.position > leafSpanMax) {
+      for (const half of (span.halves ??= this.#split(span))) this.#collectPersistent(half, range, found);
       return;
     }
-    span.persistent ??= this.#persistentIn(span);
+    span.persistent ??= this.#readPersistent(span);
     found.push(...span.persistent.slice(start - from.persistent, end - from.persistent));
   }
 
-  #halvesOf({ from, to }: Span): readonly [Span, Span] {
+  #split({ from, to }: Span): readonly [Span, Span] {
     const { fields, expiring } = this.#trees;
     const position = Math.floor((from.position + to.position) / 2);
     const entry = fields.at(position);
@@ -116,13 +119,13 @@ export class UnexpiredFields implements Positioned<Field> {
     ];
   }
 
-  #persistentIn({ from, to }: Span): readonly Entry[] {
+  #readPersistent({ from, to }: Span): readonly Entry[] {
     const { fields, expiring } = this.#trees;
-    const others = expiring.slice(from.position - from.persistent, to.position - to.persistent);
+    const expiringEntries = expiring.slice(from.position - from.persistent, to.position - to.persistent);
     let next = 0;
     return fields.slice(from.position, to.position).filter(({ key }) => {
-      const other = others[next];
-      const expires = other !== undefined && equalBytes(other.key, key);
+      const candidate = expiringEntries[next];
+      const expires = candidate !== undefined && equalBytes(candidate.key, key);
       if (expires) next++;
       return !expires;
     });

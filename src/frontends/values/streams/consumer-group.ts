@@ -8,10 +8,17 @@
  * The numbers of pending entries, in total and per consumer, are not stored. They are computed from key positions in the tree.
  */
 
-import type { EditedTree, TreeRange } from '../collections/tree-editor.ts';
+import type { TreeEditor, TreeRange } from '../collections/tree-editor.ts';
 import type { BinaryText } from '../text-codec.ts';
-import { numberText, TextReader } from '../text-codec.ts';
-import { greatestId, idAfter, idOfKey, keyOfId, leastId, type StreamId } from './stream-id.ts';
+import { encodeVarint, TextReader } from '../text-codec.ts';
+import {
+  maxStreamId,
+  nextStreamId,
+  decodeStreamId,
+  encodeStreamId,
+  minStreamId,
+  type StreamId,
+} from './stream-id.ts';
 
 export interface GroupPosition {
   /** The id of the last entry delivered to a consumer. */
@@ -50,21 +57,21 @@ export interface PendingEntry extends Delivery {
 
 /** The B+trees that all consumer groups of a stream share (see stream.ts). */
 interface GroupTrees {
-  readonly members: EditedTree;
-  readonly pending: EditedTree;
+  readonly metadata: TreeEditor;
+  readonly pending: TreeEditor;
 }
 
 const idBytes = 16;
 /** The consumer number that stands for all consumers. */
-const everybody = 0;
+const allConsumers = 0;
 
 export class ConsumerGroup {
-  readonly #members: EditedTree;
-  readonly #pending: EditedTree;
+  readonly #metadata: TreeEditor;
+  readonly #pending: TreeEditor;
   #state: GroupState;
 
-  constructor({ members, pending }: GroupTrees, state: GroupState) {
-    this.#members = members;
+  constructor({ metadata, pending }: GroupTrees, state: GroupState) {
+    this.#metadata = metadata;
     this.#pending = pending;
     this.#state = state;
   }
@@ -72,7 +79,7 @@ export class ConsumerGroup {
   static read(trees: GroupTrees, name: BinaryText, value: BinaryText): ConsumerGroup {
     const reader = new TextReader(Buffer.from(value, 'latin1'));
     const [number, consumersAdded, read] = [reader.number(), reader.number(), reader.number()];
-    const lastId = idOfKey(reader.take(idBytes));
+    const lastId = decodeStreamId(reader.take(idBytes));
     const entriesRead = read === 0 ? undefined : read - 1;
     return new ConsumerGroup(trees, { name, number, consumersAdded, entriesRead, lastId });
   }
@@ -86,25 +93,25 @@ export class ConsumerGroup {
   }
 
   moveTo({ lastId, entriesRead }: GroupPosition): void {
-    this.#keep({ ...this.#state, lastId, entriesRead });
+    this.#save({ ...this.#state, lastId, entriesRead });
   }
 
-  #keep(state: GroupState): void {
+  #save(state: GroupState): void {
     this.#state = state;
     const { name, number, consumersAdded, entriesRead, lastId } = state;
     const numbers = [number, consumersAdded, entriesRead === undefined ? 0 : entriesRead + 1];
-    this.#members.set(`g${name}`, numbers.map(numberText).join('') + keyOfId(lastId));
+    this.#metadata.set(`g${name}`, numbers.map(encodeVarint).join('') + encodeStreamId(lastId));
   }
 
   /** Deletes the group with its consumers and pending entries. */
   remove(): void {
     const { name, number } = this.#state;
-    const [own, next] = [keyOfNumber(number), keyOfNumber(number + 1)];
+    const [groupKey, nextGroupKey] = [encodeNumber(number), encodeNumber(number + 1)];
     for (const kind of ['c', 'n']) {
-      this.#members.removeRange(this.#members.between(kind + own, kind + next));
+      this.#metadata.removeRange(this.#metadata.findRange(kind + groupKey, kind + nextGroupKey));
     }
-    this.#members.delete(`g${name}`);
-    this.#pending.removeRange(this.#pending.between(own, next));
+    this.#metadata.delete(`g${name}`);
+    this.#pending.removeRange(this.#pending.findRange(groupKey, nextGroupKey));
   }
 
   get consumerCount(): number {
@@ -114,121 +121,126 @@ export class ConsumerGroup {
 
   /** All consumers, sorted by name. */
   get consumers(): readonly Consumer[] {
-    const all = this.#members.slice(this.#consumerRange);
-    return all.map(([key, value]) => consumerIn(key.slice(1 + numberBytes), value));
+    const entries = this.#metadata.slice(this.#consumerRange);
+    return entries.map(([key, value]) => decodeConsumer(key.slice(1 + numberBytes), value));
   }
 
   get #consumerRange(): TreeRange {
     const { number } = this.#state;
-    return this.#members.between(`c${keyOfNumber(number)}`, `c${keyOfNumber(number + 1)}`);
+    return this.#metadata.findRange(`c${encodeNumber(number)}`, `c${encodeNumber(number + 1)}`);
   }
 
   consumer(name: BinaryText): Consumer | undefined {
-    const value = this.#members.get(this.#keyOf(name));
-    return value === undefined ? undefined : consumerIn(name, value);
+    const value = this.#metadata.get(this.#consumerKey(name));
+    return value === undefined ? undefined : decodeConsumer(name, value);
   }
 
   /** Resolves a consumer number, as stored in a `Delivery`, to the consumer's name. */
-  nameOf(number: number): BinaryText {
-    return this.#members.get(`n${keyOfNumber(this.#state.number)}${keyOfNumber(number)}`) ?? '';
+  getConsumerName(number: number): BinaryText {
+    return this.#metadata.get(`n${encodeNumber(this.#state.number)}${encodeNumber(number)}`) ?? '';
   }
 
   /** Updates a consumer's last-seen time, and its last-active time unless it is `idle`. Creates the consumer if it is new. */
-  see(name: BinaryText, nowMs: number, as: 'active' | 'idle' = 'active'): Consumer {
-    const known = this.consumer(name);
-    const number = known?.number ?? this.#state.consumersAdded + 1;
-    if (known === undefined) {
-      this.#keep({ ...this.#state, consumersAdded: number });
-      this.#members.set(`n${keyOfNumber(this.#state.number)}${keyOfNumber(number)}`, name);
+  touchConsumer(name: BinaryText, nowMs: number, activity: 'active' | 'idle' = 'active'): Consumer {
+    const existing = this.consumer(name);
+    const number = existing?.number ?? this.#state.consumersAdded + 1;
+    if (existing === undefined) {
+      this.#save({ ...this.#state, consumersAdded: number });
+      this.#metadata.set(`n${encodeNumber(this.#state.number)}${encodeNumber(number)}`, name);
     }
-    const consumer = { name, number, seenMs: nowMs, activeMs: as === 'active' ? nowMs : known?.activeMs };
-    this.#members.set(this.#keyOf(name), consumerText(consumer));
+    const consumer = {
+      name,
+      number,
+      seenMs: nowMs,
+      activeMs: activity === 'active' ? nowMs : existing?.activeMs,
+    };
+    this.#metadata.set(this.#consumerKey(name), encodeConsumer(consumer));
     return consumer;
   }
 
   /** Removes a consumer with its pending entries. */
   removeConsumer({ name, number }: Consumer): void {
-    for (const id of this.pendingIds(this.pendingBetween(leastId, greatestId, number)))
-      this.#pending.delete(this.#pendingKey(everybody, id));
-    this.#pending.removeRange(this.pendingBetween(leastId, greatestId, number));
-    this.#members.delete(`n${keyOfNumber(this.#state.number)}${keyOfNumber(number)}`);
-    this.#members.delete(this.#keyOf(name));
+    for (const id of this.pendingIds(this.findPendingRange(minStreamId, maxStreamId, number)))
+      this.#pending.delete(this.#pendingKey(allConsumers, id));
+    this.#pending.removeRange(this.findPendingRange(minStreamId, maxStreamId, number));
+    this.#metadata.delete(`n${encodeNumber(this.#state.number)}${encodeNumber(number)}`);
+    this.#metadata.delete(this.#consumerKey(name));
   }
 
-  #keyOf(consumer: BinaryText): BinaryText {
-    return `c${keyOfNumber(this.#state.number)}${consumer}`;
+  #consumerKey(consumer: BinaryText): BinaryText {
+    return `c${encodeNumber(this.#state.number)}${consumer}`;
   }
 
   /** The position range of the pending entries from id `first` to id `last`, inclusive. Covers all consumers unless `consumer` is given. */
-  pendingBetween(first: StreamId, last: StreamId = greatestId, consumer = everybody): TreeRange {
-    const behind = idAfter(last);
+  findPendingRange(first: StreamId, last: StreamId = maxStreamId, consumer = allConsumers): TreeRange {
+    const nextId = nextStreamId(last);
     const end =
-      behind === undefined
-        ? keyOfNumber(this.#state.number) + keyOfNumber(consumer + 1)
-        : this.#pendingKey(consumer, behind);
-    return this.#pending.between(this.#pendingKey(consumer, first), end);
+      nextId === undefined
+        ? encodeNumber(this.#state.number) + encodeNumber(consumer + 1)
+        : this.#pendingKey(consumer, nextId);
+    return this.#pending.findRange(this.#pendingKey(consumer, first), end);
   }
 
-  pendingCount(consumer = everybody): number {
-    const { start, end } = this.pendingBetween(leastId, greatestId, consumer);
+  pendingCount(consumer = allConsumers): number {
+    const { start, end } = this.findPendingRange(minStreamId, maxStreamId, consumer);
     return end - start;
   }
 
-  /** The ids in a position range returned by `pendingBetween`. */
+  /** The ids in a position range returned by `findPendingRange`. */
   pendingIds(range: TreeRange): StreamId[] {
-    return this.#pending.slice(range).map(([key]) => idOfKey(key));
+    return this.#pending.slice(range).map(([key]) => decodeStreamId(key));
   }
 
-  /** The pending entries in a position range returned by `pendingBetween`, each with its consumer, delivery time and delivery count. */
+  /** The pending entries in a position range returned by `findPendingRange`, each with its consumer, delivery time and delivery count. */
   pending(range: TreeRange): PendingEntry[] {
     const ids = this.pendingIds(range);
-    this.preparePending(ids);
+    this.prefetchPending(ids);
     return ids.flatMap((id) => {
-      const delivery = this.deliveryOf(id);
+      const delivery = this.findDelivery(id);
       return delivery === undefined ? [] : [{ id, ...delivery }];
     });
   }
 
   /** Prefetches the B+tree pages of several pending entries in one batch. */
-  preparePending(ids: readonly StreamId[]): void {
-    this.#pending.prepare(ids.map((id) => this.#pendingKey(everybody, id)));
+  prefetchPending(ids: readonly StreamId[]): void {
+    this.#pending.prefetch(ids.map((id) => this.#pendingKey(allConsumers, id)));
   }
 
   /** The delivery state of a pending entry; undefined if the entry is not pending. */
-  deliveryOf(id: StreamId): Delivery | undefined {
-    const value = this.#pending.get(this.#pendingKey(everybody, id));
-    return value === undefined ? undefined : deliveryIn(value);
+  findDelivery(id: StreamId): Delivery | undefined {
+    const value = this.#pending.get(this.#pendingKey(allConsumers, id));
+    return value === undefined ? undefined : decodeDelivery(value);
   }
 
   /** Records the delivery of an entry to a consumer, transferring ownership from any previous consumer. */
   deliver(id: StreamId, { consumer, deliveredMs, deliveries }: Delivery): void {
-    const held = this.deliveryOf(id);
-    if (held !== undefined && held.consumer !== consumer)
-      this.#pending.delete(this.#pendingKey(held.consumer, id));
+    const delivery = this.findDelivery(id);
+    if (delivery !== undefined && delivery.consumer !== consumer)
+      this.#pending.delete(this.#pendingKey(delivery.consumer, id));
     this.#pending.set(
-      this.#pendingKey(everybody, id),
-      [consumer, deliveredMs, deliveries].map(numberText).join(''),
+      this.#pendingKey(allConsumers, id),
+      [consumer, deliveredMs, deliveries].map(encodeVarint).join(''),
     );
-    if (held?.consumer !== consumer) this.#pending.set(this.#pendingKey(consumer, id), '');
+    if (delivery?.consumer !== consumer) this.#pending.set(this.#pendingKey(consumer, id), '');
   }
 
   /** Removes an entry from the pending entries. Returns false if it was not pending. */
   acknowledge(id: StreamId): boolean {
-    const held = this.deliveryOf(id);
-    if (held === undefined) return false;
-    this.#pending.delete(this.#pendingKey(everybody, id));
-    this.#pending.delete(this.#pendingKey(held.consumer, id));
+    const delivery = this.findDelivery(id);
+    if (delivery === undefined) return false;
+    this.#pending.delete(this.#pendingKey(allConsumers, id));
+    this.#pending.delete(this.#pendingKey(delivery.consumer, id));
     return true;
   }
 
   #pendingKey(consumer: number, id: StreamId): BinaryText {
-    return keyOfNumber(this.#state.number) + keyOfNumber(consumer) + keyOfId(id);
+    return encodeNumber(this.#state.number) + encodeNumber(consumer) + encodeStreamId(id);
   }
 }
 
 const numberBytes = 4;
 
-function keyOfNumber(number: number): BinaryText {
+function encodeNumber(number: number): BinaryText {
   return String.fromCharCode(number >>> 24, (number >>> 16) & 0xff, (number >>> 8) & 0xff, number & 0xff);
 }
 
@@ -236,18 +248,18 @@ function keyOfNumber(number: number): BinaryText {
  * A consumer's number, its last-seen time and, if that differs, its last-active time plus one, or 0 for none. Earlier releases ignore the
  * third number.
  */
-function consumerText({ number, seenMs, activeMs = -1 }: Consumer): BinaryText {
-  return [number, seenMs, ...(activeMs === seenMs ? [] : [activeMs + 1])].map(numberText).join('');
+function encodeConsumer({ number, seenMs, activeMs = -1 }: Consumer): BinaryText {
+  return [number, seenMs, ...(activeMs === seenMs ? [] : [activeMs + 1])].map(encodeVarint).join('');
 }
 
-function consumerIn(name: BinaryText, value: BinaryText): Consumer {
+function decodeConsumer(name: BinaryText, value: BinaryText): Consumer {
   const reader = new TextReader(Buffer.from(value, 'latin1'));
   const [number, seenMs] = [reader.number(), reader.number()];
   const activeMs = reader.isAtEnd ? seenMs : reader.number() - 1;
   return { name, number, seenMs, activeMs: activeMs < 0 ? undefined : activeMs };
 }
 
-function deliveryIn(value: BinaryText): Delivery {
+function decodeDelivery(value: BinaryText): Delivery {
   const reader = new TextReader(Buffer.from(value, 'latin1'));
   return { consumer: reader.number(), deliveredMs: reader.number(), deliveries: reader.number() };
 }

@@ -2,8 +2,8 @@
 
 import type { BinaryText } from '../text-codec.ts';
 import type { GroupPosition } from './consumer-group.ts';
-import { leastId, type StreamId } from './stream-id.ts';
-import { Stream, type StreamEntry, type StreamMarks } from './stream.ts';
+import { minStreamId, type StreamId } from './stream-id.ts';
+import { Stream, type StreamEntry, type StreamMetadata } from './stream.ts';
 
 export interface GroupContent extends GroupPosition {
   readonly name: BinaryText;
@@ -17,58 +17,65 @@ export interface GroupContent extends GroupPosition {
   }[];
 }
 
-export interface StreamContent extends Omit<StreamMarks, 'groupsAdded'> {
+export interface StreamContent extends Omit<StreamMetadata, 'groupsAdded'> {
   readonly entries: readonly StreamEntry[];
   readonly groups: readonly GroupContent[];
 }
 
-export function contentOfStream(stream: Stream): StreamContent {
-  const { lastId, maxDeletedId, entriesAdded } = stream.marks;
+export function toStreamContent(stream: Stream): StreamContent {
+  const { lastId, maxDeletedId, entriesAdded } = stream.metadata;
   const groups = stream.groups.map((group) => {
     const consumers = group.consumers.map(({ name, seenMs }) => ({ name, seenMs }));
     const names = new Map(group.consumers.map(({ name, number }) => [number, name]));
     const pending = group
-      .pending(group.pendingBetween(leastId))
+      .pending(group.findPendingRange(minStreamId))
       .map(({ id, consumer, deliveredMs, deliveries }) => ({
         id,
         consumer: names.get(consumer) ?? '',
         deliveredMs,
         deliveries,
       }));
-    return { name: group.name, ...positionOf(group.position), consumers, pending };
+    return { name: group.name, ...copyPosition(group.position), consumers, pending };
   });
-  return { entries: [...stream.walk(stream.between(leastId))], lastId, maxDeletedId, entriesAdded, groups };
+  return {
+    entries: [...stream.walk(stream.findRange(minStreamId))],
+    lastId,
+    maxDeletedId,
+    entriesAdded,
+    groups,
+  };
 }
 
-function positionOf({ lastId, entriesRead }: GroupPosition): GroupPosition {
+function copyPosition({ lastId, entriesRead }: GroupPosition): GroupPosition {
   return { lastId, entriesRead };
 }
 
 /** Builds a stream from plain data. Returns undefined if the data is invalid. */
-export function streamOfContent({ entries, groups, ...marks }: StreamContent): Stream | undefined {
+export function buildStream({ entries, groups, ...metadata }: StreamContent): Stream | undefined {
   const stream = new Stream();
-  let last: StreamId = leastId;
+  let last: StreamId = minStreamId;
   for (const entry of entries) {
     if (entry.id <= last || entry.fields.length % 2 !== 0 || entry.fields.length === 0) return undefined;
     last = entry.id;
   }
-  if (marks.lastId < last) return undefined;
+  if (metadata.lastId < last) return undefined;
   for (const entry of entries) stream.add(entry);
-  stream.mark(marks);
+  stream.updateMetadata(metadata);
   return addGroups(stream, groups) ? stream : undefined;
 }
 
 /**
- * Appends the entries of `part`, one chunk of a stream. If the chunk has newer metadata than `stream`, also copies that metadata and the
+ * Appends the entries of `chunk`, one chunk of a stream. If the chunk has newer metadata than `stream`, also copies that metadata and the
  * consumer groups, because some sources send them only in the last chunk.
  */
-export function joinStream(stream: Stream, part: Stream): void {
-  stream.join(part);
-  const [held, told] = [stream.marks, part.marks];
-  if (told.entriesAdded <= held.entriesAdded) return;
-  const maxDeletedId = told.maxDeletedId > held.maxDeletedId ? told.maxDeletedId : held.maxDeletedId;
-  stream.mark({ lastId: told.lastId, maxDeletedId, entriesAdded: told.entriesAdded });
-  addGroups(stream, contentOfStream(part).groups);
+export function appendStreamChunk(stream: Stream, chunk: Stream): void {
+  stream.appendChunk(chunk);
+  const [current, incoming] = [stream.metadata, chunk.metadata];
+  if (incoming.entriesAdded <= current.entriesAdded) return;
+  const maxDeletedId =
+    incoming.maxDeletedId > current.maxDeletedId ? incoming.maxDeletedId : current.maxDeletedId;
+  stream.updateMetadata({ lastId: incoming.lastId, maxDeletedId, entriesAdded: incoming.entriesAdded });
+  addGroups(stream, toStreamContent(chunk).groups);
 }
 
 /** Adds consumer groups to a stream. Returns false if any group is invalid. */
@@ -76,10 +83,15 @@ function addGroups(stream: Stream, groups: readonly GroupContent[]): boolean {
   for (const { name, consumers, pending, ...position } of groups) {
     if (stream.group(name) !== undefined) return false;
     const group = stream.addGroup(name, position);
-    const numbers = new Map(consumers.map(({ name: own, seenMs }) => [own, group.see(own, seenMs).number]));
-    const isSound =
+    const numbers = new Map(
+      consumers.map(({ name: consumerName, seenMs }) => [
+        consumerName,
+        group.touchConsumer(consumerName, seenMs).number,
+      ]),
+    );
+    const isValid =
       numbers.size === consumers.length && new Set(pending.map(({ id }) => id)).size === pending.length;
-    if (!isSound) return false;
+    if (!isValid) return false;
     for (const { id, consumer, ...delivery } of pending) {
       const number = numbers.get(consumer);
       if (number === undefined) return false;

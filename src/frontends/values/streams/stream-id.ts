@@ -7,61 +7,61 @@ import type { BinaryText } from '../text-codec.ts';
 
 export type StreamId = bigint;
 
-const half = 64n;
-const halfMax = (1n << half) - 1n;
+const halfBits = 64n;
+const halfMax = (1n << halfBits) - 1n;
 /** The maximum length of an id string that Redis accepts. */
-const textMax = 127;
+const textLengthMax = 127;
 
-export const leastId: StreamId = 0n;
-export const greatestId: StreamId = (1n << (2n * half)) - 1n;
+export const minStreamId: StreamId = 0n;
+export const maxStreamId: StreamId = (1n << (2n * halfBits)) - 1n;
 
-export function idOf(ms: bigint, sequence: bigint): StreamId {
-  return (ms << half) | sequence;
+export function createStreamId(ms: bigint, sequence: bigint): StreamId {
+  return (ms << halfBits) | sequence;
 }
 
 export function millisecondsOf(id: StreamId): bigint {
-  return id >> half;
+  return id >> halfBits;
 }
 
-export function textOfId(id: StreamId): string {
-  return `${id >> half}-${id & halfMax}`;
+export function formatStreamId(id: StreamId): string {
+  return `${id >> halfBits}-${id & halfMax}`;
 }
 
-/** Parses an id. Returns undefined if the text is invalid. `otherwise` selects the sequence number if the text omits it. */
-export function idIn(text: string, otherwise: 'least' | 'greatest' = 'least'): StreamId | undefined {
-  const [, ms, sequence] = /^\+?(\d+)(?:-\+?(\d+))?$/.exec(text.slice(0, textMax + 1)) ?? [];
-  if (ms === undefined || text.length > textMax) return undefined;
+/** Parses an id. Returns undefined if the text is invalid. `defaultSequence` selects the sequence number if the text omits it. */
+export function parseStreamId(text: string, defaultSequence: 'min' | 'max' = 'min'): StreamId | undefined {
+  const [, ms, sequence] = /^\+?(\d+)(?:-\+?(\d+))?$/.exec(text.slice(0, textLengthMax + 1)) ?? [];
+  if (ms === undefined || text.length > textLengthMax) return undefined;
   const numbers = [
     BigInt(ms),
-    sequence === undefined ? (otherwise === 'least' ? 0n : halfMax) : BigInt(sequence),
+    sequence === undefined ? (defaultSequence === 'min' ? 0n : halfMax) : BigInt(sequence),
   ];
   const [first = 0n, second = 0n] = numbers;
-  return numbers.some((number) => number > halfMax) ? undefined : idOf(first, second);
+  return numbers.some((number) => number > halfMax) ? undefined : createStreamId(first, second);
 }
 
 /**
  * Generates the id of a new entry. It is always greater than `last`, even if the clock has gone backwards. Returns undefined if the ids are
  * exhausted.
  */
-export function newId(last: StreamId, nowMs: number): StreamId | undefined {
-  const now = idOf(BigInt(nowMs), 0n);
-  return now > last ? now : idAfter(last);
+export function generateStreamId(last: StreamId, nowMs: number): StreamId | undefined {
+  const now = createStreamId(BigInt(nowMs), 0n);
+  return now > last ? now : nextStreamId(last);
 }
 
-export function idAfter(id: StreamId): StreamId | undefined {
-  return id === greatestId ? undefined : id + 1n;
+export function nextStreamId(id: StreamId): StreamId | undefined {
+  return id === maxStreamId ? undefined : id + 1n;
 }
 
 /** Encodes an id as a 16-byte key. Keys sort in id order. */
-export function keyOfId(id: StreamId): BinaryText {
+export function encodeStreamId(id: StreamId): BinaryText {
   const bytes = Buffer.allocUnsafe(16);
-  bytes.writeBigUInt64BE(id >> half, 0);
+  bytes.writeBigUInt64BE(id >> halfBits, 0);
   bytes.writeBigUInt64BE(id & halfMax, 8);
   return bytes.toString('latin1');
 }
 
 /** Decodes the id in the last 16 bytes of a key. */
-export function idOfKey(key: BinaryText): StreamId {
+export function decodeStreamId(key: BinaryText): StreamId {
   const bytes = Buffer.from(key.slice(-16).padStart(16, '\0'), 'latin1');
-  return idOf(bytes.readBigUInt64BE(0), bytes.readBigUInt64BE(8));
+  return createStreamId(bytes.readBigUInt64BE(0), bytes.readBigUInt64BE(8));
 }

@@ -5,7 +5,7 @@ import { StoredPages } from '../../../../test/support/pages/stored-pages.ts';
 import type { PageId } from '../../../core/btree/page-id.ts';
 import { pageLimits, BTree, type PageSource } from '../../../core/btree/btree.ts';
 import type { Page } from '../../../core/btree/page.ts';
-import { idOf, idIn, leastId, newId, textOfId } from './stream-id.ts';
+import { createStreamId, parseStreamId, minStreamId, generateStreamId, formatStreamId } from './stream-id.ts';
 import { Stream } from './stream.ts';
 
 /** Counts the pages that are read. */
@@ -25,20 +25,20 @@ class CountedPages implements PageSource {
 
 test('a command on a stream of twenty thousand entries, all pending, reads and writes only a few pages', () => {
   const [stream, entries] = [new Stream(), 20_000];
-  const group = stream.addGroup('g', { lastId: leastId, entriesRead: 0 });
-  const consumers = ['ada', 'bob'].map((name) => group.see(name, 1).number);
+  const group = stream.addGroup('g', { lastId: minStreamId, entriesRead: 0 });
+  const consumers = ['ada', 'bob'].map((name) => group.touchConsumer(name, 1).number);
   for (let ms = 1; ms <= entries; ms++) {
-    const id = idOf(BigInt(ms), 0n);
+    const id = createStreamId(BigInt(ms), 0n);
     stream.add({ id, fields: ['state', `number ${ms}`] });
     group.deliver(id, { consumer: consumers[ms % 2] ?? 0, deliveredMs: ms, deliveries: 1 });
   }
   const stored = new StoredPages(pageLimits);
   const roots = stream.trees.map((tree) => stored.commit(tree).tree.root);
 
-  const middle = idOf(BigInt(entries / 2), 0n);
+  const middle = createStreamId(BigInt(entries / 2), 0n);
   const steps: readonly (readonly [string, (on: Stream) => unknown])[] = [
-    ['XADD', (on) => on.add({ id: idOf(BigInt(entries + 1), 0n), fields: ['state', 'new'] })],
-    ['XRANGE', (on) => on.slice({ start: on.between(middle).start, end: on.between(middle).start + 10 })],
+    ['XADD', (on) => on.add({ id: createStreamId(BigInt(entries + 1), 0n), fields: ['state', 'new'] })],
+    ['XRANGE', (on) => on.slice({ start: on.findRange(middle).start, end: on.findRange(middle).start + 10 })],
     ['XDEL', (on) => on.remove([middle])],
     ['XTRIM', (on) => on.trim(entries / 2)],
     ['XACK', (on) => on.group('g')?.acknowledge(middle)],
@@ -60,11 +60,11 @@ test('a command on a stream of twenty thousand entries, all pending, reads and w
 });
 
 test('an id is later than all before, whatever the clock says', () => {
-  const last = idOf(1_000n, 5n);
-  assert.equal(textOfId(newId(last, 1_001) ?? leastId), '1001-0');
-  assert.equal(textOfId(newId(last, 1_000) ?? leastId), '1000-6');
-  assert.equal(textOfId(newId(last, 3) ?? leastId), '1000-6');
-  assert.equal(newId(idOf(2n ** 64n - 1n, 2n ** 64n - 1n), 1_000), undefined);
+  const last = createStreamId(1_000n, 5n);
+  assert.equal(formatStreamId(generateStreamId(last, 1_001) ?? minStreamId), '1001-0');
+  assert.equal(formatStreamId(generateStreamId(last, 1_000) ?? minStreamId), '1000-6');
+  assert.equal(formatStreamId(generateStreamId(last, 3) ?? minStreamId), '1000-6');
+  assert.equal(generateStreamId(createStreamId(2n ** 64n - 1n, 2n ** 64n - 1n), 1_000), undefined);
 });
 
 test('an id is read as Redis does it', () => {
@@ -74,14 +74,15 @@ test('an id is read as Redis does it', () => {
     '007-+1': '7-1',
     '18446744073709551615-0': '18446744073709551615-0',
   };
-  for (const [text, id] of Object.entries(table)) assert.equal(textOfId(idIn(text) ?? leastId), id);
+  for (const [text, id] of Object.entries(table))
+    assert.equal(formatStreamId(parseStreamId(text) ?? minStreamId), id);
   for (const text of ['', '-', '+', '5-', '-5', '5-3-1', ' 5', 'x', '18446744073709551616', '0'.repeat(128)])
-    assert.equal(idIn(text), undefined, text);
+    assert.equal(parseStreamId(text), undefined, text);
 });
 
 test('a stream keeps its size correct between additions, also after deletions', () => {
   const stream = new Stream();
-  const [first, second, third] = [1n, 2n, 3n].map((ms) => idOf(ms, 0n));
+  const [first, second, third] = [1n, 2n, 3n].map((ms) => createStreamId(ms, 0n));
   assert.ok(first !== undefined && second !== undefined && third !== undefined);
   const sizes: number[] = [];
   const then = (change: () => unknown): void => void [change(), sizes.push(stream.size)];

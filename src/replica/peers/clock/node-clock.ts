@@ -20,7 +20,7 @@
 
 import { defaultTiming, type NodeConfig, type NodeId, type Timing } from '../../../core/config.ts';
 import { errorCodeOf, errorMessageOf, type ErrorCode } from '../../../core/errors.ts';
-import { durationText } from '../../../core/text/format-duration.ts';
+import { formatRoughDuration } from '../../../core/text/format-duration.ts';
 import { HybridLogicalClock, type HlcTime } from '../../../core/clock/hybrid-logical-clock.ts';
 import { levelFor } from '../../../core/ring/cluster-level.ts';
 import { owningMembers, type PlacementTable } from '../../../core/ring/placement.ts';
@@ -206,7 +206,7 @@ export class NodeClock {
     const wallMs = this.#clock.wallNow();
     const skewMs = wallMs - this.#members.clusterTimeMs(wallMs, this.#clock.monotonicNow());
     if (skewMs === 0) return this.mintProblem;
-    const difference = `${durationText(Math.abs(skewMs))} ${skewMs > 0 ? 'ahead of' : 'behind'}`;
+    const difference = `${formatRoughDuration(Math.abs(skewMs))} ${skewMs > 0 ? 'ahead of' : 'behind'}`;
     const message = `the clock of this machine is ${difference} the clocks of most members, so the node uses their time instead; check NTP`;
     return this.mintProblem ?? { ok: false, code: skewMs > 0 ? 'CLOCK_AHEAD' : 'CLOCK_BEHIND', message };
   }

@@ -5,7 +5,7 @@
 
 import type { NodeId, Timing } from '../../../core/config.ts';
 import type { Clock } from '../../../ports/clock.ts';
-import type { NodeCondition, Ping, Reply } from '../../../protocol/messages.ts';
+import type { NodeStatus, Ping, Reply } from '../../../protocol/messages.ts';
 import { replicaLimits } from '../../replica-limits.ts';
 import type { PeerHealth } from './peer-health.ts';
 import { ProbeSchedule } from './probe-schedule.ts';
@@ -21,7 +21,7 @@ export interface HeartbeatOptions {
   /** Returns the RPC client of the current configuration epoch. */
   readonly calls: () => Pick<RemoteCalls, 'ask'>;
   readonly pingFor: (peer: NodeId) => Ping;
-  readonly condition: () => NodeCondition;
+  readonly condition: () => NodeStatus;
   /** Called with each reply to a probe. `askedAtMs` is the monotonic time at which the probe was sent. */
   readonly onPong: (peer: NodeId, pong: Pong, askedAtMs: number) => void;
   /**
@@ -80,12 +80,12 @@ export class Heartbeat {
     for (const peer of this.#schedule.hear(from, rumours)) this.probe(peer);
   }
 
-  probe(peer: NodeId, rumours: readonly NodeId[] = []): void {
+  probe(peer: NodeId, suspects: readonly NodeId[] = []): void {
     const { health, clock, timing, calls, pingFor, onPong } = this.#options;
     const askedAtMs = clock.monotonicNow();
     health.probed(peer, askedAtMs);
     this.#schedule.probed(peer);
-    const ping = rumours.length === 0 ? pingFor(peer) : { ...pingFor(peer), rumours };
+    const ping = suspects.length === 0 ? pingFor(peer) : { ...pingFor(peer), suspects };
     calls().ask([peer], ping, timing.peerDownAfterMs, (_, result) => {
       if (result.kind !== 'pong') return;
       this.#schedule.answered(peer);
@@ -113,8 +113,20 @@ export class Heartbeat {
    * when it reaches or leaves zero.
    */
   #takeNews(nowMs: number): boolean {
-    const { wallMs, toFetch, toHandOver, confirmedMs: _, regionLag, ...flags } = this.#options.condition();
-    const state = JSON.stringify([flags, toFetch === 0, toHandOver === 0, regionLag?.ms === Infinity]);
+    const {
+      wallMs,
+      partitionsToFetch,
+      recordsToHandOff,
+      confirmedMs: _,
+      regionLag,
+      ...flags
+    } = this.#options.condition();
+    const state = JSON.stringify([
+      flags,
+      partitionsToFetch === 0,
+      recordsToHandOff === 0,
+      regionLag?.ms === Infinity,
+    ]);
     const offsetMs = wallMs - nowMs;
     const before = this.#announced;
     const isStepped =

@@ -10,7 +10,7 @@
 
 import type { NodeId } from '../../../core/config.ts';
 import type { PeerIdentity } from '../../../ports/transport.ts';
-import type { NodeCondition } from '../../../protocol/messages.ts';
+import type { NodeStatus } from '../../../protocol/messages.ts';
 
 interface PeerState {
   incarnation: number | undefined;
@@ -18,7 +18,7 @@ interface PeerState {
   lastHeardMs: number | undefined;
   /** When the oldest unanswered probe was sent; undefined if no probe is outstanding. */
   probedAtMs: number | undefined;
-  condition: NodeCondition | undefined;
+  condition: NodeStatus | undefined;
 }
 
 export class PeerHealth {
@@ -89,13 +89,13 @@ export class PeerHealth {
     return nowMs - (this.#peers.get(peer)?.probedAtMs ?? nowMs);
   }
 
-  told(peer: NodeId, condition: NodeCondition): void {
+  told(peer: NodeId, condition: NodeStatus): void {
     const state = this.#peers.get(peer);
     if (state !== undefined) state.condition = condition;
   }
 
-  /** The status (`NodeCondition`) that a peer last reported; undefined before its first report, and for peers that never send one. */
-  conditionOf(peer: NodeId): NodeCondition | undefined {
+  /** The status (`NodeStatus`) that a peer last reported; undefined before its first report, and for peers that never send one. */
+  conditionOf(peer: NodeId): NodeStatus | undefined {
     return this.#peers.get(peer)?.condition;
   }
 

@@ -4,13 +4,13 @@ import fc from 'fast-check';
 import type { NodeId } from '../../../core/config.ts';
 import { crc32 } from '../../../core/bytes/crc32.ts';
 import { limits } from '../../../core/limits.ts';
-import { runOf } from '../../../core/record/entry-run.ts';
-import { Fingerprints, tokenList, tokenWords } from '../../../core/record/fingerprint.ts';
+import { buildRun } from '../../../core/record/entry-run.ts';
+import { Fingerprints, packTokens, tokenWords } from '../../../core/record/fingerprint.ts';
 import { encodeRecord, type StoredRecord } from '../../../core/record/record.ts';
 import { latestLevel, levelFor } from '../../../core/ring/cluster-level.ts';
 import { murmur3 } from '../../../core/ring/partitioner.ts';
 import { decodeMessage, encodeReply, encodeRequest } from '../../../protocol/message-codec.ts';
-import type { HeldRecords, RefusedRecord, Reply, Request } from '../../../protocol/messages.ts';
+import type { ReplicaRecords, RefusedRecord, Reply, Request } from '../../../protocol/messages.ts';
 import { BatchedCalls } from './batched-calls.ts';
 import type { CallResult, RemoteCalls } from './remote-calls.ts';
 
@@ -27,8 +27,8 @@ const records = Array.from({ length: 40 }, (_, index) =>
 
 function requestFor(kind: string, keys: readonly StoredRecord[]): Request {
   if (kind === 'get') return { kind, timeoutMs, keys };
-  if (kind === 'get-fingerprints') return { kind, timeoutMs, tokens: tokenList(keys) };
-  const run = runOf(keys, crc32);
+  if (kind === 'get-fingerprints') return { kind, timeoutMs, tokens: packTokens(keys) };
+  const run = buildRun(keys, crc32);
   if (kind === 'claim') return { kind, timeoutMs, run };
   const hintFor = kind === 'hint' ? peers[0] : undefined;
   const ageMsMax = kind === 'repair' ? undefined : timeoutMs;
@@ -38,9 +38,9 @@ function requestFor(kind: string, keys: readonly StoredRecord[]): Request {
 /** A replica whose answer depends on each key, and on every other field of the request. */
 function answer(request: Request): Reply {
   const numberOf = ({ token }: Pick<StoredRecord, 'token'>): number => token.low % 7;
-  const held = (keys: readonly Pick<StoredRecord, 'token'>[]): HeldRecords => ({
+  const held = (keys: readonly Pick<StoredRecord, 'token'>[]): ReplicaRecords => ({
     records: keys.map((key) => (numberOf(key) > 2 ? records[numberOf(key)] : undefined)),
-    unsure: new Set(keys.flatMap((key, at) => (numberOf(key) === 1 ? [at] : []))),
+    nonAuthoritative: new Set(keys.flatMap((key, at) => (numberOf(key) === 1 ? [at] : []))),
   });
   const refused = (keys: readonly StoredRecord[], message: string): RefusedRecord[] =>
     keys.flatMap((key, index) => (numberOf(key) === 0 ? [{ index, code: 'AGREED', message }] : []));

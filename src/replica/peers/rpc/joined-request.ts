@@ -5,7 +5,7 @@
 
 import type { Checksum } from '../../../core/bytes/crc32.ts';
 import { limits } from '../../../core/limits.ts';
-import { runOf, type RunPage } from '../../../core/record/entry-run.ts';
+import { buildRun, type RunPage } from '../../../core/record/entry-run.ts';
 import { Fingerprints, fingerprintWords, tokenWords } from '../../../core/record/fingerprint.ts';
 import type { TokenKey } from '../../../core/record/key-bytes.ts';
 import type { StoredRecord } from '../../../core/record/record.ts';
@@ -14,12 +14,12 @@ import type {
   PrepareRequest,
   GetFingerprintsRequest,
   GetRequest,
-  HeldRecords,
+  ReplicaRecords,
   PutRequest,
   RefusedRecord,
   Reply,
   Request,
-  Traced,
+  TraceContext,
 } from '../../../protocol/messages.ts';
 import { replicaLimits } from '../../replica-limits.ts';
 import type { CallResult } from './remote-calls.ts';
@@ -40,10 +40,10 @@ const sameMs = 2;
 
 /** Whether a request can be joined with others. Traced requests are never joined, because each needs its own span, and
  * neither is the read of a large record. */
-export function isJoinable(request: Request & Traced): request is JoinableRequest {
+export function isJoinable(request: Request & TraceContext): request is JoinableRequest {
   const { kind } = request;
   const isOfKeys = kind === 'put' || kind === 'claim' || kind === 'get' || kind === 'get-fingerprints';
-  return isOfKeys && request.traceparent === undefined && !(kind === 'get' && request.isAlone === true);
+  return isOfKeys && request.traceparent === undefined && !(kind === 'get' && request.isUnbatched === true);
 }
 
 export class JoinedRequest {
@@ -100,7 +100,7 @@ export class JoinedRequest {
         if (part.run.pages !== undefined) pages.push(...part.run.pages);
       }
     }
-    if ('run' in first) return { ...first, run: runOf(records, this.#terms.checksum, pages) };
+    if ('run' in first) return { ...first, run: buildRun(records, this.#terms.checksum, pages) };
     const { timeoutMs } = first;
     const isBounded = this.#parts.some((part) => part.kind === 'get' && part.isBounded === true);
     const get = isBounded ? { timeoutMs, keys, isBounded } : { timeoutMs, keys };
@@ -175,11 +175,16 @@ function shareOfRecords(result: CallResult, start: number, end: number): Reply {
   return result.cutoffsMs === undefined ? share : { ...share, cutoffsMs: result.cutoffsMs.slice(start, end) };
 }
 
-function heldWithin({ records, unsure, oversized }: HeldRecords, start: number, end: number): HeldRecords {
+function heldWithin(
+  { records, nonAuthoritative, oversized }: ReplicaRecords,
+  start: number,
+  end: number,
+): ReplicaRecords {
   const within = (at: number): readonly number[] => (at >= start && at < end ? [at - start] : []);
   const held = {
     records: records.slice(start, end),
-    unsure: unsure.size === 0 ? unsure : new Set([...unsure].flatMap(within)),
+    nonAuthoritative:
+      nonAuthoritative.size === 0 ? nonAuthoritative : new Set([...nonAuthoritative].flatMap(within)),
   };
   const sizes = [...(oversized ?? [])].flatMap(([at, bytes]) =>
     within(at).map((own) => [own, bytes] as const),

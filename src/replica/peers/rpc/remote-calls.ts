@@ -15,8 +15,8 @@ import type { CancelTimer, Clock } from '../../../ports/clock.ts';
 import type { PeerIdentity, Transport } from '../../../ports/transport.ts';
 import { encodeRequest } from '../../../protocol/message-codec.ts';
 import type { MessageHeader } from '../../../protocol/message-frame.ts';
-import type { Reply, Request, Traced } from '../../../protocol/messages.ts';
-import { longTailOf } from '../../../protocol/request-codec.ts';
+import type { Reply, Request, TraceContext } from '../../../protocol/messages.ts';
+import { largeTail } from '../../../protocol/request-codec.ts';
 import { CallTable } from './call-table.ts';
 import type { PeerSuspicion } from '../liveness/peer-suspicion.ts';
 import { tickOf } from './request-age.ts';
@@ -110,7 +110,7 @@ export class RemoteCalls {
   /** Sends one request to several peers, encoding it only once. `onResult` may be called before this method returns. */
   ask(
     peers: readonly NodeId[],
-    request: Request & Traced,
+    request: Request & TraceContext,
     timeoutMs: number,
     onResult: OnResult,
     onLateReply?: OnLateReply,
@@ -118,7 +118,7 @@ export class RemoteCalls {
     const sequence = this.#calls.nextSequence();
     const sentAtMs = this.#clock.monotonicNow();
     const frame = encodeRequest(this.#headerOf(sequence, sentAtMs), request);
-    const tail = longTailOf(request);
+    const tail = largeTail(request);
     const call: Call = {
       sequence,
       onResult,

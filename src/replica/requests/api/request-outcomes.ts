@@ -9,7 +9,7 @@ import type { NodeConfig, NodeId } from '../../../core/config.ts';
 import type { ErrorCode } from '../../../core/errors.ts';
 import type { KeyFilter } from '../../../core/keys/key-branch.ts';
 import type { Dot } from '../../../core/record/dot.ts';
-import type { StoredRecord, Version, VersionDigest } from '../../../core/record/record.ts';
+import type { StoredRecord, Version, VersionFingerprint } from '../../../core/record/record.ts';
 import type { Token } from '../../../core/ring/token.ts';
 import type { TreePages } from '../../pages/tree-pages.ts';
 import type { WaitingClient } from '../admission/admission-gate.ts';
@@ -37,7 +37,7 @@ export interface RequestOptions {
   readonly context?: Dot | undefined;
   /**
    * For imported data: the version id of the original write, in this or another cluster. The new write is backdated by a few seconds, so it
-   * loses to all later writes (core/record/former-dot.ts). If `writtenAs` is set, `context` is the version that the new write replaces.
+   * loses to all later writes (core/record/imported-dot.ts). If `writtenAs` is set, `context` is the version that the new write replaces.
    */
   readonly writtenAs?: Dot | undefined;
   /** Called with the dot (version id) of a write before its value is encoded, so the callback may still modify the value. */
@@ -111,7 +111,7 @@ export type ReadOutcome =
       /** The R replicas that replied have no version of the key, or their newest version is a tombstone or has expired. */
       readonly kind: 'missing';
       /** The digest of the tombstone or expired version, if there is one. */
-      readonly fingerprint: VersionDigest | undefined;
+      readonly fingerprint: VersionFingerprint | undefined;
       /** The stored record of the tombstone or expired version, if available. */
       readonly record?: StoredRecord | undefined;
       readonly answered: number;
@@ -126,14 +126,14 @@ export type ReadOutcome =
     };
 
 /** The newest version that a read found, even if it is a tombstone or has expired. */
-export function newestVersionOf(read: ReadOutcome): VersionDigest | undefined {
+export function newestVersionOf(read: ReadOutcome): VersionFingerprint | undefined {
   return read.kind === 'found' ? read.version : read.kind === 'missing' ? read.fingerprint : undefined;
 }
 
 export interface KeyEntry {
   readonly key: Uint8Array;
   /** The version digest of the record that contains the key. All keys of a key group share one version. */
-  readonly fingerprint: VersionDigest;
+  readonly fingerprint: VersionFingerprint;
   /**
    * For a key in a key group: the group's token (key hash), which determines the key's position in a scan. Absent for other keys, which are
    * ordered by their own tokens.

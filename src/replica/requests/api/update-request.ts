@@ -12,7 +12,7 @@ import { compareDots, type Dot } from '../../../core/record/dot.ts';
 import type { WriteTimes } from '../../../core/record/history.ts';
 import type { TimeBounds } from '../../../core/clock/time-bounds.ts';
 import type { RequestOptions, QuorumFailure } from './request-outcomes.ts';
-import { writtenTime } from '../../../core/record/former-dot.ts';
+import { originalWriteTime } from '../../../core/record/imported-dot.ts';
 import type { WriteRequest } from './client-request.ts';
 
 /** The value of a key that is neither deleted nor expired. */
@@ -36,7 +36,7 @@ export interface CurrentValue {
   readonly isVersion: (dot: Dot) => boolean;
   /**
    * Returns true if this value was imported, and had the given version id before the import. The method is absent if the original id can be
-   * derived from `dot` (core/record/former-dot.ts).
+   * derived from `dot` (core/record/imported-dot.ts).
    */
   readonly isImportedFrom?: (version: Dot) => boolean;
 }
@@ -109,7 +109,7 @@ export function writeToMutation(
   write: Pick<WriteRequest, 'value' | 'tombstone' | 'contentType' | 'expiresAtMs' | 'options'>,
 ): Mutation {
   const { value, tombstone, contentType, expiresAtMs, options } = write;
-  const written = options?.writtenAs && writtenTime(options.writtenAs);
+  const written = options?.writtenAs && originalWriteTime(options.writtenAs);
   return tombstone === true
     ? { kind: 'delete', written }
     : { kind: 'put', value, contentType, expiresAtMs, written };

@@ -4,9 +4,9 @@ import type { NodeId } from '../../../core/config.ts';
 import { errorCodeOf, errorMessageOf, type ErrorCode } from '../../../core/errors.ts';
 import type { KeyBytes } from '../../../core/record/key-bytes.ts';
 import type { Home } from '../../../core/ring/home-regions.ts';
-import { checkExtras } from '../../../core/record/record-fields.ts';
+import { checkOptionalFields } from '../../../core/record/record-fields.ts';
 import { isLedgerKey } from '../../../core/transactions/ledger.ts';
-import { sizeText } from '../../../core/text/format-size.ts';
+import { formatExactSize } from '../../../core/text/format-size.ts';
 import type { Mutation } from './update-request.ts';
 
 /** The reason why a request was refused. A refused request has no effect. */
@@ -32,12 +32,12 @@ export function validateVersion(
 ): Refusal | undefined {
   const { value, contentType, expiresAtMs } = version;
   if (value.length > valueBytesMax) {
-    const message = `the value (${sizeText(value.length)}) exceeds the limit of ${sizeText(valueBytesMax)}`;
+    const message = `the value (${formatExactSize(value.length)}) exceeds the limit of ${formatExactSize(valueBytesMax)}`;
     return { code: 'VALUE_TOO_LARGE', message };
   }
   if (contentType === undefined && expiresAtMs === undefined) return undefined;
   try {
-    checkExtras(contentType, expiresAtMs);
+    checkOptionalFields(contentType, expiresAtMs);
     return undefined;
   } catch (error) {
     return toRefusal(error);

@@ -5,7 +5,7 @@
  */
 
 import type { BranchList } from '../../../core/keys/key-branch.ts';
-import { keyBytes, keyText } from '../../../core/record/key-bytes.ts';
+import { keyBytes, keyToString } from '../../../core/record/key-bytes.ts';
 import { levelFor } from '../../../core/ring/cluster-level.ts';
 import type { Store } from '../../../storage/store.ts';
 import type { NodeContext } from '../../node-context.ts';
@@ -38,7 +38,7 @@ export async function coordinateBranches(
 export function mergeBranches(lists: readonly BranchList[]): BranchList {
   const sums = new Map<string, { readonly name: Uint8Array; keys: number }>();
   for (const { name, keys } of lists.flatMap(({ branches }) => branches)) {
-    const text = keyText(keyBytes(name));
+    const text = keyToString(keyBytes(name));
     const sum = sums.get(text);
     if (sum === undefined) sums.set(text, { name, keys });
     else sum.keys += keys;

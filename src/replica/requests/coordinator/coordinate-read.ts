@@ -17,7 +17,7 @@ import { compareTimes } from '../../../core/clock/hybrid-logical-clock.ts';
 import { limits } from '../../../core/limits.ts';
 import { voteWeight, oneInBoth, type ReplicaSet } from '../../../core/ring/quorum.ts';
 import { readsAsDeleted, type StoredRecord, type Version } from '../../../core/record/record.ts';
-import type { HeldRecords } from '../../../protocol/messages.ts';
+import type { ReplicaRecords } from '../../../protocol/messages.ts';
 import type { NodeContext } from '../../node-context.ts';
 import type { LargeFetches } from '../admission/large-fetch-limiter.ts';
 import type { ReadOutcome } from '../api/request-outcomes.ts';
@@ -83,7 +83,7 @@ class CoordinatedReads {
   #firstFingerprints: Fingerprints | undefined;
   #replyCount = 0;
   /** The records of all keys in the batch, kept for read repair of replicas that turn out to be stale. */
-  #records: HeldRecords['records'] | undefined;
+  #records: ReplicaRecords['records'] | undefined;
   /** The batch indexes of the reads that have left the batch, to be reconciled or read alone. */
   #reconciled: Set<number> | undefined;
   /** True once every read has been answered, except the reads that are being reconciled. */
@@ -113,7 +113,7 @@ class CoordinatedReads {
     this.#reconcileRestIfStuck();
   }
 
-  #onReply(from: NodeId, reply: HeldRecords | Fingerprints | undefined): void {
+  #onReply(from: NodeId, reply: ReplicaRecords | Fingerprints | undefined): void {
     if (reply === undefined) {
       if (!this.#isDone) this.#fanOut.queryNext();
     } else if (reply instanceof Fingerprints) {
@@ -160,17 +160,17 @@ class CoordinatedReads {
     });
   }
 
-  #toFingerprints(from: NodeId, { records, unsure }: HeldRecords): Fingerprints {
+  #toFingerprints(from: NodeId, { records, nonAuthoritative }: ReplicaRecords): Fingerprints {
     const isLocal = from === this.#nodeContext.config.id;
-    const fingerprints = Fingerprints.of(records.length);
+    const fingerprints = Fingerprints.withCapacity(records.length);
     let index = 0;
     for (const read of this.#batch.reads) {
       const record = records[index];
-      if (unsure.size > 0 && unsure.has(index)) fingerprints.addUnsure();
-      else if (record === undefined) fingerprints.addNothing();
+      if (nonAuthoritative.size > 0 && nonAuthoritative.has(index)) fingerprints.addUnknown();
+      else if (record === undefined) fingerprints.addAbsent();
       else if (isLocal || isIntact(this.#nodeContext, record, read))
         fingerprints.addVersion(record, record.checksum);
-      else fingerprints.addUnsure();
+      else fingerprints.addUnknown();
       index++;
     }
     return fingerprints;
@@ -181,7 +181,7 @@ class CoordinatedReads {
     const isCounted = voteWeight(replicaSet, from, strict) === oneInBoth;
     const expected = (this.#firstFingerprints ??= fingerprints);
     for (let index = 0; index < reads.length; index++) {
-      if (fingerprints.isSure(index) && fingerprints.isSame(index, expected)) {
+      if (fingerprints.isAuthoritative(index) && fingerprints.equalsAt(index, expected)) {
         if (!isCounted && !this.#isAnswered) this.#reconcile(index);
       } else if (this.#isAnswered) {
         this.#repairIfBehind(from, fingerprints, index);
@@ -196,7 +196,7 @@ class CoordinatedReads {
   }
 
   /** Answers all pending reads: R nodes report the same versions, and the records have arrived. */
-  #complete(fingerprints: Fingerprints, records: HeldRecords['records']): void {
+  #complete(fingerprints: Fingerprints, records: ReplicaRecords['records']): void {
     const { nodeClock, observer, clock } = this.#nodeContext;
     const { reads, onOutcome } = this.#batch;
     const nowMs = clock.wallNow();
@@ -206,7 +206,7 @@ class CoordinatedReads {
     if (!isWithinSkew) {
       for (let index = 0; index < reads.length; index++) {
         // Refuse a version whose timestamp is far in the future: if it were adopted, later writes would lose to it.
-        if (this.#isReconciled(index) || nodeClock.observe(fingerprints.timeOf(index), nowMs)) continue;
+        if (this.#isReconciled(index) || nodeClock.observe(fingerprints.timeAt(index), nowMs)) continue;
         observer.count('clock.refused');
         this.#reconcile(index);
       }
@@ -251,7 +251,7 @@ class CoordinatedReads {
     // A reconciled read has no common version to compare a late reply with.
     if (record === undefined || this.#isReconciled(index)) return;
     // Repair on equal timestamps too, since the versions may still differ. The receiving node decides which one wins.
-    if (fingerprints.isSure(index) && compareTimes(fingerprints.timeOf(index), record) <= 0) {
+    if (fingerprints.isAuthoritative(index) && compareTimes(fingerprints.timeAt(index), record) <= 0) {
       this.#readRepair.repair(record, [node]);
     }
   }

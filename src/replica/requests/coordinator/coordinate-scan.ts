@@ -21,7 +21,7 @@ import { levelFor } from '../../../core/ring/cluster-level.ts';
 import { merkleRange, merkleRoot } from '../../../core/merkle/merkle-tree.ts';
 import { replicaLimits } from '../../replica-limits.ts';
 import { limits } from '../../../core/limits.ts';
-import { copyOf } from '../../../core/record/key-bytes.ts';
+import { copyKey } from '../../../core/record/key-bytes.ts';
 import { supersedes } from '../../../core/record/merge.ts';
 import { verifyRecord, type StoredRecord } from '../../../core/record/record.ts';
 import { currentReplicas } from '../../../core/ring/placement.ts';
@@ -442,7 +442,7 @@ function newestPerKey(records: readonly StoredRecord[], next: Token | undefined)
 
 /** Copies the key and the digest, so that a listing does not keep the values in memory. */
 function toKeyEntry({ key, version: { dot, tombstone, expiresAtMs, checksum } }: StoredRecord): KeyEntry {
-  return { key: copyOf(key), fingerprint: { dot, tombstone, expiresAtMs, checksum } };
+  return { key: copyKey(key), fingerprint: { dot, tombstone, expiresAtMs, checksum } };
 }
 
 function hasToken(record: StoredRecord | undefined, token: Token): boolean {

@@ -15,8 +15,8 @@
  */
 
 import type { NodeId } from '../../../core/config.ts';
-import { limitText } from '../../../core/text/format-duration.ts';
-import { runOf, type EntryRun } from '../../../core/record/entry-run.ts';
+import { formatTimeout } from '../../../core/text/format-duration.ts';
+import { buildRun, type EntryRun } from '../../../core/record/entry-run.ts';
 import type { ErrorCode } from '../../../core/errors.ts';
 import { replicaLimits } from '../../replica-limits.ts';
 import {
@@ -194,7 +194,7 @@ class CoordinatedWrites {
     const { hintFor, indexes } = request;
     const { run } = this.#batch;
     const isFullBatch = indexes.length === run.records.length;
-    const records = isFullBatch ? run : runOf(pick(run.records, indexes), checksum);
+    const records = isFullBatch ? run : buildRun(pick(run.records, indexes), checksum);
     // A short client timeout does not shorten the RPC timeout.
     const timeoutMs = Math.max(this.#batch.timeoutMs, config.timing.requestTimeoutMs);
     const ageMs = this.#batch.timestampAgeMs + clock.monotonicNow() - this.#startMs;
@@ -536,7 +536,7 @@ class CoordinatedWrites {
       required,
       silence,
       message:
-        (silence.isTimeout ? `timed out: within ${limitText(timeoutMs)}, ` : '') +
+        (silence.isTimeout ? `timed out: within ${formatTimeout(timeoutMs)}, ` : '') +
         `${acknowledged} of the required ${required} replicas acknowledged the write${silent}; it may still take effect. ` +
         (this.#isClockBehind
           ? "This node's clock is behind the other nodes' clocks: write through another node, and check NTP on this node."

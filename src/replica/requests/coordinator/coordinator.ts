@@ -14,7 +14,7 @@ import type { LatencyHistogram } from '../../../core/latency/latency-histogram.t
 import type { MaybePromise } from '../../../core/async/maybe-promise.ts';
 import { limits } from '../../../core/limits.ts';
 import { replicaLimits } from '../../replica-limits.ts';
-import { valueBytesOf } from '../../../core/record/record-value.ts';
+import { valueByteLength } from '../../../core/record/record-value.ts';
 import {
   AdmissionGate,
   notMeasured,
@@ -455,6 +455,6 @@ function isTypicalWrite(outcome: WriteOutcome): boolean {
 function isTypicalRead(outcome: ReadOutcome): boolean {
   if (outcome.kind !== 'found') return outcome.kind === 'missing';
   const { record } = outcome;
-  const valueBytes = record === undefined ? outcome.version.value.length : valueBytesOf(record);
+  const valueBytes = record === undefined ? outcome.version.value.length : valueByteLength(record);
   return valueBytes <= typicalValueBytesMax;
 }

@@ -7,11 +7,11 @@
  */
 
 import type { NodeId } from '../../../core/config.ts';
-import { tokenList, type Fingerprints } from '../../../core/record/fingerprint.ts';
+import { packTokens, type Fingerprints } from '../../../core/record/fingerprint.ts';
 import type { TokenKey } from '../../../core/record/key-bytes.ts';
 import { levelFor } from '../../../core/ring/cluster-level.ts';
 import type { CancelTimer } from '../../../ports/clock.ts';
-import type { GetRequest, HeldRecords } from '../../../protocol/messages.ts';
+import type { GetRequest, ReplicaRecords } from '../../../protocol/messages.ts';
 import type { CallResult } from '../../peers/rpc/remote-calls.ts';
 import type { NodeContext } from '../../node-context.ts';
 
@@ -47,7 +47,7 @@ export interface FanOutOptions {
   /**
    * Called once for each RPC, after it has been removed from the outstanding RPCs. `reply` is undefined if the node gave no usable reply.
    */
-  readonly onReply: (from: NodeId, reply: HeldRecords | Fingerprints | undefined) => void;
+  readonly onReply: (from: NodeId, reply: ReplicaRecords | Fingerprints | undefined) => void;
   readonly onDeadline: () => void;
 }
 
@@ -121,7 +121,7 @@ export class ReadFanOut {
     const { config, calls, clock, replica } = this.#nodeContext;
     const { keys, deadlineMs, records } = this.#options;
     const peers = nodes.includes(config.id) ? nodes.filter((node) => node !== config.id) : nodes;
-    const tokens = kind === 'fingerprints' ? tokenList(keys) : [];
+    const tokens = kind === 'fingerprints' ? packTokens(keys) : [];
     if (peers.length > 0) {
       // The deadline is fixed, so a node that is queried later gets a shorter timeout.
       const timeoutMs = Math.max(1, Math.ceil(deadlineMs - clock.monotonicNow()));
@@ -145,19 +145,19 @@ export class ReadFanOut {
 
   #createGetRequest(timeoutMs: number): GetRequest {
     const { keys, records } = this.#options;
-    if (records === 'large') return { kind: 'get', timeoutMs, keys, isAlone: true };
+    if (records === 'large') return { kind: 'get', timeoutMs, keys, isUnbatched: true };
     const isBounded = records === 'small' && this.#nodeContext.placement.level >= levelFor.boundedReads;
     return isBounded ? { kind: 'get', timeoutMs, keys, isBounded } : { kind: 'get', timeoutMs, keys };
   }
 
-  #extractReply(result: CallResult): HeldRecords | Fingerprints | undefined {
+  #extractReply(result: CallResult): ReplicaRecords | Fingerprints | undefined {
     const { length } = this.#options.keys;
     if (result.kind === 'got') return result.records.length === length ? result : undefined;
     if (result.kind !== 'fingerprints' || result.fingerprints.count !== length) return undefined;
     return result.fingerprints;
   }
 
-  #onCallDone(node: NodeId, reply: HeldRecords | Fingerprints | undefined): void {
+  #onCallDone(node: NodeId, reply: ReplicaRecords | Fingerprints | undefined): void {
     const index = this.#outstanding.findIndex((queried) => queried.node === node);
     if (index >= 0) this.#outstanding.splice(index, 1);
     this.#options.onReply(node, reply);

@@ -9,15 +9,15 @@
 
 import type { NodeId } from '../../../core/config.ts';
 import { equalRanges } from '../../../core/bytes/bytes.ts';
-import { limitText } from '../../../core/text/format-duration.ts';
+import { formatTimeout } from '../../../core/text/format-duration.ts';
 import { Fingerprints } from '../../../core/record/fingerprint.ts';
 import type { TokenKey } from '../../../core/record/key-bytes.ts';
-import { runOf } from '../../../core/record/entry-run.ts';
+import { buildRun } from '../../../core/record/entry-run.ts';
 import { compareVersions } from '../../../core/record/merge.ts';
 import { mergeOrJoin } from '../../../core/siblings/sibling-record.ts';
 import { ReadTally, type ReplicaSet } from '../../../core/ring/quorum.ts';
 import { readsAsDeleted, verifyRecord, type StoredRecord } from '../../../core/record/record.ts';
-import type { HeldRecords } from '../../../protocol/messages.ts';
+import type { ReplicaRecords } from '../../../protocol/messages.ts';
 import { sleep } from '../../../ports/clock.ts';
 import { sendRecords, type NodeContext } from '../../node-context.ts';
 import type { ReadOutcome } from '../api/request-outcomes.ts';
@@ -136,7 +136,7 @@ class ReconciledRead {
     }
   }
 
-  #onReply(from: NodeId, reply: HeldRecords | Fingerprints | undefined): void {
+  #onReply(from: NodeId, reply: ReplicaRecords | Fingerprints | undefined): void {
     this.#replyCount++;
     if (!this.#accept(from, reply)) {
       if (!this.#settled) this.#fanOut.queryNext();
@@ -147,7 +147,7 @@ class ReconciledRead {
   }
 
   /** Adds a reply to the tally. Returns true if it is valid and not marked as unsure. */
-  #accept(from: NodeId, reply: HeldRecords | Fingerprints | undefined): boolean {
+  #accept(from: NodeId, reply: ReplicaRecords | Fingerprints | undefined): boolean {
     if (reply === undefined || reply instanceof Fingerprints) return false;
     const { nodeClock, observer, config } = this.#nodeContext;
     const { key } = this.#request;
@@ -164,8 +164,8 @@ class ReconciledRead {
     }
     const isAuthoritative = this.#tally.add({
       from,
-      isAuthoritative: !reply.unsure.has(0),
-      digest: record?.version,
+      isAuthoritative: !reply.nonAuthoritative.has(0),
+      fingerprint: record?.version,
     });
     if (this.#newest !== undefined) this.#tally.observe(this.#newest.version);
     return isAuthoritative;
@@ -191,7 +191,7 @@ class ReconciledRead {
     // A lagging replica may have to fetch most of a large value before it can store the value, so query another replica in the meantime.
     if (record.isTree) this.#fanOut.queryNext();
     sendRecords(this.#nodeContext, {
-      run: runOf([record], checksum),
+      run: buildRun([record], checksum),
       nodeIds: staleReplicas,
       hintFor: undefined,
       path: 'read',
@@ -287,7 +287,7 @@ export function createUnavailableOutcome(reads: {
   readonly timeoutMs: number | undefined;
 }): ReadOutcome {
   const { answered, required, timeoutMs } = reads;
-  const within = timeoutMs === undefined ? '' : ` within ${limitText(timeoutMs)}`;
+  const within = timeoutMs === undefined ? '' : ` within ${formatTimeout(timeoutMs)}`;
   const detail =
     answered < required
       ? `${answered} of the required ${required} replicas answered the read${within}`

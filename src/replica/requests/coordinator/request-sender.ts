@@ -21,7 +21,7 @@
 import type { ReplicaSet } from '../../../core/ring/quorum.ts';
 import { compareDots, type Dot } from '../../../core/record/dot.ts';
 import { encodeRun, entryBytes } from '../../../core/record/entry-run.ts';
-import { formerDot, underWayMs } from '../../../core/record/former-dot.ts';
+import { chooseImportedDot, inFlightMsMax } from '../../../core/record/imported-dot.ts';
 import type { GroupKeys } from '../../../core/groups/group-keys.ts';
 import type { Token } from '../../../core/ring/token.ts';
 import { siblingsContentType } from '../../../core/siblings/sibling-codec.ts';
@@ -364,8 +364,8 @@ export class RequestSender {
     const isRewrite =
       originalVersion !== undefined && replaced !== undefined && compareDots(originalVersion, replaced) === 0;
     if (originalVersion !== undefined && (isRewrite || originalVersion.wallMs <= nowMs)) {
-      const beforeMs = nowMs - underWayMs(config.timing);
-      return formerDot(originalVersion, { held: replaced, beforeMs, actor: this.#actor });
+      const beforeMs = nowMs - inFlightMsMax(config.timing);
+      return chooseImportedDot(originalVersion, { stored: replaced, beforeMs, actor: this.#actor });
     }
     const time = nodeClock.mint(writes.length);
     if (time === undefined) return { kind: 'refused', ...createClockAheadRefusal(config.id) };

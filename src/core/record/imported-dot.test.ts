@@ -4,13 +4,13 @@ import { test } from 'node:test';
 import fc from 'fast-check';
 
 import { compareDots, type Dot } from './dot.ts';
-import { compareWritten, formerDot } from './former-dot.ts';
+import { compareWriteTimes, chooseImportedDot } from './imported-dot.ts';
 
 const nowMs = 1_797_728_459_726;
 const dayMs = 86_400_000;
 const dotAt = (wallMs: number, counter = 0): Dot => ({ wallMs, counter, actor: 'n9.source' });
-const writeAgain = (written: Dot, held?: Dot, beforeMs = nowMs - 4_500): Dot =>
-  formerDot(written, { held, beforeMs, actor: 'n1.target' });
+const writeAgain = (written: Dot, stored?: Dot, beforeMs = nowMs - 4_500): Dot =>
+  chooseImportedDot(written, { stored, beforeMs, actor: 'n1.target' });
 
 test('an imported version compares as equal to its original, and correctly to newer and older versions', () => {
   const writtenMs = fc.integer({ min: 0, max: nowMs });
@@ -18,17 +18,17 @@ test('an imported version compares as equal to its original, and correctly to ne
     fc.property(writtenMs, fc.integer({ min: 1, max: nowMs }), (wallMs, laterByMs) => {
       const written = dotAt(wallMs);
       const again = writeAgain(written);
-      assert.equal(compareWritten(again, written), 0);
+      assert.equal(compareWriteTimes(again, written), 0);
       assert.ok(again.wallMs > nowMs - 4_500 - 2_048);
       assert.ok(again.wallMs === wallMs || again.wallMs < nowMs - 4_500);
       // The dot as it is exported again.
-      assert.equal(compareWritten(again, again), 0);
-      assert.ok(compareWritten(written, again) >= 0);
+      assert.equal(compareWriteTimes(again, again), 0);
+      assert.ok(compareWriteTimes(written, again) >= 0);
 
       const ageMs = nowMs - wallMs;
       const later = dotAt(wallMs + laterByMs + Math.ceil(ageMs / 2 ** 21));
-      assert.ok(compareWritten(again, later) < 0);
-      assert.ok(compareWritten(writeAgain(later), written) > 0);
+      assert.ok(compareWriteTimes(again, later) < 0);
+      assert.ok(compareWriteTimes(writeAgain(later), written) > 0);
       // A version whose time cannot be distinguished from the held version's still replaces it.
       assert.ok(compareDots(writeAgain(written, again), again) > 0);
       if (later.wallMs > nowMs) return;
@@ -36,7 +36,7 @@ test('an imported version compares as equal to its original, and correctly to ne
       for (const beforeMs of [nowMs - 4_500, nowMs - 5_000, nowMs + dayMs]) {
         const replaced = writeAgain(later, again, beforeMs);
         assert.ok(compareDots(replaced, again) > 0);
-        assert.equal(compareWritten(replaced, later), 0);
+        assert.equal(compareWriteTimes(replaced, later), 0);
       }
     }),
     { numRuns: 2_000 },
@@ -50,7 +50,7 @@ test('ages have a resolution of 41 ms after a day, and of 15 s after a year', ()
     [365, 15_100],
   ] as const) {
     const again = writeAgain(dotAt(nowMs - days * dayMs));
-    assert.ok(compareWritten(again, dotAt(nowMs - days * dayMs + exactToMs)) < 0, `${days}`);
+    assert.ok(compareWriteTimes(again, dotAt(nowMs - days * dayMs + exactToMs)) < 0, `${days}`);
   }
-  assert.ok(compareWritten(writeAgain(dotAt(5)), dotAt(6)) < 0, 'as people write them');
+  assert.ok(compareWriteTimes(writeAgain(dotAt(5)), dotAt(6)) < 0, 'as people write them');
 });

@@ -11,54 +11,54 @@ import { crc32 } from '../bytes/crc32.ts';
 import { compareTimes, wallMsMax, type HlcTime } from '../clock/hybrid-logical-clock.ts';
 import type { Ancestor, History } from './history.ts';
 
-/** The `actorSum` that identifies `lastTransaction`. It is stored on disk, so it must never change; hidden-fields.test.ts checks this. */
-const transactionMark = 0xb64c3d5f;
+/** The `actorSum` that identifies `lastTransaction`. It is stored on disk, so it must never change; legacy-fields.test.ts checks this. */
+const transactionMarker = 0xb64c3d5f;
 /** An ancestor with a later timestamp is a fake one. */
-export const attemptMsMax = wallMsMax / 2;
+export const realAncestorMsMax = wallMsMax / 2;
 const encoder = new TextEncoder();
 
 /** Encodes the fields as fake ancestors, keeping at most `countMax` ancestors in total. `valueWritten` is dropped. */
-export function hideFields(history: History, countMax: number): History {
+export function encodeLegacyFields(history: History, countMax: number): History {
   const { isRewrite, written, lastTransaction } = history;
   const [newest, ...older] = history.ancestors;
   const ancestors = newest === undefined ? [] : [newest];
   const isImplied =
     isRewrite && written !== undefined && newest !== undefined && compareTimes(written, newest) === 0;
   if (written !== undefined && !isImplied)
-    ancestors.push({ ...fromTheEnd(written), actorSum: markOf(newest) });
+    ancestors.push({ ...invertTime(written), actorSum: writeTimeMarker(newest) });
   if (lastTransaction !== undefined)
-    ancestors.push({ ...fromTheEnd(lastTransaction), actorSum: transactionMark });
+    ancestors.push({ ...invertTime(lastTransaction), actorSum: transactionMarker });
   ancestors.push(...older);
-  const isWhole = history.isComplete && ancestors.length <= countMax;
-  return { ancestors: ancestors.slice(0, countMax), isComplete: isWhole, isRewrite };
+  const isComplete = history.isComplete && ancestors.length <= countMax;
+  return { ancestors: ancestors.slice(0, countMax), isComplete, isRewrite };
 }
 
 /** Turns the fake ancestors of a stored history into fields. */
-export function revealFields(history: History): History {
-  if (history.ancestors.every(isTrue)) return history;
-  const ancestors = history.ancestors.filter(isTrue);
-  const marked = (mark: number): HlcTime | undefined => {
-    const entry = history.ancestors.find((each) => !isTrue(each) && each.actorSum === mark);
-    return entry && fromTheEnd(entry);
+export function decodeLegacyFields(history: History): History {
+  if (history.ancestors.every(isRealAncestor)) return history;
+  const ancestors = history.ancestors.filter(isRealAncestor);
+  const findField = (marker: number): HlcTime | undefined => {
+    const entry = history.ancestors.find((each) => !isRealAncestor(each) && each.actorSum === marker);
+    return entry && invertTime(entry);
   };
   return {
     ...history,
     ancestors,
-    written: marked(markOf(ancestors[0])),
-    lastTransaction: marked(transactionMark),
+    written: findField(writeTimeMarker(ancestors[0])),
+    lastTransaction: findField(transactionMarker),
   };
 }
 
-function isTrue({ wallMs }: Ancestor): boolean {
-  return wallMs <= attemptMsMax;
+function isRealAncestor({ wallMs }: Ancestor): boolean {
+  return wallMs <= realAncestorMsMax;
 }
 
-function markOf(newest: Ancestor | undefined): number {
-  const named = newest && { wallMs: newest.wallMs, counter: newest.counter, actorSum: newest.actorSum };
-  return crc32(encoder.encode(JSON.stringify(named ?? {})));
+function writeTimeMarker(newest: Ancestor | undefined): number {
+  const fields = newest && { wallMs: newest.wallMs, counter: newest.counter, actorSum: newest.actorSum };
+  return crc32(encoder.encode(JSON.stringify(fields ?? {})));
 }
 
 /** Subtracts a timestamp from the maximum timestamp. This function is its own inverse. */
-function fromTheEnd({ wallMs, counter }: HlcTime): HlcTime {
+function invertTime({ wallMs, counter }: HlcTime): HlcTime {
   return { wallMs: wallMsMax - wallMs, counter };
 }

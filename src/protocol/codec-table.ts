@@ -14,11 +14,17 @@ import type { Partitioner } from '../core/ring/partitioner.ts';
 import { keyBytes, keyOf, type TokenKey } from '../core/record/key-bytes.ts';
 import type { RangeHash } from '../core/merkle/range-hash.ts';
 import { FieldReader } from '../core/bytes/field-io.ts';
-import { lengthOf, group, uint32, type Field, type FieldsOf } from '../core/bytes/field-codecs.ts';
-import { beginFrame, headerBytes, invalidFields, invalidFrame, type MessageHeader } from './message-frame.ts';
+import { encodedLength, struct, uint32, type Field, type StructFields } from '../core/bytes/field-codecs.ts';
+import {
+  beginFrame,
+  headerBytes,
+  invalidFieldsError,
+  invalidFrame,
+  type MessageHeader,
+} from './message-frame.ts';
 
 /** The codec for one kind of message. */
-export interface MessageForm<Message extends { readonly kind: string }> {
+export interface MessageCodec<Message extends { readonly kind: string }> {
   readonly kind: Message['kind'];
   /** The number that identifies this kind in the message header. */
   readonly number: number;
@@ -28,64 +34,66 @@ export interface MessageForm<Message extends { readonly kind: string }> {
 }
 
 /** Creates a codec from hand-written encode and decode functions. */
-export function formOf<Message extends { readonly kind: string }>(
+export function defineCodec<Message extends { readonly kind: string }>(
   kind: Message['kind'],
   number: number,
   encode: (header: MessageHeader, message: Message) => Uint8Array,
   decode: (frame: Uint8Array, partitioner: Partitioner) => Message,
-): MessageForm<Message> {
+): MessageCodec<Message> {
   return { kind, number, encode, decode };
 }
 
 /** Looks up a codec by message kind, or by the kind number in a frame. */
-export class FormTable<Message extends { readonly kind: string }> {
-  readonly #byKind: ReadonlyMap<string, MessageForm<Message>>;
-  readonly #byNumber: readonly (MessageForm<Message> | undefined)[];
+export class CodecTable<Message extends { readonly kind: string }> {
+  readonly #byKind: ReadonlyMap<string, MessageCodec<Message>>;
+  readonly #byNumber: readonly (MessageCodec<Message> | undefined)[];
 
-  constructor(forms: readonly MessageForm<Message>[]) {
-    this.#byKind = new Map(forms.map((form) => [form.kind, form]));
-    this.#byNumber = Array.from({ length: 256 }, (_, number) => forms.find((form) => form.number === number));
+  constructor(codecs: readonly MessageCodec<Message>[]) {
+    this.#byKind = new Map(codecs.map((codec) => [codec.kind, codec]));
+    this.#byNumber = Array.from({ length: 256 }, (_, number) =>
+      codecs.find((codec) => codec.number === number),
+    );
   }
 
   encode(header: MessageHeader, message: Message): Uint8Array {
-    const form = this.#byKind.get(message.kind);
-    assert(form !== undefined, 'every message kind must have a codec');
-    return form.encode(header, message);
+    const codec = this.#byKind.get(message.kind);
+    assert(codec !== undefined, 'every message kind must have a codec');
+    return codec.encode(header, message);
   }
 
-  /** Throws the same errors as `MessageForm.decode`. */
+  /** Throws the same errors as `MessageCodec.decode`. */
   decode(frame: Uint8Array, partitioner: Partitioner): Message {
-    const form = this.#byNumber[frame[1] ?? 0];
-    if (form === undefined) throw invalidFrame(`message kind ${frame[1]} is unknown`);
-    return form.decode(frame, partitioner);
+    const codec = this.#byNumber[frame[1] ?? 0];
+    if (codec === undefined) throw invalidFrame(`message kind ${frame[1]} is unknown`);
+    return codec.decode(frame, partitioner);
   }
 }
 
 /** The codec for a message that consists only of declared fields. */
-export interface FieldForm<Message extends { readonly kind: string }> extends MessageForm<Message> {
+export interface StructCodec<Message extends { readonly kind: string }> extends MessageCodec<Message> {
   frameBytes(message: Message): number;
 }
 
 /** The fields of one kind in a union of messages. */
 type FieldsOfKind<Message, Kind> = Message extends { readonly kind: infer Known }
   ? Kind extends Known
-    ? FieldsOf<Omit<Message, 'kind'>>
+    ? StructFields<Omit<Message, 'kind'>>
     : never
   : never;
 
 /** Creates codecs from a table that gives the number and the fields of each message kind. */
-export function formsOf<Message extends { readonly kind: string }>(table: {
+export function defineCodecs<Message extends { readonly kind: string }>(table: {
   readonly [Kind in Message['kind']]: readonly [number: number, fields: FieldsOfKind<Message, Kind>];
-}): readonly FieldForm<Message>[] {
-  const rows = Object.entries(table) as [Message['kind'], [number, FieldsOf<Message>]][];
+}): readonly StructCodec<Message>[] {
+  const rows = Object.entries(table) as [Message['kind'], [number, StructFields<Message>]][];
   return rows.map(([kind, [number, fields]]) => {
-    const body = group<Message>(fields);
+    const body = struct<Message>(fields);
     return {
       kind,
       number,
-      frameBytes: (message) => headerBytes + lengthOf(body, message),
+      frameBytes: (message) => headerBytes + encodedLength(body, message),
       encode: (header, message) => {
-        const writer = beginFrame(header, number, lengthOf(body, message));
+        const writer = beginFrame(header, number, encodedLength(body, message));
         body.write(writer, message);
         return writer.frame;
       },
@@ -96,10 +104,10 @@ export function formsOf<Message extends { readonly kind: string }>(table: {
 
 /** The length of a message's frame, in bytes. */
 export function frameBytes<Message extends { readonly kind: string }>(
-  forms: readonly FieldForm<Message>[],
+  codecs: readonly StructCodec<Message>[],
   message: Message,
 ): number {
-  return forms.find(({ kind }) => kind === message.kind)?.frameBytes(message) ?? 0;
+  return codecs.find(({ kind }) => kind === message.kind)?.frameBytes(message) ?? 0;
 }
 
 /** The requester's timeout, in whole milliseconds. */
@@ -114,19 +122,19 @@ export const token: Field<Token> = {
   read: (reader) => ({ high: reader.uint32(), low: reader.uint32() }),
 };
 
-export const sum: Field<RangeHash> = {
+export const rangeHashField: Field<RangeHash> = {
   bytes: 12,
   write: (writer, { high, low, count }) => writer.uint32(high).uint32(low).uint32(count),
   read: (reader) => ({ high: reader.uint32(), low: reader.uint32(), count: reader.uint32() }),
 };
 
 /** Encodes a key that fills the rest of the frame. */
-export const key: Field<Uint8Array> = {
+export const keyField: Field<Uint8Array> = {
   bytes: ({ length }) => length,
   write: (writer, value) => writer.bytes(value),
   read: (reader) => {
-    if (reader.restBytes === 0) throw invalidFrame('the key is missing from the message');
-    return reader.bytes(reader.restBytes);
+    if (reader.remainingBytes === 0) throw invalidFrame('the key is missing from the message');
+    return reader.bytes(reader.remainingBytes);
   },
 };
 
@@ -137,12 +145,12 @@ export const record: Field<StoredRecord> = {
   read: (reader) => decodeRecord(reader.bytes(Math.max(4, reader.peekUint32())), partitionerOf(reader)),
 };
 
-/** Like `key`, for a key whose token the receiver needs. */
+/** Like `keyField`, for a key whose token the receiver needs. */
 export const tokenKey: Field<TokenKey> = {
   bytes: ({ keyLength }) => keyLength,
   write: (writer, value) => writer.bytes(keyOf(value)),
   read: (reader) => {
-    const bytes = key.read(reader);
+    const bytes = keyField.read(reader);
     return { ...keyBytes(bytes), token: partitionerOf(reader).tokenOf(bytes) };
   },
 };
@@ -152,7 +160,7 @@ class BodyReader extends FieldReader {
   readonly partitioner: Partitioner;
 
   constructor(frame: Uint8Array, partitioner: Partitioner) {
-    super(frame, headerBytes, invalidFields);
+    super(frame, headerBytes, invalidFieldsError);
     this.partitioner = partitioner;
   }
 }
@@ -163,15 +171,15 @@ function partitionerOf(reader: FieldReader): Partitioner {
 }
 
 /** Throws `FRAME_INVALID` unless the text is a node id. */
-export function nodeIdIn(text: string): NodeId {
+export function parseNodeId(text: string): NodeId {
   if (!isNodeId(text)) throw invalidFrame('the message contains an invalid node id');
   return text;
 }
 
 /** Parses the rest of the frame as a JSON object. Throws `FRAME_INVALID` if it is not one. */
-export function jsonIn(reader: FieldReader): Readonly<Partial<Record<string, unknown>>> {
+export function readJsonObject(reader: FieldReader): Readonly<Partial<Record<string, unknown>>> {
   try {
-    const value: unknown = JSON.parse(new TextDecoder().decode(reader.bytes(reader.restBytes)));
+    const value: unknown = JSON.parse(new TextDecoder().decode(reader.bytes(reader.remainingBytes)));
     if (typeof value === 'object' && value !== null) return Object.fromEntries(Object.entries(value));
   } catch {
     // Fall through to the error below.

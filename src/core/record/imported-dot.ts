@@ -24,93 +24,94 @@ const mantissas = 2 ** 21;
 /**
  * Write times below this limit are stored directly in the low 26 bits. An encoded age never sets those bits to a value below this limit.
  */
-const earlyMs = 2 ** 22;
+const directMsMax = 2 ** 22;
 /**
  * The suffix that marks an imported version's `actor`. An ordinary `actor` ends in a disk generation, which has only letters and digits.
  */
-const mark = '~';
+const importedSuffix = '~';
 /**
  * The prefix of the `actor` of a version that directly follows the version it replaces. It sorts before letters and digits, so the version
  * loses to an ordinary write with the same timestamp, and never shares its dot.
  */
-const successorMark = '-';
+const successorPrefix = '-';
 
 /** A write whose timestamp is at most this old may still be in flight. An imported version must not override such a write. */
-export function underWayMs({ requestTimeoutMs, clockSkewMsMax }: Timing): number {
+export function inFlightMsMax({ requestTimeoutMs, clockSkewMsMax }: Timing): number {
   return 2 * requestTimeoutMs + clockSkewMsMax;
 }
 
 /** The maximum age of an imported version's timestamp when it arrives at a replica. */
-export function formerMsMax(timing: Timing): number {
-  return underWayMs(timing) + 2 * blockMs + timing.requestTimeoutMs;
+export function importedAgeMsMax(timing: Timing): number {
+  return inFlightMsMax(timing) + 2 * blockMs + timing.requestTimeoutMs;
 }
 
 /**
- * Returns the dot for an imported version whose original dot is `written`. The result is always greater than `held`, the dot of the older
- * value that is being replaced. Unless `held` forces a later time, the result is within the two seconds before `beforeMs`. If the original
- * timestamp is more recent than that, it is kept. If `held` is more recent than that, the result directly follows `held`.
+ * Returns the dot for an imported version whose original dot is `original`. The result is always greater than `stored`, the dot of the older
+ * value that is being replaced. Unless `stored` forces a later time, the result is within the two seconds before `beforeMs`. If the original
+ * timestamp is more recent than that, it is kept. If `stored` is more recent than that, the result directly follows `stored`.
  */
-export function formerDot(
-  written: Dot,
-  options: { readonly held: Dot | undefined; readonly beforeMs: number; readonly actor: string },
+export function chooseImportedDot(
+  original: Dot,
+  options: { readonly stored: Dot | undefined; readonly beforeMs: number; readonly actor: string },
 ): Dot {
-  const { held, beforeMs, actor } = options;
-  const time = writtenTime(written);
+  const { stored, beforeMs, actor } = options;
+  const time = originalWriteTime(original);
   const { wallMs, counter } = time;
-  const blockStartMs = blockOf(Math.max(beforeMs - blockMs, held?.wallMs ?? 0));
-  if (wallMs >= blockStartMs && (held === undefined || compareTimes(time, held) > 0)) {
+  const blockStartMs = blockStart(Math.max(beforeMs - blockMs, stored?.wallMs ?? 0));
+  if (wallMs >= blockStartMs && (stored === undefined || compareTimes(time, stored) > 0)) {
     return { wallMs, counter, actor };
   }
-  const place = timeInBlock(blockStartMs, wallMs);
-  // `held` is recent, so a place in its block could be later than writes that follow this one, or even lie in the future.
-  if (held !== undefined && !isFormer(held) && place.wallMs > beforeMs)
-    return { ...successorOf(held), actor: successorMark + actor };
-  const isGreater = held === undefined || compareTimes(place, held) > 0;
-  return { ...(isGreater ? place : successorOf(held)), actor: actor + mark };
+  const encoded = encodeInBlock(blockStartMs, wallMs);
+  // `stored` is recent, so a place in its block could be later than writes that follow this one, or even lie in the future.
+  if (stored !== undefined && !isImported(stored) && encoded.wallMs > beforeMs)
+    return { ...nextTime(stored), actor: successorPrefix + actor };
+  const isGreater = stored === undefined || compareTimes(encoded, stored) > 0;
+  return { ...(isGreater ? encoded : nextTime(stored)), actor: actor + importedSuffix };
 }
 
-/** Compares the original write times of two values, to the precision of their dots. The result is negative if `held` is earlier. */
-export function compareWritten(held: Dot, written: Dot): number {
-  const time = writtenTime(written);
-  if (!isFormer(held)) return compareTimes(held, time);
-  const blockStartMs = blockOf(held.wallMs);
+/** Compares the original write times of two values, to the precision of their dots. The result is negative if `stored` is earlier. */
+export function compareWriteTimes(stored: Dot, original: Dot): number {
+  const time = originalWriteTime(original);
+  if (!isImported(stored)) return compareTimes(stored, time);
+  const blockStartMs = blockStart(stored.wallMs);
   if (time.wallMs >= blockStartMs + blockMs) return -1;
-  return compareTimes(held, timeInBlock(blockStartMs, time.wallMs));
+  return compareTimes(stored, encodeInBlock(blockStartMs, time.wallMs));
 }
 
 /** The original write time of a value, to the precision of its dot. */
-export function writtenTime(dot: Dot): HlcTime {
-  if (!isFormer(dot)) return { wallMs: dot.wallMs, counter: dot.counter };
-  const blockStartMs = blockOf(dot.wallMs);
+export function originalWriteTime(dot: Dot): HlcTime {
+  if (!isImported(dot)) return { wallMs: dot.wallMs, counter: dot.counter };
+  const blockStartMs = blockStart(dot.wallMs);
   const bits = (dot.wallMs - blockStartMs) * 2 ** 16 + dot.counter;
-  const wallMs = bits < earlyMs ? bits : blockStartMs + blockMs - ageOf(ageCodes - 1 - bits);
+  const wallMs = bits < directMsMax ? bits : blockStartMs + blockMs - decodeAge(ageCodes - 1 - bits);
   return { wallMs, counter: 0 };
 }
 
-function isFormer({ actor }: Dot): boolean {
-  return actor.endsWith(mark);
+function isImported({ actor }: Dot): boolean {
+  return actor.endsWith(importedSuffix);
 }
 
-function blockOf(wallMs: number): number {
+function blockStart(wallMs: number): number {
   return wallMs - (wallMs % blockMs);
 }
 
-function timeInBlock(blockStartMs: number, writtenMs: number): HlcTime {
-  const bits = writtenMs < earlyMs ? writtenMs : ageCodes - 1 - codeOf(blockStartMs + blockMs - writtenMs);
+function encodeInBlock(blockStartMs: number, writtenMs: number): HlcTime {
+  const bits =
+    writtenMs < directMsMax ? writtenMs : ageCodes - 1 - encodeAge(blockStartMs + blockMs - writtenMs);
   return { wallMs: blockStartMs + Math.floor(bits / 2 ** 16), counter: bits % 2 ** 16 };
 }
 
-function successorOf({ wallMs, counter }: HlcTime): HlcTime {
+function nextTime({ wallMs, counter }: HlcTime): HlcTime {
   return counter < 0xffff ? { wallMs, counter: counter + 1 } : { wallMs: wallMs + 1, counter: 0 };
 }
 
 /** Encodes an age, rounding it up. A greater age never gets a smaller code. */
-function codeOf(ageMs: number): number {
+function encodeAge(ageMs: number): number {
   const exponent = Math.max(0, Math.floor(Math.log2(ageMs / mantissas)));
   return exponent * mantissas + Math.ceil(ageMs / 2 ** exponent);
 }
 
-function ageOf(code: number): number {
+function decodeAge(code: number): number {
   const exponent = Math.max(0, Math.floor(code / mantissas) - 1);
   return (code - exponent * mantissas) * 2 ** exponent;
 }

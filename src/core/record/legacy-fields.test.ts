@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
 import { crc32 } from '../bytes/crc32.ts';
-import { hideFields } from './hidden-fields.ts';
+import { encodeLegacyFields } from './legacy-fields.ts';
 import {
   toAncestor,
   ancestorsMax,
@@ -20,7 +20,7 @@ const lastTransaction = { wallMs: 20, counter: 7 };
 
 function stored(wallMs: number, history: History): StoredRecord {
   const record = encodeRecord(
-    { key, dot: dotAt(wallMs), history: hideFields(history, ancestorsMax) },
+    { key, dot: dotAt(wallMs), history: encodeLegacyFields(history, ancestorsMax) },
     crc32,
     murmur3,
   );
@@ -63,7 +63,7 @@ test('hidden fields displace the oldest ancestors', () => {
 
 test('the time of an import does not apply to a version that a level 1 node has built on it', () => {
   for (const held of [first, undefined]) {
-    const { ancestors, isComplete } = hideFields({ ...nextHistory(held), written }, ancestorsMax);
+    const { ancestors, isComplete } = encodeLegacyFields({ ...nextHistory(held), written }, ancestorsMax);
     // Such a node lists all entries after the version that it changes.
     const history = { ancestors: [toAncestor(dotAt(30)), ...ancestors], isComplete, isRewrite: false };
     const made = encodeRecord({ key, dot: dotAt(40), history }, crc32, murmur3);

@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
-import { SharedTexts } from './shared-text.ts';
+import { StringInterner } from './string-interner.ts';
 
 const isDigit = (code: number): boolean => code >= 0x30 && code <= 0x39;
 
 test('an interned string always matches its bytes, whatever was read before', () => {
-  const texts = new SharedTexts(isDigit);
+  const texts = new StringInterner(isDigit);
   const digits = fc.array(fc.integer({ min: 0x30, max: 0x33 }), { maxLength: 6 });
   fc.assert(
     fc.property(fc.array(fc.tuple(digits, fc.nat({ max: 4 })), { maxLength: 200 }), (read) => {
@@ -20,7 +20,7 @@ test('an interned string always matches its bytes, whatever was read before', ()
 });
 
 test('a forbidden byte is detected, even if a string of the same length was read before', () => {
-  const texts = new SharedTexts(isDigit);
+  const texts = new StringInterner(isDigit);
   const bytes = new TextEncoder().encode('123456');
   assert.equal(texts.read(bytes, 0, 6), '123456');
   for (let index = 0; index < bytes.length; index++) {
