@@ -23,7 +23,7 @@ export const networkLimits = {
    * Normally only one node of each pair dials. While the two are disconnected, the other node also dials at this interval, to find out
    * whether it is still a member of the cluster.
    */
-  knockEveryMs: 5_000,
+  probeIntervalMs: 5_000,
   /** The reconnect backoff resets to its minimum once a connection has lasted this long. */
   connectionStableAfterMs: 5_000,
   /** Idle time after which the kernel sends TCP keepalive probes to a peer. */
@@ -47,7 +47,7 @@ export const networkLimits = {
    */
   connectionsBacklogMax: 4_096,
   /** Time allowed for a new connection to send enough bytes to identify its protocol, measured from its first byte. */
-  firstBytesTimeoutMs: 10_000,
+  sniffTimeoutMs: 10_000,
   /**
    * Maximum number of peer connections with an unfinished handshake. Above it, the oldest is closed. It is twice the number of connections
    * that a whole cluster can open to one node concurrently.
@@ -67,16 +67,16 @@ export const networkLimits = {
   /** Interval between checks of a lock file that may be stale. */
   lockWatchMs: 250,
   /** A large file is deleted in steps that each free this many bytes. Each step blocks fsyncs, for about a millisecond on ext4. */
-  removalPieceBytes: mebibyte,
+  removalStepBytes: mebibyte,
   /** Pause between the steps of deleting a large file. Deleting 64 MiB takes 0.2 s. */
-  removalRestMs: 2,
+  removalPauseMs: 2,
   /**
    * Writes up to this size are synchronous: copying them to the page cache is faster than a thread pool call. Fsyncs stay
    * asynchronous.
    */
   synchronousWriteBytesMax: 256 * kibibyte,
   /** Size of the chunks in which a backup snapshot is sent. The node serves other requests between chunks. */
-  copyPieceBytes: 4 * mebibyte,
+  snapshotChunkBytes: 4 * mebibyte,
   /** A backup snapshot is deleted after this long without readers, because it pins disk space that compaction would otherwise free. */
-  copyIdleMs: 600_000,
+  snapshotIdleMs: 600_000,
 } as const;

@@ -10,10 +10,10 @@ import { crc32, type Checksum } from '../core/bytes/crc32.ts';
  * Inputs up to this size use the TypeScript implementation. The measured break-even point is about 300 bytes, excluding the cost of the
  * array view that zlib needs.
  */
-const plainBytesMax = 256;
+const jsBytesMax = 256;
 
 export const zlibChecksum: Checksum = (bytes, seed = 0, start = 0, end = bytes.length) => {
-  if (end - start <= plainBytesMax) return crc32(bytes, seed, start, end);
-  const isWhole = start === 0 && end === bytes.length;
-  return nativeCrc32(isWhole ? bytes : bytes.subarray(start, end), seed);
+  if (end - start <= jsBytesMax) return crc32(bytes, seed, start, end);
+  const isFullRange = start === 0 && end === bytes.length;
+  return nativeCrc32(isFullRange ? bytes : bytes.subarray(start, end), seed);
 };

@@ -78,9 +78,9 @@ export interface PeerAdmission {
    */
   persist(peer: PeerInfo): Promise<void> | undefined;
   /** Called when a connection opens, which means that the peer accepted this node's incarnation as the latest. */
-  welcomedBy(peer: NodeId): void;
+  onAcceptedBy(peer: NodeId): void;
   /** Called when the peer refuses this node's incarnation, possibly on every connection attempt. */
-  refusedBy(peer: NodeId, refusal: IncarnationRefusal): void;
+  onRefusedBy(peer: NodeId, refusal: IncarnationRefusal): void;
 }
 
 export interface TransportHandler {

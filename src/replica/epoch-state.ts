@@ -174,7 +174,7 @@ export class EpochState {
       epoch: placement.epoch,
       clockReading: () => nodeClock.last,
       peerIncarnation: (peer) => health.incarnationOf(peer),
-      onBehind: (peer) => crossEpoch.onNewerEpoch(peer),
+      onStaleEpoch: (peer) => crossEpoch.onNewerEpoch(peer),
     });
     const calls = new BatchedCalls(this.#calls, { checksum, level: placement.level });
     const pages = (this.#pages = new PageExchange({
@@ -238,7 +238,7 @@ export class EpochState {
       remoteRegions: regions,
     });
     const tracer = (this.tracer = new KeyTracer({ nodeContext, store, authority }));
-    this.isWritable = (node) => health.conditionOf(node)?.isWritable !== false;
+    this.isWritable = (node) => health.statusOf(node)?.isWritable !== false;
     this.antiEntropyRequests = new AntiEntropyRequests({ ...services, antiEntropy, merkle, tracer });
     this.handler = new RequestHandler({
       ...services,
@@ -248,7 +248,7 @@ export class EpochState {
       antiEntropy: this.antiEntropyRequests,
       floor: this.floor,
       epoch: placement.epoch,
-      isReturning: (peer) => removed.includes(peer) && health.conditionOf(peer)?.isAuthoritative === true,
+      isReturning: (peer) => removed.includes(peer) && health.statusOf(peer)?.isAuthoritative === true,
     });
     const regionOptions = { ...services, nodeContext, authority, treeCompleteness, receiver };
     this.regionAntiEntropy = regions && new RegionAntiEntropy(regionOptions);
@@ -270,7 +270,7 @@ export class EpochState {
 
   async #fetchForeignPartitions(member: NodeId): Promise<readonly number[] | undefined> {
     const timeoutMs = this.config.timing.requestTimeoutMs;
-    const reply = await this.#calls.askOne(member, { kind: 'floor-report', timeoutMs }, timeoutMs);
+    const reply = await this.#calls.callOne(member, { kind: 'floor-report', timeoutMs }, timeoutMs);
     return reply.kind === 'floor-report' ? reply.foreignPartitions : undefined;
   }
 
@@ -327,7 +327,7 @@ function createRegionReceiver(
 /** Replies and promises of two epochs must never mix, so the former epoch must have ended before a later one begins. */
 function assertEpochChange(previous: EpochState, next: PlacementTable): void {
   const { placement, nodeContext } = previous;
-  assert(nodeContext.calls.isOver, 'the RPCs of an epoch must end before the next epoch begins');
+  assert(nodeContext.calls.isStopped, 'the RPCs of an epoch must end before the next epoch begins');
   assert(next.epoch > placement.epoch, 'the epoch must rise');
   assert(next.partitions === placement.partitions, 'the number of partitions must never change');
 }

@@ -10,7 +10,7 @@ import type { Membership } from './members/membership.ts';
 import type { MasterTracker } from './advertised-node/master-tracker.ts';
 import type { NodeOptions } from './node-options.ts';
 import type { Counters } from './operator/counters.ts';
-import { hedgingOf } from './requests/coordinator/hedge-policy.ts';
+import { createHedgePolicy } from './requests/coordinator/hedge-policy.ts';
 import { HintAdmission } from './requests/admission/hint-admission.ts';
 import { LeaseKeeper } from './consensus/lease-keeper.ts';
 import type { NodeClock } from './peers/clock/node-clock.ts';
@@ -73,11 +73,13 @@ export function createLastingParts(
     observer,
     health,
     suspicion,
-    hedgePolicy: hedgingOf(config.timing, suspicion),
+    hedgePolicy: createHedgePolicy(config.timing, suspicion),
     hintAdmission: new HintAdmission(),
     inFlightWrites,
     closedTimestamp: new ClosedTimestamp({ config, identity, store, clock, nodeClock, inFlightWrites }),
-    leases: new LeaseKeeper(clock, config.timing, (peer) => health.msWithout(peer, clock.monotonicNow())),
+    leases: new LeaseKeeper(clock, config.timing, (peer) =>
+      health.silentMsOrInfinity(peer, clock.monotonicNow()),
+    ),
     messages,
     keyWatch,
     workers: createWorkerRequests(options, config, dependencies),

@@ -231,7 +231,7 @@ export class NodeProcess {
       { partitions: config.partitions, replicas: config.quorum.n, ...resolveRecordHead(file.state, config) },
     );
     const record = file.state?.record ?? initialRecord;
-    cluster.follow(record);
+    cluster.applyRecord(record);
     await this.#saveAuthoritativePartitions(record);
     const listPeers = (current: ClusterRecord): PeerEndpoint[] => [
       ...[...current.members, ...(current.removed ?? [])]
@@ -255,7 +255,7 @@ export class NodeProcess {
         diskIdOf: (peer) => knownPeers.get(peer)?.log.generation,
         adoptedId: () => cluster.id,
         onRecord: (next) => {
-          cluster.follow(next);
+          cluster.applyRecord(next);
           knownPeers.setMembers(listAdmittedNodes(next).map(({ id }) => id));
           transport.setPeers(listPeers(next), next);
         },

@@ -21,7 +21,7 @@ import { initialVersion } from '../core/ring/cluster-record.ts';
 import { murmur3 } from '../core/ring/partitioner.ts';
 import { RemoteCalls } from './peers/rpc/remote-calls.ts';
 import type { Replica } from './replica.ts';
-import { RequestAge, tickOf } from './peers/rpc/request-age.ts';
+import { RequestAge, toTick } from './peers/rpc/request-age.ts';
 import { RequestHandler } from './request-handler.ts';
 import {
   nodeClockOn,
@@ -101,7 +101,7 @@ async function startHandler(disk = new SimDisk()): Promise<Node> {
   const ask = (request: Request, epoch = initialVersion, sentMs = clock.monotonicNow()): Promise<Reply> =>
     new Promise((resolve) => {
       replies.push(resolve);
-      const sentTick = tickOf(sentMs);
+      const sentTick = toTick(sentMs);
       const header = { epoch, incarnation: 1, sequence: 1, sentTick, clock: { wallMs, counter: 0 } };
       handler.onFrame(
         { id: n2, incarnation: 1, life: 1 },

@@ -30,7 +30,7 @@ import type { MessageExchange } from './pubsub/message-exchange.ts';
 import type { PageExchange } from './pages/page-exchange.ts';
 import type { NodeClock } from './peers/clock/node-clock.ts';
 import type { RemoteCalls } from './peers/rpc/remote-calls.ts';
-import { problemIn } from './peers/rpc/traced-calls.ts';
+import { describeFailure } from './peers/rpc/traced-calls.ts';
 import type { Replica } from './replica.ts';
 import { ageErrorMs, type RequestAge } from './peers/rpc/request-age.ts';
 import type { FloorAdvancer } from './floor/floor-advancer.ts';
@@ -56,7 +56,7 @@ interface RequestHandlerOptions {
   /** Serves requests from the nodes that advance the tombstone GC watermarks. */
   readonly floor: Pick<FloorAdvancer, 'handle'>;
   /** Grants leases on contended keys. */
-  readonly leases: Pick<LeaseKeeper, 'take' | 'end'>;
+  readonly leases: Pick<LeaseKeeper, 'acquire' | 'release'>;
   /** Receives pub/sub messages, regardless of their epoch. */
   readonly messages: Pick<MessageExchange, 'handle' | 'onReply'>;
   /** Serves watch requests, regardless of their epoch. */
@@ -110,7 +110,7 @@ export class RequestHandler {
         }
       }
       // Measure the transit time of heartbeats too, so that a baseline is known even when there is little other traffic.
-      const ageMs = requestAge.of(from.id, header, clock.monotonicNow());
+      const ageMs = requestAge.measure(from.id, header, clock.monotonicNow());
       if (isExpired(request, ageMs)) {
         observer.count('requests.expired');
         return;
@@ -176,7 +176,7 @@ export class RequestHandler {
     reply: Reply,
     span: Span | undefined,
   ): boolean {
-    span?.end({ problem: problemIn(reply) });
+    span?.end({ problem: describeFailure(reply) });
     const { nodeClock, transport, observer } = this.#options;
     const clock: HlcTime = nodeClock.last;
     const frame = encodeReply({ epoch, incarnation, sequence, sentTick, clock }, reply);
@@ -216,14 +216,14 @@ export class RequestHandler {
         return replica.prepare(request.run, { ageMsMax: request.timeoutMs + ageMs });
       case 'take-turn':
         return leases
-          .take(request.key, from.id)
+          .acquire(request.key, from.id)
           .then((result) =>
-            result === 'none'
+            result === 'retry'
               ? createRefusal('OVERLOADED', 'another node holds the lease on this key; try again')
-              : { kind: 'turn', isContended: result === 'after others' },
+              : { kind: 'turn', isContended: result === 'granted-after-wait' },
           );
       case 'end-turn':
-        leases.end(request.key, from.id);
+        leases.release(request.key, from.id);
         return { kind: 'turn', isContended: false };
       case 'get':
         return mapToReply(replica.reads.recordsForPeer(request.keys, request), (stored) => ({

@@ -3,7 +3,7 @@
 import { createServer } from 'node:net';
 
 import { StoreError } from '../core/errors.ts';
-import { hostToBind } from '../platform/network/port-sharing.ts';
+import { hostToBind } from '../platform/network/shared-port.ts';
 import { formatAddress, type Address } from '../program/address.ts';
 
 /** Tries to bind the address. Resolves to the system error code, or to undefined on success. */

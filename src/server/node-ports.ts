@@ -31,11 +31,11 @@ import {
   httpProtocol,
   SharedPort,
   type PortProtocol,
-} from '../platform/network/port-sharing.ts';
+} from '../platform/network/shared-port.ts';
 import type { StoreCaches } from '../storage/caches/store-caches.ts';
 import { storageLimits } from '../storage/storage-limits.ts';
 import { describeSiblings } from '../platform/network/siblings-setting.ts';
-import { peerAddressOf } from '../platform/network/peer-channel.ts';
+import { parsePeerAddress } from '../platform/network/peer-channel.ts';
 import { TcpTransport } from '../platform/network/tcp-transport.ts';
 import { ClientTls } from '../platform/tls/client-tls.ts';
 import { TlsCredentials, type TlsCredentialsOptions } from '../platform/tls/tls-credentials.ts';
@@ -147,7 +147,7 @@ export class NodePorts {
       self,
       admission,
       clusterName: config.clusterName,
-      peers: peers.map(peerAddressOf),
+      peers: peers.map(parsePeerAddress),
       record,
       epoch: initialVersion,
       fingerprint: record.founding,
@@ -157,8 +157,8 @@ export class NodePorts {
       frameBytesMax: config.valueBytesMax + limits.frameOverheadBytes,
       // This limit ignores the configured `valueBytesMax`, because a frame may carry a larger value that was stored before the setting was
       // lowered. A cluster record may be larger too.
-      laterFrameBytesMax: storageLimits.valueBytesCeiling + limits.frameOverheadBytes,
-      silentMsMax: programLimits.peerSilenceFactor * config.timing.peerDownAfterMs,
+      upgradedFrameBytesMax: storageLimits.valueBytesCeiling + limits.frameOverheadBytes,
+      idleTimeoutMs: programLimits.peerSilenceFactor * config.timing.peerDownAfterMs,
       clock,
       random,
       observer: this.#counters,
@@ -238,7 +238,7 @@ export class NodePorts {
     const listenOn = this.#listenerFor(opened, openPorts);
     const served: readonly PortProtocol[] = [
       {
-        claims: (_, firstBytes) => redis.matches(firstBytes),
+        matches: (_, firstBytes) => redis.matches(firstBytes),
         accept: withLua(redis.accept, clock),
         closeIdle: redis.closeIdle,
       },
@@ -307,8 +307,8 @@ export class NodePorts {
     if (this.#clientTls === undefined) return [...peers, ...served];
     const encrypted: PortProtocol = {
       ...this.#clientTls.protocolFor(
-        (socket) => port().decide(socket, served),
-        (socket, reason) => port().decide(socket, createCertificateRefusalHandlers(reason)),
+        (socket) => port().detectProtocol(socket, served),
+        (socket, reason) => port().detectProtocol(socket, createCertificateRefusalHandlers(reason)),
       ),
       closeIdle: () => served.some(({ closeIdle }) => closeIdle?.()),
     };
@@ -437,7 +437,7 @@ function openClientTls(
   if (tls === undefined) return undefined;
   const { host: clientHost } = clientAddressOf(node);
   const credentials = read({ files: tls, names: undefined, clientHost, clock, observer });
-  return new ClientTls({ credentials, asksForCertificates: tls.clientCertificates, clock, observer });
+  return new ClientTls({ credentials, requiresClientCertificate: tls.clientCertificates, clock, observer });
 }
 
 /** Returns a function that reports the status of peer TLS to operators, or undefined if peer TLS is off. */

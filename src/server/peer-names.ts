@@ -2,7 +2,7 @@
 
 import type { NodeId } from '../core/config.ts';
 import type { ClusterRecord } from '../core/ring/cluster-record.ts';
-import { certificateNames, type NamedNode } from '../platform/tls/peer-certificate.ts';
+import { createNameLookup, type NodeNames } from '../platform/tls/peer-certificate.ts';
 import type { ClusterNode } from '../config/cluster-node.ts';
 import { nodesOfRecord, type FileNodes } from '../config/record-nodes.ts';
 
@@ -17,9 +17,9 @@ export function peerNames(
 ): (id: NodeId) => readonly string[] {
   const members = record === undefined ? file.nodes : nodesOfRecord(record.members, file);
   const former = [...nodesOfRecord(record?.removed ?? [], file), ...file.nodes];
-  return certificateNames(members.map(named), former.map(named));
+  return createNameLookup(members.map(named), former.map(named));
 }
 
-function named({ id, address, peerAddress, worker }: ClusterNode): NamedNode {
+function named({ id, address, peerAddress, worker }: ClusterNode): NodeNames {
   return { id, host: (peerAddress ?? address).host, machine: worker?.node ?? id };
 }

@@ -10,7 +10,7 @@ export const clockMutations: readonly Mutation[] = [
     name: 'gossip-announces-clock-step',
     guarantee: 'in a large cluster all nodes hear at once of a clock that was set',
     file: 'src/replica/peers/liveness/heartbeat.ts',
-    find: 'return isStepped || state',
+    find: 'return hasClockJumped || state',
     replace: 'return state',
     tests: ['test/simulation/failure-detection.test.ts'],
   },

@@ -10,8 +10,8 @@ export const clusterIdMutations: readonly Mutation[] = [
     name: 'cluster-id-before-lives',
     guarantee: 'a node of another cluster is refused before its incarnation is judged or remembered',
     file: 'src/platform/network/handshake-rules.ts',
-    find: 'judgeClusterId(hello, context) ?? judgeNode(hello, context)',
-    replace: 'judgeNode(hello, context) ?? judgeClusterId(hello, context)',
+    find: 'checkClusterId(hello, context) ?? checkNode(hello, context)',
+    replace: 'checkNode(hello, context) ?? checkClusterId(hello, context)',
     tests: handshakes,
   },
   {
@@ -41,8 +41,8 @@ export const clusterIdMutations: readonly Mutation[] = [
   {
     name: 'cluster-id-empty-disk-doubts',
     guarantee: 'a node with an empty disk carries no data of a foreign node without an id into its cluster',
-    file: 'src/platform/network/address-answers.ts',
-    find: "return answer !== 'without-id' && [...this.#answers.values()].includes('with-id');",
+    file: 'src/platform/network/dial-results.ts',
+    find: "return result !== 'without-id' && [...this.#results.values()].includes('with-id');",
     replace: 'return false;',
     tests: handshakes,
   },

@@ -294,10 +294,10 @@ export const redisMutations: readonly Mutation[] = [
   {
     name: 'redis-first-bytes-wait',
     guarantee: 'a connection whose first bytes may become either protocol is decided when they tell',
-    file: 'src/platform/network/port-sharing.ts',
-    find: "if (claimed === undefined && firstBytes.length < limits.sniffBytesMax) return 'undecided';",
+    file: 'src/platform/network/shared-port.ts',
+    find: "if (isMatch === undefined && firstBytes.length < limits.sniffBytesMax) return 'undecided';",
     replace: '',
-    tests: ['src/platform/network/port-sharing.test.ts'],
+    tests: ['src/platform/network/shared-port.test.ts'],
   },
   {
     name: 'collection-has-a-limit',

@@ -225,7 +225,7 @@ export const regionMutations: readonly Mutation[] = [
     name: 'region-lets-new-nodes-in',
     guarantee: 'regions meet again after all nodes of one were replaced',
     file: 'src/platform/network/handshake-rules.ts',
-    find: 'if (!isMember && terms?.region === undefined) {',
+    find: 'if (!isMember && unknownPeer?.region === undefined) {',
     replace: 'if (!isMember) {',
     tests: ['src/platform/network/handshake.test.ts'],
   },

@@ -139,7 +139,7 @@ export const replicaMutations: readonly Mutation[] = [
     name: 'own-pause-blames-nobody',
     guarantee: 'what this node slept through is not held against its peers',
     file: 'src/replica/peers/liveness/peer-suspicion.ts',
-    find: 'return sentAtMs <= this.#stoodStillUntilMs;',
+    find: 'return sentAtMs <= this.#stalledUntilMs;',
     replace: 'return sentAtMs < 0;',
     tests: ['src/replica/peers/liveness/peer-suspicion.test.ts'],
   },

@@ -115,7 +115,7 @@ export const siblingMutations: readonly Mutation[] = [
     name: 'settings-are-learnt-by-late-nodes',
     guarantee: 'a node that was down while a shared setting changed is let in, and learns it',
     file: 'src/platform/network/handshake-rules.ts',
-    find: ' && !isAgreed',
+    find: ' && !isClusterWide',
     replace: '',
     tests: ['src/platform/network/handshake.test.ts'],
   },

@@ -10,7 +10,7 @@ import { Command } from 'commander';
 import { errorMessageOf } from '../../core/errors.ts';
 import { hashPassword, generateToken, hashToken } from '../../frontends/access/password-hash.ts';
 import { defaultUser } from '../../frontends/access/users.ts';
-import { decodeWrittenText } from '../../platform/written-text.ts';
+import { decodeTextFile } from '../../platform/text-file.ts';
 import { defaultConfigPath } from '../../config/nodes-file-choice.ts';
 import { changeUsers, readUsers, type StoredUser, type StoredUsers } from '../../config/users-edit.ts';
 import { CommandFailure, UsageFailure } from '../../program/command-failure.ts';
@@ -152,7 +152,7 @@ async function pipedPassword(): Promise<string> {
     throw new UsageFailure('Cannot read the password: standard input is a directory.');
   const bytes = await buffer(process.stdin);
   try {
-    return decodeWrittenText(bytes).replace(/\r?\n$/, '');
+    return decodeTextFile(bytes).replace(/\r?\n$/, '');
   } catch (error) {
     throw new UsageFailure(`The password cannot be read: ${errorMessageOf(error)}`);
   }

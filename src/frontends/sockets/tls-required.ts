@@ -7,7 +7,7 @@ import { clientLimits } from '../client-limits.ts';
 import { isRedisPreamble } from '../redis/redis-server.ts';
 
 interface ProtocolHandler {
-  readonly claims: (firstByte: number, firstBytes: Uint8Array) => boolean | undefined;
+  readonly matches: (firstByte: number, firstBytes: Uint8Array) => boolean | undefined;
   readonly accept: (socket: Socket) => void;
 }
 
@@ -28,10 +28,10 @@ export function createCertificateRefusalHandlers(reason: string): readonly Proto
 function createRefusalHandlers(error: ErrorReply): readonly ProtocolHandler[] {
   return [
     {
-      claims: (_, firstBytes) => isRedisPreamble(firstBytes),
+      matches: (_, firstBytes) => isRedisPreamble(firstBytes),
       accept: refuseWith(`-ERR ${error.message}\r\n`),
     },
-    { claims: () => true, accept: refuseWith(error) },
+    { matches: () => true, accept: refuseWith(error) },
   ];
 }
 

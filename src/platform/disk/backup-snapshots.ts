@@ -5,7 +5,7 @@
  *   <data directory>/copies-for-backup/<random name>/…
  *   <data directory>/last-backup      completion time of the last cluster-wide backup, ISO 8601
  *
- * A copy keeps old log segments on disk, so it is deleted after `networkLimits.copyIdleMs` without a read.
+ * A copy keeps old log segments on disk, so it is deleted after `networkLimits.snapshotIdleMs` without a read.
  */
 
 import { randomBytes } from 'node:crypto';
@@ -71,7 +71,7 @@ export class BackupSnapshots {
       const snapshot = { name, folder, files: await listFiles(folder) };
       const expiry = setTimeout(
         () => void this.remove(name).catch(() => undefined),
-        networkLimits.copyIdleMs,
+        networkLimits.snapshotIdleMs,
       );
       this.#snapshots.set(name, { ...snapshot, expiry: expiry.unref() });
       return snapshot;
@@ -97,7 +97,7 @@ export class BackupSnapshots {
     const fullPath = join(snapshot.folder, path);
     try {
       await using file = await open(fullPath, 'r');
-      const chunk = Buffer.allocUnsafeSlow(networkLimits.copyPieceBytes);
+      const chunk = Buffer.allocUnsafeSlow(networkLimits.snapshotChunkBytes);
       const { bytesRead } = await file.read(chunk, 0, chunk.length, from);
       return chunk.subarray(0, bytesRead);
     } catch (error) {

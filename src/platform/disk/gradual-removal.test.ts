@@ -9,7 +9,7 @@ import { setImmediate as nextTurn } from 'node:timers/promises';
 import { networkLimits } from '../network-limits.ts';
 import { FileDisk } from './file-disk.ts';
 
-const content = Buffer.alloc(5 * networkLimits.removalPieceBytes + 1, 'long ');
+const content = Buffer.alloc(5 * networkLimits.removalStepBytes + 1, 'long ');
 
 /** Runs `body` with a file `a` that is large enough to be removed in pieces. */
 async function withLongFile(body: (disk: FileDisk, root: string) => Promise<void>): Promise<void> {
@@ -57,8 +57,7 @@ test('a large file is unlinked first, and then truncated', async () => {
     }
     await removed;
     assert.deepEqual(await readdir(root), []);
-    if (process.platform === 'linux')
-      assert.ok(fstatSync(descriptor).size <= networkLimits.removalPieceBytes);
+    if (process.platform === 'linux') assert.ok(fstatSync(descriptor).size <= networkLimits.removalStepBytes);
     closeSync(descriptor);
   });
 });

@@ -36,12 +36,12 @@ async function truncateInSteps(
   const { nlink, ino, size } = await file.stat();
   // Do not truncate a file that has another hard link, such as from a backup.
   if (nlink > 0) return;
-  if (size <= networkLimits.removalPieceBytes) return;
+  if (size <= networkLimits.removalStepBytes) return;
   // Fsync the unlink before truncating. Otherwise a power loss could bring the file back with truncated content.
   await syncFolder(options.folder);
   if (options.isInUse(ino)) return;
-  for (let end = size - networkLimits.removalPieceBytes; end > 0; end -= networkLimits.removalPieceBytes) {
+  for (let end = size - networkLimits.removalStepBytes; end > 0; end -= networkLimits.removalStepBytes) {
     await file.truncate(end);
-    await sleep(networkLimits.removalRestMs);
+    await sleep(networkLimits.removalPauseMs);
   }
 }

@@ -11,11 +11,11 @@ import { existsSync, readFileSync } from 'node:fs';
 export function containerGateway(): string | undefined {
   const isContainer = ['/.dockerenv', '/run/.containerenv'].some((path) => existsSync(path));
   const routes = '/proc/net/route';
-  return isContainer && existsSync(routes) ? gatewayIn(readFileSync(routes, 'latin1')) : undefined;
+  return isContainer && existsSync(routes) ? parseDefaultGateway(readFileSync(routes, 'latin1')) : undefined;
 }
 
 /** The default gateway in a Linux routing table, where addresses are little-endian hexadecimal numbers. */
-export function gatewayIn(routes: string): string | undefined {
+export function parseDefaultGateway(routes: string): string | undefined {
   const gateway = /^\S+\s+0{8}\s+([0-9A-F]{8})\s/im.exec(routes)?.[1];
   return gateway === undefined ? undefined : [...Buffer.from(gateway, 'hex')].toReversed().join('.');
 }

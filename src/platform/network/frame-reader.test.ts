@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import fc from 'fast-check';
 import { writeUint32 } from '../../core/bytes/bytes.ts';
 import { limits } from '../../core/limits.ts';
-import { pieceFlag } from './frame-format.ts';
+import { fragmentFlag } from './frame-format.ts';
 import { FrameReader } from './frame-reader.ts';
 
 const frameBytesMax = 60 * 1024 * 1024;
@@ -79,7 +79,7 @@ test('a large frame in many chunks is reassembled unchanged', () => {
 
 /** A piece of the second stream. */
 function pieceOf(bytes: Uint8Array): Uint8Array {
-  return Buffer.concat([prefix((pieceFlag | bytes.length) >>> 0), bytes]);
+  return Buffer.concat([prefix((fragmentFlag | bytes.length) >>> 0), bytes]);
 }
 
 test('frames of both streams are reassembled, each stream in order, wherever the input is split', () => {
@@ -162,9 +162,9 @@ test('frames between the pieces of a large frame stay intact when copied chunks 
 test('a piece of invalid length is refused, and so is a piece or a wrong length within a piece', () => {
   const longest = limits.peerFragmentBytes + 4;
   for (const [stream, reason] of [
-    [prefix(pieceFlag), /a frame fragment of 0 bytes/],
+    [prefix(fragmentFlag), /a frame fragment of 0 bytes/],
     [
-      prefix((pieceFlag | (longest + 1)) >>> 0),
+      prefix((fragmentFlag | (longest + 1)) >>> 0),
       /a frame fragment of 131077 bytes; the size must be 1 to 131076/,
     ],
     [pieceOf(pieceOf(Uint8Array.of(1))), /a frame of 2147483649 bytes; at most/],
@@ -176,7 +176,7 @@ test('a piece of invalid length is refused, and so is a piece or a wrong length 
     assert.equal(reader.bufferBytes, 0);
   }
   const reader = new FrameReader({ frameBytesMax, onFrame: () => assert.fail('no frame is expected') });
-  assert.equal(reader.push(prefix((pieceFlag | longest) >>> 0)), undefined);
+  assert.equal(reader.push(prefix((fragmentFlag | longest) >>> 0)), undefined);
 });
 
 test('a frame of invalid length is refused before memory is allocated for it', () => {
@@ -186,7 +186,7 @@ test('a frame of invalid length is refused before memory is allocated for it', (
       assert.equal(reader.push(prefix(length).subarray(0, cut)), undefined);
       assert.match(
         reader.push(prefix(length).subarray(cut)) ?? '',
-        length === 0 ? /length 0/ : length > pieceFlag ? /must be 1 to 131076/ : /at most 62914560/,
+        length === 0 ? /length 0/ : length > fragmentFlag ? /must be 1 to 131076/ : /at most 62914560/,
       );
       assert.equal(reader.bufferBytes, 0);
     }

@@ -13,17 +13,17 @@
 import { freeBytes } from '../../core/bytes/byte-pool.ts';
 import { readUint32 } from '../../core/bytes/bytes.ts';
 import { limits } from '../../core/limits.ts';
-import { lengthBytes, pieceFlag } from './frame-format.ts';
+import { lengthBytes, fragmentFlag } from './frame-format.ts';
 
 /** Initial buffer size for a frame that spans several chunks. */
-const firstBufferBytes = 64 * 1024;
+const initialBufferBytes = 64 * 1024;
 /**
  * A large frame's buffer grows to this multiple of the bytes received so far. A factor of 2 would cause much more copying and allocation: a
  * 4 MiB value would then delay all other frames by about 12 ms.
  */
 const growthFactor = 8;
 /** Maximum length of a piece. The first piece of a frame also holds the frame's length. */
-const pieceBytesMax = limits.peerFragmentBytes + lengthBytes;
+const fragmentBytesMax = limits.peerFragmentBytes + lengthBytes;
 const noBytes = new Uint8Array(0);
 
 export interface FrameReaderOptions {
@@ -34,12 +34,12 @@ export interface FrameReaderOptions {
 }
 
 /** Splits one stream into frames: either the main stream, or the second stream, which carries large frames in pieces. */
-class FrameCutter {
+class FrameParser {
   readonly #options: FrameReaderOptions;
   /** The parser for the second stream; undefined if this object is that parser. */
-  readonly #pieces: FrameCutter | undefined;
+  readonly #fragmentParser: FrameParser | undefined;
   /** Bytes of the current piece that have not been read yet. */
-  #pieceLeft = 0;
+  #fragmentBytesLeft = 0;
   /** The first bytes of a length prefix, if a chunk ended within it. */
   readonly #prefix = new Uint8Array(lengthBytes);
   #prefixLength = 0;
@@ -49,35 +49,35 @@ class FrameCutter {
   #buffered = 0;
   #isStopped = false;
 
-  constructor(options: FrameReaderOptions, pieces?: FrameCutter) {
+  constructor(options: FrameReaderOptions, fragmentParser?: FrameParser) {
     this.#options = options;
-    this.#pieces = pieces;
+    this.#fragmentParser = fragmentParser;
   }
 
   get bufferBytes(): number {
-    return this.#buffer.length + (this.#pieces?.bufferBytes ?? 0);
+    return this.#buffer.length + (this.#fragmentParser?.bufferBytes ?? 0);
   }
 
   stop(): void {
     this.#isStopped = true;
     this.#buffer = noBytes;
-    this.#pieces?.stop();
+    this.#fragmentParser?.stop();
   }
 
   /** Reads part of a chunk; see `FrameReader.push`. */
-  take(chunk: Uint8Array, start: number, end: number): string | undefined {
+  parse(chunk: Uint8Array, start: number, end: number): string | undefined {
     let offset = start;
     while (offset < end && !this.#isStopped) {
       if (this.#frameLength > 0) {
         offset = this.#fillBuffer(chunk, offset, end);
         continue;
       }
-      if (this.#pieceLeft > 0) {
-        const pieceEnd = Math.min(end, offset + this.#pieceLeft);
-        this.#pieceLeft -= pieceEnd - offset;
-        const refusal = this.#pieces?.take(chunk, offset, pieceEnd);
-        if (refusal !== undefined) return refusal;
-        offset = pieceEnd;
+      if (this.#fragmentBytesLeft > 0) {
+        const fragmentEnd = Math.min(end, offset + this.#fragmentBytesLeft);
+        this.#fragmentBytesLeft -= fragmentEnd - offset;
+        const problem = this.#fragmentParser?.parse(chunk, offset, fragmentEnd);
+        if (problem !== undefined) return problem;
+        offset = fragmentEnd;
         continue;
       }
       let length: number;
@@ -91,8 +91,8 @@ class FrameCutter {
         this.#prefixLength = 0;
       }
       if (length === 0 || length > this.#options.frameBytesMax) {
-        const refusal = this.#beginPiece(length);
-        if (refusal !== undefined) return refusal;
+        const problem = this.#beginFragment(length);
+        if (problem !== undefined) return problem;
       } else if (offset + length <= end) {
         this.#options.onFrame(new Uint8Array(chunk.buffer, chunk.byteOffset + offset, length));
         offset += length;
@@ -107,24 +107,24 @@ class FrameCutter {
    * Handles a prefix that is not a valid frame length, by interpreting it as a piece length. Returns an error message if it is not a valid
    * piece length either.
    */
-  #beginPiece(prefix: number): string | undefined {
-    const length = prefix - pieceFlag;
-    if (length < 0 || this.#pieces === undefined) return this.#refusal(prefix);
-    if (length === 0 || length > pieceBytesMax) {
-      return `the peer announced a frame fragment of ${length} bytes; the size must be 1 to ${pieceBytesMax}`;
+  #beginFragment(prefix: number): string | undefined {
+    const length = prefix - fragmentFlag;
+    if (length < 0 || this.#fragmentParser === undefined) return this.#describeBadLength(prefix);
+    if (length === 0 || length > fragmentBytesMax) {
+      return `the peer announced a frame fragment of ${length} bytes; the size must be 1 to ${fragmentBytesMax}`;
     }
-    this.#pieceLeft = length;
+    this.#fragmentBytesLeft = length;
     return undefined;
   }
 
   /** Copies the current frame's bytes from the chunk into the buffer. Returns the offset past the copied bytes. */
   #fillBuffer(chunk: Uint8Array, offset: number, chunkEnd: number): number {
     const end = Math.min(chunkEnd, offset + this.#frameLength - this.#buffered);
-    const wanted = this.#buffered + end - offset;
-    if (wanted > this.#buffer.length) this.#growBuffer(wanted);
+    const neededBytes = this.#buffered + end - offset;
+    if (neededBytes > this.#buffer.length) this.#growBuffer(neededBytes);
     this.#buffer.set(chunk.subarray(offset, end), this.#buffered);
-    this.#buffered = wanted;
-    if (wanted === this.#frameLength) {
+    this.#buffered = neededBytes;
+    if (neededBytes === this.#frameLength) {
       const frame = this.#buffer;
       this.#buffer = noBytes;
       this.#buffered = 0;
@@ -135,10 +135,10 @@ class FrameCutter {
     return end;
   }
 
-  #growBuffer(wanted: number): void {
+  #growBuffer(neededBytes: number): void {
     const bytes = Math.min(
       this.#frameLength,
-      Math.max(firstBufferBytes, growthFactor * this.#buffered, wanted),
+      Math.max(initialBufferBytes, growthFactor * this.#buffered, neededBytes),
     );
     // The buffer is completely overwritten before it is delivered, so it need not be zeroed.
     const grown = new Uint8Array(Buffer.allocUnsafeSlow(bytes).buffer);
@@ -147,7 +147,7 @@ class FrameCutter {
     this.#buffer = grown;
   }
 
-  #refusal(length: number): string {
+  #describeBadLength(length: number): string {
     return length === 0
       ? 'the peer sent a frame of length 0'
       : `the peer announced a frame of ${length} bytes; at most ${this.#options.frameBytesMax} are allowed`;
@@ -155,30 +155,30 @@ class FrameCutter {
 }
 
 export class FrameReader {
-  readonly #cutter: FrameCutter;
+  readonly #parser: FrameParser;
   /** The chunk being read, and whether a delivered frame is a view into it. */
   #chunk: Uint8Array = noBytes;
-  #isKept = false;
+  #isChunkRetained = false;
 
   constructor({ frameBytesMax, onFrame }: FrameReaderOptions) {
     const options = {
       frameBytesMax,
       onFrame: (frame: Uint8Array) => {
-        if (frame.buffer === this.#chunk.buffer) this.#isKept = true;
+        if (frame.buffer === this.#chunk.buffer) this.#isChunkRetained = true;
         onFrame(frame);
       },
     };
-    this.#cutter = new FrameCutter(options, new FrameCutter(options));
+    this.#parser = new FrameParser(options, new FrameParser(options));
   }
 
   /** Bytes allocated to buffer incomplete frames. */
   get bufferBytes(): number {
-    return this.#cutter.bufferBytes;
+    return this.#parser.bufferBytes;
   }
 
   /** Stops the delivery of frames. */
   stop(): void {
-    this.#cutter.stop();
+    this.#parser.stop();
   }
 
   /**
@@ -187,11 +187,11 @@ export class FrameReader {
    */
   push(chunk: Uint8Array): string | undefined {
     this.#chunk = chunk;
-    this.#isKept = false;
-    const refusal = this.#cutter.take(chunk, 0, chunk.length);
+    this.#isChunkRetained = false;
+    const problem = this.#parser.parse(chunk, 0, chunk.length);
     this.#chunk = noBytes;
     // If no delivered frame is a view into the chunk, nothing refers to it any more and it can be freed.
-    if (!this.#isKept) freeBytes(chunk);
-    return refusal;
+    if (!this.#isChunkRetained) freeBytes(chunk);
+    return problem;
   }
 }

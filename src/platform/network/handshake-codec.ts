@@ -52,7 +52,7 @@ import { isPartitionerName, type PartitionerName } from '../../core/ring/partiti
 import { isGeneration, type IncarnationWithLog, type IncarnationId } from '../../core/ring/incarnation.ts';
 import type { ClusterOffer } from '../../ports/transport.ts';
 
-export interface SpokenVersions {
+export interface ProtocolRange {
   readonly oldest: number;
   readonly latest: number;
 }
@@ -64,17 +64,18 @@ export interface SpokenVersions {
 const versionOfFirstLevel = 8;
 
 /** The range of protocol versions that this release supports in a cluster at this compatibility level. */
-export function spokenAt(level: number): SpokenVersions {
-  const versionOf = (each: number): number => versionOfFirstLevel + each - firstLevel;
-  return { oldest: level === firstLevel ? 7 : versionOf(level), latest: versionOf(latestLevel) };
+export function protocolRangeAt(level: number): ProtocolRange {
+  const toVersion = (compatibilityLevel: number): number =>
+    versionOfFirstLevel + compatibilityLevel - firstLevel;
+  return { oldest: level === firstLevel ? 7 : toVersion(level), latest: toVersion(latestLevel) };
 }
 
 /** The highest compatibility level that this protocol version supports. */
-export function levelOf(version: number): number {
+export function levelForProtocol(version: number): number {
   return Math.max(firstLevel, firstLevel + version - versionOfFirstLevel);
 }
 
-export const spokenVersions = spokenAt(firstLevel);
+export const supportedProtocols = protocolRangeAt(firstLevel);
 /** The first byte of every connection between nodes. */
 export const prefaceFirstByte = 0x00;
 
@@ -82,19 +83,19 @@ const magic = 0x00_4d_44_4e;
 const prefaceBytes = 5;
 const messageHeaderBytes = 3;
 const helloFixedBytes = 26;
-const knownLifeBytes = 8;
+const knownIncarnationBytes = 8;
 const recordVersionBytes = 4;
 /** compat(protocol 7): protocol versions before this one reject a "record version" message as corrupt. */
 const recordVersionSince = 8;
 const clusterIdLength = 32;
 const bodyBytesMax = 600;
-const sentenceLengthMax = 500;
+const messageLengthMax = 500;
 const clusterNameBytesMax = 255;
 
 const kindHello = 1;
 const kindWelcome = 2;
 const kindRefusal = 3;
-const kindKnownLife = 4;
+const kindKnownIncarnation = 4;
 const kindRecordVersion = 5;
 const kindClusterOffer = 6;
 
@@ -151,7 +152,7 @@ export type HandshakeMessage =
   | { readonly kind: 'welcome' }
   | { readonly kind: 'refusal'; readonly refusal: HandshakeRefusal };
 
-export function encodePreface(version = spokenVersions.latest): Uint8Array {
+export function encodePreface(version = supportedProtocols.latest): Uint8Array {
   const bytes = new Uint8Array(prefaceBytes);
   writeUint32(bytes, 0, magic);
   bytes[4] = version;
@@ -187,26 +188,26 @@ export function encodeWelcome(): Uint8Array {
 }
 
 /** Encodes a refusal, preceded by any messages that carry its details. `version` is the negotiated protocol version. */
-export function encodeRefusal(refusal: HandshakeRefusal, version = spokenVersions.oldest): Uint8Array {
-  const sentence = new TextEncoder().encode(printable(refusal.message));
-  const body = new Uint8Array(1 + sentence.length);
+export function encodeRefusal(refusal: HandshakeRefusal, version = supportedProtocols.oldest): Uint8Array {
+  const text = new TextEncoder().encode(sanitize(refusal.message));
+  const body = new Uint8Array(1 + text.length);
   body[0] = refusalCodes.indexOf(refusal.code);
-  body.set(sentence, 1);
+  body.set(text, 1);
   const { known, recordVersion, offer } = refusal;
-  const isOffered = offer !== undefined && levelOf(version) >= levelFor.clusterIds;
-  const message = joinBytes(
+  const isOffered = offer !== undefined && levelForProtocol(version) >= levelFor.clusterIds;
+  const message = concatBytes(
     isOffered ? encodeOffer(offer) : new Uint8Array(0),
     encodeMessage(kindRefusal, body),
   );
   if (known !== undefined)
-    return joinBytes(encodeWords(kindKnownLife, [known.incarnation, known.life]), message);
+    return concatBytes(encodeWords(kindKnownIncarnation, [known.incarnation, known.life]), message);
   if (recordVersion === undefined || version < recordVersionSince) return message;
-  return joinBytes(encodeWords(kindRecordVersion, [recordVersion]), message);
+  return concatBytes(encodeWords(kindRecordVersion, [recordVersion]), message);
 }
 
 function encodeOffer({ knowsPeer, clusterId, disk }: ClusterOffer): Uint8Array {
   const text = new TextEncoder().encode(clusterId + disk);
-  return encodeMessage(kindClusterOffer, joinBytes(Uint8Array.of(Number(knowsPeer)), text));
+  return encodeMessage(kindClusterOffer, concatBytes(Uint8Array.of(Number(knowsPeer)), text));
 }
 
 function encodeWords(kind: number, words: readonly number[]): Uint8Array {
@@ -223,16 +224,16 @@ export class HandshakeReader {
   #pending: Uint8Array = new Uint8Array(0);
   #hasPreface = false;
   /** Details from the messages that precede a refusal. */
-  #reason: Pick<HandshakeRefusal, 'known' | 'recordVersion' | 'offer'> = {};
+  #refusalDetails: Pick<HandshakeRefusal, 'known' | 'recordVersion' | 'offer'> = {};
 
   /** Adds received bytes. Call `next` afterwards until it returns undefined. */
   push(chunk: Uint8Array): void {
-    this.#pending = joinBytes(this.#pending, chunk);
+    this.#pending = concatBytes(this.#pending, chunk);
   }
 
   /** The next complete message; undefined if more bytes are needed. Throws `FRAME_INVALID`. */
   next(): HandshakeMessage | undefined {
-    return this.#hasPreface ? this.#nextMessage() : this.#preface();
+    return this.#hasPreface ? this.#nextMessage() : this.#nextPreface();
   }
 
   /** The bytes received after the last handshake message. They belong to the first frames. */
@@ -240,11 +241,11 @@ export class HandshakeReader {
     return this.#pending;
   }
 
-  #preface(): HandshakeMessage | undefined {
+  #nextPreface(): HandshakeMessage | undefined {
     const bytes = this.#pending;
     for (let index = 0; index < Math.min(bytes.length, 4); index++) {
       if (bytes[index] !== ((magic >>> (24 - 8 * index)) & 0xff)) {
-        throw invalid(
+        throw invalidFrameError(
           'the other end does not speak the mini-dynamo peer protocol; check whether another program is using that address',
         );
       }
@@ -260,7 +261,7 @@ export class HandshakeReader {
     if (bytes.length < messageHeaderBytes) return undefined;
     const bodyLength = readUint16(bytes, 1);
     if (bodyLength > bodyBytesMax)
-      throw invalid(`handshake message too large: its header claims ${bodyLength} bytes`);
+      throw invalidFrameError(`handshake message too large: its header claims ${bodyLength} bytes`);
     const end = messageHeaderBytes + bodyLength;
     if (bytes.length < end) return undefined;
     const body = bytes.subarray(messageHeaderBytes, end);
@@ -271,29 +272,29 @@ export class HandshakeReader {
       case kindWelcome:
         return { kind: 'welcome' };
       case kindRefusal:
-        return { kind: 'refusal', refusal: { ...decodeRefusal(body), ...this.#reason } };
-      case kindKnownLife:
-        if (body.length !== knownLifeBytes)
-          throw invalid('invalid handshake: the known-incarnation message has the wrong length');
-        this.#reason = { known: { incarnation: readUint32(body, 0), life: readUint32(body, 4) } };
+        return { kind: 'refusal', refusal: { ...decodeRefusal(body), ...this.#refusalDetails } };
+      case kindKnownIncarnation:
+        if (body.length !== knownIncarnationBytes)
+          throw invalidFrameError('invalid handshake: the known-incarnation message has the wrong length');
+        this.#refusalDetails = { known: { incarnation: readUint32(body, 0), life: readUint32(body, 4) } };
         return this.#nextMessage();
       case kindRecordVersion:
         if (body.length !== recordVersionBytes)
-          throw invalid('invalid handshake: the record-version message has the wrong length');
-        this.#reason = { recordVersion: readUint32(body, 0) };
+          throw invalidFrameError('invalid handshake: the record-version message has the wrong length');
+        this.#refusalDetails = { recordVersion: readUint32(body, 0) };
         return this.#nextMessage();
       case kindClusterOffer:
-        this.#reason = { ...this.#reason, offer: decodeOffer(body) };
+        this.#refusalDetails = { ...this.#refusalDetails, offer: decodeOffer(body) };
         return this.#nextMessage();
       default:
-        throw invalid(`received a handshake message of unknown kind ${bytes[0]}`);
+        throw invalidFrameError(`received a handshake message of unknown kind ${bytes[0]}`);
     }
   }
 }
 
 function decodeHello(body: Uint8Array): Hello {
   const reader = new FieldReader(body, 0, () =>
-    invalid('invalid handshake: the field lengths in the hello message do not add up'),
+    invalidFrameError('invalid handshake: the field lengths in the hello message do not add up'),
   );
   const nextText = (): string => new TextDecoder().decode(reader.bytes(reader.uint8()));
   const [incarnation, life, epoch, fingerprint] = [
@@ -307,14 +308,14 @@ function decodeHello(body: Uint8Array): Hello {
   const siblings = reader.remainingBytes > 0 ? nextText() : '';
   const name = reader.remainingBytes > 0 ? nextText() : undefined;
   if (name !== undefined && !isPartitionerName(name))
-    throw invalid('the partitioner in the handshake is unknown');
+    throw invalidFrameError('the partitioner in the handshake is unknown');
   const partitioner = name === undefined ? {} : { partitioner: name };
-  if (!isNodeId(id)) throw invalid('the node id in the handshake is invalid');
-  if (!isGeneration(generation)) throw invalid('the disk generation in the handshake is invalid');
+  if (!isNodeId(id)) throw invalidFrameError('the node id in the handshake is invalid');
+  if (!isGeneration(generation)) throw invalidFrameError('the disk generation in the handshake is invalid');
   const log = { generation, since, entries };
   return {
     id,
-    ...decodeCluster(cluster),
+    ...parseClusterName(cluster),
     siblings,
     ...partitioner,
     incarnation,
@@ -325,7 +326,7 @@ function decodeHello(body: Uint8Array): Hello {
   };
 }
 
-function decodeCluster(text: string): Pick<Hello, 'clusterName' | 'clusterId'> {
+function parseClusterName(text: string): Pick<Hello, 'clusterName' | 'clusterId'> {
   const at = text.lastIndexOf('/');
   const clusterId = text.slice(at + 1);
   return at >= 0 && isClusterId(clusterId)
@@ -337,17 +338,17 @@ function decodeOffer(body: Uint8Array): ClusterOffer {
   const text = new TextDecoder().decode(body.subarray(1));
   const [clusterId, disk] = [text.slice(0, clusterIdLength), text.slice(clusterIdLength)];
   if (!isClusterId(clusterId) || !isGeneration(disk))
-    throw invalid('the cluster id or disk generation in a handshake refusal is invalid');
+    throw invalidFrameError('the cluster id or disk generation in a handshake refusal is invalid');
   return { clusterId, disk, knowsPeer: body[0] === 1 };
 }
 
 function decodeRefusal(body: Uint8Array): HandshakeRefusal {
   // A later version may send an unknown code, but its message can still be shown.
   const code = refusalCodes[body[0] ?? 0] ?? 'PROTOCOL_INVALID';
-  return { code, message: printable(new TextDecoder().decode(body.subarray(1))) };
+  return { code, message: sanitize(new TextDecoder().decode(body.subarray(1))) };
 }
 
-function joinBytes(first: Uint8Array, second: Uint8Array): Uint8Array {
+function concatBytes(first: Uint8Array, second: Uint8Array): Uint8Array {
   const joined = new Uint8Array(first.length + second.length);
   joined.set(first);
   joined.set(second, first.length);
@@ -355,10 +356,10 @@ function joinBytes(first: Uint8Array, second: Uint8Array): Uint8Array {
 }
 
 /** Sanitises text from a peer for logging. A line break would let the peer forge a log entry. */
-function printable(text: string): string {
-  return text.slice(0, sentenceLengthMax).replaceAll(/[^\x20-\x7e]/g, '?');
+function sanitize(text: string): string {
+  return text.slice(0, messageLengthMax).replaceAll(/[^\x20-\x7e]/g, '?');
 }
 
-function invalid(message: string): StoreError {
+function invalidFrameError(message: string): StoreError {
   return new StoreError('FRAME_INVALID', message);
 }

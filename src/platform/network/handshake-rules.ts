@@ -14,21 +14,21 @@ import { isExpectedCluster } from '../../core/ring/cluster-id.ts';
 import type { UnknownPeerInfo } from '../../core/ring/regions.ts';
 import { describeKnownIncarnation, describeIncarnation } from '../../core/ring/incarnation.ts';
 import type { ClusterAdmission, PeerInfo, IncarnationRefusal, PeerIdentity } from '../../ports/transport.ts';
-import { agreedSiblings } from './siblings-setting.ts';
-import type { Hello, HandshakeRefusal, RefusalCode, SpokenVersions } from './handshake-codec.ts';
+import { clusterWideSiblings } from './siblings-setting.ts';
+import type { Hello, HandshakeRefusal, RefusalCode, ProtocolRange } from './handshake-codec.ts';
 
 export interface HandshakeContext {
-  /** The protocol versions that this node currently supports; `spokenVersions` by default. */
-  readonly speaks?: () => SpokenVersions;
-  readonly own: Omit<Hello, 'clusterId'>;
+  /** The protocol versions that this node currently supports; `supportedProtocols` by default. */
+  readonly protocolRange?: () => ProtocolRange;
+  readonly self: Omit<Hello, 'clusterId'>;
   /** This node's cluster id. A node without one may adopt one during the handshake. */
   readonly cluster?: Pick<ClusterAdmission, 'id' | 'knowsPeer'> | undefined;
   /**
-   * Called before a hello is validated, provided that its sender has a cluster id, has the right cluster name, and passes `judgeChannel`.
+   * Called before a hello is validated, provided that its sender has a cluster id, has the right cluster name, and passes `checkChannel`.
    */
   readonly onClusterId?: (hello: Hello & { readonly clusterId: string }) => void;
-  /** Whether a peer that claims node id `id` and has no cluster id might belong to another cluster; see `AddressAnswers.doubts`. */
-  readonly doubts?: (id: NodeId) => boolean;
+  /** Whether a peer that claims node id `id` and has no cluster id might belong to another cluster; see `DialResults.isSuspect`. */
+  readonly isSuspect?: (id: NodeId) => boolean;
   /** If set, the dialler sends this refusal instead of its hello. */
   readonly refusal?: HandshakeRefusal;
   /** The node that this end dialled; undefined for an inbound connection. */
@@ -36,105 +36,109 @@ export interface HandshakeContext {
   /** Whether the cluster record lists node `id`, either as a member or as a node of another region. */
   readonly isMember: (id: NodeId) => boolean;
   /** The fingerprint of the cluster of node `id`, if that node is in another region; otherwise undefined. */
-  readonly otherCluster?: (id: NodeId) => number | undefined;
+  readonly remoteFingerprint?: (id: NodeId) => number | undefined;
   /** The version of the current cluster record. */
   readonly recordVersion: () => number;
-  /** How to treat a node that the cluster record does not list, given its cluster's fingerprint; see `strangerTerms`. */
-  readonly strangerTerms?: (founding: number) => UnknownPeerInfo;
+  /** How to treat a node that the cluster record does not list, given its cluster's fingerprint; see `classifyUnknownPeer`. */
+  readonly classifyUnknownPeer?: (founding: number) => UnknownPeerInfo;
   /**
    * Returns a refusal if the peer may not claim node id `id` on this connection, for example because of its TLS certificate; see
    * `PeerChannel`.
    */
-  readonly judgeChannel: (id: NodeId) => HandshakeRefusal | undefined;
+  readonly checkChannel: (id: NodeId) => HandshakeRefusal | undefined;
   /** Returns a refusal if this incarnation of the peer must not connect; see `Admission`. */
-  readonly judgeLife: (peer: PeerInfo) => IncarnationRefusal | undefined;
+  readonly checkIncarnation: (peer: PeerInfo) => IncarnationRefusal | undefined;
   /** Persists the peer's incarnation before the connection opens; see `Admission`. */
-  readonly remember: (peer: PeerInfo) => Promise<void> | undefined;
+  readonly persistIncarnation: (peer: PeerInfo) => Promise<void> | undefined;
 }
 
 /** Whether `self` dials `peer`. The node with the smaller id dials, so that each pair has one connection. */
-export function dials(self: NodeId, peer: NodeId): boolean {
+export function shouldDial(self: NodeId, peer: NodeId): boolean {
   return self < peer;
 }
 
 /** Validates a peer's hello. Returns the refusal to send, or undefined if the peer may connect. */
-export function judgeHello(hello: Hello, context: HandshakeContext): HandshakeRefusal | undefined {
-  const { own, cluster } = context;
+export function checkHello(hello: Hello, context: HandshakeContext): HandshakeRefusal | undefined {
+  const { self, cluster } = context;
   // Check the channel first, so that an unauthenticated node learns nothing else about this cluster.
-  const refusedChannel = context.judgeChannel(hello.id);
-  if (refusedChannel !== undefined) return refusedChannel;
-  if (hello.clusterName !== own.clusterName) {
+  const channelRefusal = context.checkChannel(hello.id);
+  if (channelRefusal !== undefined) return channelRefusal;
+  if (hello.clusterName !== self.clusterName) {
     return refusal(
       'WRONG_CLUSTER',
-      `${own.id} belongs to cluster ${JSON.stringify(own.clusterName)}, ${hello.id} to ` +
+      `${self.id} belongs to cluster ${JSON.stringify(self.clusterName)}, ${hello.id} to ` +
         `${JSON.stringify(hello.clusterName)}: check the addresses and both nodes' cluster names`,
     );
   }
   if (hello.clusterId !== undefined) context.onClusterId?.({ ...hello, clusterId: hello.clusterId });
-  const refused = judgeClusterId(hello, context) ?? judgeNode(hello, context);
-  if (refused === undefined || cluster?.id === undefined) return refused;
+  const rejection = checkClusterId(hello, context) ?? checkNode(hello, context);
+  if (rejection === undefined || cluster?.id === undefined) return rejection;
   // Attach this node's cluster id, because the peer acts only on refusals from its own cluster.
-  const knowsPeer = cluster.knowsPeer(introductionOf(hello));
-  return { ...refused, offer: { clusterId: cluster.id, disk: own.log.generation, knowsPeer } };
+  const knowsPeer = cluster.knowsPeer(toPeerInfo(hello));
+  return { ...rejection, offer: { clusterId: cluster.id, disk: self.log.generation, knowsPeer } };
 }
 
 /** Refuses a node that belongs to the wrong cluster but uses the node id of a known peer (a member, or a node of another region). */
-export function judgeClusterId(hello: Hello, context: HandshakeContext): HandshakeRefusal | undefined {
-  const { own } = context;
+export function checkClusterId(hello: Hello, context: HandshakeContext): HandshakeRefusal | undefined {
+  const { self } = context;
   const isMember = context.isMember(hello.id);
-  const founding = isMember ? context.otherCluster?.(hello.id) : hello.fingerprint;
-  const region = founding === undefined ? undefined : context.strangerTerms?.(founding).region;
+  const founding = isMember ? context.remoteFingerprint?.(hello.id) : hello.fingerprint;
+  const region = founding === undefined ? undefined : context.classifyUnknownPeer?.(founding).region;
   // A node of an unknown cluster is refused later with `UNKNOWN_NODE`. That refusal also reports whether the node's region was removed.
-  if (!isMember && region === undefined && hello.fingerprint !== own.fingerprint) return undefined;
-  const [claimed, ownId] = [hello.clusterId, context.cluster?.id];
-  if (isExpectedCluster(claimed, { ownId, region })) {
-    const isUnproven = isMember && founding === undefined && ownId === undefined;
-    if (!isUnproven || context.cluster?.knowsPeer(hello) !== false || context.doubts?.(hello.id) !== true)
+  if (!isMember && region === undefined && hello.fingerprint !== self.fingerprint) return undefined;
+  const [presentedId, ownId] = [hello.clusterId, context.cluster?.id];
+  if (isExpectedCluster(presentedId, { ownId, region })) {
+    const isUnverified = isMember && founding === undefined && ownId === undefined;
+    if (
+      !isUnverified ||
+      context.cluster?.knowsPeer(hello) !== false ||
+      context.isSuspect?.(hello.id) !== true
+    )
       return undefined;
     return refusal(
       'NO_CLUSTER_ID',
-      `neither ${own.id} nor ${hello.id} has a cluster id, and ${own.id} has not yet verified this peer by dialling the configured address of ` +
+      `neither ${self.id} nor ${hello.id} has a cluster id, and ${self.id} has not yet verified this peer by dialling the configured address of ` +
         `${hello.id}. If this persists, the nodes belong to different clusters: check the addresses`,
     );
   }
   if (region !== undefined) {
     return refusal(
       'WRONG_CLUSTER',
-      `${own.id} knows region ${region.name} as cluster ${region.id}, but ${hello.id} has ${claimed ?? 'no cluster id yet'}: ` +
+      `${self.id} knows region ${region.name} as cluster ${region.id}, but ${hello.id} has ${presentedId ?? 'no cluster id yet'}: ` +
         'if that region was re-created or restored, run "mini-dynamo regions add" again',
     );
   }
-  if (claimed !== undefined && ownId !== undefined) {
+  if (presentedId !== undefined && ownId !== undefined) {
     return refusal(
       'WRONG_CLUSTER',
-      `${own.id} belongs to cluster ${ownId}, ${hello.id} to cluster ${claimed}: check the addresses and data ` +
+      `${self.id} belongs to cluster ${ownId}, ${hello.id} to cluster ${presentedId}: check the addresses and data ` +
         'directories of both nodes',
     );
   }
-  const [having, lacking] = claimed === undefined ? [own.id, hello.id] : [hello.id, own.id];
+  const [withId, withoutId] = presentedId === undefined ? [self.id, hello.id] : [hello.id, self.id];
   return refusal(
     'NO_CLUSTER_ID',
-    `${having} belongs to cluster ${claimed ?? ownId}, and ${lacking} has no cluster id yet. A member normally adopts the id ` +
+    `${withId} belongs to cluster ${presentedId ?? ownId}, and ${withoutId} has no cluster id yet. A member normally adopts the id ` +
       'within seconds. If this persists, check that each node has the correct address for the other',
   );
 }
 
-function judgeNode(hello: Hello, context: HandshakeContext): HandshakeRefusal | undefined {
-  const { own, dialled } = context;
-  if (hello.id === own.id) {
+function checkNode(hello: Hello, context: HandshakeContext): HandshakeRefusal | undefined {
+  const { self, dialled } = context;
+  if (hello.id === self.id) {
     return refusal(
       'OWN_ID',
-      `both ends of the connection have node id ${own.id}: give each node its own id and address`,
+      `both ends of the connection have node id ${self.id}: give each node its own id and address`,
     );
   }
   const isMember = context.isMember(hello.id);
-  const terms = isMember ? undefined : context.strangerTerms?.(hello.fingerprint);
-  if (!isMember && terms?.region === undefined) {
-    const message = `${own.id} does not know node ${hello.id}: ${hello.id} is not in the node list, or has left the cluster`;
+  const unknownPeer = isMember ? undefined : context.classifyUnknownPeer?.(hello.fingerprint);
+  if (!isMember && unknownPeer?.region === undefined) {
+    const message = `${self.id} does not know node ${hello.id}: ${hello.id} is not in the node list, or has left the cluster`;
     // Send the version of the cluster record only to a node of this cluster or of a removed region. Any other node would wrongly conclude
     // that it has been removed from its own cluster.
-    const isOfCluster = hello.epoch === own.epoch && hello.fingerprint === own.fingerprint;
-    const recordVersion = isOfCluster ? context.recordVersion() : terms?.since;
+    const isSameCluster = hello.epoch === self.epoch && hello.fingerprint === self.fingerprint;
+    const recordVersion = isSameCluster ? context.recordVersion() : unknownPeer?.since;
     return { ...refusal('UNKNOWN_NODE', message), ...(recordVersion === undefined ? {} : { recordVersion }) };
   }
   if (dialled !== undefined && hello.id !== dialled) {
@@ -144,70 +148,77 @@ function judgeNode(hello: Hello, context: HandshakeContext): HandshakeRefusal | 
     );
   }
   // A node that the cluster record does not list is never dialled, so the rule that the smaller id dials does not apply to it.
-  if (dialled === undefined && isMember && dials(own.id, hello.id)) {
+  if (dialled === undefined && isMember && shouldDial(self.id, hello.id)) {
     return refusal(
       'WRONG_DIRECTION',
-      `${hello.id} must wait for ${own.id} to connect: the node with the smaller id opens the connection`,
+      `${hello.id} must wait for ${self.id} to connect: the node with the smaller id opens the connection`,
     );
   }
-  if (hello.partitioner !== own.partitioner) {
+  if (hello.partitioner !== self.partitioner) {
     return refusal(
       'PLACEMENT_MISMATCH',
-      `${own.id} has the partitioner ${own.partitioner ?? 'murmur3'}, but ${hello.id} has ${hello.partitioner ?? 'murmur3'}: ` +
+      `${self.id} has the partitioner ${self.partitioner ?? 'murmur3'}, but ${hello.id} has ${hello.partitioner ?? 'murmur3'}: ` +
         '"partitioner" must be the same in the nodes file of each node',
     );
   }
-  const otherCluster = terms?.region?.founding ?? context.otherCluster?.(hello.id);
-  if (otherCluster !== undefined) {
-    if (hello.fingerprint !== otherCluster) {
+  const remoteFingerprint = unknownPeer?.region?.founding ?? context.remoteFingerprint?.(hello.id);
+  if (remoteFingerprint !== undefined) {
+    if (hello.fingerprint !== remoteFingerprint) {
       const message =
-        `${hello.id}'s cluster is not the one that ${own.id} has recorded for ${hello.id}'s region. If that region's cluster was re-created, remove the ` +
+        `${hello.id}'s cluster is not the one that ${self.id} has recorded for ${hello.id}'s region. If that region's cluster was re-created, remove the ` +
         'region and add it again';
       return refusal('WRONG_CLUSTER', message);
     }
-  } else if (hello.epoch !== own.epoch || hello.fingerprint !== own.fingerprint) {
+  } else if (hello.epoch !== self.epoch || hello.fingerprint !== self.fingerprint) {
     return refusal(
       'PLACEMENT_MISMATCH',
-      `ring mismatch: ${own.id} has epoch ${own.epoch} (fingerprint ${hex(own.fingerprint)}), ${hello.id} has epoch ${hello.epoch} ` +
+      `ring mismatch: ${self.id} has epoch ${self.epoch} (fingerprint ${hex(self.fingerprint)}), ${hello.id} has epoch ${hello.epoch} ` +
         `(fingerprint ${hex(hello.fingerprint)}). The node list, weights, zones, vnodes and n must be the same on all nodes`,
     );
   }
   // A mismatch is allowed if either end takes its siblings setting from the cluster record. The outdated end will then learn the setting
   // from the other.
-  const isAgreed = hello.siblings === agreedSiblings || own.siblings === agreedSiblings;
-  if (hello.siblings !== own.siblings && !isAgreed) {
+  const isClusterWide = hello.siblings === clusterWideSiblings || self.siblings === clusterWideSiblings;
+  if (hello.siblings !== self.siblings && !isClusterWide) {
     return refusal(
       'SETTINGS_DIFFER',
-      `${own.id} keeps siblings for ${siblingKeysText(own)}, but ${hello.id} for ${siblingKeysText(hello)}. Set the same "siblings" in ` +
+      `${self.id} keeps siblings for ${describeSiblingKeys(self)}, but ${hello.id} for ${describeSiblingKeys(hello)}. Set the same "siblings" in ` +
         'the nodes file of each node, or cluster-wide with "mini-dynamo settings"',
     );
   }
-  const refusedLife = context.judgeLife(introductionOf(hello));
-  return refusedLife === undefined ? undefined : lifeRefusal(own.id, hello, refusedLife);
+  const incarnationRefusal = context.checkIncarnation(toPeerInfo(hello));
+  return incarnationRefusal === undefined ? undefined : refuseIncarnation(self.id, hello, incarnationRefusal);
 }
 
 /** Extracts from a hello the peer identity that the transport reports to its handler. */
-export function identityOf({ id, incarnation, life }: Hello): PeerIdentity {
+export function toPeerIdentity({ id, incarnation, life }: Hello): PeerIdentity {
   return { id, incarnation, life };
 }
 
-/** Like `introductionOf`, but adds the fingerprint of the peer's cluster if the cluster record does not list the peer. */
-export function introductionTo({ isMember }: Pick<HandshakeContext, 'isMember'>, hello: Hello): PeerInfo {
-  const introduction = introductionOf(hello);
-  return isMember(hello.id) ? introduction : { ...introduction, founding: hello.fingerprint };
+/** Like `toPeerInfo`, but adds the fingerprint of the peer's cluster if the cluster record does not list the peer. */
+export function toPeerInfoWithCluster(
+  { isMember }: Pick<HandshakeContext, 'isMember'>,
+  hello: Hello,
+): PeerInfo {
+  const peerInfo = toPeerInfo(hello);
+  return isMember(hello.id) ? peerInfo : { ...peerInfo, founding: hello.fingerprint };
 }
 
 /** Extracts the fields of a hello that determine whether this incarnation may connect. */
-export function introductionOf({ id, incarnation, life, log }: Hello): PeerInfo {
+export function toPeerInfo({ id, incarnation, life, log }: Hello): PeerInfo {
   return { id, incarnation, life, log };
 }
 
-function lifeRefusal(own: NodeId, hello: Hello, { code, known }: IncarnationRefusal): HandshakeRefusal {
-  const lives = `${hello.id} presents ${describeIncarnation(hello)}, but ${own} has seen ${describeKnownIncarnation(known, hello)}`;
+function refuseIncarnation(
+  selfId: NodeId,
+  hello: Hello,
+  { code, known }: IncarnationRefusal,
+): HandshakeRefusal {
+  const summary = `${hello.id} presents ${describeIncarnation(hello)}, but ${selfId} has seen ${describeKnownIncarnation(known, hello)}`;
   const message =
     code === 'ROLLED_BACK'
-      ? `${lives}: the data directory of ${hello.id} was lost or rolled back to an older copy`
-      : `${lives}, which is connected now: two processes are running as ${hello.id}, possibly on copies of the same ` +
+      ? `${summary}: the data directory of ${hello.id} was lost or rolled back to an older copy`
+      : `${summary}, which is connected now: two processes are running as ${hello.id}, possibly on copies of the same ` +
         'data directory. Stop one of them permanently';
   return { code, message, known };
 }
@@ -216,7 +227,7 @@ function refusal(code: RefusalCode, message: string): HandshakeRefusal {
   return { code, message };
 }
 
-function siblingKeysText({ siblings }: Hello): string {
+function describeSiblingKeys({ siblings }: Hello): string {
   return siblings === '' ? 'no keys' : `keys under ${siblings}`;
 }
 

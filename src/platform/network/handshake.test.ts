@@ -5,20 +5,20 @@ import type { NodeId } from '../../core/config.ts';
 import { levelFor } from '../../core/ring/cluster-level.ts';
 import type { UnknownPeerInfo } from '../../core/ring/regions.ts';
 import type { SiblingPrefix } from '../../core/siblings/sibling-keys.ts';
-import { Handshake, type HandshakeOutcome, type Remembering } from './handshake.ts';
+import { Handshake, type HandshakeOutcome, type PersistPause } from './handshake.ts';
 import {
   encodeHello,
   encodePreface,
   encodeRefusal,
   encodeWelcome,
   HandshakeReader,
-  spokenAt,
-  spokenVersions,
+  protocolRangeAt,
+  supportedProtocols,
   type Hello,
-  type SpokenVersions,
+  type ProtocolRange,
 } from './handshake-codec.ts';
 import type { HandshakeContext } from './handshake-rules.ts';
-import { agreedSiblings, describeSiblings } from './siblings-setting.ts';
+import { clusterWideSiblings, describeSiblings } from './siblings-setting.ts';
 
 const n1 = 'n1' as NodeId;
 const n2 = 'n2' as NodeId;
@@ -32,15 +32,15 @@ function hello(id: NodeId, changes: Partial<Hello> = {}): Hello {
   return { id, clusterName: 'test', ...life, epoch: 1, fingerprint: 0xabcdef01, siblings: '', ...changes };
 }
 
-function context(own: Hello, changes: Partial<HandshakeContext> = {}): HandshakeContext {
+function context(self: Hello, changes: Partial<HandshakeContext> = {}): HandshakeContext {
   return {
-    own,
-    dialled: own.id === n1 ? n2 : undefined,
+    self,
+    dialled: self.id === n1 ? n2 : undefined,
     isMember: (id) => id === n1 || id === n2,
     recordVersion: () => 7,
-    judgeChannel: () => undefined,
-    judgeLife: () => undefined,
-    remember: () => undefined,
+    checkChannel: () => undefined,
+    checkIncarnation: () => undefined,
+    persistIncarnation: () => undefined,
     ...changes,
   };
 }
@@ -50,7 +50,7 @@ class End {
   readonly handshake: Handshake;
   readonly sent: number[] = [];
   outcome: HandshakeOutcome | undefined;
-  remembering: Remembering | undefined;
+  remembering: PersistPause | undefined;
 
   constructor(ownContext: HandshakeContext) {
     this.handshake = new Handshake(ownContext, (bytes) => void this.sent.push(...bytes));
@@ -65,11 +65,11 @@ class End {
   remembered(): void {
     assert.ok(this.remembering !== undefined, 'it remembers nothing');
     this.remembering = undefined;
-    this.#proceed(this.handshake.remembered());
+    this.#proceed(this.handshake.resume());
   }
 
   #proceed(result: ReturnType<Handshake['push']>): void {
-    if (result?.kind === 'remembering') this.remembering = result;
+    if (result?.kind === 'persisting') this.remembering = result;
     else this.outcome = result;
   }
 }
@@ -155,12 +155,16 @@ describe('two nodes of the same cluster', () => {
 
   test("each end stores the other's incarnation before the connection opens", () => {
     const kept: string[] = [];
-    const remember = (peer: { readonly id: NodeId; readonly incarnation: number; readonly life: number }) => {
+    const persistIncarnation = (peer: {
+      readonly id: NodeId;
+      readonly incarnation: number;
+      readonly life: number;
+    }) => {
       kept.push(`${peer.id} ${peer.incarnation} ${peer.life}`);
       return Promise.resolve();
     };
-    const dialler = new End(context(hello(n1), { remember }));
-    const acceptor = new End(context(hello(n2), { remember }));
+    const dialler = new End(context(hello(n1), { persistIncarnation }));
+    const acceptor = new End(context(hello(n2), { persistIncarnation }));
     acceptor.receive(dialler.sent.splice(0));
     assert.deepEqual(kept, ['n1 5 50']);
     assert.deepEqual(acceptor.sent, [], 'the dialler is not told anything before');
@@ -178,8 +182,8 @@ describe('two nodes of the same cluster', () => {
     let newest = 5;
     const acceptor = new End(
       context(hello(n2), {
-        remember: () => Promise.resolve(),
-        judgeLife: (peer) =>
+        persistIncarnation: () => Promise.resolve(),
+        checkIncarnation: (peer) =>
           peer.incarnation < newest
             ? { code: 'ROLLED_BACK', known: { incarnation: newest, life: 1 } }
             : undefined,
@@ -259,7 +263,10 @@ describe('a node that does not belong here is refused, and both ends report why'
       context(hello(n2, keeping(profile, cart))),
     );
     assert.equal(dialler.outcome?.kind, 'open', 'the order is of no importance');
-    const [late] = talk(context(hello(n1, keeping(cart))), context(hello(n2, { siblings: agreedSiblings })));
+    const [late] = talk(
+      context(hello(n1, keeping(cart))),
+      context(hello(n2, { siblings: clusterWideSiblings })),
+    );
     assert.equal(
       late.outcome?.kind,
       'open',
@@ -293,7 +300,7 @@ describe('a node that does not belong here is refused, and both ends report why'
   test('an outdated incarnation, at either end, which is told the incarnation that its peer knows', () => {
     for (const code of ['ROLLED_BACK', 'ID_IN_USE'] as const) {
       const known = { incarnation: 6, life: 0xfedcba98 };
-      const knowing = { judgeLife: () => ({ code, known }) };
+      const knowing = { checkIncarnation: () => ({ code, known }) };
       const lives = /presents incarnation 5 \(id 00000032\), but n. has seen incarnation 6 \(id fedcba98\)/;
       const byAcceptor = talk(context(hello(n1)), context(hello(n2), knowing));
       assertRefused(byAcceptor, 'acceptor', code, lives);
@@ -307,27 +314,27 @@ describe('a node that does not belong here is refused, and both ends report why'
   });
 
   test('a non-member of the same cluster learns the version of the cluster record, if its protocol version supports it', () => {
-    const toldTo = (stranger: Hello, speaks: SpokenVersions): unknown => {
+    const toldTo = (stranger: Hello, speaks: ProtocolRange): unknown => {
       const [{ outcome }] = talk(
-        context(stranger, { speaks: () => speaks }),
+        context(stranger, { protocolRange: () => speaks }),
         context(hello(n2), { isMember: () => false }),
       );
       assert.ok(outcome?.kind === 'refused-by-peer' && outcome.refusal.code === 'UNKNOWN_NODE');
       return outcome.refusal.recordVersion;
     };
-    assert.equal(toldTo(hello(n1), spokenVersions), 7);
+    assert.equal(toldTo(hello(n1), supportedProtocols), 7);
     assert.equal(toldTo(hello(n1), { oldest: 7, latest: 7 }), undefined);
-    assert.equal(toldTo(hello(n1, { fingerprint: 1 }), spokenVersions), undefined, 'of another cluster');
+    assert.equal(toldTo(hello(n1, { fingerprint: 1 }), supportedProtocols), undefined, 'of another cluster');
   });
 
   test('a removed region learns when it was removed, and new nodes of other regions are admitted', () => {
     const far = hello('n3' as NodeId, { fingerprint: 9 });
-    const knowing = { isMember: () => true, dialled: n1, otherCluster: () => hello(n1).fingerprint };
+    const knowing = { isMember: () => true, dialled: n1, remoteFingerprint: () => hello(n1).fingerprint };
     const region = { name: 'us', founding: 9, nodes: [] };
     const ends = (terms: UnknownPeerInfo): readonly [End, End] =>
       talk(
         context(far, knowing),
-        context(hello(n1), { dialled: undefined, isMember: () => false, strangerTerms: () => terms }),
+        context(hello(n1), { dialled: undefined, isMember: () => false, classifyUnknownPeer: () => terms }),
       );
     const [{ outcome: refused }] = ends({ since: 12 });
     assert.equal(refused?.kind === 'refused-by-peer' && refused.refusal.recordVersion, 12);
@@ -339,7 +346,7 @@ describe('a node that does not belong here is refused, and both ends report why'
 
   test('a peer that refuses after the hello is named in the outcome', () => {
     const knowing = {
-      judgeLife: () => ({ code: 'ROLLED_BACK', known: { incarnation: 6, life: 1 } }) as const,
+      checkIncarnation: () => ({ code: 'ROLLED_BACK', known: { incarnation: 6, life: 1 } }) as const,
     };
     const [, acceptor] = talk(context(hello(n1), knowing), context(hello(n2)));
     assert.ok(acceptor.outcome?.kind === 'refused-by-peer');
@@ -351,7 +358,7 @@ describe('a node that does not belong here is refused, and both ends report why'
     acceptor.receive([...encodePreface(6), 1, 2, 3]);
     assert.ok(acceptor.outcome?.kind === 'refused');
     assert.equal(acceptor.outcome.refusal.code, 'VERSION_UNSUPPORTED');
-    const versions = `needs protocol version ${spokenVersions.oldest} or later, but the other end supports only up to 6`;
+    const versions = `needs protocol version ${supportedProtocols.oldest} or later, but the other end supports only up to 6`;
     assert.ok(acceptor.outcome.refusal.message.includes(versions), acceptor.outcome.refusal.message);
     const dialler = new End(context(hello(n1)));
     dialler.receive(acceptor.sent);
@@ -364,10 +371,11 @@ describe('a node that does not belong here is refused, and both ends report why'
 });
 
 test('two releases speak the latest version that both know', () => {
-  const versionsOf = (one: SpokenVersions, other: SpokenVersions): unknown[] =>
-    talk(context(hello(n1), { speaks: () => one }), context(hello(n2), { speaks: () => other })).map(
-      ({ outcome }) => (outcome?.kind === 'open' ? outcome.version : outcome?.kind),
-    );
+  const versionsOf = (one: ProtocolRange, other: ProtocolRange): unknown[] =>
+    talk(
+      context(hello(n1), { protocolRange: () => one }),
+      context(hello(n2), { protocolRange: () => other }),
+    ).map(({ outcome }) => (outcome?.kind === 'open' ? outcome.version : outcome?.kind));
   const [early, late, later] = [
     { oldest: 7, latest: 7 },
     { oldest: 7, latest: 9 },
@@ -379,11 +387,11 @@ test('two releases speak the latest version that both know', () => {
   assert.deepEqual(versionsOf(later, early), ['refused', 'refused-by-peer']);
   // The versions of release 0.1.0.
   const released = { oldest: 7, latest: 8 };
-  assert.deepEqual(versionsOf(released, spokenAt(1)), [8, 8]);
-  assert.deepEqual(versionsOf(released, spokenAt(2)), ['refused-by-peer', 'refused']);
-  const { latest } = spokenAt(2);
+  assert.deepEqual(versionsOf(released, protocolRangeAt(1)), [8, 8]);
+  assert.deepEqual(versionsOf(released, protocolRangeAt(2)), ['refused-by-peer', 'refused']);
+  const { latest } = protocolRangeAt(2);
   assert.deepEqual(
-    versionsOf(spokenAt(1), spokenAt(2)),
+    versionsOf(protocolRangeAt(1), protocolRangeAt(2)),
     [latest, latest],
     'a node that missed the rise of the compatibility level learns of it',
   );
@@ -493,7 +501,7 @@ test('cluster ids in hellos and refusals are read as they were written', () => {
       assert.deepEqual(read(encodeHello(sent)), { kind: 'hello', hello: sent });
       const earlier = { code: 'UNKNOWN_NODE', message: 'no', recordVersion } as const;
       const refusal = { ...earlier, offer };
-      const { oldest } = spokenAt(levelFor.clusterIds);
+      const { oldest } = protocolRangeAt(levelFor.clusterIds);
       assert.deepEqual(read(encodeRefusal(refusal, oldest)), { kind: 'refusal', refusal });
       assert.deepEqual(read(encodeRefusal(refusal, oldest - 1)), { kind: 'refusal', refusal: earlier });
     }),

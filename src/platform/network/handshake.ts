@@ -24,16 +24,16 @@ import {
   HandshakeReader,
   type HandshakeMessage,
   type Hello,
-  spokenVersions,
+  supportedProtocols,
   type HandshakeRefusal,
-  type SpokenVersions,
+  type ProtocolRange,
 } from './handshake-codec.ts';
 import {
-  identityOf,
-  introductionOf,
-  introductionTo,
-  judgeClusterId,
-  judgeHello,
+  toPeerIdentity,
+  toPeerInfo,
+  toPeerInfoWithCluster,
+  checkClusterId,
+  checkHello,
   type HandshakeContext,
 } from './handshake-rules.ts';
 
@@ -54,9 +54,9 @@ export type HandshakeOutcome =
       readonly peer: PeerIdentity | undefined;
     };
 
-/** The handshake is paused while the peer's incarnation is persisted. The caller must wait for `done`, and then call `remembered`. */
-export interface Remembering {
-  readonly kind: 'remembering';
+/** The handshake is paused while the peer's incarnation is persisted. The caller must wait for `done`, and then call `resume`. */
+export interface PersistPause {
+  readonly kind: 'persisting';
   readonly done: Promise<void>;
 }
 
@@ -64,44 +64,44 @@ export class Handshake {
   readonly #context: HandshakeContext;
   readonly #send: (bytes: Uint8Array) => void;
   readonly #reader = new HandshakeReader();
-  readonly #speaks: SpokenVersions;
+  readonly #protocolRange: ProtocolRange;
   /** The negotiated protocol version: the highest that both ends support. */
   #version = 0;
   #peer: Hello | undefined;
   #hasSentPreface = false;
-  #isRemembering = false;
+  #isPersisting = false;
 
   constructor(context: HandshakeContext, send: (bytes: Uint8Array) => void) {
     this.#context = context;
-    this.#speaks = context.speaks?.() ?? spokenVersions;
+    this.#protocolRange = context.protocolRange?.() ?? supportedProtocols;
     this.#send = send;
   }
 
   /** Starts the handshake. The dialler sends its hello; the acceptor only waits. */
   start(): void {
     const { refusal } = this.#context;
-    if (refusal !== undefined) this.#say(encodeRefusal(refusal));
-    else if (this.#isDialler) this.#introduce();
+    if (refusal !== undefined) this.#sendMessage(encodeRefusal(refusal));
+    else if (this.#isDialler) this.#sendHello();
   }
 
   /** Processes received bytes. Returns undefined until the handshake pauses or its outcome is known. */
-  push(chunk: Uint8Array): HandshakeOutcome | Remembering | undefined {
+  push(chunk: Uint8Array): HandshakeOutcome | PersistPause | undefined {
     this.#reader.push(chunk);
-    return this.#isRemembering ? undefined : this.#readOn();
+    return this.#isPersisting ? undefined : this.#processMessages();
   }
 
   /** Resumes the handshake after the peer's incarnation has been persisted. */
-  remembered(): HandshakeOutcome | Remembering | undefined {
-    this.#isRemembering = false;
+  resume(): HandshakeOutcome | PersistPause | undefined {
+    this.#isPersisting = false;
     const hello = this.#peer;
     if (hello === undefined) return undefined;
     // Validate the hello again, because a later incarnation of the same node may have connected in the meantime.
-    const refusal = judgeHello(hello, this.#context);
+    const refusal = checkHello(hello, this.#context);
     if (refusal !== undefined) return this.#refuse(refusal);
-    return this.#letIn(hello) ?? this.#readOn();
+    return this.#admit(hello) ?? this.#processMessages();
   }
 
-  #readOn(): HandshakeOutcome | Remembering | undefined {
+  #processMessages(): HandshakeOutcome | PersistPause | undefined {
     try {
       for (let message = this.#reader.next(); message !== undefined; message = this.#reader.next()) {
         const outcome = this.#onMessage(message);
@@ -115,90 +115,92 @@ export class Handshake {
   }
 
   get #peerIdentity(): PeerIdentity | undefined {
-    return this.#peer === undefined ? undefined : identityOf(this.#peer);
+    return this.#peer === undefined ? undefined : toPeerIdentity(this.#peer);
   }
 
   get #isDialler(): boolean {
     return this.#context.dialled !== undefined;
   }
 
-  #onMessage(message: HandshakeMessage): HandshakeOutcome | Remembering | undefined {
+  #onMessage(message: HandshakeMessage): HandshakeOutcome | PersistPause | undefined {
     switch (message.kind) {
       case 'preface':
-        this.#version = Math.min(message.version, this.#speaks.latest);
-        return this.#version < this.#speaks.oldest ? this.#refuseVersion(message.version) : undefined;
+        this.#version = Math.min(message.version, this.#protocolRange.latest);
+        return this.#version < this.#protocolRange.oldest ? this.#refuseVersion(message.version) : undefined;
       case 'refusal':
         return { kind: 'refused-by-peer', refusal: message.refusal, peer: this.#peerIdentity };
       case 'hello':
         return this.#peer === undefined
           ? this.#onHello(message.hello)
-          : this.#refuseOrder('a second hello message');
+          : this.#refuseUnexpected('a second hello message');
       case 'welcome':
         // Only the dialler sends a welcome, after the acceptor's hello.
         return this.#peer === undefined || this.#isDialler
-          ? this.#refuseOrder('an unexpected welcome message')
-          : this.#opened(this.#peer);
+          ? this.#refuseUnexpected('an unexpected welcome message')
+          : this.#open(this.#peer);
     }
   }
 
-  #onHello(hello: Hello): HandshakeOutcome | Remembering | undefined {
+  #onHello(hello: Hello): HandshakeOutcome | PersistPause | undefined {
     this.#peer = hello;
-    const refusal = judgeHello(hello, this.#context);
+    const refusal = checkHello(hello, this.#context);
     if (refusal !== undefined) return this.#refuse(refusal);
     // Do not persist the incarnation of a node that is missing from the cluster record (the cluster's configuration). Such a connection is
     // used only to fetch the cluster record of the node's region, and the node reconnects afterwards.
-    const done = this.#context.isMember(hello.id) ? this.#context.remember(introductionOf(hello)) : undefined;
-    if (done === undefined) return this.#letIn(hello);
-    this.#isRemembering = true;
-    return { kind: 'remembering', done };
+    const done = this.#context.isMember(hello.id)
+      ? this.#context.persistIncarnation(toPeerInfo(hello))
+      : undefined;
+    if (done === undefined) return this.#admit(hello);
+    this.#isPersisting = true;
+    return { kind: 'persisting', done };
   }
 
-  #letIn(hello: Hello): HandshakeOutcome | undefined {
+  #admit(hello: Hello): HandshakeOutcome | undefined {
     if (!this.#isDialler) {
-      this.#introduce();
+      this.#sendHello();
       return undefined;
     }
-    this.#say(encodeWelcome());
-    return this.#opened(hello);
+    this.#sendMessage(encodeWelcome());
+    return this.#open(hello);
   }
 
-  #opened(hello: Hello): HandshakeOutcome {
+  #open(hello: Hello): HandshakeOutcome {
     // Check again, because this node may have adopted a cluster id while waiting for the welcome.
-    const refusal = judgeClusterId(hello, this.#context);
+    const refusal = checkClusterId(hello, this.#context);
     if (refusal !== undefined) return this.#refuse(refusal);
-    const peer = introductionTo(this.#context, hello);
+    const peer = toPeerInfoWithCluster(this.#context, hello);
     return { kind: 'open', peer, version: this.#version, rest: this.#reader.rest() };
   }
 
-  #introduce(): void {
-    const { own, cluster } = this.#context;
-    this.#say(encodeHello(cluster?.id === undefined ? own : { ...own, clusterId: cluster.id }));
+  #sendHello(): void {
+    const { self, cluster } = this.#context;
+    this.#sendMessage(encodeHello(cluster?.id === undefined ? self : { ...self, clusterId: cluster.id }));
   }
 
   #refuseVersion(version: number): HandshakeOutcome {
-    const { id } = this.#context.own;
+    const { id } = this.#context.self;
     return this.#refuse({
       code: 'VERSION_UNSUPPORTED',
       message:
-        `${id} needs protocol version ${this.#speaks.oldest} or later, but the other end supports only up to ` +
+        `${id} needs protocol version ${this.#protocolRange.oldest} or later, but the other end supports only up to ` +
         `${version}: upgrade that node`,
     });
   }
 
-  #refuseOrder(what: string): HandshakeOutcome {
+  #refuseUnexpected(description: string): HandshakeOutcome {
     return this.#refuse({
       code: 'PROTOCOL_INVALID',
-      message: `invalid handshake: the other end sent ${what}`,
+      message: `invalid handshake: the other end sent ${description}`,
     });
   }
 
   #refuse(refusal: HandshakeRefusal): HandshakeOutcome {
-    this.#say(encodeRefusal(refusal, this.#version));
+    this.#sendMessage(encodeRefusal(refusal, this.#version));
     return { kind: 'refused', refusal, peer: this.#peerIdentity };
   }
 
-  #say(message: Uint8Array): void {
-    if (!this.#hasSentPreface) this.#send(encodePreface(this.#speaks.latest));
+  #sendMessage(message: Uint8Array): void {
+    if (!this.#hasSentPreface) this.#send(encodePreface(this.#protocolRange.latest));
     this.#hasSentPreface = true;
     this.#send(message);
   }

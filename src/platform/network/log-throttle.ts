@@ -17,7 +17,7 @@ export class LogThrottle {
   readonly #lastLogged = new Map<string, LoggedMessage>();
 
   /** Whether `message` should be logged for `source`. If so, records it as logged. */
-  isNews(source: string, message: string, nowMs: number): boolean {
+  shouldLog(source: string, message: string, nowMs: number): boolean {
     const last = this.#lastLogged.get(source);
     if (last !== undefined) {
       if (last.message === message || nowMs - last.atMs < networkLimits.connectionLogIntervalMs) return false;
@@ -34,7 +34,7 @@ export class LogThrottle {
   }
 
   /** Clears the state of a source that has recovered, so that its next failure is logged. */
-  forget(source: string): void {
+  reset(source: string): void {
     this.#lastLogged.delete(source);
   }
 }

@@ -167,7 +167,7 @@ test('while the socket is congested, the frames of many ticks are collected in f
   assert.ok(wire.writableLength < 25_000, 'they are not with the socket');
   wire.isBusy = false;
   wire.takeWaiting();
-  queue.flushAnyway();
+  queue.forceFlush();
   assert.ok(wire.taken.length < 12, `${wire.taken.length} pieces`);
   assert.equal(Buffer.compare(Buffer.concat(wire.taken), framed([new Uint8Array(20_000), ...frames])), 0);
 });
@@ -203,7 +203,7 @@ test('queued large frames count toward the queue limit', () => {
   queue.flush();
   assert.equal(queue.push(long), true, 'a piece has left');
   assert.equal(queue.push(new Uint8Array(limits.peerFragmentBytes)), false);
-  queue.flushAnyway();
+  queue.forceFlush();
   assert.equal(queue.push(long), true);
 });
 
@@ -246,7 +246,7 @@ test('every byte leaves unchanged and in order, however late the kernel takes it
           wire.takeWaiting();
         }
       }
-      queue.flushAnyway();
+      queue.forceFlush();
       wire.isBusy = false;
       while (wire.writableLength > 0) wire.takeWaiting();
       const arrived = framesOn(wire);

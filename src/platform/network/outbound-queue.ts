@@ -14,7 +14,7 @@ import type { Writable } from 'node:stream';
 import { writeUint32 } from '../../core/bytes/bytes.ts';
 import { networkLimits } from '../network-limits.ts';
 import { limits } from '../../core/limits.ts';
-import { lengthBytes, pieceFlag } from './frame-format.ts';
+import { lengthBytes, fragmentFlag } from './frame-format.ts';
 
 const noBytes: Uint8Array = new Uint8Array(0);
 
@@ -35,12 +35,12 @@ export class OutboundQueue {
   #end = 0;
   #queuedBytes = 0;
   /**
-   * Very large frames, which are sent in pieces. `#longSent` is how many bytes of the first frame have been sent. `#longBytes` is the total
+   * Very large frames, which are sent in pieces. `#largeSentBytes` is how many bytes of the first frame have been sent. `#largeUnsentBytes` is the total
    * of unsent bytes.
    */
-  readonly #long: { readonly head: Uint8Array; readonly tail: Uint8Array }[] = [];
-  #longSent = 0;
-  #longBytes = 0;
+  readonly #largeFrames: { readonly head: Uint8Array; readonly tail: Uint8Array }[] = [];
+  #largeSentBytes = 0;
+  #largeUnsentBytes = 0;
 
   constructor(options: OutboundQueueOptions) {
     this.#socket = options.socket;
@@ -54,26 +54,26 @@ export class OutboundQueue {
   push(frame: Uint8Array, tail = noBytes): boolean {
     const length = frame.length + tail.length;
     const bytes = lengthBytes + length;
-    const waitingBytes = this.#queuedBytes + this.#longBytes + this.#socket.writableLength;
+    const waitingBytes = this.#queuedBytes + this.#largeUnsentBytes + this.#socket.writableLength;
     if (waitingBytes + bytes > this.#queueBytesMax) return false;
     if (length > limits.peerFragmentBytes) {
-      this.#long.push({ head: frame, tail });
-      this.#longBytes += bytes;
+      this.#largeFrames.push({ head: frame, tail });
+      this.#largeUnsentBytes += bytes;
       return true;
     }
     if (this.#queuedBytes === 0) this.#reuseSlab();
     this.#queuedBytes += bytes;
-    const isShort = length <= networkLimits.peerCopiedFrameBytesMax;
-    if (this.#end + (isShort ? bytes : lengthBytes) > this.#slab.length) this.#nextSlab();
+    const isSmall = length <= networkLimits.peerCopiedFrameBytesMax;
+    if (this.#end + (isSmall ? bytes : lengthBytes) > this.#slab.length) this.#nextSlab();
     writeUint32(this.#slab, this.#end, length);
     const end = this.#end + lengthBytes;
-    if (isShort) {
+    if (isSmall) {
       this.#slab.set(frame, end);
       if (tail.length > 0) this.#slab.set(tail, end + frame.length);
       this.#end = end + length;
     } else {
       this.#end = end;
-      this.#closePart();
+      this.#sealSlabRange();
       this.#chunks.push(frame);
       if (tail.length > 0) this.#chunks.push(tail);
     }
@@ -82,7 +82,7 @@ export class OutboundQueue {
 
   /** Whether pieces of very large frames remain, so that another `flush` is needed. */
   get hasMore(): boolean {
-    return this.#long.length > 0;
+    return this.#largeFrames.length > 0;
   }
 
   /**
@@ -91,13 +91,13 @@ export class OutboundQueue {
    */
   flush(): void {
     if (this.#socket.writableNeedDrain) return;
-    if (this.#long.length > 0) this.#takePiece();
+    if (this.#largeFrames.length > 0) this.#queueFragment();
     this.#write();
   }
 
   /** Writes everything, ignoring backpressure. Used before the socket is closed. */
-  flushAnyway(): void {
-    while (this.#long.length > 0) this.#takePiece();
+  forceFlush(): void {
+    while (this.#largeFrames.length > 0) this.#queueFragment();
     this.#write();
   }
 
@@ -109,7 +109,7 @@ export class OutboundQueue {
       socket.write(this.#slab.subarray(this.#start, this.#end));
       this.#start = this.#end;
     } else {
-      this.#closePart();
+      this.#sealSlabRange();
       const chunks = this.#chunks;
       this.#chunks = [];
       socket.cork();
@@ -120,32 +120,32 @@ export class OutboundQueue {
   }
 
   /** Queues the next piece of the oldest very large frame, behind the frames that are already queued. */
-  #takePiece(): void {
-    const first = this.#long[0];
+  #queueFragment(): void {
+    const first = this.#largeFrames[0];
     if (first === undefined) return;
     const { head, tail } = first;
     const length = head.length + tail.length;
-    const from = this.#longSent;
+    const from = this.#largeSentBytes;
     const to = Math.min(length, from + limits.peerFragmentBytes);
     // The first piece begins with the length of the frame.
-    const headBytes = from === 0 ? 2 * lengthBytes : lengthBytes;
+    const headerBytes = from === 0 ? 2 * lengthBytes : lengthBytes;
     if (this.#queuedBytes === 0) this.#reuseSlab();
-    if (this.#end + headBytes > this.#slab.length) this.#nextSlab();
-    const pieceBytes = headBytes - lengthBytes + to - from;
-    writeUint32(this.#slab, this.#end, (pieceFlag | pieceBytes) >>> 0);
+    if (this.#end + headerBytes > this.#slab.length) this.#nextSlab();
+    const fragmentBytes = headerBytes - lengthBytes + to - from;
+    writeUint32(this.#slab, this.#end, (fragmentFlag | fragmentBytes) >>> 0);
     if (from === 0) writeUint32(this.#slab, this.#end + lengthBytes, length);
-    this.#end += headBytes;
-    this.#closePart();
+    this.#end += headerBytes;
+    this.#sealSlabRange();
     if (from < head.length) this.#chunks.push(head.subarray(from, to));
     if (to > head.length) {
       this.#chunks.push(tail.subarray(Math.max(0, from - head.length), to - head.length));
     }
-    this.#queuedBytes += lengthBytes + pieceBytes;
-    this.#longBytes -= pieceBytes;
-    this.#longSent = to;
+    this.#queuedBytes += lengthBytes + fragmentBytes;
+    this.#largeUnsentBytes -= fragmentBytes;
+    this.#largeSentBytes = to;
     if (to < length) return;
-    this.#long.shift();
-    this.#longSent = 0;
+    this.#largeFrames.shift();
+    this.#largeSentBytes = 0;
   }
 
   /** Rewinds the slab if the socket has passed all its bytes to the kernel. The queue must be empty. */
@@ -153,13 +153,13 @@ export class OutboundQueue {
     if (this.#socket.writableLength === 0) this.#start = this.#end = 0;
   }
 
-  #closePart(): void {
+  #sealSlabRange(): void {
     if (this.#end > this.#start) this.#chunks.push(this.#slab.subarray(this.#start, this.#end));
     this.#start = this.#end;
   }
 
   #nextSlab(): void {
-    this.#closePart();
+    this.#sealSlabRange();
     this.#slab = Buffer.allocUnsafeSlow(networkLimits.peerSlabBytes);
     this.#start = this.#end = 0;
   }

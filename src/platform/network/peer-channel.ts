@@ -19,7 +19,7 @@ export interface PeerAddress {
 }
 
 /** Splits `host:port`; an IPv6 host is in brackets. */
-export function peerAddressOf({ address, ...peer }: PeerEndpoint): PeerAddress {
+export function parsePeerAddress({ address, ...peer }: PeerEndpoint): PeerAddress {
   const at = address.lastIndexOf(':');
   const host = address.slice(0, at).replace(/^\[(.*)\]$/, '$1');
   return { ...peer, host, port: Number(address.slice(at + 1)) };
@@ -31,11 +31,11 @@ export interface PeerChannel {
   /** The event after which this end may send; undefined if it may send immediately. */
   readonly readyEvent: 'secureConnect' | undefined;
   /** Returns a refusal if the other end may not claim node id `id` on this channel. Called after its hello arrives. */
-  readonly judge: (id: NodeId) => HandshakeRefusal | undefined;
+  readonly authorize: (id: NodeId) => HandshakeRefusal | undefined;
 }
 
 /** Dials without encryption. */
-export function dialPlainly({ host, port }: PeerAddress): PeerChannel {
+export function dialPlaintext({ host, port }: PeerAddress): PeerChannel {
   const socket = connect({
     host,
     port,
@@ -43,10 +43,10 @@ export function dialPlainly({ host, port }: PeerAddress): PeerChannel {
     keepAlive: true,
     keepAliveInitialDelay: networkLimits.keepAliveProbeAfterMs,
   });
-  return { socket, readyEvent: undefined, judge: () => undefined };
+  return { socket, readyEvent: undefined, authorize: () => undefined };
 }
 
 /** Accepts a peer's connection without encryption. */
-export function acceptPlainly(socket: Socket): PeerChannel {
-  return { socket, readyEvent: undefined, judge: () => undefined };
+export function acceptPlaintext(socket: Socket): PeerChannel {
+  return { socket, readyEvent: undefined, authorize: () => undefined };
 }

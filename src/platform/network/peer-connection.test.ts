@@ -11,7 +11,7 @@ import { PeerConnection } from './peer-connection.ts';
 import { nodeId } from '../../../test/support/platform/transport-contract-raw-peer.ts';
 
 /** A connection whose socket takes every write, and receives only data that the test sends. */
-function newConnection(options: { readonly silentMsMax?: number; readonly unansweredMs?: () => number }): {
+function newConnection(options: { readonly idleTimeoutMs?: number; readonly unansweredMs?: () => number }): {
   readonly clock: ManualClock;
   readonly connection: PeerConnection;
   readonly lost: string[];
@@ -38,7 +38,7 @@ const frame = Uint8Array.of(0, 0, 0, 1, 7);
 
 test('an idle connection stays open until its peer leaves a probe unanswered', () => {
   let unansweredMs = 0;
-  const { clock, lost } = newConnection({ silentMsMax: 800, unansweredMs: () => unansweredMs });
+  const { clock, lost } = newConnection({ idleTimeoutMs: 800, unansweredMs: () => unansweredMs });
   for (let nowMs = 0; nowMs < 5_000; nowMs += 100) clock.advance(100);
   assert.equal(lost.length, 0);
   for (unansweredMs = 1; unansweredMs <= 800; unansweredMs += 100) clock.advance(100);
@@ -46,7 +46,7 @@ test('an idle connection stays open until its peer leaves a probe unanswered', (
 });
 
 test('a connection that receives nothing is closed, even while it sends', () => {
-  const { clock, connection, lost } = newConnection({ silentMsMax: 800 });
+  const { clock, connection, lost } = newConnection({ idleTimeoutMs: 800 });
   for (let nowMs = 0; nowMs < 700; nowMs += 100) {
     clock.advance(100);
     assert.equal(connection.send(frame), true);
@@ -58,7 +58,7 @@ test('a connection that receives nothing is closed, even while it sends', () => 
 });
 
 test('a peer that sends occasionally keeps its connection', () => {
-  const { clock, connection, lost } = newConnection({ silentMsMax: 800 });
+  const { clock, connection, lost } = newConnection({ idleTimeoutMs: 800 });
   for (let round = 0; round < 20; round++) {
     clock.advance(600);
     connection.receive(frame);
@@ -67,13 +67,13 @@ test('a peer that sends occasionally keeps its connection', () => {
 });
 
 test("a process that was stalled does not mistake its stall for the peer's silence", () => {
-  const { clock, lost } = newConnection({ silentMsMax: 800 });
+  const { clock, lost } = newConnection({ idleTimeoutMs: 800 });
   for (let round = 0; round < 5; round++) clock.sleepThrough(60_000);
   assert.deepEqual(lost, []);
 });
 
 test('a closed connection is no longer watched', () => {
-  const { clock, connection, lost } = newConnection({ silentMsMax: 800 });
+  const { clock, connection, lost } = newConnection({ idleTimeoutMs: 800 });
   connection.destroy('enough');
   clock.advance(5_000);
   assert.deepEqual(lost, ['enough']);

@@ -20,7 +20,7 @@ export interface PeerConnectionOptions {
   readonly frameBytesMax: number;
   readonly queueBytesMax: number;
   /** The connection is closed after this long without incoming data; undefined for no limit. */
-  readonly silentMsMax?: number;
+  readonly idleTimeoutMs?: number;
   /** How long the peer has left a probe unanswered; 0 if no probe is outstanding. See `TransportHandler.unansweredMs`. */
   readonly unansweredMs?: () => number;
   readonly clock: Clock;
@@ -30,8 +30,8 @@ export interface PeerConnectionOptions {
   readonly onLost: (connection: PeerConnection, reason: string) => void;
 }
 
-/** The connection is checked this many times per `silentMsMax`, and is closed if this many consecutive checks find no new data. */
-const silentChecksMax = 8;
+/** The connection is checked this many times per `idleTimeoutMs`, and is closed if this many consecutive checks find no new data. */
+const idleChecksMax = 8;
 
 export class PeerConnection {
   readonly peer: PeerIdentity;
@@ -44,13 +44,13 @@ export class PeerConnection {
   /** Whether the connection is in the transport's list of connections to flush. Set by the transport. */
   isQueued = false;
   /** When data was last received (monotonic ms); initially `openedMs`. */
-  lastHeardMs: number;
+  lastReceivedMs: number;
   readonly #options: PeerConnectionOptions;
   readonly #queue: OutboundQueue;
   readonly #reader: FrameReader;
   #isLost = false;
-  #isFlushPlanned = false;
-  #silentChecks = 0;
+  #isFlushScheduled = false;
+  #idleChecks = 0;
   #cancelCheck: CancelTimer = () => undefined;
 
   constructor(options: PeerConnectionOptions) {
@@ -59,7 +59,7 @@ export class PeerConnection {
     this.version = options.version;
     this.frameBytesMax = options.frameBytesMax;
     this.openedMs = options.clock.monotonicNow();
-    this.lastHeardMs = this.openedMs;
+    this.lastReceivedMs = this.openedMs;
     this.#options = options;
     this.#queue = new OutboundQueue({ socket, queueBytesMax: options.queueBytesMax });
     this.#reader = new FrameReader({
@@ -68,19 +68,19 @@ export class PeerConnection {
     });
     this.closed = new Promise((resolve) => {
       socket.once('close', () => {
-        this.#lose('the connection was closed');
+        this.#markLost('the connection was closed');
         resolve();
       });
     });
     socket.on('data', (chunk: Uint8Array) => this.receive(chunk));
     // A large frame is written in chunks. Yield to other peers and requests between chunks.
-    socket.on('drain', () => (this.#queue.hasMore ? this.#flushNextTurn() : this.flush()));
+    socket.on('drain', () => (this.#queue.hasMore ? this.#scheduleFlush() : this.flush()));
     socket.on('end', () => {
-      this.#lose('the peer closed the connection');
+      this.#markLost('the peer closed the connection');
       socket.end();
     });
-    socket.on('error', (error) => this.#lose(describeSocketError(error)));
-    if (options.silentMsMax !== undefined) this.#watch(options.silentMsMax);
+    socket.on('error', (error) => this.#markLost(describeSocketError(error)));
+    if (options.idleTimeoutMs !== undefined) this.#watchForSilence(options.idleTimeoutMs);
   }
 
   get isEncrypted(): boolean {
@@ -90,17 +90,17 @@ export class PeerConnection {
   /** Processes bytes from the socket. The transport also calls this with any bytes that arrived together with the end of the handshake. */
   receive(chunk: Uint8Array): void {
     if (this.#isLost) return;
-    if (chunk.length > 0) this.lastHeardMs = this.#options.clock.monotonicNow();
-    let refusal: string | undefined;
+    if (chunk.length > 0) this.lastReceivedMs = this.#options.clock.monotonicNow();
+    let problem: string | undefined;
     try {
-      refusal = this.#reader.push(chunk);
+      problem = this.#reader.push(chunk);
     } catch (error) {
       // An exception in a handler is a bug, but an incoming frame must never crash the process.
-      refusal = `failed to handle a frame from the peer: ${errorMessageOf(error)}`;
+      problem = `failed to handle a frame from the peer: ${errorMessageOf(error)}`;
       const stack = isError(error) ? error.stack : undefined;
-      this.#options.observer.log('error', 'peer.handler-failed', `${this.peer.id}: ${refusal}`, { stack });
+      this.#options.observer.log('error', 'peer.handler-failed', `${this.peer.id}: ${problem}`, { stack });
     }
-    if (refusal !== undefined) this.destroy(refusal);
+    if (problem !== undefined) this.destroy(problem);
   }
 
   /** Queues a frame for `flush`. Returns false if the queue is full, or if the connection is lost. */
@@ -111,20 +111,20 @@ export class PeerConnection {
   flush(): void {
     if (this.#isLost) return;
     this.#queue.flush();
-    if (this.#queue.hasMore && !this.#options.socket.writableNeedDrain) this.#flushNextTurn();
+    if (this.#queue.hasMore && !this.#options.socket.writableNeedDrain) this.#scheduleFlush();
   }
 
   /** Closes the connection immediately, discarding queued frames. */
   destroy(reason: string): void {
-    this.#lose(reason);
+    this.#markLost(reason);
     this.#options.socket.destroy();
   }
 
   /** Sends the queued frames and closes the connection, within `networkLimits.peerStopFlushMs`. */
-  async finish(reason: string): Promise<void> {
+  async close(reason: string): Promise<void> {
     const { socket, clock } = this.#options;
-    if (!this.#isLost) this.#queue.flushAnyway();
-    this.#lose(reason);
+    if (!this.#isLost) this.#queue.forceFlush();
+    this.#markLost(reason);
     socket.end();
     const cancelTimer = clock.startTimer(networkLimits.peerStopFlushMs, () => socket.destroy());
     await this.closed;
@@ -136,26 +136,26 @@ export class PeerConnection {
    * backs off for up to two minutes. Silence is measured in checks rather than elapsed time, so that a stall of this process counts as at
    * most one check.
    */
-  #watch(silentMsMax: number): void {
-    const heardMs = this.lastHeardMs;
-    this.#cancelCheck = this.#options.clock.startTimer(Math.ceil(silentMsMax / silentChecksMax), () => {
-      const isSilent = this.lastHeardMs === heardMs && this.#options.unansweredMs?.() !== 0;
-      this.#silentChecks = isSilent ? this.#silentChecks + 1 : 0;
-      if (this.#silentChecks < silentChecksMax) this.#watch(silentMsMax);
-      else this.destroy(`received nothing for ${silentMsMax} ms, not even a heartbeat`);
+  #watchForSilence(idleTimeoutMs: number): void {
+    const receivedMs = this.lastReceivedMs;
+    this.#cancelCheck = this.#options.clock.startTimer(Math.ceil(idleTimeoutMs / idleChecksMax), () => {
+      const isIdle = this.lastReceivedMs === receivedMs && this.#options.unansweredMs?.() !== 0;
+      this.#idleChecks = isIdle ? this.#idleChecks + 1 : 0;
+      if (this.#idleChecks < idleChecksMax) this.#watchForSilence(idleTimeoutMs);
+      else this.destroy(`received nothing for ${idleTimeoutMs} ms, not even a heartbeat`);
     });
   }
 
-  #flushNextTurn(): void {
-    if (this.#isFlushPlanned) return;
-    this.#isFlushPlanned = true;
+  #scheduleFlush(): void {
+    if (this.#isFlushScheduled) return;
+    this.#isFlushScheduled = true;
     this.#options.clock.setImmediate(() => {
-      this.#isFlushPlanned = false;
+      this.#isFlushScheduled = false;
       this.flush();
     });
   }
 
-  #lose(reason: string): void {
+  #markLost(reason: string): void {
     if (this.#isLost) return;
     this.#isLost = true;
     this.#cancelCheck();

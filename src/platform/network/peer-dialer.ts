@@ -9,7 +9,7 @@ import type { Socket } from 'node:net';
 import { networkLimits } from '../network-limits.ts';
 import type { CancelTimer, Clock } from '../../ports/clock.ts';
 import type { Random } from '../../ports/random.ts';
-import { SocketHandshake, type HandshakeEnd } from './socket-handshake.ts';
+import { SocketHandshake, type HandshakeResult } from './socket-handshake.ts';
 import type { HandshakeContext } from './handshake-rules.ts';
 import type { PeerChannel } from './peer-channel.ts';
 import type { PeerConnection } from './peer-connection.ts';
@@ -20,9 +20,9 @@ export interface PeerDialerOptions {
   readonly clock: Clock;
   readonly random: Random;
   readonly handshakeTimeoutMs: number;
-  readonly context: Omit<HandshakeContext, 'judgeChannel'>;
+  readonly context: Omit<HandshakeContext, 'checkChannel'>;
   /** Called at the end of each handshake. Returns the new connection, or undefined if none was opened. */
-  readonly onEnd: (end: HandshakeEnd, socket: Socket) => PeerConnection | undefined;
+  readonly onEnd: (result: HandshakeResult, socket: Socket) => PeerConnection | undefined;
 }
 
 export class PeerDialer {
@@ -47,8 +47,8 @@ export class PeerDialer {
       context,
       clock,
       timeoutMs: handshakeTimeoutMs,
-      onEnd: (end) => {
-        this.#connection = this.#options.onEnd(end, channel.socket);
+      onEnd: (result) => {
+        this.#connection = this.#options.onEnd(result, channel.socket);
       },
       onReleased: () => {
         this.#handshake = undefined;

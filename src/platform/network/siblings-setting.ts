@@ -13,13 +13,13 @@ import type { SiblingPrefix } from '../../core/siblings/sibling-keys.ts';
  * must have room for two such strings.
  */
 const textBytesMax = 150;
-const shownBytesMax = 120;
+const truncatedBytesMax = 120;
 
 /**
  * Sent instead of the prefix list when the setting is stored in the cluster-wide configuration, which overrides each node's configuration
  * file.
  */
-export const agreedSiblings = '*';
+export const clusterWideSiblings = '*';
 
 /**
  * Formats a prefix list. The result does not depend on the order of the list, and is empty for an empty list. A long result is truncated,
@@ -33,6 +33,6 @@ export function describeSiblings(prefixes: readonly SiblingPrefix[] = []): strin
   const bytes = new TextEncoder().encode(text);
   if (bytes.length <= textBytesMax) return text;
   // `stream: true` drops a multi-byte character that was split by the truncation.
-  const shown = new TextDecoder().decode(bytes.subarray(0, shownBytesMax), { stream: true });
-  return `${shown}... (checksum ${crc32(bytes).toString(16)})`;
+  const truncated = new TextDecoder().decode(bytes.subarray(0, truncatedBytesMax), { stream: true });
+  return `${truncated}... (checksum ${crc32(bytes).toString(16)})`;
 }

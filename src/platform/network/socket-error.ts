@@ -10,7 +10,7 @@ import { describeTlsError } from '../tls/tls-error.ts';
  */
 export function describeSocketError(error: Error): string {
   if (error instanceof AggregateError) {
-    return error.errors.map((one: unknown) => (isError(one) ? one.message : String(one))).join(', ');
+    return error.errors.map((cause: unknown) => (isError(cause) ? cause.message : String(cause))).join(', ');
   }
   const tls = describeTlsError(error);
   if (tls !== undefined) return tls;

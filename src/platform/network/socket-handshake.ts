@@ -12,19 +12,19 @@ import type { HandshakeContext } from './handshake-rules.ts';
 import type { PeerChannel } from './peer-channel.ts';
 import { describeSocketError } from './socket-error.ts';
 
-export type HandshakeEnd =
+export type HandshakeResult =
   | HandshakeOutcome
   /** The connection could not be established, was lost, or timed out. */
-  | { readonly kind: 'broken'; readonly reason: string };
+  | { readonly kind: 'failed'; readonly reason: string };
 
 export interface SocketHandshakeOptions {
   readonly channel: PeerChannel;
-  readonly context: Omit<HandshakeContext, 'judgeChannel'>;
+  readonly context: Omit<HandshakeContext, 'checkChannel'>;
   readonly clock: Clock;
   /** Timeout for connecting and completing the handshake. */
   readonly timeoutMs: number;
   /** Called once with the outcome, unless the handshake is aborted. If the outcome is `open`, the caller takes ownership of the socket. */
-  readonly onEnd: (end: HandshakeEnd) => void;
+  readonly onEnd: (result: HandshakeResult) => void;
   /** Called once, after the socket has been handed over or closed. No callback follows it. */
   readonly onReleased: () => void;
 }
@@ -35,13 +35,13 @@ export class SocketHandshake {
   readonly #socket: Socket;
   readonly #handshake: Handshake;
   readonly #cancelTimer: CancelTimer;
-  #hasEnded = false;
+  #isFinished = false;
 
   constructor(options: SocketHandshakeOptions) {
     this.#options = options;
-    const { socket, readyEvent, judge } = options.channel;
+    const { socket, readyEvent, authorize } = options.channel;
     this.#socket = socket;
-    const context = { ...options.context, judgeChannel: judge };
+    const context = { ...options.context, checkChannel: authorize };
     this.#handshake = new Handshake(context, (bytes) => void socket.write(bytes));
     this.#cancelTimer = options.clock.startTimer(options.timeoutMs, this.#onTimeout);
     socket.on('data', this.#onData).on('end', this.#onPeerEnd);
@@ -52,63 +52,63 @@ export class SocketHandshake {
 
   /** Closes the connection without notifying the other end or calling `onEnd`. */
   abort(): void {
-    this.#hasEnded = true;
+    this.#isFinished = true;
     this.#socket.destroy();
   }
 
   readonly #onData = (chunk: Uint8Array): void => {
     // After a refusal, keep reading and discard the bytes. Closing a socket with unread bytes sends a TCP reset, which could stop the peer
     // from reading the refusal.
-    if (this.#hasEnded) return;
+    if (this.#isFinished) return;
     this.#proceed(this.#handshake.push(chunk));
   };
 
   #proceed(outcome: ReturnType<Handshake['push']>): void {
     if (outcome === undefined) return;
-    if (outcome.kind === 'remembering') {
+    if (outcome.kind === 'persisting') {
       // Stop reading while the peer's incarnation is persisted. The peer should be waiting for a reply, and anything that it sends stays in
       // the kernel's buffer.
       this.#socket.pause();
       void outcome.done.then(() => {
-        if (this.#hasEnded) return;
+        if (this.#isFinished) return;
         this.#socket.resume();
-        this.#proceed(this.#handshake.remembered());
+        this.#proceed(this.#handshake.resume());
       });
       return;
     }
     if (outcome.kind === 'open') this.#release();
     else this.#socket.end();
-    this.#end(outcome);
+    this.#finish(outcome);
     if (outcome.kind === 'open') this.#options.onReleased();
   }
 
   readonly #onPeerEnd = (): void => {
     this.#socket.end();
-    this.#end({ kind: 'broken', reason: 'the other end closed the connection during the handshake' });
+    this.#finish({ kind: 'failed', reason: 'the other end closed the connection during the handshake' });
   };
 
   readonly #onError = (error: Error): void => {
-    this.#end({ kind: 'broken', reason: describeSocketError(error) });
+    this.#finish({ kind: 'failed', reason: describeSocketError(error) });
   };
 
   readonly #onTimeout = (): void => {
     this.#socket.destroy();
-    this.#end({
-      kind: 'broken',
+    this.#finish({
+      kind: 'failed',
       reason: `the handshake did not complete within ${this.#options.timeoutMs} ms`,
     });
   };
 
   readonly #onClose = (): void => {
-    this.#end({ kind: 'broken', reason: 'the connection was closed during the handshake' });
+    this.#finish({ kind: 'failed', reason: 'the connection was closed during the handshake' });
     this.#release();
     this.#options.onReleased();
   };
 
-  #end(end: HandshakeEnd): void {
-    if (this.#hasEnded) return;
-    this.#hasEnded = true;
-    this.#options.onEnd(end);
+  #finish(result: HandshakeResult): void {
+    if (this.#isFinished) return;
+    this.#isFinished = true;
+    this.#options.onEnd(result);
   }
 
   #release(): void {

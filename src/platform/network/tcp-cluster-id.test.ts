@@ -9,7 +9,7 @@ import { RecordingHandler } from '../../../test/support/ports/transport-contract
 import { levelFor } from '../../core/ring/cluster-level.ts';
 import type { TransportConfig } from '../../ports/transport.ts';
 import { ClusterIdentity } from '../../replica/peers/identity/cluster-identity.ts';
-import { spokenAt } from './handshake-codec.ts';
+import { protocolRangeAt } from './handshake-codec.ts';
 
 const [n1, n2] = [nodeId('n1'), nodeId('n2')];
 const [shop, staging] = ['a'.repeat(32), 'b'.repeat(32)];
@@ -29,14 +29,14 @@ function withClusters(
         assert.ok(first !== undefined && second !== undefined);
         await inner([first, second]);
       },
-      { record, knockEveryMs: 50 },
+      { record, probeIntervalMs: 50 },
     );
   return withPair((one) => withPair((other) => body(one, other)));
 }
 
 async function start(member: TcpMember, id: string | undefined): Promise<RecordingHandler> {
   const identity = new ClusterIdentity(member.admission, member.observer);
-  if (id !== undefined) identity.follow({ id });
+  if (id !== undefined) identity.applyRecord({ id });
   member.admission.cluster = identity;
   const handler = new RecordingHandler();
   await member.transport.start(handler);
@@ -78,7 +78,7 @@ for (const [channel, withMembers] of [
   for (const empty of [0, 1] as const) {
     test(`n${empty + 1} with an empty disk adopts the id of a member that it reaches both ways (${channel})`, () =>
       withClusters(async (pair) => {
-        for (const member of pair) member.options = { ...member.options, knockEveryMs: 3_600_000 };
+        for (const member of pair) member.options = { ...member.options, probeIntervalMs: 3_600_000 };
         const lacking = await start(pair[empty], undefined);
         await start(pair[empty === 0 ? 1 : 0], shop);
         await lacking.untilCount('connected', 1);
@@ -177,7 +177,7 @@ test('a node that adopts an id closes the connections that it made without one',
       await handler.untilCount('disconnected', 1);
       assert.match(empty.observer.messages('peer.disconnected')[0] ?? '', /n2: /);
     },
-    { record, knockEveryMs: 50 },
+    { record, probeIntervalMs: 50 },
   ));
 
 for (const [whose, id, fingerprint, told] of [
@@ -205,10 +205,10 @@ for (const [whose, id, fingerprint, told] of [
 
 test('a release without cluster ids does not remember a node that has an id, is refused, and is told to upgrade', () =>
   withClusters(async ([dialler, outdated]) => {
-    const { oldest } = spokenAt(4);
+    const { oldest } = protocolRangeAt(4);
     outdated.options = {
       record: { version: 2, level: 4 },
-      speaks: () => ({ oldest, latest: oldest }),
+      protocolRange: () => ({ oldest, latest: oldest }),
     };
     await outdated.transport.start(new RecordingHandler());
     const handler = await start(dialler, shop);

@@ -5,7 +5,7 @@ import { test } from 'node:test';
 import { RecordingHandler } from '../../../test/support/ports/transport-contract.ts';
 import { refusingPort } from '../../../test/support/platform/refusing-port.ts';
 import type { PeerEndpoint } from '../../ports/transport.ts';
-import { encodeHello, encodePreface, encodeWelcome, spokenVersions } from './handshake-codec.ts';
+import { encodeHello, encodePreface, encodeWelcome, supportedProtocols } from './handshake-codec.ts';
 import {
   helloOf,
   lengthPrefix,
@@ -196,8 +196,8 @@ test('a new connection of the same incarnation replaces the old connection; a la
 
 test('nodes of two releases talk as one cluster', () =>
   withPair(async (older, newer) => {
-    const { oldest, latest } = spokenVersions;
-    newer.options = { speaks: () => ({ oldest, latest: latest + 1 }) };
+    const { oldest, latest } = supportedProtocols;
+    newer.options = { protocolRange: () => ({ oldest, latest: latest + 1 }) };
     const handlers = [new RecordingHandler(), new RecordingHandler()] as const;
     await older.transport.start(handlers[0]);
     await newer.transport.start(handlers[1]);
@@ -209,7 +209,7 @@ test('nodes of two releases talk as one cluster', () =>
 
 test('once the compatibility level has risen, a node of an earlier release is refused with the reason', () =>
   withPair(async (risen, older) => {
-    older.options = { speaks: () => ({ oldest: 7, latest: 8 }) };
+    older.options = { protocolRange: () => ({ oldest: 7, latest: 8 }) };
     const handler = new RecordingHandler();
     await risen.transport.start(handler);
     await older.transport.start(new RecordingHandler());
@@ -224,7 +224,7 @@ test('once the compatibility level has risen, a node of an earlier release is re
 
 test('a node that its peers no longer dial asks them, and learns of its removal', () =>
   withPair(async (first, second) => {
-    second.options = { knockEveryMs: 20 };
+    second.options = { probeIntervalMs: 20 };
     first.transport.setPeers([], { version: 2, level: 1 });
     const handler = new RecordingHandler();
     await first.transport.start(new RecordingHandler());
@@ -238,7 +238,7 @@ test('a node that its peers no longer dial asks them, and learns of its removal'
 
 test('a peer that connects before it is dialled causes no warning', (context) =>
   withPair(async (first, second) => {
-    second.options = { knockEveryMs: 5 };
+    second.options = { probeIntervalMs: 5 };
     const refusing = await refusingPort(context);
     first.transport.setPeers([{ id: n2, address: `127.0.0.1:${refusing}` }], { version: 2, level: 1 });
     await first.transport.start(new RecordingHandler());
@@ -271,9 +271,9 @@ test('a new member is dialled, and a removed member is disconnected', () =>
 test('a cluster record may be larger than any value, for peers that support it', async () => {
   const send = (latest: number): Promise<void> =>
     withPair(async (first, second) => {
-      const options = { frameBytesMax: 1_000, laterFrameBytesMax: 5_000 };
+      const options = { frameBytesMax: 1_000, upgradedFrameBytesMax: 5_000 };
       first.options = options;
-      second.options = { ...options, speaks: () => ({ oldest: 7, latest }) };
+      second.options = { ...options, protocolRange: () => ({ oldest: 7, latest }) };
       const [sender, receiver] = [new RecordingHandler(), new RecordingHandler()];
       await first.transport.start(sender);
       await second.transport.start(receiver);

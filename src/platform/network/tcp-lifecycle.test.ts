@@ -14,7 +14,7 @@ import type { CancelTimer } from '../../ports/clock.ts';
 import { silentObserver } from '../../ports/observer.ts';
 import { RecordingHandler } from '../../../test/support/ports/transport-contract.ts';
 import { refusingPort } from '../../../test/support/platform/refusing-port.ts';
-import { SharedPort } from './port-sharing.ts';
+import { SharedPort } from './shared-port.ts';
 import { nodeId } from '../../../test/support/platform/transport-contract-raw-peer.ts';
 import { SystemClock } from '../system-clock.ts';
 import { SystemRandom } from '../system-random.ts';
@@ -183,7 +183,7 @@ test('a silent connection is replaced automatically', () =>
       // Either end may notice first.
       assert.ok(reasons.includes('received nothing for 200 ms, not even a heartbeat'), reasons.join());
     },
-    (ids, body) => withTcpMembers(ids, body, { silentMsMax: 200 }),
+    (ids, body) => withTcpMembers(ids, body, { idleTimeoutMs: 200 }),
   ));
 
 /** A clock whose short timers fire soon. It records the requested delays, and tests can set it forward. */
@@ -374,7 +374,7 @@ function spawnNode(
   const url = (file: string): string => JSON.stringify(new URL(file, import.meta.url).href);
   const program = `
     import { TcpTransport } from ${url('./tcp-transport.ts')};
-    import { SharedPort } from ${url('./port-sharing.ts')};
+    import { SharedPort } from ${url('./shared-port.ts')};
     import { SystemClock } from ${url('../system-clock.ts')};
     import { SystemRandom } from ${url('../system-random.ts')};
     const clock = new SystemClock();

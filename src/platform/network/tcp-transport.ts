@@ -30,31 +30,31 @@ import type {
   TransportHandler,
 } from '../../ports/transport.ts';
 import { IncarnationCheck } from '../../replica/peers/identity/incarnation-check.ts';
-import { AddressAnswers } from './address-answers.ts';
+import { DialResults } from './dial-results.ts';
 import { LogThrottle } from './log-throttle.ts';
 import {
-  levelOf,
+  levelForProtocol,
   prefaceFirstByte,
-  spokenAt,
+  protocolRangeAt,
   type Hello,
   type HandshakeRefusal,
-  type SpokenVersions,
+  type ProtocolRange,
 } from './handshake-codec.ts';
-import { dials, type HandshakeContext } from './handshake-rules.ts';
-import { SocketHandshake, type HandshakeEnd } from './socket-handshake.ts';
+import { shouldDial, type HandshakeContext } from './handshake-rules.ts';
+import { SocketHandshake, type HandshakeResult } from './socket-handshake.ts';
 import {
-  acceptPlainly,
-  dialPlainly,
-  peerAddressOf,
+  acceptPlaintext,
+  dialPlaintext,
+  parsePeerAddress,
   type PeerAddress,
   type PeerChannel,
 } from './peer-channel.ts';
 import { PeerConnection } from './peer-connection.ts';
 import { PeerDialer } from './peer-dialer.ts';
 import type { PeerTls } from '../tls/peer-tls.ts';
-import { agreedSiblings } from './siblings-setting.ts';
+import { clusterWideSiblings } from './siblings-setting.ts';
 import { tlsFirstByte } from '../tls/tls-acceptor.ts';
-import type { PortProtocol } from './port-sharing.ts';
+import type { PortProtocol } from './shared-port.ts';
 
 export interface TcpTransportOptions {
   readonly self: PeerInfo;
@@ -72,8 +72,8 @@ export interface TcpTransportOptions {
   readonly siblings?: string;
   /** `murmur3` by default. Must be the same on all nodes. */
   readonly partitioner?: PartitionerName | undefined;
-  /** Returns the protocol versions that this node supports at a given cluster compatibility level; `spokenAt` by default. */
-  readonly speaks?: (level: number) => SpokenVersions;
+  /** Returns the protocol versions that this node supports at a given cluster compatibility level; `protocolRangeAt` by default. */
+  readonly protocolRange?: (level: number) => ProtocolRange;
   /** The other nodes. `record` is the cluster record (the cluster's agreed configuration) that lists them. */
   readonly peers: readonly PeerAddress[];
   readonly record: TransportConfig;
@@ -85,7 +85,7 @@ export interface TcpTransportOptions {
    * Maximum frame length for peers that support a compatibility level above 1; `frameBytesMax` by default. It lets such peers exchange a
    * large cluster record even if the value size limit is small.
    */
-  readonly laterFrameBytesMax?: number;
+  readonly upgradedFrameBytesMax?: number;
   readonly clock: Clock;
   readonly random: Random;
   readonly observer: Observer;
@@ -93,18 +93,18 @@ export interface TcpTransportOptions {
   readonly queueBytesMax?: number;
   /** `limits.handshakeTimeoutMs` by default. */
   readonly handshakeTimeoutMs?: number;
-  /** `networkLimits.knockEveryMs` by default. */
-  readonly knockEveryMs?: number;
+  /** `networkLimits.probeIntervalMs` by default. */
+  readonly probeIntervalMs?: number;
   /**
    * A connection is closed and re-established after this long without incoming data; undefined for no limit. Keep it far above the
    * heartbeat interval.
    */
-  readonly silentMsMax?: number;
+  readonly idleTimeoutMs?: number;
 }
 
 export class TcpTransport implements Transport {
   readonly #options: TcpTransportOptions;
-  readonly #own: Hello;
+  readonly #ownHello: Hello;
   /** The other nodes, by id. */
   #peers: ReadonlyMap<NodeId, PeerAddress>;
   #record: TransportConfig;
@@ -113,9 +113,9 @@ export class TcpTransport implements Transport {
   readonly #connections = new Map<NodeId, PeerConnection>();
   readonly #admission: PeerAdmission;
   /** Handshakes in progress, oldest first, except those run by `#dialers`. */
-  readonly #accepted = new Set<SocketHandshake>();
-  #cancelKnocking: CancelTimer = () => undefined;
-  readonly #answers = new AddressAnswers();
+  readonly #handshakes = new Set<SocketHandshake>();
+  #cancelProbeTimer: CancelTimer = () => undefined;
+  readonly #dialResults = new DialResults();
   readonly #logThrottle = new LogThrottle();
   #queued: PeerConnection[] = [];
   /** True while `flushAfter` is running. `send` then need not schedule a flush. */
@@ -128,7 +128,7 @@ export class TcpTransport implements Transport {
     const { self, clusterName, epoch, fingerprint, siblings = '', partitioner = 'murmur3', peers } = options;
     this.#options = options;
     this.#admission = options.admission ?? new IncarnationCheck();
-    this.#own = {
+    this.#ownHello = {
       ...self,
       clusterName,
       epoch,
@@ -144,12 +144,13 @@ export class TcpTransport implements Transport {
   get protocols(): readonly PortProtocol[] {
     const { tls } = this.#options;
     const plain: PortProtocol = {
-      claims: (firstByte) => firstByte === prefaceFirstByte,
-      accept: (socket) => this.#accept(tls === undefined ? acceptPlainly(socket) : tls.acceptPlain(socket)),
+      matches: (firstByte) => firstByte === prefaceFirstByte,
+      accept: (socket) =>
+        this.#accept(tls === undefined ? acceptPlaintext(socket) : tls.acceptPlaintext(socket)),
     };
     if (tls === undefined) return [plain];
     const encrypted: PortProtocol = {
-      claims: (firstByte) => firstByte === tlsFirstByte,
+      matches: (firstByte) => firstByte === tlsFirstByte,
       accept: (socket) => tls.accept(socket),
       acceptsPaused: true,
     };
@@ -165,28 +166,29 @@ export class TcpTransport implements Transport {
     for (const peer of this.#peers.values()) this.#dial(peer);
     const { cluster } = this.#admission;
     if (cluster !== undefined && cluster.id === undefined) {
-      for (const { id } of this.#peers.values()) if (this.#knockForClusterId(id)) this.#answers.expect(id);
+      for (const { id } of this.#peers.values())
+        if (this.#probeForClusterId(id)) this.#dialResults.markPending(id);
     }
-    this.#knockLater();
+    this.#scheduleProbes();
     return Promise.resolve();
   }
 
   setPeers(peers: readonly PeerEndpoint[], record: TransportConfig): void {
-    const before = this.#peers;
+    const previousPeers = this.#peers;
     this.#record = record;
-    this.#peers = new Map(peers.map((peer) => [peer.id, peerAddressOf(peer)]));
-    for (const [id, { host, port }] of before) {
-      const now = this.#peers.get(id);
-      if (now?.host === host && now.port === port) continue;
+    this.#peers = new Map(peers.map((peer) => [peer.id, parsePeerAddress(peer)]));
+    for (const [id, { host, port }] of previousPeers) {
+      const current = this.#peers.get(id);
+      if (current?.host === host && current.port === port) continue;
       this.#dialers.get(id)?.stop();
       this.#dialers.delete(id);
-      if (now === undefined) this.disconnect(id, 'it is no longer a member');
+      if (current === undefined) this.disconnect(id, 'it is no longer a member');
     }
     // Disconnect nodes that were admitted without being listed in the cluster record. Any that the new record lists will reconnect as
     // regular peers.
     for (const id of this.#connections.keys())
-      if (!before.has(id)) this.disconnect(id, 'the cluster membership has changed');
-    const { oldest } = this.#speaks;
+      if (!previousPeers.has(id)) this.disconnect(id, 'the cluster membership has changed');
+    const { oldest } = this.#protocolRange;
     for (const { peer, version } of this.#connections.values()) {
       if (version < oldest)
         this.disconnect(peer.id, 'its version is too old for the compatibility level of the cluster');
@@ -196,8 +198,8 @@ export class TcpTransport implements Transport {
 
   /** Starts dialling a peer. Does nothing if the peer should dial this node, or if a dialler for the peer already exists. */
   #dial(peer: PeerAddress): void {
-    if (!dials(this.#options.self.id, peer.id) || this.#dialers.has(peer.id)) return;
-    const dialer = this.#dialerOf(peer);
+    if (!shouldDial(this.#options.self.id, peer.id) || this.#dialers.has(peer.id)) return;
+    const dialer = this.#createDialer(peer);
     this.#dialers.set(peer.id, dialer);
     dialer.dial();
   }
@@ -206,13 +208,13 @@ export class TcpTransport implements Transport {
    * Periodically probes ("knocks at") each disconnected peer that should be dialling this node. The peer always refuses such a connection,
    * but the refusal shows whether this node is still a member. Members stop dialling a removed node, so it has no other way to find out.
    */
-  #knockLater(): void {
-    const { clock, knockEveryMs = networkLimits.knockEveryMs } = this.#options;
-    this.#cancelKnocking = clock.startTimer(knockEveryMs, () => {
+  #scheduleProbes(): void {
+    const { clock, probeIntervalMs = networkLimits.probeIntervalMs } = this.#options;
+    this.#cancelProbeTimer = clock.startTimer(probeIntervalMs, () => {
       for (const peer of this.#peers.values()) {
-        if (!dials(this.#options.self.id, peer.id) && !this.#connections.has(peer.id)) this.#knock(peer);
+        if (!shouldDial(this.#options.self.id, peer.id) && !this.#connections.has(peer.id)) this.#probe(peer);
       }
-      this.#knockLater();
+      this.#scheduleProbes();
     });
   }
 
@@ -220,21 +222,23 @@ export class TcpTransport implements Transport {
    * Dials a member that normally dials this node, because adopting a cluster id requires handshakes in both directions. Returns true if it
    * dialled.
    */
-  #knockForClusterId(id: NodeId): boolean {
+  #probeForClusterId(id: NodeId): boolean {
     const peer = this.#peers.get(id);
-    if (peer === undefined || peer.founding !== undefined || !dials(id, this.#options.self.id)) return false;
-    this.#knock(peer);
+    if (peer === undefined || peer.founding !== undefined || !shouldDial(id, this.#options.self.id))
+      return false;
+    this.#probe(peer);
     return true;
   }
 
-  #knock(peer: PeerAddress): void {
-    const channel = this.#channelTo(peer);
-    this.#shakeHands(channel, this.#contextFor(peer.id), (end) => {
-      this.#onAnswer(peer.id, end);
-      const isTold = end.kind === 'refused-by-peer' && end.refusal.code === 'UNKNOWN_NODE';
+  #probe(peer: PeerAddress): void {
+    const channel = this.#openChannel(peer);
+    this.#startHandshake(channel, this.#contextFor(peer.id), (result) => {
+      this.#onDialResult(peer.id, result);
+      const isUnknownToPeer = result.kind === 'refused-by-peer' && result.refusal.code === 'UNKNOWN_NODE';
       // Report `UNKNOWN_NODE` refusals, because a peer that doesn't know this node will not dial it. Other failures of a probe are
       // expected.
-      if (isTold || end.kind === 'open') this.#onHandshakeEnd(end, channel.socket, { dialled: peer.id });
+      if (isUnknownToPeer || result.kind === 'open')
+        this.#onHandshakeResult(result, channel.socket, { dialled: peer.id });
     });
   }
 
@@ -242,15 +246,15 @@ export class TcpTransport implements Transport {
    * compat(level 4): sends the version refusal to an outdated peer on a separate connection. Old releases misread a hello with a cluster id
    * as coming from another cluster, and would otherwise log the wrong reason.
    */
-  #tellOutdated(id: NodeId, refusal: HandshakeRefusal): void {
+  #notifyOutdatedPeer(id: NodeId, refusal: HandshakeRefusal): void {
     const peer = this.#peers.get(id);
     if (peer === undefined || this.#admission.cluster?.id === undefined) return;
-    this.#shakeHands(this.#channelTo(peer), { ...this.#contextFor(id), refusal }, () => undefined);
+    this.#startHandshake(this.#openChannel(peer), { ...this.#contextFor(id), refusal }, () => undefined);
   }
 
-  #channelTo(peer: PeerAddress): PeerChannel {
+  #openChannel(peer: PeerAddress): PeerChannel {
     const { tls } = this.#options;
-    return tls === undefined ? dialPlainly(peer) : tls.dial(peer);
+    return tls === undefined ? dialPlaintext(peer) : tls.dial(peer);
   }
 
   send(to: NodeId, frame: Uint8Array, tail?: Uint8Array): boolean {
@@ -287,7 +291,7 @@ export class TcpTransport implements Transport {
 
   levelWith(peer: NodeId): number | undefined {
     const connection = this.#connections.get(peer);
-    return connection && levelOf(connection.version);
+    return connection && levelForProtocol(connection.version);
   }
 
   /** Whether the connection to the peer is encrypted; false without a connection. */
@@ -315,18 +319,18 @@ export class TcpTransport implements Transport {
     socket.setNoDelay(true);
     socket.setKeepAlive(true, networkLimits.keepAliveProbeAfterMs);
     const address = socket.remoteAddress ?? 'an unknown address';
-    this.#shakeHands(
+    this.#startHandshake(
       channel,
       this.#contextFor(undefined),
-      (end) => void this.#onHandshakeEnd(end, socket, { address }),
+      (result) => void this.#onHandshakeResult(result, socket, { address }),
     );
   }
 
   /** Runs the handshake of an inbound connection or of a one-off outbound connection, such as a probe. */
-  #shakeHands(
+  #startHandshake(
     channel: PeerChannel,
-    context: Omit<HandshakeContext, 'judgeChannel'>,
-    onEnd: (end: HandshakeEnd) => void,
+    context: Omit<HandshakeContext, 'checkChannel'>,
+    onEnd: (result: HandshakeResult) => void,
   ): void {
     const handshake: SocketHandshake = new SocketHandshake({
       channel,
@@ -334,13 +338,13 @@ export class TcpTransport implements Transport {
       clock: this.#options.clock,
       timeoutMs: this.#options.handshakeTimeoutMs ?? limits.handshakeTimeoutMs,
       onEnd,
-      onReleased: () => this.#accepted.delete(handshake),
+      onReleased: () => this.#handshakes.delete(handshake),
     });
-    this.#accepted.add(handshake);
-    if (this.#accepted.size <= networkLimits.peerHandshakesMax) return;
-    const [oldest] = this.#accepted;
+    this.#handshakes.add(handshake);
+    if (this.#handshakes.size <= networkLimits.peerHandshakesMax) return;
+    const [oldest] = this.#handshakes;
     if (oldest === undefined) return;
-    this.#accepted.delete(oldest);
+    this.#handshakes.delete(oldest);
     oldest.abort();
   }
 
@@ -349,65 +353,69 @@ export class TcpTransport implements Transport {
     this.#logOnce(address, 'warn', 'peer.tls-failed', reason);
   }
 
-  #dialerOf(address: PeerAddress): PeerDialer {
+  #createDialer(address: PeerAddress): PeerDialer {
     const { clock, random, handshakeTimeoutMs = limits.handshakeTimeoutMs } = this.#options;
     return new PeerDialer({
-      connect: () => this.#channelTo(address),
+      connect: () => this.#openChannel(address),
       clock,
       random,
       handshakeTimeoutMs,
       context: this.#contextFor(address.id),
-      onEnd: (end, socket) => {
-        this.#onAnswer(address.id, end);
-        return this.#onHandshakeEnd(end, socket, { dialled: address.id });
+      onEnd: (result, socket) => {
+        this.#onDialResult(address.id, result);
+        return this.#onHandshakeResult(result, socket, { dialled: address.id });
       },
     });
   }
 
   get #hello(): Hello {
-    const isAgreed = this.#record.settings?.siblings !== undefined;
-    return isAgreed ? { ...this.#own, siblings: agreedSiblings } : this.#own;
+    const isClusterWide = this.#record.settings?.siblings !== undefined;
+    return isClusterWide ? { ...this.#ownHello, siblings: clusterWideSiblings } : this.#ownHello;
   }
 
-  get #speaks(): SpokenVersions {
-    return (this.#options.speaks ?? spokenAt)(this.#record.level);
+  get #protocolRange(): ProtocolRange {
+    return (this.#options.protocolRange ?? protocolRangeAt)(this.#record.level);
   }
 
-  #contextFor(dialled: NodeId | undefined): Omit<HandshakeContext, 'judgeChannel'> {
+  #contextFor(dialled: NodeId | undefined): Omit<HandshakeContext, 'checkChannel'> {
     const hello = (): Hello => this.#hello;
     return {
       // Use getters and functions, so that each handshake sees the current values.
-      get own() {
+      get self() {
         return hello();
       },
-      speaks: () => this.#speaks,
+      protocolRange: () => this.#protocolRange,
       cluster: this.#admission.cluster,
       onClusterId: ({ id, clusterId, log }) => {
         const offer = { clusterId, disk: log.generation, knowsPeer: false };
-        if (dialled === undefined) this.#consider(id, offer, 'inbound');
+        if (dialled === undefined) this.#considerClusterOffer(id, offer, 'inbound');
       },
-      doubts: (id) => dialled === undefined && this.#answers.doubts(id),
+      isSuspect: (id) => dialled === undefined && this.#dialResults.isSuspect(id),
       dialled,
       isMember: (id) => this.#peers.has(id),
-      otherCluster: (id) => this.#peers.get(id)?.founding,
+      remoteFingerprint: (id) => this.#peers.get(id)?.founding,
       recordVersion: () => this.#record.version,
-      strangerTerms: (founding) => classifyUnknownPeer(knownRegions(this.#record), founding),
-      judgeLife: (peer) => this.#admission.check(peer, (known) => this.#isPresent(peer.id, known)),
-      remember: (peer) => this.#admission.persist(peer),
+      classifyUnknownPeer: (founding) => classifyUnknownPeer(knownRegions(this.#record), founding),
+      checkIncarnation: (peer) => this.#admission.check(peer, (known) => this.#isAlive(peer.id, known)),
+      persistIncarnation: (peer) => this.#admission.persist(peer),
     };
   }
 
   /** Processes the result of an outbound handshake, which may reveal a member's cluster id. */
-  #onAnswer(id: NodeId, end: HandshakeEnd): void {
-    if (this.#peers.get(id)?.founding === undefined) this.#answers.note(id, end);
-    if (end.kind === 'refused-by-peer') this.#consider(id, end.refusal.offer, 'outbound');
+  #onDialResult(id: NodeId, result: HandshakeResult): void {
+    if (this.#peers.get(id)?.founding === undefined) this.#dialResults.record(id, result);
+    if (result.kind === 'refused-by-peer') this.#considerClusterOffer(id, result.refusal.offer, 'outbound');
   }
 
   /**
    * Passes a member's cluster id to the admission logic, which may adopt it. Ignores nodes of other regions, since each region has its own
    * cluster id.
    */
-  #consider(id: NodeId, offer: ClusterOffer | undefined, direction: 'inbound' | 'outbound'): void {
+  #considerClusterOffer(
+    id: NodeId,
+    offer: ClusterOffer | undefined,
+    direction: 'inbound' | 'outbound',
+  ): void {
     const peer = this.#peers.get(id);
     if (offer === undefined || peer === undefined || peer.founding !== undefined) return;
     if (this.#admission.cluster?.offerClusterId(id, offer, direction) !== true) return;
@@ -419,62 +427,62 @@ export class TcpTransport implements Transport {
    * Handles the outcome of a handshake. `dialled` is set for an outbound connection, and `address` (the remote address) for an inbound
    * connection.
    */
-  #onHandshakeEnd(
-    end: HandshakeEnd,
+  #onHandshakeResult(
+    result: HandshakeResult,
     socket: Socket,
     { dialled, address }: { readonly dialled?: NodeId; readonly address?: string },
   ): PeerConnection | undefined {
     const source = dialled ?? address ?? 'an unknown address';
-    switch (end.kind) {
+    switch (result.kind) {
       case 'open':
-        return this.#open(end, socket);
+        return this.#open(result, socket);
       case 'refused': {
-        // The peer dialled only to check whether it has been removed (`#knockLater`). It is still a member, so this node will dial it.
-        if (end.refusal.code === 'WRONG_DIRECTION') {
+        // The peer dialled only to check whether it has been removed (`#scheduleProbes`). It is still a member, so this node will dial it.
+        if (result.refusal.code === 'WRONG_DIRECTION') {
           this.#options.observer.count('peers.asking');
           return undefined;
         }
         this.#options.observer.count('peers.refused');
-        if (end.refusal.code === 'NO_CLUSTER_ID' && end.peer !== undefined)
-          this.#knockForClusterId(end.peer.id);
-        if (end.refusal.code === 'VERSION_UNSUPPORTED' && dialled !== undefined)
-          this.#tellOutdated(dialled, end.refusal);
+        if (result.refusal.code === 'NO_CLUSTER_ID' && result.peer !== undefined)
+          this.#probeForClusterId(result.peer.id);
+        if (result.refusal.code === 'VERSION_UNSUPPORTED' && dialled !== undefined)
+          this.#notifyOutdatedPeer(dialled, result.refusal);
         // Throttle the log by address for unknown nodes, since an untrusted node can vary its id more easily than its address.
-        const who = end.peer !== undefined && this.#peers.has(end.peer.id) ? end.peer.id : source;
-        this.#logOnce(who, 'warn', 'peer.refused', `${end.refusal.code}: ${end.refusal.message}`);
+        const logKey = result.peer !== undefined && this.#peers.has(result.peer.id) ? result.peer.id : source;
+        this.#logOnce(logKey, 'warn', 'peer.refused', `${result.refusal.code}: ${result.refusal.message}`);
         return undefined;
       }
       case 'refused-by-peer':
         // Identify the refusing node by its hello or, if it sent none, by the id that was dialled.
-        this.#tellRefusal(end.peer?.id ?? dialled, end.refusal);
-        this.#logOnce(source, 'warn', 'peer.refused-us', `${end.refusal.code}: ${end.refusal.message}`);
+        this.#reportRefusal(result.peer?.id ?? dialled, result.refusal);
+        this.#logOnce(source, 'warn', 'peer.refused-us', `${result.refusal.code}: ${result.refusal.message}`);
         return undefined;
-      case 'broken':
-        this.#logOnce(source, 'info', 'peer.unreachable', end.reason);
+      case 'failed':
+        this.#logOnce(source, 'info', 'peer.unreachable', result.reason);
         return undefined;
     }
   }
 
   #open(
-    { peer: introduction, version, rest }: Extract<HandshakeEnd, { kind: 'open' }>,
+    { peer: peerInfo, version, rest }: Extract<HandshakeResult, { kind: 'open' }>,
     socket: Socket,
   ): PeerConnection | undefined {
     // Check again: another incarnation of the peer may have connected during this handshake, or the compatibility level may have risen.
-    if (this.#admission.check(introduction, () => false) !== undefined || version < this.#speaks.oldest) {
+    if (this.#admission.check(peerInfo, () => false) !== undefined || version < this.#protocolRange.oldest) {
       socket.destroy();
       return undefined;
     }
-    const { id, incarnation, life, founding } = introduction;
+    const { id, incarnation, life, founding } = peerInfo;
     const peer: PeerIdentity = { id, incarnation, life, ...(founding === undefined ? {} : { founding }) };
     this.#connections.get(peer.id)?.destroy('the peer opened a new connection');
-    const { silentMsMax, frameBytesMax, laterFrameBytesMax = frameBytesMax } = this.#options;
+    const { idleTimeoutMs, frameBytesMax, upgradedFrameBytesMax = frameBytesMax } = this.#options;
     const connection = new PeerConnection({
       socket,
       peer,
       version,
-      ...(silentMsMax === undefined ? {} : { silentMsMax }),
+      ...(idleTimeoutMs === undefined ? {} : { idleTimeoutMs }),
       unansweredMs: () => this.#unansweredMs(peer),
-      frameBytesMax: levelOf(version) > firstLevel ? laterFrameBytesMax : frameBytesMax,
+      frameBytesMax: levelForProtocol(version) > firstLevel ? upgradedFrameBytesMax : frameBytesMax,
       queueBytesMax: this.#options.queueBytesMax ?? networkLimits.peerQueueBytesMax,
       clock: this.#options.clock,
       observer: this.#options.observer,
@@ -482,32 +490,32 @@ export class TcpTransport implements Transport {
       onLost: (lost, reason) => this.#onLost(lost, reason),
     });
     this.#connections.set(peer.id, connection);
-    this.#logThrottle.forget(peer.id);
+    this.#logThrottle.reset(peer.id);
     this.#options.observer.count('peers.connected');
     this.#options.observer.log('info', 'peer.connected', `connected to ${peer.id}`, { ...peer });
-    this.#admission.welcomedBy(peer.id);
+    this.#admission.onAcceptedBy(peer.id);
     this.#handler?.onConnected(peer);
     connection.receive(rest);
     return connection;
   }
 
-  #tellRefusal(by: NodeId | undefined, { code, known, recordVersion, offer }: HandshakeRefusal): void {
-    if (by === undefined) return;
-    const founding = this.#peers.get(by)?.founding;
+  #reportRefusal(peerId: NodeId | undefined, { code, known, recordVersion, offer }: HandshakeRefusal): void {
+    if (peerId === undefined) return;
+    const founding = this.#peers.get(peerId)?.founding;
     const region = this.#record.regions?.others.find((other) => other.founding === founding);
     // Acting on a refusal can shut this node down, so refusals from another cluster are only logged.
     if (!isExpectedCluster(offer?.clusterId, { ownId: this.#admission.cluster?.id, region })) return;
     if (code === 'UNKNOWN_NODE' && recordVersion !== undefined)
-      this.#handler?.onRefusedAsUnknown(by, recordVersion);
+      this.#handler?.onRefusedAsUnknown(peerId, recordVersion);
     if (known === undefined) return;
-    if (code === 'ROLLED_BACK' || code === 'ID_IN_USE') this.#admission.refusedBy(by, { code, known });
+    if (code === 'ROLLED_BACK' || code === 'ID_IN_USE') this.#admission.onRefusedBy(peerId, { code, known });
   }
 
   /** Whether this incarnation of a peer is connected and was heard from recently. A dead process may leave its connection open. */
-  #isPresent(id: NodeId, life: IncarnationId): boolean {
+  #isAlive(id: NodeId, incarnationId: IncarnationId): boolean {
     const connection = this.#connections.get(id);
-    if (connection === undefined || !isSameIncarnation(connection.peer, life)) return false;
-    const silentMs = this.#options.clock.monotonicNow() - connection.lastHeardMs;
+    if (connection === undefined || !isSameIncarnation(connection.peer, incarnationId)) return false;
+    const silentMs = this.#options.clock.monotonicNow() - connection.lastReceivedMs;
     return Math.min(silentMs, this.#unansweredMs(connection.peer)) < limits.peerSilenceMsMax;
   }
 
@@ -544,17 +552,17 @@ export class TcpTransport implements Transport {
   async #stop(): Promise<void> {
     this.#isStopping = true;
     this.#handler = undefined;
-    this.#cancelKnocking();
+    this.#cancelProbeTimer();
     for (const dialer of this.#dialers.values()) dialer.stop();
     this.#options.tls?.stop();
-    for (const handshake of this.#accepted) handshake.abort();
+    for (const handshake of this.#handshakes) handshake.abort();
     const connections = [...this.#connections.values()];
-    await Promise.all(connections.map((connection) => connection.finish('this node is stopping')));
+    await Promise.all(connections.map((connection) => connection.close('this node is stopping')));
   }
 
   #logOnce(source: string, level: LogLevel, event: string, message: string): void {
     const { clock, observer } = this.#options;
-    if (!this.#logThrottle.isNews(source, message, clock.monotonicNow())) return;
+    if (!this.#logThrottle.shouldLog(source, message, clock.monotonicNow())) return;
     observer.log(level, event, message, { peer: source });
   }
 }

@@ -17,26 +17,26 @@ export interface CertificateChain {
 }
 
 /**
- * Builds the best chain for a certificate from the intermediate certificates `between` and the trusted `authorities`. Prefers a chain that
+ * Builds the best chain for a certificate from the intermediate certificates `intermediates` and the trusted `authorities`. Prefers a chain that
  * ends at a root, and then the chain that expires last.
  */
-export function chainOf(
+export function buildChain(
   certificate: X509Certificate,
-  between: readonly X509Certificate[],
+  intermediates: readonly X509Certificate[],
   authorities: readonly X509Certificate[],
 ): CertificateChain {
   const expiresMs = expiryOf(certificate);
-  if (authorities.includes(certificate) && signs(certificate, certificate)) {
+  if (authorities.includes(certificate) && hasSigned(certificate, certificate)) {
     return { certificates: [certificate], endsAtRoot: true, expiresMs };
   }
   // Exclude this certificate from the recursion, since cross-signed CAs would otherwise form a cycle.
-  const others = (list: readonly X509Certificate[]): X509Certificate[] =>
+  const withoutSelf = (list: readonly X509Certificate[]): X509Certificate[] =>
     list.filter((each) => each !== certificate);
-  const [above, trusted] = [others(between), others(authorities)];
+  const [otherIntermediates, trusted] = [withoutSelf(intermediates), withoutSelf(authorities)];
   let best: CertificateChain | undefined;
-  for (const issuer of [...trusted, ...above]) {
-    if (!signs(issuer, certificate)) continue;
-    const chain = chainOf(issuer, above, trusted);
+  for (const issuer of [...trusted, ...otherIntermediates]) {
+    if (!hasSigned(issuer, certificate)) continue;
+    const chain = buildChain(issuer, otherIntermediates, trusted);
     if (best === undefined || isBetter(chain, best)) best = chain;
   }
   if (best === undefined) return { certificates: [certificate], endsAtRoot: false, expiresMs };
@@ -52,11 +52,11 @@ export function expiryOf(certificate: X509Certificate): number {
   return Date.parse(certificate.validTo);
 }
 
-function isBetter(chain: CertificateChain, than: CertificateChain): boolean {
-  if (chain.endsAtRoot !== than.endsAtRoot) return chain.endsAtRoot;
-  return chain.expiresMs > than.expiresMs;
+function isBetter(chain: CertificateChain, other: CertificateChain): boolean {
+  if (chain.endsAtRoot !== other.endsAtRoot) return chain.endsAtRoot;
+  return chain.expiresMs > other.expiresMs;
 }
 
-function signs(issuer: X509Certificate, signed: X509Certificate): boolean {
+function hasSigned(issuer: X509Certificate, signed: X509Certificate): boolean {
   return signed.checkIssued(issuer) && signed.verify(issuer.publicKey);
 }

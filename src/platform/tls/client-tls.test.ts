@@ -6,7 +6,7 @@ import { connect as connectPlainly, type Socket } from 'node:net';
 import { test, type TestContext } from 'node:test';
 import { connect, type ConnectionOptions } from 'node:tls';
 import { RecordingObserver } from '../../../test/support/platform/transport-contract-members.ts';
-import { SharedPort, type PortProtocol } from '../network/port-sharing.ts';
+import { SharedPort, type PortProtocol } from '../network/shared-port.ts';
 import { SystemClock } from '../system-clock.ts';
 import { ClientTls } from './client-tls.ts';
 import { tlsFirstByte } from './tls-acceptor.ts';
@@ -22,7 +22,7 @@ let peersMet = 0;
 /** Answers with its name and the received bytes. */
 function echo(name: string, first: string): PortProtocol {
   return {
-    claims: (firstByte) => firstByte === first.charCodeAt(0),
+    matches: (firstByte) => firstByte === first.charCodeAt(0),
     accept: (socket) => {
       socket
         .on('data', (chunk) => socket.end(`${name} ${chunk.toString()}`))
@@ -33,24 +33,24 @@ function echo(name: string, first: string): PortProtocol {
 
 /** Tells a client why it is refused. */
 function refusing(reason: string): PortProtocol {
-  return { claims: () => true, accept: (socket) => void socket.end(`refused: ${reason}`) };
+  return { matches: () => true, accept: (socket) => void socket.end(`refused: ${reason}`) };
 }
 
 /** A port for clients with and without TLS, and for a peer, which is recognised by the server name in its ClientHello. */
 async function openPort(
   context: TestContext,
-  { asksForCertificates = false, observer = new RecordingObserver() } = {},
+  { asksForCertificates: requiresClientCertificate = false, observer = new RecordingObserver() } = {},
 ): Promise<number> {
   const clock = new SystemClock();
   const files = { ca: at('ca.crt'), cert: at('node.crt'), key: at('node.key') };
   const credentials = new TlsCredentials({ files, names: undefined, clock, observer });
   const served = [echo('redis', '*'), echo('http', 'G')];
-  const encrypted = new ClientTls({ credentials, asksForCertificates, clock, observer }).protocolFor(
-    (socket) => port.decide(socket, served),
-    (socket, reason) => port.decide(socket, [refusing(reason)]),
+  const encrypted = new ClientTls({ credentials, requiresClientCertificate, clock, observer }).protocolFor(
+    (socket) => port.detectProtocol(socket, served),
+    (socket, reason) => port.detectProtocol(socket, [refusing(reason)]),
   );
   const peer: PortProtocol = {
-    claims: (firstByte) => firstByte === tlsFirstByte,
+    matches: (firstByte) => firstByte === tlsFirstByte,
     accept: (socket) => {
       peersMet++;
       socket.destroy();

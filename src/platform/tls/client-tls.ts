@@ -10,7 +10,7 @@ import type { TLSSocket } from 'node:tls';
 import type { Clock } from '../../ports/clock.ts';
 import type { Observer } from '../../ports/observer.ts';
 import { LogThrottle } from '../network/log-throttle.ts';
-import type { PortProtocol } from '../network/port-sharing.ts';
+import type { PortProtocol } from '../network/shared-port.ts';
 import { isPeerHello } from './peer-tls.ts';
 import { TlsAcceptor, tlsFirstByte } from './tls-acceptor.ts';
 import type { TlsCredentials } from './tls-credentials.ts';
@@ -19,7 +19,7 @@ import { describeCertificateError } from './tls-error.ts';
 export interface ClientTlsOptions {
   readonly credentials: TlsCredentials;
   /** Whether clients must present a certificate signed by a CA in the `ca` file. */
-  readonly asksForCertificates: boolean;
+  readonly requiresClientCertificate: boolean;
   readonly clock: Clock;
   readonly observer: Observer;
 }
@@ -45,14 +45,14 @@ export class ClientTls {
     onSecure: (socket: TLSSocket) => void,
     onRefused: (socket: TLSSocket, reason: string) => void,
   ): PortProtocol {
-    const { credentials, asksForCertificates, clock } = this.#options;
+    const { credentials, requiresClientCertificate, clock } = this.#options;
     const handshakes = new TlsAcceptor({
       credentials,
       clock,
       // With `rejectUnauthorized`, Node would close the connection without reporting the reason to either end.
-      asking: { requestCert: asksForCertificates, rejectUnauthorized: false },
+      clientAuth: { requestCert: requiresClientCertificate, rejectUnauthorized: false },
       onSecure: (socket) => {
-        const reason = asksForCertificates ? certificateProblem(socket) : undefined;
+        const reason = requiresClientCertificate ? certificateProblem(socket) : undefined;
         if (reason === undefined) return onSecure(socket);
         this.#onFailed(socket.remoteAddress ?? 'an unknown address', reason);
         onRefused(socket, reason);
@@ -60,7 +60,7 @@ export class ClientTls {
       onFailed: (address, reason) => this.#onFailed(address, reason),
     });
     return {
-      claims: (firstByte, firstBytes) => firstByte === tlsFirstByte && !isPeerHello(firstBytes),
+      matches: (firstByte, firstBytes) => firstByte === tlsFirstByte && !isPeerHello(firstBytes),
       accept: (socket: Socket) => handshakes.accept(socket),
       acceptsPaused: true,
     };
@@ -69,7 +69,7 @@ export class ClientTls {
   #onFailed(address: string, reason: string): void {
     const { clock, observer } = this.#options;
     observer.count('tls.failed');
-    if (!this.#logThrottle.isNews(address, reason, clock.monotonicNow())) return;
+    if (!this.#logThrottle.shouldLog(address, reason, clock.monotonicNow())) return;
     observer.log('warn', 'tls.failed', `TLS handshake with a client failed: ${reason}`, { address });
   }
 }

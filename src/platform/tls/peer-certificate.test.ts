@@ -3,18 +3,18 @@ import { X509Certificate } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { test } from 'node:test';
 import {
-  certificateNames,
+  createNameLookup,
   credentialProblems,
-  speaksFor,
+  isValidFor,
   trustedUntilMs,
-  type CredentialTexts,
+  type CredentialPems,
 } from './peer-certificate.ts';
 import { nodeId } from '../../../test/support/platform/transport-contract-raw-peer.ts';
 import { filesOf } from '../../../test/support/platform/transport-contract-tls.ts';
 
 const nowMs = Date.now();
 
-type PeerTexts = CredentialTexts & { readonly ca: string };
+type PeerTexts = CredentialPems & { readonly ca: string };
 
 function textsOf(name: string, changes: Partial<PeerTexts> = {}): PeerTexts {
   const { ca, cert, key } = filesOf(name);
@@ -22,7 +22,7 @@ function textsOf(name: string, changes: Partial<PeerTexts> = {}): PeerTexts {
   return { ca: read(ca), cert: read(cert), key: read(key), ...changes };
 }
 
-function problemsOf(texts: CredentialTexts, names = ['n1'], atMs = nowMs): string {
+function problemsOf(texts: CredentialPems, names = ['n1'], atMs = nowMs): string {
   return credentialProblems(texts, { names, nowMs: atMs })
     .map(({ file, problem }) => `${file} ${problem}`)
     .join('\n');
@@ -113,19 +113,23 @@ test('a certificate is trusted until it expires, or until the last CA that could
 });
 
 test('a certificate is valid only for names that it contains literally', () => {
-  assert.equal(speaksFor(certificateOf('n1'), ['n1']), true);
-  assert.equal(speaksFor(certificateOf('n1'), ['n2']), false);
-  assert.equal(speaksFor(certificateOf('n1'), ['n11']), false);
-  assert.equal(speaksFor(certificateOf('n1-wildcard'), ['n1', 'db1.nodes.example']), false);
-  assert.equal(speaksFor(certificateOf('by-host'), ['by-host']), false, 'the common name counts for nothing');
-  assert.equal(speaksFor(certificateOf('by-host'), ['n1', '192.0.2.7']), true);
-  assert.equal(speaksFor(certificateOf('by-host'), ['192.0.2.8']), false);
+  assert.equal(isValidFor(certificateOf('n1'), ['n1']), true);
+  assert.equal(isValidFor(certificateOf('n1'), ['n2']), false);
+  assert.equal(isValidFor(certificateOf('n1'), ['n11']), false);
+  assert.equal(isValidFor(certificateOf('n1-wildcard'), ['n1', 'db1.nodes.example']), false);
+  assert.equal(
+    isValidFor(certificateOf('by-host'), ['by-host']),
+    false,
+    'the common name counts for nothing',
+  );
+  assert.equal(isValidFor(certificateOf('by-host'), ['n1', '192.0.2.7']), true);
+  assert.equal(isValidFor(certificateOf('by-host'), ['192.0.2.8']), false);
 });
 
 test('a host identifies a node only if no other machine uses it as its host or id', () => {
   const [a, b, c, d] = [nodeId('a'), nodeId('B'), nodeId('c'), nodeId('d')];
   const [e, e2] = [nodeId('e'), nodeId('e-2')];
-  const names = certificateNames([
+  const names = createNameLookup([
     { id: a, host: 'one.example', machine: a },
     { id: b, host: '10.0.0.1', machine: b },
     { id: c, host: '10.0.0.1', machine: c },

@@ -11,10 +11,10 @@ import { isIP } from 'node:net';
 import { rootCertificates } from 'node:tls';
 import type { NodeId } from '../../core/config.ts';
 import { errorMessageOf } from '../../core/errors.ts';
-import { chainOf, expiryOf } from './certificate-chain.ts';
+import { buildChain, expiryOf } from './certificate-chain.ts';
 
 /** The contents of a node's PEM files. */
-export interface CredentialTexts {
+export interface CredentialPems {
   /** The CA certificates; undefined if remote ends verify the certificate against their system trust store. */
   readonly ca: string | undefined;
   readonly cert: string;
@@ -23,17 +23,17 @@ export interface CredentialTexts {
 
 /** A problem with one file. The error message is the file's path followed by `problem`. */
 export interface CredentialProblem {
-  readonly file: keyof CredentialTexts;
+  readonly file: keyof CredentialPems;
   readonly problem: string;
   /** Whether the problem is temporary, such as a certificate that is not valid yet. */
-  readonly passes?: boolean;
+  readonly isTransient?: boolean;
 }
 
-const serverUse = '1.3.6.1.5.5.7.3.1';
-const clientUse = '1.3.6.1.5.5.7.3.2';
+const serverAuthOid = '1.3.6.1.5.5.7.3.1';
+const clientAuthOid = '1.3.6.1.5.5.7.3.2';
 
 /** The names by which a certificate may identify a node. */
-export interface NamedNode {
+export interface NodeNames {
   readonly id: NodeId;
   readonly host: string;
   /** The node's own id or, for a worker process, the id of its parent node. Workers share the parent's certificate. */
@@ -42,34 +42,34 @@ export interface NamedNode {
 
 /**
  * Returns a function that lists the names a node's certificate may use: the node's id, its machine's id, and its host name. A host name
- * that several machines share is left out. A current member may still use a host name that it shares only with `former` members.
+ * that several machines share is left out. A current member may still use a host name that it shares only with `formerMembers` members.
  */
-export function certificateNames(
-  members: readonly NamedNode[],
-  former: readonly NamedNode[] = [],
+export function createNameLookup(
+  members: readonly NodeNames[],
+  formerMembers: readonly NodeNames[] = [],
 ): (id: NodeId) => readonly string[] {
-  const [present, all] = [namesAmong(members), namesAmong([...members, ...former])];
-  return (id) => present.get(id) ?? all.get(id) ?? [id];
+  const [current, all] = [mapNames(members), mapNames([...members, ...formerMembers])];
+  return (id) => current.get(id) ?? all.get(id) ?? [id];
 }
 
-function namesAmong(nodes: readonly NamedNode[]): ReadonlyMap<NodeId, readonly string[]> {
-  const machinesOf = new Map<string, Set<NodeId>>();
+function mapNames(nodes: readonly NodeNames[]): ReadonlyMap<NodeId, readonly string[]> {
+  const machinesByName = new Map<string, Set<NodeId>>();
   for (const { id, host, machine } of nodes) {
     for (const name of [id.toLowerCase(), host]) {
-      const machines = machinesOf.get(name) ?? new Set();
-      machinesOf.set(name, machines.add(machine));
+      const machines = machinesByName.get(name) ?? new Set();
+      machinesByName.set(name, machines.add(machine));
     }
   }
   const names = new Map<NodeId, readonly string[]>();
   for (const { id, host, machine } of nodes) {
-    const hasHostAlone = machinesOf.get(host)?.size === 1;
-    names.set(id, [...new Set([id, machine, ...(hasHostAlone ? [host] : [])])]);
+    const isHostUnique = machinesByName.get(host)?.size === 1;
+    names.set(id, [...new Set([id, machine, ...(isHostUnique ? [host] : [])])]);
   }
   return names;
 }
 
 /** Whether a certificate contains one of these names. Wildcards do not match. */
-export function speaksFor(certificate: X509Certificate, names: readonly string[]): boolean {
+export function isValidFor(certificate: X509Certificate, names: readonly string[]): boolean {
   return names.some((name) =>
     isIP(name) === 0
       ? certificate.checkHost(name, { subject: 'never', wildcards: false }) !== undefined
@@ -78,7 +78,7 @@ export function speaksFor(certificate: X509Certificate, names: readonly string[]
 }
 
 /** Formats the names in a certificate for an error message. */
-export function namesOf(certificate: X509Certificate): string {
+export function formatSubjectAltName(certificate: X509Certificate): string {
   return certificate.subjectAltName ?? 'no host (it has no subjectAltName)';
 }
 
@@ -87,35 +87,36 @@ export function namesOf(certificate: X509Certificate): string {
  * node's `names`. `names` is undefined for the certificate presented to clients, since they may know the node by any name.
  */
 export function credentialProblems(
-  texts: CredentialTexts,
+  pems: CredentialPems,
   { names, nowMs }: { readonly names: readonly string[] | undefined; readonly nowMs: number },
 ): CredentialProblem[] {
   const problems: CredentialProblem[] = [];
-  const inFile = (file: keyof CredentialTexts) => (problem: string) => void problems.push({ file, problem });
-  const authorities = texts.ca === undefined ? [] : certificatesIn(texts.ca, inFile('ca'));
-  const [certificate, ...chain] = certificatesIn(texts.cert, inFile('cert'));
-  const key = privateKeyIn(texts.key, inFile('key'));
+  const reporterFor = (file: keyof CredentialPems) => (problem: string) =>
+    void problems.push({ file, problem });
+  const authorities = pems.ca === undefined ? [] : parseCertificates(pems.ca, reporterFor('ca'));
+  const [certificate, ...chain] = parseCertificates(pems.cert, reporterFor('cert'));
+  const key = parsePrivateKey(pems.key, reporterFor('key'));
   if (certificate === undefined) return problems;
   if (key !== undefined && !certificate.checkPrivateKey(key))
-    inFile('key')('does not belong to the certificate');
-  const checkTime = (file: keyof CredentialTexts, each: X509Certificate, subject = ''): void => {
-    if (expiryOf(each) <= nowMs) inFile(file)(`${subject}expired on ${each.validTo}: renew it`);
-    if (Date.parse(each.validFrom) <= nowMs) return;
-    const problem = `${subject}is valid only from ${each.validFrom}: check the clocks`;
-    problems.push({ file, problem, passes: true });
+    reporterFor('key')('does not belong to the certificate');
+  const checkTime = (file: keyof CredentialPems, checked: X509Certificate, subject = ''): void => {
+    if (expiryOf(checked) <= nowMs) reporterFor(file)(`${subject}expired on ${checked.validTo}: renew it`);
+    if (Date.parse(checked.validFrom) <= nowMs) return;
+    const problem = `${subject}is valid only from ${checked.validFrom}: check the clocks`;
+    problems.push({ file, problem, isTransient: true });
   };
   checkTime('cert', certificate);
-  for (const problem of certificateProblems(certificate, names)) inFile('cert')(problem);
+  for (const problem of certificateProblems(certificate, names)) reporterFor('cert')(problem);
   if (authorities.length === 0) return problems;
-  const { certificates, endsAtRoot } = chainOf(certificate, chain, authorities);
+  const { certificates, endsAtRoot } = buildChain(certificate, chain, authorities);
   const last = certificates.at(-1) ?? certificate;
   if (!endsAtRoot && authorities.includes(last)) {
-    inFile('ca')(
+    reporterFor('ca')(
       `contains ${oneLine(last.subject)}, but not its issuer ${oneLine(last.issuer)}: ` +
         'add the rest of the chain, up to the root CA',
     );
   } else if (!endsAtRoot) {
-    inFile('cert')(
+    reporterFor('cert')(
       `was signed by ${oneLine(certificate.issuer)}, which is not in the ca file; ` +
         'append any intermediate CAs to the certificate file',
     );
@@ -129,16 +130,16 @@ export function credentialProblems(
 
 function certificateProblems(certificate: X509Certificate, names: readonly string[] | undefined): string[] {
   const problems: string[] = [];
-  if (names !== undefined && !speaksFor(certificate, names)) {
+  if (names !== undefined && !isValidFor(certificate, names)) {
     problems.push(
-      `is issued for ${namesOf(certificate)}; its subjectAltName must include ${namesWanted(names)}`,
+      `is issued for ${formatSubjectAltName(certificate)}; its subjectAltName must include ${formatExpectedNames(names)}`,
     );
   }
-  const uses: readonly string[] | undefined = certificate.keyUsage;
+  const usages: readonly string[] | undefined = certificate.keyUsage;
   if (names === undefined) {
-    if (uses !== undefined && !uses.includes(serverUse))
+    if (usages !== undefined && !usages.includes(serverAuthOid))
       problems.push('is not valid for server use: its extendedKeyUsage must include serverAuth');
-  } else if (uses !== undefined && !(uses.includes(serverUse) && uses.includes(clientUse))) {
+  } else if (usages !== undefined && !(usages.includes(serverAuthOid) && usages.includes(clientAuthOid))) {
     problems.push(
       'is not valid for both server and client use: its extendedKeyUsage must be serverAuth and clientAuth',
     );
@@ -150,21 +151,21 @@ function certificateProblems(certificate: X509Certificate, names: readonly strin
  * The wall-clock time at which the certificate stops being trusted: the earliest expiry in its chain. If there is no `ca`, remote ends are
  * assumed to trust the root certificates bundled with Node.js.
  */
-export function trustedUntilMs({ ca, cert }: CredentialTexts): number {
-  const ignored = (): void => undefined;
-  const [certificate, ...between] = certificatesIn(cert, ignored);
+export function trustedUntilMs({ ca, cert }: CredentialPems): number {
+  const ignoreProblem = (): void => undefined;
+  const [certificate, ...intermediates] = parseCertificates(cert, ignoreProblem);
   if (certificate === undefined) return 0;
-  const authorities = certificatesIn(ca ?? rootCertificates.join('\n'), ignored);
-  return chainOf(certificate, between, authorities).expiresMs;
+  const authorities = parseCertificates(ca ?? rootCertificates.join('\n'), ignoreProblem);
+  return buildChain(certificate, intermediates, authorities).expiresMs;
 }
 
 /** Formats names in OpenSSL's notation, for example `DNS:n1 or IP:10.0.0.1`. */
-export function namesWanted(names: readonly string[]): string {
+export function formatExpectedNames(names: readonly string[]): string {
   return names.map((name) => `${isIP(name) === 0 ? 'DNS' : 'IP'}:${name}`).join(' or ');
 }
 
 /** The certificates of a PEM file, in order. */
-function certificatesIn(text: string, report: (problem: string) => void): X509Certificate[] {
+function parseCertificates(text: string, report: (problem: string) => void): X509Certificate[] {
   const blocks = text.match(/-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----/g);
   if (blocks === null) {
     report('has no certificate: expected a PEM block that starts with -----BEGIN CERTIFICATE-----');
@@ -178,7 +179,7 @@ function certificatesIn(text: string, report: (problem: string) => void): X509Ce
   }
 }
 
-function privateKeyIn(text: string, report: (problem: string) => void): KeyObject | undefined {
+function parsePrivateKey(text: string, report: (problem: string) => void): KeyObject | undefined {
   if (!/-----BEGIN [A-Z ]*PRIVATE KEY-----/.test(text)) {
     report('has no private key: expected a PEM block that starts with -----BEGIN PRIVATE KEY-----');
     return undefined;

@@ -437,11 +437,11 @@ test('a peer can be judged twice, although Node 20 returns its certificate only 
   const server = createTlsServer(contextOf('n1'), (socket) => socket.on('error', () => {}).resume());
   await once(server.listen(0, '127.0.0.1'), 'listening');
   const { port } = server.address() as AddressInfo;
-  const { socket, judge } = tlsOf(n2).dial({ id: n1, host: '127.0.0.1', port });
+  const { socket, authorize } = tlsOf(n2).dial({ id: n1, host: '127.0.0.1', port });
   context.after(() => [socket.destroy(), server.close()]);
   await once(socket, 'secureConnect');
-  assert.equal(judge(n1), undefined);
+  assert.equal(authorize(n1), undefined);
   context.mock.method(TLSSocket.prototype, 'getPeerX509Certificate', () => undefined);
-  assert.equal(judge(n1), undefined);
-  assert.equal(judge(n3)?.code, 'CERTIFICATE_REFUSED');
+  assert.equal(authorize(n1), undefined);
+  assert.equal(authorize(n3)?.code, 'CERTIFICATE_REFUSED');
 });

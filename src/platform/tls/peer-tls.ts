@@ -17,8 +17,13 @@ import type { NodeId } from '../../core/config.ts';
 import { networkLimits } from '../network-limits.ts';
 import type { Clock } from '../../ports/clock.ts';
 import type { HandshakeRefusal } from '../network/handshake-codec.ts';
-import { acceptPlainly, dialPlainly, type PeerAddress, type PeerChannel } from '../network/peer-channel.ts';
-import { namesOf, namesWanted, speaksFor } from './peer-certificate.ts';
+import {
+  acceptPlaintext,
+  dialPlaintext,
+  type PeerAddress,
+  type PeerChannel,
+} from '../network/peer-channel.ts';
+import { formatSubjectAltName, formatExpectedNames, isValidFor } from './peer-certificate.ts';
 import { TlsAcceptor } from './tls-acceptor.ts';
 import type { TlsCredentials } from './tls-credentials.ts';
 import { describeCertificateError, isNotTls } from './tls-error.ts';
@@ -38,18 +43,18 @@ export interface PeerTlsOptions {
 }
 
 /** Receives the outcome of `accept`. */
-export interface PeerTlsAcceptor {
+export interface PeerTlsListener {
   readonly onChannel: (channel: PeerChannel) => void;
   /** Called when a connection fails before it becomes a channel. `address` is the remote address. */
   readonly onFailed: (address: string, reason: string) => void;
 }
 
 /** Peers send this server name (SNI), which distinguishes them from TLS clients on the same port. */
-const greetingName = 'peer.mini-dynamo.invalid';
+const peerServerName = 'peer.mini-dynamo.invalid';
 
 /** Whether a TLS connection with these first bytes comes from a peer. */
 export function isPeerHello(firstBytes: Uint8Array): boolean {
-  return Buffer.from(firstBytes.buffer, firstBytes.byteOffset, firstBytes.length).includes(greetingName);
+  return Buffer.from(firstBytes.buffer, firstBytes.byteOffset, firstBytes.length).includes(peerServerName);
 }
 
 export class PeerTls {
@@ -57,8 +62,8 @@ export class PeerTls {
   readonly #options: PeerTlsOptions;
   readonly #handshakes: TlsAcceptor;
   /** Peers that answered the last connection attempt in plaintext. Used only if TLS is optional. */
-  readonly #withoutTls = new Set<NodeId>();
-  #acceptor: PeerTlsAcceptor | undefined;
+  readonly #plaintextPeers = new Set<NodeId>();
+  #listener: PeerTlsListener | undefined;
 
   constructor(options: PeerTlsOptions) {
     this.#options = options;
@@ -68,21 +73,21 @@ export class PeerTls {
       credentials,
       clock,
       handshakeTimeoutMs,
-      // `judge` rejects bad certificates later, when it can send the reason to the peer.
-      asking: { requestCert: true, rejectUnauthorized: false },
+      // `authorize` rejects bad certificates later, when it can send the reason to the peer.
+      clientAuth: { requestCert: true, rejectUnauthorized: false },
       onSecure: (socket) => this.#onSecure(socket),
-      onFailed: (address, reason) => this.#acceptor?.onFailed(address, reason),
+      onFailed: (address, reason) => this.#listener?.onFailed(address, reason),
     });
   }
 
   /** Starts accepting connections. */
-  start(acceptor: PeerTlsAcceptor): void {
-    this.#acceptor = acceptor;
+  start(listener: PeerTlsListener): void {
+    this.#listener = listener;
   }
 
   /** Stops accepting connections, and closes those that are still in the TLS handshake. */
   stop(): void {
-    this.#acceptor = undefined;
+    this.#listener = undefined;
     this.#handshakes.stop();
   }
 
@@ -92,51 +97,52 @@ export class PeerTls {
 
   /** Dials a peer with TLS. Falls back to plaintext if TLS is optional and the peer did not speak TLS on the last attempt. */
   dial(address: PeerAddress): PeerChannel {
-    if (this.#withoutTls.delete(address.id)) return dialPlainly(address);
+    if (this.#plaintextPeers.delete(address.id)) return dialPlaintext(address);
     const socket = connect({
       host: address.host,
       port: address.port,
-      servername: greetingName,
+      servername: peerServerName,
       secureContext: this.#options.credentials.current().context,
       minVersion: 'TLSv1.3',
       rejectUnauthorized: true,
-      // Skip Node's host name check. `judge` checks the name in the certificate later, so that both ends learn of a refusal.
+      // Skip Node's host name check. `authorize` checks the name in the certificate later, so that both ends learn of a refusal.
       checkServerIdentity: () => undefined,
     });
     if (this.mode === 'optional') {
-      socket.once('error', (error) => void (isNotTls(error) && this.#withoutTls.add(address.id)));
+      socket.once('error', (error) => void (isNotTls(error) && this.#plaintextPeers.add(address.id)));
     }
     socket.once('connect', () => {
       socket.setNoDelay(true).setKeepAlive(true, networkLimits.keepAliveProbeAfterMs);
     });
-    return { socket, readyEvent: 'secureConnect', judge: this.#judgeOf(socket) };
+    return { socket, readyEvent: 'secureConnect', authorize: this.#createAuthorizer(socket) };
   }
 
   /** Accepts a plaintext connection from a peer. If TLS is required, the peer handshake then fails with `TLS_REQUIRED`. */
-  acceptPlain(socket: Socket): PeerChannel {
-    const channel = acceptPlainly(socket);
-    return this.mode === 'optional' ? channel : { ...channel, judge: (id) => this.#refusePlain(id) };
+  acceptPlaintext(socket: Socket): PeerChannel {
+    const channel = acceptPlaintext(socket);
+    return this.mode === 'optional' ? channel : { ...channel, authorize: (id) => this.#refusePlaintext(id) };
   }
 
   /** Takes over a connection whose first byte, still unread, is `tlsFirstByte`. */
   accept(raw: Socket): void {
-    if (this.#acceptor === undefined) raw.destroy();
+    if (this.#listener === undefined) raw.destroy();
     else this.#handshakes.accept(raw);
   }
 
   #onSecure(socket: TLSSocket): void {
-    if (this.#acceptor === undefined) socket.destroy();
-    else this.#acceptor.onChannel({ socket, readyEvent: undefined, judge: this.#judgeOf(socket) });
+    if (this.#listener === undefined) socket.destroy();
+    else
+      this.#listener.onChannel({ socket, readyEvent: undefined, authorize: this.#createAuthorizer(socket) });
   }
 
   /** A hello may be judged twice. The certificate is read only once, because Node 20 returns nothing for it the second time. */
-  #judgeOf(socket: TLSSocket): PeerChannel['judge'] {
+  #createAuthorizer(socket: TLSSocket): PeerChannel['authorize'] {
     let certificate: X509Certificate | undefined;
-    return (id) => this.#judge(socket, (certificate ??= socket.getPeerX509Certificate()), id);
+    return (id) => this.#authorize(socket, (certificate ??= socket.getPeerX509Certificate()), id);
   }
 
   /** Refuses a peer whose certificate is invalid or belongs to another node. */
-  #judge(
+  #authorize(
     socket: TLSSocket,
     certificate: X509Certificate | undefined,
     id: NodeId,
@@ -149,15 +155,15 @@ export class PeerTls {
       const reason = describeCertificateError(String(socket.authorizationError));
       return { code: 'CERTIFICATE_REFUSED', message: `${self} refuses the certificate of ${id}: ${reason}` };
     }
-    const wanted = names(id);
-    if (speaksFor(certificate, wanted)) return undefined;
+    const expectedNames = names(id);
+    if (isValidFor(certificate, expectedNames)) return undefined;
     const message =
-      `the certificate that ${id} presented to ${self} is issued for ${namesOf(certificate)}: ` +
-      `its subjectAltName must include ${namesWanted(wanted)}`;
+      `the certificate that ${id} presented to ${self} is issued for ${formatSubjectAltName(certificate)}: ` +
+      `its subjectAltName must include ${formatExpectedNames(expectedNames)}`;
     return { code: 'CERTIFICATE_REFUSED', message };
   }
 
-  #refusePlain(id: NodeId): HandshakeRefusal {
+  #refusePlaintext(id: NodeId): HandshakeRefusal {
     const { self } = this.#options;
     const message = `${self} requires TLS between peers, but ${id} connected without TLS: configure peerTls on ${id}`;
     return { code: 'TLS_REQUIRED', message };

@@ -19,7 +19,7 @@ export const tlsFirstByte = 0x16;
 export interface TlsAcceptorOptions {
   readonly credentials: TlsCredentials;
   /** Whether to request a client certificate, and whether to reject connections without a valid certificate. */
-  readonly asking: Pick<TlsOptions, 'requestCert' | 'rejectUnauthorized'>;
+  readonly clientAuth: Pick<TlsOptions, 'requestCert' | 'rejectUnauthorized'>;
   readonly clock: Clock;
   /** `limits.handshakeTimeoutMs` by default. */
   readonly handshakeTimeoutMs?: number | undefined;
@@ -34,7 +34,7 @@ export class TlsAcceptor {
   /** The TLS server and its credentials. It never listens on a port: accepted sockets are passed to it. */
   #server: { readonly server: Server; readonly credentials: Credentials } | undefined;
   /** Connections with a pending handshake, keyed by `connectionKey`, oldest first. */
-  readonly #unfinished = new Map<string, { readonly raw: Socket; readonly cancelTimer: CancelTimer }>();
+  readonly #pending = new Map<string, { readonly raw: Socket; readonly cancelTimer: CancelTimer }>();
 
   constructor(options: TlsAcceptorOptions) {
     this.#options = options;
@@ -42,7 +42,7 @@ export class TlsAcceptor {
 
   /** Closes connections with an unfinished handshake. */
   stop(): void {
-    for (const { raw } of this.#unfinished.values()) raw.destroy();
+    for (const { raw } of this.#pending.values()) raw.destroy();
   }
 
   /** Takes over a connection whose first byte, still unread, is `tlsFirstByte`. */
@@ -55,39 +55,39 @@ export class TlsAcceptor {
     const key = connectionKey(raw);
     const timeoutMs = this.#options.handshakeTimeoutMs ?? limits.handshakeTimeoutMs;
     const fail = (reason: string): void => {
-      if (!this.#forget(key)) return;
+      if (!this.#removePending(key)) return;
       this.#options.onFailed(remoteAddress, reason);
       raw.destroy();
     };
     const cancelTimer = this.#options.clock.startTimer(timeoutMs, () =>
       fail(`the TLS handshake did not complete within ${timeoutMs} ms`),
     );
-    this.#unfinished.set(key, { raw, cancelTimer });
+    this.#pending.set(key, { raw, cancelTimer });
     raw.on('error', () => raw.destroy());
     raw.once('close', () => fail('the connection was closed during the TLS handshake'));
-    this.#limitUnfinished();
-    this.#serverNow().emit('connection', raw);
+    this.#limitPending();
+    this.#currentServer().emit('connection', raw);
   }
 
-  #forget(key: string): boolean {
-    this.#unfinished.get(key)?.cancelTimer();
-    return this.#unfinished.delete(key);
+  #removePending(key: string): boolean {
+    this.#pending.get(key)?.cancelTimer();
+    return this.#pending.delete(key);
   }
 
-  #limitUnfinished(): void {
-    if (this.#unfinished.size <= networkLimits.peerHandshakesMax) return;
-    const [oldest] = this.#unfinished;
+  #limitPending(): void {
+    if (this.#pending.size <= networkLimits.peerHandshakesMax) return;
+    const [oldest] = this.#pending;
     if (oldest === undefined) return;
     const [key, { raw }] = oldest;
-    this.#forget(key);
+    this.#removePending(key);
     raw.destroy();
   }
 
-  #serverNow(): Server {
-    const { asking } = this.#options;
+  #currentServer(): Server {
+    const { clientAuth } = this.#options;
     const credentials = this.#options.credentials.current();
     if (this.#server === undefined) {
-      const server = createServer({ ...credentials.tls, ...asking });
+      const server = createServer({ ...credentials.tls, ...clientAuth });
       server.on('secureConnection', (socket) => this.#onSecure(socket));
       server.on('tlsClientError', (error, socket) => this.#onFailed(error, socket));
       this.#server = { server, credentials };
@@ -99,14 +99,14 @@ export class TlsAcceptor {
   }
 
   #onSecure(socket: TLSSocket): void {
-    if (this.#forget(connectionKey(socket))) this.#options.onSecure(socket);
+    if (this.#removePending(connectionKey(socket))) this.#options.onSecure(socket);
     else socket.destroy();
   }
 
   #onFailed(error: Error, socket: TLSSocket): void {
     const { remoteAddress } = socket;
     socket.destroy();
-    if (remoteAddress === undefined || !this.#forget(connectionKey(socket))) return;
+    if (remoteAddress === undefined || !this.#removePending(connectionKey(socket))) return;
     this.#options.onFailed(remoteAddress, describeSocketError(error));
   }
 }

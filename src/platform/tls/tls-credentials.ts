@@ -16,8 +16,13 @@ import { networkLimits } from '../network-limits.ts';
 import type { Clock } from '../../ports/clock.ts';
 import type { Observer } from '../../ports/observer.ts';
 import { fingerprintFiles } from '../file-fingerprint.ts';
-import { decodeWrittenText } from '../written-text.ts';
-import { credentialProblems, namesOf, trustedUntilMs, type CredentialTexts } from './peer-certificate.ts';
+import { decodeTextFile } from '../text-file.ts';
+import {
+  credentialProblems,
+  formatSubjectAltName,
+  trustedUntilMs,
+  type CredentialPems,
+} from './peer-certificate.ts';
 
 /** Paths of PEM files. */
 export interface CredentialFiles {
@@ -52,29 +57,29 @@ export class TlsCredentials {
   readonly #options: TlsCredentialsOptions;
   #current: Credentials;
   /** A fingerprint of the files in use, to detect changes. */
-  #stamp: string;
+  #fingerprint: string;
   /** The reason why the last reload failed; empty if the credentials in use match the files on disk. */
   #problem = '';
-  #lookedMs: number;
+  #checkedAtMs: number;
 
   /** Reads the files. If they are invalid, throws `CONFIG_INVALID` with a list of all problems. */
   constructor(options: TlsCredentialsOptions) {
     this.#options = options;
-    this.#lookedMs = options.clock.monotonicNow();
+    this.#checkedAtMs = options.clock.monotonicNow();
     // Take the fingerprint before reading, so that a file that changes in between is reloaded at the next check.
-    this.#stamp = fingerprintFiles(pathsOf(options.files));
+    this.#fingerprint = fingerprintFiles(pathsOf(options.files));
     this.#current = readCredentials(options);
-    this.#warnOfOtherName();
+    this.#warnOnHostMismatch();
   }
 
   /** The credentials for a new connection. */
   current(): Credentials {
     const now = this.#options.clock.monotonicNow();
-    if (now - this.#lookedMs < networkLimits.peerCertificateCheckMs) return this.#current;
-    this.#lookedMs = now;
-    const stamp = fingerprintFiles(pathsOf(this.#options.files));
-    if (stamp === this.#stamp) this.#problem = '';
-    else this.#read(stamp);
+    if (now - this.#checkedAtMs < networkLimits.peerCertificateCheckMs) return this.#current;
+    this.#checkedAtMs = now;
+    const fingerprint = fingerprintFiles(pathsOf(this.#options.files));
+    if (fingerprint === this.#fingerprint) this.#problem = '';
+    else this.#read(fingerprint);
     return this.#current;
   }
 
@@ -84,12 +89,12 @@ export class TlsCredentials {
     this.#read(fingerprintFiles(pathsOf(this.#options.files)));
   }
 
-  #read(stamp: string): void {
+  #read(fingerprint: string): void {
     const { observer, names } = this.#options;
     const event = names === undefined ? 'tls' : 'peer-tls';
     try {
       this.#current = readCredentials(this.#options);
-      this.#stamp = stamp;
+      this.#fingerprint = fingerprint;
       this.#problem = '';
       const until = new Date(this.#current.expiresMs).toISOString();
       observer.log(
@@ -97,7 +102,7 @@ export class TlsCredentials {
         `${event}.reloaded`,
         `new connections use the new certificate, valid until ${until}`,
       );
-      this.#warnOfOtherName();
+      this.#warnOnHostMismatch();
     } catch (error) {
       const reasons = errorMessageOf(error).replaceAll('\n', '; ');
       if (reasons === this.#problem) return;
@@ -115,12 +120,12 @@ export class TlsCredentials {
    * Warns if the certificate does not cover the host name advertised to clients. This is not an error, since clients may reach the node
    * through a proxy, under a name that the node doesn't know.
    */
-  #warnOfOtherName(): void {
+  #warnOnHostMismatch(): void {
     const { clientHost: host, files, observer } = this.#options;
     if (host === undefined) return;
     const { certificate } = this.#current;
     if ((isIP(host) === 0 ? certificate.checkHost(host) : certificate.checkIP(host)) !== undefined) return;
-    const message = `clients that connect to ${host} will refuse ${files.cert}, which is issued for ${namesOf(certificate)}`;
+    const message = `clients that connect to ${host} will refuse ${files.cert}, which is issued for ${formatSubjectAltName(certificate)}`;
     observer.log('warn', 'tls.other-name', message);
   }
 }
@@ -137,33 +142,33 @@ function readCredentials({ files, names, clock }: TlsCredentialsOptions): Creden
           `it has ${size} bytes, and at most ${networkLimits.peerCertificateFileBytesMax} are allowed`,
         );
       }
-      return decodeWrittenText(readFileSync(path));
+      return decodeTextFile(readFileSync(path));
     } catch (error) {
       problems.push(`${path} cannot be read: ${errorMessageOf(error)}`);
       return '';
     }
   };
   const ca = files.ca === undefined ? undefined : read(files.ca);
-  const texts: CredentialTexts = { ca, cert: read(files.cert), key: read(files.key) };
+  const pems: CredentialPems = { ca, cert: read(files.cert), key: read(files.key) };
   const field = names === undefined ? 'tls' : 'peerTls';
   if (problems.length === 0) {
-    const found = credentialProblems(texts, { names, nowMs: clock.wallNow() });
+    const found = credentialProblems(pems, { names, nowMs: clock.wallNow() });
     problems.push(...found.map(({ file, problem }) => `${files[file]} ${problem}`));
-    retryable = found.every(({ passes }) => passes);
+    retryable = found.every(({ isTransient }) => isTransient);
   }
-  if (problems.length > 0) throw refusal(problems, field, retryable);
+  if (problems.length > 0) throw configError(problems, field, retryable);
   try {
-    const { cert, key } = texts;
+    const { cert, key } = pems;
     const tls = {
       cert,
       key,
       ...(ca === undefined ? {} : { ca }),
-      ...(names === undefined ? clientRules : rules),
+      ...(names === undefined ? clientTlsOptions : peerTlsOptions),
     };
     const certificate = new X509Certificate(cert);
-    return { tls, context: createSecureContext(tls), certificate, expiresMs: trustedUntilMs(texts) };
+    return { tls, context: createSecureContext(tls), certificate, expiresMs: trustedUntilMs(pems) };
   } catch (error) {
-    throw refusal([`${files.cert} and ${files.key} cannot be used: ${errorMessageOf(error)}`], field);
+    throw configError([`${files.cert} and ${files.key} cannot be used: ${errorMessageOf(error)}`], field);
   }
 }
 
@@ -171,7 +176,7 @@ function readCredentials({ files, names, clock }: TlsCredentialsOptions): Creden
  * TLS settings between nodes. Both ends run this program, so they can require TLS 1.3 and prefer the fastest cipher. Session resumption is
  * disabled, because it would admit a peer without checking its certificate again.
  */
-const rules = {
+const peerTlsOptions = {
   minVersion: 'TLSv1.3',
   maxVersion: 'TLSv1.3',
   ciphers: 'TLS_AES_128_GCM_SHA256:TLS_AES_256_GCM_SHA384:TLS_CHACHA20_POLY1305_SHA256',
@@ -179,13 +184,13 @@ const rules = {
 } satisfies SecureContextOptions;
 
 /** Clients vary, so TLS 1.2 is allowed too. Earlier versions are insecure. */
-const clientRules = { minVersion: 'TLSv1.2' } satisfies SecureContextOptions;
+const clientTlsOptions = { minVersion: 'TLSv1.2' } satisfies SecureContextOptions;
 
 function pathsOf({ ca, cert, key }: CredentialFiles): readonly string[] {
   return ca === undefined ? [cert, key] : [ca, cert, key];
 }
 
-function refusal(problems: readonly string[], field: 'tls' | 'peerTls', retryable = false): StoreError {
+function configError(problems: readonly string[], field: 'tls' | 'peerTls', retryable = false): StoreError {
   const message = problems.map((problem) => `${field}: ${problem}`).join('\n');
   return new StoreError('CONFIG_INVALID', message, { retryable });
 }

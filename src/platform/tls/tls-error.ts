@@ -15,14 +15,14 @@ const certificateErrors: Readonly<Record<string, string>> = {
 };
 
 /** OpenSSL codes for a reply that was not TLS. */
-const notTls =
+const notTlsCodes =
   /^ERR_SSL_(WRONG_VERSION_NUMBER|PACKET_LENGTH_TOO_LONG|HTTP_REQUEST|HTTPS_PROXY_REQUEST|RECORD_LAYER_FAILURE)$/;
 /** Matches an OpenSSL error message. Captures the reason, without the error number and source location. */
 const openSslDetail = /^[0-9A-F]+:error:[0-9A-F]+:SSL routines:[^:]*:([^:]*):.*$/s;
 
 /** Whether the error means that the remote end replied with something other than TLS. */
 export function isNotTls(error: Error): boolean {
-  return notTls.test(errnoOf(error) ?? '');
+  return notTlsCodes.test(errnoOf(error) ?? '');
 }
 
 /** Explains why a certificate was rejected, given OpenSSL's error code. "It" in the result refers to the certificate. */

@@ -5,7 +5,7 @@ import { readFile, stat } from 'node:fs/promises';
 import { errorMessageOf, StoreError } from '../../core/errors.ts';
 import { plainJson } from './commented-json.ts';
 import { programLimits } from '../program-limits.ts';
-import { decodeWrittenText } from '../../platform/written-text.ts';
+import { decodeTextFile } from '../../platform/text-file.ts';
 import { formatPath } from './schema-problems.ts';
 import { reasonOf } from '../system-error.ts';
 
@@ -20,7 +20,7 @@ export async function readJsonText(
     if (size > bytesMax) {
       throw new Error(`it has ${size} bytes, and at most ${bytesMax} are allowed`);
     }
-    return decodeWrittenText(await readFile(path));
+    return decodeTextFile(await readFile(path));
   } catch (error) {
     throw new StoreError('CONFIG_INVALID', `${path} cannot be read: ${reasonOf(error)}\n${hint}`, {
       cause: error,

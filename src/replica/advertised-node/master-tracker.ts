@@ -166,7 +166,7 @@ export class MasterTracker implements MasterApi {
   }
 
   sentinelPortOf(peer: NodeId): number | undefined {
-    return this.#dependencies().services.health.conditionOf(peer)?.masterView?.sentinelPort;
+    return this.#dependencies().services.health.statusOf(peer)?.masterView?.sentinelPort;
   }
 
   /** The naming state that this node reports to its peers in heartbeats. */
@@ -196,7 +196,7 @@ export class MasterTracker implements MasterApi {
     const up = new Map<NodeId, MasterView | undefined>();
     for (const { id } of members) {
       // Ignore a peer until it has reported its state. Otherwise a node that has just started could needlessly name a different node.
-      const status = services.health.isUp(id, nowMs) ? services.health.conditionOf(id) : undefined;
+      const status = services.health.isUp(id, nowMs) ? services.health.statusOf(id) : undefined;
       if (status !== undefined || id === self) up.set(id, status?.masterView);
     }
     const hasQuorum = up.has(self) && this.#reachesQuorum(up);

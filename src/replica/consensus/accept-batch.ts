@@ -128,7 +128,7 @@ export class AcceptBatch {
     if (this.#recipients.length === 0) this.#storeLocally([...this.#isStoredLocally.keys()]);
     const put = { kind: 'put', hintFor: undefined, path, ageMsMax, run } as const;
     if (peers.length > 0)
-      calls.ask(peers, put, timeoutMs, (replicaId, result) => this.#onResult(replicaId, result));
+      calls.call(peers, put, timeoutMs, (replicaId, result) => this.#onResult(replicaId, result));
     if (this.#recipients.includes(config.id)) {
       void this.#putLocally(run).then((refusals) =>
         this.#onResult(config.id, { kind: 'stored', count: run.records.length, refusals }),
@@ -146,7 +146,7 @@ export class AcceptBatch {
     const { nodeContext, replicaSet, proposals, path } = this.#options;
     const { calls, clock, config } = nodeContext;
     assert(this.#pendingReplicas.delete(replicaId), 'each acceptor must reply only once');
-    const isLate = calls.isOver || clock.monotonicNow() - this.#sentAtMs > config.timing.requestTimeoutMs;
+    const isLate = calls.isStopped || clock.monotonicNow() - this.#sentAtMs > config.timing.requestTimeoutMs;
     const isStored = !isLate && result.kind === 'stored' && result.count === proposals.length;
     if (!isStored && replicaId !== config.id) this.#unresponsive.push(replicaId);
     const refused = isStored ? toIndexSet(result.refusals) : undefined;
@@ -178,7 +178,7 @@ export class AcceptBatch {
     }
     void this.#putLocally(this.#encodeSubset(indexes)).then((refusals) => {
       const refused = toIndexSet(refusals);
-      const counts = nodeContext.calls.isOver ? 0 : voteWeight(replicaSet, config.id);
+      const counts = nodeContext.calls.isStopped ? 0 : voteWeight(replicaSet, config.id);
       let position = 0;
       for (const index of indexes) {
         const isAccepted = refused?.has(position++) !== true;

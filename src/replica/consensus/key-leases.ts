@@ -9,7 +9,7 @@ import type { Token } from '../../core/ring/token.ts';
 import { sleep } from '../../ports/clock.ts';
 import type { NodeContext } from '../node-context.ts';
 import type { CallResult } from '../peers/rpc/remote-calls.ts';
-import type { LeaseGiven } from './lease-keeper.ts';
+import type { LeaseResult } from './lease-keeper.ts';
 import { replicaLimits } from '../replica-limits.ts';
 import type { NamedKey } from './pending-update.ts';
 
@@ -59,12 +59,12 @@ export class KeyLeases {
       );
       if (grantor === undefined) continue;
       const timeoutMs = Math.min(config.timing.requestTimeoutMs / 2, replicaLimits.leaseWaitMsMax);
-      let grant: LeaseGiven;
-      while ((grant = await requestLease(nodeContext, { grantor, key, timeoutMs })) === 'none') onExtended();
-      if (grant === 'after others') this.markContended(key);
+      let grant: LeaseResult;
+      while ((grant = await requestLease(nodeContext, { grantor, key, timeoutMs })) === 'retry') onExtended();
+      if (grant === 'granted-after-wait') this.markContended(key);
       leases.set(key.name, () => {
-        if (grantor === config.id) nodeContext.leases.end(key, config.id);
-        else calls.ask([grantor], { kind: 'end-turn', timeoutMs, key }, timeoutMs, () => undefined);
+        if (grantor === config.id) nodeContext.leases.release(key, config.id);
+        else calls.call([grantor], { kind: 'end-turn', timeoutMs, key }, timeoutMs, () => undefined);
       });
     }
   }
@@ -77,17 +77,17 @@ async function requestLease(
     key,
     timeoutMs,
   }: { readonly grantor: NodeId; readonly key: NamedKey; readonly timeoutMs: number },
-): Promise<LeaseGiven> {
+): Promise<LeaseResult> {
   const { calls, config, leases, clock } = nodeContext;
-  if (grantor === config.id) return await leases.take(key, config.id);
-  const call = calls.askOne(grantor, { kind: 'take-turn', timeoutMs, key }, timeoutMs);
+  if (grantor === config.id) return await leases.acquire(key, config.id);
+  const call = calls.callOne(grantor, { kind: 'take-turn', timeoutMs, key }, timeoutMs);
   const result = await awaitUnlessSilent(nodeContext, grantor, call);
-  if (result.kind === 'turn') return result.isContended ? 'after others' : 'at once';
-  if (result.kind === 'refused' && result.code === 'OVERLOADED') return 'none';
+  if (result.kind === 'turn') return result.isContended ? 'granted-after-wait' : 'granted';
+  if (result.kind === 'refused' && result.code === 'OVERLOADED') return 'retry';
   // The keeper did not grant the lease. Skip it for `peerDownAfterMs`, by which time it has either recovered or been marked down. The
   // keeper is not skipped if the RPC was cancelled by a membership or settings change.
-  if (!calls.isOver) leases.silentPeers.set(grantor, clock.monotonicNow() + config.timing.peerDownAfterMs);
-  return 'at once';
+  if (!calls.isStopped) leases.silentPeers.set(grantor, clock.monotonicNow() + config.timing.peerDownAfterMs);
+  return 'granted';
 }
 
 /**

@@ -13,36 +13,36 @@ const key = keyBytes(new TextEncoder().encode('queue'));
 test('leases are granted in order, and a lease that is not released expires', async () => {
   const clock = new ManualClock();
   const leases = new LeaseKeeper(clock, defaultTiming);
-  assert.equal(await leases.take(key, n1), 'at once');
-  const [second, third] = [leases.take(key, n2), leases.take(key, n3)];
-  leases.end(key, n1);
-  assert.equal(await second, 'after others');
+  assert.equal(await leases.acquire(key, n1), 'granted');
+  const [second, third] = [leases.acquire(key, n2), leases.acquire(key, n3)];
+  leases.release(key, n1);
+  assert.equal(await second, 'granted-after-wait');
   clock.advance(replicaLimits.keyLeaseMsMax);
-  assert.equal(await third, 'after others');
+  assert.equal(await third, 'granted-after-wait');
 });
 
 test('a node that waits for a lease for one transaction while it releases it for another is told to ask again', async () => {
   const leases = new LeaseKeeper(new ManualClock(), defaultTiming);
-  await leases.take(key, n1);
-  const waiting = leases.take(key, n2);
-  leases.end(key, n2);
-  assert.equal(await waiting, 'none');
+  await leases.acquire(key, n1);
+  const waiting = leases.acquire(key, n2);
+  leases.release(key, n2);
+  assert.equal(await waiting, 'retry');
 });
 
 test('a node that asks again extends its lease, and waiting nodes are told to ask again', async () => {
   const clock = new ManualClock();
   const leases = new LeaseKeeper(clock, defaultTiming);
-  await leases.take(key, n1);
-  await leases.take(key, n1);
+  await leases.acquire(key, n1);
+  await leases.acquire(key, n1);
   for (let round = 0; round < 20; round++) {
-    const waiting = leases.take(key, n2);
+    const waiting = leases.acquire(key, n2);
     clock.advance(replicaLimits.keyLeaseMsMax);
-    assert.equal(await leases.take(key, n1), 'at once');
-    assert.equal(await waiting, 'none');
+    assert.equal(await leases.acquire(key, n1), 'granted');
+    assert.equal(await waiting, 'retry');
   }
-  const next = leases.take(key, n2);
-  leases.end(key, n1);
-  assert.equal(await next, 'after others');
+  const next = leases.acquire(key, n2);
+  leases.release(key, n1);
+  assert.equal(await next, 'granted-after-wait');
 });
 
 test('no node waits for the lease of a node that is down or silent', async () => {
@@ -50,9 +50,9 @@ test('no node waits for the lease of a node that is down or silent', async () =>
   const leases = new LeaseKeeper(clock, defaultTiming, (node) =>
     node === n3 ? replicaLimits.keyLeaseMsMax : 0,
   );
-  await leases.take(key, n1);
-  const [ofSilent, next] = [leases.take(key, n3), leases.take(key, n2)];
+  await leases.acquire(key, n1);
+  const [ofSilent, next] = [leases.acquire(key, n3), leases.acquire(key, n2)];
   leases.onDown(n1);
-  assert.equal(await ofSilent, 'none');
-  assert.equal(await next, 'after others');
+  assert.equal(await ofSilent, 'retry');
+  assert.equal(await next, 'granted-after-wait');
 });

@@ -14,27 +14,27 @@ import type { CancelTimer, Clock } from '../../ports/clock.ts';
 import { replicaLimits } from '../replica-limits.ts';
 
 /** The result of a lease request. `none` means that the node got no lease, and may ask again. */
-export type LeaseGiven = 'at once' | 'after others' | 'none';
+export type LeaseResult = 'granted' | 'granted-after-wait' | 'retry';
 
-interface WaitingNode {
+interface Waiter {
   readonly node: NodeId;
-  readonly tell: (given: LeaseGiven) => void;
+  readonly resolve: (result: LeaseResult) => void;
 }
 
 /** An extended lease lasts this many times as long as a new lease. The holder renews the lease well before it expires. */
-const keptFactor = 4;
+const extensionFactor = 4;
 /**
  * While another node holds an extended lease, a request waits this long and then gets `none`. That reply shows the requester that this node
  * is still alive.
  */
-const toldAfterMs = 100;
+const retryReplyMs = 100;
 
 interface KeyLease {
   readonly node: NodeId;
   /** The nodes waiting for the lease, in order of arrival. */
-  readonly waiting: WaitingNode[];
-  readonly isKept: boolean;
-  readonly cancelEnd: CancelTimer;
+  readonly waiting: Waiter[];
+  readonly isExtended: boolean;
+  readonly cancelExpiry: CancelTimer;
 }
 
 export class LeaseKeeper {
@@ -59,27 +59,27 @@ export class LeaseKeeper {
   }
 
   /** Requests the lease on `key` for `node`. Resolves when the lease is granted, or with `none` if the node should retry. */
-  take(key: KeyBytes, node: NodeId): Promise<LeaseGiven> {
+  acquire(key: KeyBytes, node: NodeId): Promise<LeaseResult> {
     const name = keyToString(key);
     const lease = this.#leases.get(name);
     if (lease === undefined) {
-      this.#begin(name, node, []);
-      return Promise.resolve('at once');
+      this.#grant(name, node, []);
+      return Promise.resolve('granted');
     }
     if (lease.node === node) {
-      lease.cancelEnd();
-      for (const { tell } of lease.waiting.splice(0)) tell('none');
-      this.#begin(name, node, lease.waiting, 'kept');
-      return Promise.resolve('at once');
+      lease.cancelExpiry();
+      for (const { resolve } of lease.waiting.splice(0)) resolve('retry');
+      this.#grant(name, node, lease.waiting, 'extended');
+      return Promise.resolve('granted');
     }
     return new Promise((resolve) => {
-      const waiter = { node, tell: resolve };
+      const waiter = { node, resolve };
       lease.waiting.push(waiter);
-      if (!lease.isKept) return;
-      this.#clock.startTimer(toldAfterMs, () => {
-        const place = lease.waiting.indexOf(waiter);
-        if (place >= 0) lease.waiting.splice(place, 1);
-        resolve('none');
+      if (!lease.isExtended) return;
+      this.#clock.startTimer(retryReplyMs, () => {
+        const index = lease.waiting.indexOf(waiter);
+        if (index >= 0) lease.waiting.splice(index, 1);
+        resolve('retry');
       });
     });
   }
@@ -88,39 +88,39 @@ export class LeaseKeeper {
    * Releases the lease if `node` still holds it. If `node` is only waiting for the lease, its request resolves with `none`. In that case
    * the node has either continued without the lease, or will request it again for another transaction.
    */
-  end(key: KeyBytes, node: NodeId): void {
+  release(key: KeyBytes, node: NodeId): void {
     const name = keyToString(key);
     const lease = this.#leases.get(name);
-    if (lease?.node === node) return this.#next(name);
-    const place = lease?.waiting.findIndex((waiter) => waiter.node === node) ?? -1;
-    if (place >= 0) lease?.waiting.splice(place, 1)[0]?.tell('none');
+    if (lease?.node === node) return this.#grantNext(name);
+    const index = lease?.waiting.findIndex((waiter) => waiter.node === node) ?? -1;
+    if (index >= 0) lease?.waiting.splice(index, 1)[0]?.resolve('retry');
   }
 
   /** Releases the leases of a node that is down. */
   onDown(node: NodeId): void {
-    for (const [name, lease] of [...this.#leases]) if (lease.node === node) this.#next(name);
+    for (const [name, lease] of [...this.#leases]) if (lease.node === node) this.#grantNext(name);
   }
 
-  #next(name: string): void {
+  #grantNext(name: string): void {
     const lease = this.#leases.get(name);
     if (lease === undefined) return;
-    lease.cancelEnd();
+    lease.cancelExpiry();
     this.#leases.delete(name);
     // Skip unresponsive nodes: such a node would hold the lease until it expires.
     let next = lease.waiting.shift();
     while (next !== undefined && this.#silentMs(next.node) >= this.#keyLeaseMsMax) {
-      next.tell('none');
+      next.resolve('retry');
       next = lease.waiting.shift();
     }
     if (next === undefined) return;
-    this.#begin(name, next.node, lease.waiting);
-    next.tell('after others');
+    this.#grant(name, next.node, lease.waiting);
+    next.resolve('granted-after-wait');
   }
 
-  #begin(name: string, node: NodeId, waiting: WaitingNode[], kept?: 'kept'): void {
-    const isKept = kept !== undefined;
-    const lastsMs = isKept ? keptFactor * this.#keyLeaseMsMax : this.#keyLeaseMsMax;
-    const cancelEnd = this.#clock.startTimer(lastsMs, () => this.#next(name));
-    this.#leases.set(name, { node, waiting, isKept, cancelEnd });
+  #grant(name: string, node: NodeId, waiting: Waiter[], extension?: 'extended'): void {
+    const isExtended = extension !== undefined;
+    const durationMs = isExtended ? extensionFactor * this.#keyLeaseMsMax : this.#keyLeaseMsMax;
+    const cancelExpiry = this.#clock.startTimer(durationMs, () => this.#grantNext(name));
+    this.#leases.set(name, { node, waiting, isExtended, cancelExpiry });
   }
 }

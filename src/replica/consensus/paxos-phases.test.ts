@@ -31,7 +31,7 @@ async function write(
   const clock = new ManualClock();
   const answerOf = (owner: NodeId): Answer | undefined => answers[owners.indexOf(owner)];
   const hints: NodeId[] = [];
-  const ask: RemoteCalls['ask'] = (peers, _, timeoutMs, onResult) => {
+  const call: RemoteCalls['call'] = (peers, _, timeoutMs, onResult) => {
     const refusal = { index: 0, code: 'CLAIMED', message: '' } as const;
     for (const peer of peers) {
       const refusals = answerOf(peer) === 'refuses' ? [refusal] : [];
@@ -48,7 +48,7 @@ async function write(
     clock,
     config,
     checksum: crc32,
-    calls: { ask, flushAfter: atOnce, together: atOnce },
+    calls: { call, flushAfter: atOnce, batch: atOnce },
     inFlightWrites: new InFlightWrites(),
     hintAdmission: { admit: () => true },
     isUp: (node: NodeId) => answerOf(node) !== 'is down',
@@ -116,7 +116,7 @@ test('a proposer resolves an intent first, even below a later plain version', as
   );
   const late = encodeRecord({ key, dot: { ...dot, wallMs: 7 } }, crc32, murmur3);
   const claimed = async (...held: readonly StoredRecord[]): Promise<unknown> => {
-    const ask: RemoteCalls['ask'] = (peers, _, __, onResult) => {
+    const call: RemoteCalls['call'] = (peers, _, __, onResult) => {
       for (const [index, peer] of peers.entries()) {
         const records = [held[index]];
         onResult(peer, {
@@ -134,7 +134,7 @@ test('a proposer resolves an intent first, even below a later plain version', as
       config: { id: 'n9', quorum: { n: 3, r: 2, w: 2 }, timing: defaultTiming },
       checksum: crc32,
       siblingKeys: new SiblingKeys(),
-      calls: { ask, together: atOnce },
+      calls: { call, batch: atOnce },
       isUp: () => true,
     } as unknown as NodeContext;
     const ended: StoredRecord[] = [];

@@ -152,7 +152,7 @@ export class PaxosPhases {
         else resolve(intent === undefined ? promised : this.#resolveIntents(promised));
       };
       if (this.#prepares.push({ record: prepare, replicaIds: replicaSet.replicaIds, span, onReply }) === 1)
-        clock.setImmediate(() => this.nodeContext.calls.together(() => this.#sendPrepares()));
+        clock.setImmediate(() => this.nodeContext.calls.batch(() => this.#sendPrepares()));
     });
   }
 
@@ -187,7 +187,7 @@ export class PaxosPhases {
     );
     void Promise.resolve().then(() => {
       this.#accepts[path] = undefined;
-      calls.flushAfter(() => calls.together(() => batches.finish()));
+      calls.flushAfter(() => calls.batch(() => batches.finish()));
     });
     return (this.#accepts[path] = batches);
   }
@@ -221,7 +221,7 @@ export class PaxosPhases {
       });
     } else {
       const put = { kind: 'put', hintFor: undefined, path: 'write', ageMsMax, run } as const;
-      await calls.askOne(replicaId, put, timeoutMs);
+      await calls.callOne(replicaId, put, timeoutMs);
     }
   }
 
@@ -254,10 +254,10 @@ export class PaxosPhases {
     };
     for (const replicaId of replicaIds) if (!isUp(replicaId)) onResult(replicaId, unreachable);
     const peers = replicaIds.filter((replicaId) => replicaId !== config.id && isUp(replicaId));
-    if (peers.length > 0) calls.ask(peers, { kind: 'claim', timeoutMs, run }, timeoutMs, onResult);
+    if (peers.length > 0) calls.call(peers, { kind: 'claim', timeoutMs, run }, timeoutMs, onResult);
     if (!replicaIds.includes(config.id)) return;
     const onLocalReply = (reply: PromiseReply): void =>
-      onResult(config.id, calls.isOver ? unreachable : reply);
+      onResult(config.id, calls.isStopped ? unreachable : reply);
     void replica.prepare(run, { ageMsMax: timeoutMs }).then(onLocalReply);
   }
 
@@ -286,7 +286,7 @@ export class PaxosPhases {
       void Promise.resolve(replica.reads.records(keys)).then(onRecords);
       return;
     }
-    calls.ask([replicaId], { kind: 'get', timeoutMs, keys }, timeoutMs, (_, result) => {
+    calls.call([replicaId], { kind: 'get', timeoutMs, keys }, timeoutMs, (_, result) => {
       onRecords(result.kind === 'got' ? result : undefined);
     });
   }

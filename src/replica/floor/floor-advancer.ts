@@ -40,7 +40,7 @@ import type { Counters } from '../operator/counters.ts';
 import { adoptFloors } from './floor-adoption.ts';
 import type { FloorStatus } from '../node-api.ts';
 import { ownedPartitions } from '../../core/ring/owned-partitions.ts';
-import { askUntilAborted, type CallResult } from '../peers/rpc/remote-calls.ts';
+import { callUntilAborted, type CallResult } from '../peers/rpc/remote-calls.ts';
 import type { MerkleResponder } from '../repair/merkle-responder.ts';
 import type { ActiveRegion, RegionPeers } from '../regions/region-peers.ts';
 import type { ClosedTimestamp } from './closed-timestamp.ts';
@@ -204,11 +204,11 @@ export class FloorAdvancer {
 
   #call(
     id: NodeId,
-    request: Parameters<typeof askUntilAborted>[2],
+    request: Parameters<typeof callUntilAborted>[2],
     signal: AbortSignal,
   ): Promise<CallResult> {
     const region = this.#regions.find(({ nodes }) => nodes.includes(id));
-    return askUntilAborted(region?.calls ?? this.#options.nodeContext.calls, id, request, signal);
+    return callUntilAborted(region?.calls ?? this.#options.nodeContext.calls, id, request, signal);
   }
 
   async #raiseLedFloors(signal: AbortSignal): Promise<void> {
@@ -300,7 +300,7 @@ export class FloorAdvancer {
       const request = { kind: 'raise-floors', timeoutMs, floors: batch } as const;
       await Promise.all([
         this.#adopt(batch),
-        ...peers.map((peer) => askUntilAborted(calls, peer, request, signal)),
+        ...peers.map((peer) => callUntilAborted(calls, peer, request, signal)),
       ]);
     }
   }

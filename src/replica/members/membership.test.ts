@@ -78,7 +78,7 @@ class Cluster {
       file,
       voter: { id, disk: id, isFirstDisk: true, incarnation },
       calls: () => ({
-        askOne: async (to, request) => {
+        callOne: async (to, request) => {
           const other = this.members.get(to);
           if (this.answerMs > 0) await sleep(this.clock, this.answerMs);
           if (request.kind !== 'record' || other === undefined || this.loses(id, to, request.step)) {

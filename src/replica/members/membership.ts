@@ -66,7 +66,7 @@ export interface MembershipOptions {
   readonly clock: Clock;
   readonly random: Random;
   readonly observer: Observer;
-  readonly calls: () => Pick<RemoteCalls, 'askOne'>;
+  readonly calls: () => Pick<RemoteCalls, 'callOne'>;
   readonly isUp: (node: NodeId) => boolean;
   /** The generation (random id) of a peer's disk, as reported in its handshake. */
   readonly diskIdOf: (peer: NodeId) => string | undefined;
@@ -468,7 +468,7 @@ export class Membership {
     const { requestTimeoutMs: timeoutMs } = config.timing;
     if (id === voter.id) return await this.handle(step).catch(() => undefined);
     const request: ClusterRecordRequest = { ...step, kind: 'record', timeoutMs };
-    const reply = await calls().askOne(id, request, timeoutMs);
+    const reply = await calls().callOne(id, request, timeoutMs);
     return reply.kind === 'record' ? reply : undefined;
   }
 

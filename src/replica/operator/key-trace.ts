@@ -101,7 +101,7 @@ export class KeyTracer {
       }
       if (!isUp(id)) return { ...noReply, state: 'down', message: 'no recent heartbeat' };
       const timeoutMs = config.timing.requestTimeoutMs;
-      const result = await calls.askOne(id, { kind: 'trace-key', timeoutMs, key }, timeoutMs);
+      const result = await calls.callOne(id, { kind: 'trace-key', timeoutMs, key }, timeoutMs);
       switch (result.kind) {
         case 'key-trace':
           return { id, role, state: 'answered', message: '', reply: result };

@@ -105,20 +105,20 @@ export class SafeToStopCheck {
     if (!isWritable) return [`${peer} cannot write to its disk`];
     const slowDisk = `the disk of ${peer} is slow`;
     if (hasSlowDisk === true) return [slowDisk];
-    const recordReply = await calls.askOne(peer, { kind: 'record', step: 'ask', timeoutMs }, timeoutMs);
+    const recordReply = await calls.callOne(peer, { kind: 'record', step: 'ask', timeoutMs }, timeoutMs);
     if (recordReply.kind !== 'record') return [`${peer} is not responding`];
     const unreachable = others.filter((other) => other !== peer && !recordReply.hears.includes(other));
     if (unreachable.length > 0) return [`${peer} cannot reach ${unreachable.join(', ')}`];
     const sentAtMs = clock.monotonicNow();
     const report = calls
-      .askOne(peer, { kind: 'floor-report', timeoutMs }, timeoutMs)
+      .callOne(peer, { kind: 'floor-report', timeoutMs }, timeoutMs)
       .then((reply) => ({ reply, elapsedMs: clock.monotonicNow() - sentAtMs }));
     const owned = ownedPartitions(placement, peer).map(({ partition }) => ({ partition, floorMs: 0 }));
     let syncingCount = 0;
     for (let from = 0; from < owned.length; from += replicaLimits.merklePartitionsPerRequest) {
       const partitions = owned.slice(from, from + replicaLimits.merklePartitionsPerRequest);
       const request = { kind: 'partition-sums', timeoutMs, upToMs: undefined, partitions } as const;
-      const reply = await calls.askOne(peer, request, timeoutMs);
+      const reply = await calls.callOne(peer, request, timeoutMs);
       if (reply.kind !== 'partition-sums') return [`${peer} is not responding`];
       syncingCount += reply.states.filter(({ authority }) => authority !== 'yes').length;
     }
@@ -137,7 +137,7 @@ export class SafeToStopCheck {
   async #fetchDiskState(peer: NodeId): Promise<Pick<NodeStatus, 'isWritable' | 'hasSlowDisk'>> {
     const { calls, config } = this.#nodeContext;
     const ping = { kind: 'ping', logEntries: this.#store.status().logEntries } as const;
-    const reply = await calls.askOne(peer, ping, config.timing.requestTimeoutMs);
+    const reply = await calls.callOne(peer, ping, config.timing.requestTimeoutMs);
     const status = reply.kind === 'pong' ? reply.status : undefined;
     return status ?? { isWritable: this.#isWritable(peer) };
   }

@@ -68,9 +68,9 @@ export class StatusReporter implements StatusApi {
       isAuthoritative: (node, partition) =>
         node === config.id
           ? authority.isAuthoritative(partition)
-          : health.conditionOf(node)?.isAuthoritative !== false,
+          : health.statusOf(node)?.isAuthoritative !== false,
       isWritable: (node) =>
-        node === config.id ? this.storage().state === 'open' : health.conditionOf(node)?.isWritable !== false,
+        node === config.id ? this.storage().state === 'open' : health.statusOf(node)?.isWritable !== false,
       refusal: this.refusal,
       writeRefusal: nodeClock.mintProblem?.message,
       unreachableHome: regions.unreachableHome,

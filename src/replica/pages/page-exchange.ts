@@ -15,7 +15,7 @@ import { partitionOf } from '../../core/ring/token.ts';
 import { pagesPerRequest, type GetPagesRequest, type PagesReply } from '../../protocol/page-messages.ts';
 import type { PageStore } from '../../storage/pages/page-store.ts';
 import type { NodeContext } from '../node-context.ts';
-import { LargeFetches } from '../requests/admission/large-fetch-limiter.ts';
+import { LargeFetchLimiter } from '../requests/admission/large-fetch-limiter.ts';
 import type { RegionPeers } from '../regions/region-peers.ts';
 import { PageCache } from './page-cache.ts';
 import { openTreePages, type PageSources, type TreePages } from './tree-pages.ts';
@@ -37,7 +37,7 @@ export interface PageExchangeOptions extends Pick<
 /** A node that may have the missing pages, and the RPC client for it. */
 interface Source {
   readonly peer: NodeId;
-  readonly calls: Pick<NodeContext['calls'], 'askOne'>;
+  readonly calls: Pick<NodeContext['calls'], 'callOne'>;
 }
 
 export class PageExchange implements PageSources {
@@ -45,7 +45,7 @@ export class PageExchange implements PageSources {
   readonly cache = new PageCache();
   readonly limits: PageLimits;
   readonly #options: PageExchangeOptions;
-  readonly #largeFetches = new LargeFetches();
+  readonly #largeFetches = new LargeFetchLimiter();
 
   constructor(options: PageExchangeOptions) {
     this.#options = options;
@@ -78,8 +78,8 @@ export class PageExchange implements PageSources {
    */
   async fetch(tree: TreeName, names: readonly PageId[], valueBytes = 0): Promise<readonly StoredRecord[]> {
     if (valueBytes === 0) return await this.#fetch(tree, names);
-    await new Promise<void>((start) => this.#largeFetches.enter(valueBytes, start));
-    return await this.#fetch(tree, names).finally(() => this.#largeFetches.leave(valueBytes));
+    await new Promise<void>((start) => this.#largeFetches.acquire(valueBytes, start));
+    return await this.#fetch(tree, names).finally(() => this.#largeFetches.release(valueBytes));
   }
 
   async #fetch(tree: TreeName, names: readonly PageId[]): Promise<readonly StoredRecord[]> {
@@ -131,7 +131,7 @@ export class PageExchange implements PageSources {
   ): Promise<readonly StoredRecord[]> {
     const { config, checksum } = this.#options;
     const { requestTimeoutMs: timeoutMs } = config.timing;
-    const reply = await calls.askOne(peer, { kind: 'get-pages', timeoutMs, tree, names }, timeoutMs);
+    const reply = await calls.callOne(peer, { kind: 'get-pages', timeoutMs, tree, names }, timeoutMs);
     if (reply.kind !== 'pages') return [];
     const isValid = (record: StoredRecord): boolean =>
       verifyRecord(record, checksum) && names.some((name) => equalBytes(name, record.key));

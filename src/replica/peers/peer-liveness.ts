@@ -52,8 +52,8 @@ export class PeerLiveness {
       clock,
       health: this.health,
       calls: () => epoch().nodeContext.calls,
-      pingFor: (peer) => epoch().antiEntropyRequests.createPing(peer),
-      condition: status,
+      createPing: (peer) => epoch().antiEntropyRequests.createPing(peer),
+      status,
       onPong: (...pong) => this.#onPong(...pong),
     });
     this.heartbeat.setPeers(peers, placement.level);
@@ -72,7 +72,7 @@ export class PeerLiveness {
     node === this.#id || this.health.isUp(node, this.#parts.clock.monotonicNow());
 
   readonly statusOf = (node: NodeId): NodeStatus | undefined =>
-    node === this.#id ? this.#parts.status() : this.health.conditionOf(node);
+    node === this.#id ? this.#parts.status() : this.health.statusOf(node);
 
   /** The highest compatibility level that both `node` and this node support. */
   readonly levelWith = (node: NodeId): number | undefined => {
@@ -83,12 +83,12 @@ export class PeerLiveness {
   /** Whether a member takes the cluster for new; undefined while it is down. */
   isNewMember(node: NodeId): boolean | undefined {
     if (node === this.#id) return this.#isClusterNew;
-    return this.isUp(node) ? this.health.conditionOf(node)?.isNew === true : undefined;
+    return this.isUp(node) ? this.health.statusOf(node)?.isNew === true : undefined;
   }
 
   /** True if a peer is in a later placement epoch than this node. */
   isBehind(peer: NodeId): boolean {
-    return (this.health.conditionOf(peer)?.epoch ?? 0) > this.#parts.epoch().placement.epoch;
+    return (this.health.statusOf(peer)?.epoch ?? 0) > this.#parts.epoch().placement.epoch;
   }
 
   setPeers(peers: readonly NodeId[], level: number): void {
@@ -101,7 +101,7 @@ export class PeerLiveness {
   tick(periodMs: number): void {
     const nowMs = this.#parts.clock.monotonicNow();
     this.health.tick(nowMs);
-    this.suspicion.timerFired({ dueAtMs: this.#tickDueMs ?? nowMs, nowMs });
+    this.suspicion.onTimer({ dueAtMs: this.#tickDueMs ?? nowMs, nowMs });
     this.#tickDueMs = nowMs + periodMs;
   }
 
@@ -135,14 +135,14 @@ export class PeerLiveness {
   #onFrame(from: PeerIdentity, frame: Uint8Array): void {
     const nowMs = this.#parts.clock.monotonicNow();
     const wasUp = this.health.isUp(from.id, nowMs);
-    this.health.heard(from.id, nowMs);
+    this.health.onMessage(from.id, nowMs);
     if (!wasUp) this.onPeerUp(from.id);
     this.#parts.epoch().handler.onFrame(from, frame);
   }
 
   #onConnected(peer: PeerIdentity): void {
-    this.health.connected(peer, this.#parts.clock.monotonicNow());
-    this.suspicion.connected(peer.id);
+    this.health.onConnected(peer, this.#parts.clock.monotonicNow());
+    this.suspicion.onConnected(peer.id);
     this.#parts.lasting().messages.onConnected(peer);
     this.heartbeat.probe(peer.id);
     this.onPeerUp(peer.id);
@@ -150,7 +150,7 @@ export class PeerLiveness {
 
   #onDisconnected(peer: PeerIdentity): void {
     const { leases, messages, keyWatch, workers } = this.#parts.lasting();
-    this.health.disconnected(peer);
+    this.health.onDisconnected(peer);
     leases.onDown(peer.id);
     this.#parts.epoch().onDisconnected(peer);
     messages.onDisconnected(peer);
@@ -176,7 +176,7 @@ export class PeerLiveness {
       // Ignore the clocks of removed members.
       if (!epoch().removed.includes(peer))
         nodeClock.recordPeerTime(peer, status.wallMs, sentAtMs, status.confirmedMs);
-      this.health.told(peer, status);
+      this.health.onStatus(peer, status);
       this.#checkWhetherNew(status);
       keyWatch.onPeerUp(peer);
       master.recompute();

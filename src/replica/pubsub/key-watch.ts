@@ -219,7 +219,7 @@ export class KeyWatch {
       });
     } else {
       const waitMs = timeoutMs + replicaLimits.watchReplyTimeoutMs;
-      this.#calls.ask([replicaId], request, waitMs, (_, result) => onResult(result));
+      this.#calls.call([replicaId], request, waitMs, (_, result) => onResult(result));
     }
   }
 

@@ -270,7 +270,7 @@ export class MessageExchange implements MessagesApi {
       message,
     } as const;
     let wasSent = true;
-    this.#calls.ask([peer], request, replicaLimits.publishTimeoutMs, (_, result) => {
+    this.#calls.call([peer], request, replicaLimits.publishTimeoutMs, (_, result) => {
       if (result.kind === 'unreachable') wasSent = false;
       else outbound.isSilent = result.kind === 'timeout';
       onDone(result.kind === 'published' ? result.deliveries : undefined);

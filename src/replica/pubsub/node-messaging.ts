@@ -35,7 +35,7 @@ export function createMessaging(
     peerIncarnation: (peer: NodeId) => health.incarnationOf(peer),
   };
   // Nodes of earlier releases don't support pub/sub, and their heartbeats have no `supportsPubSub` field.
-  const supportsPubSub = (peer: NodeId): boolean | undefined => health.conditionOf(peer)?.supportsPubSub;
+  const supportsPubSub = (peer: NodeId): boolean | undefined => health.statusOf(peer)?.supportsPubSub;
   const toMessagePeer = (id: NodeId): MessagePeer => {
     const isUp = health.isUp(id, clock.monotonicNow());
     return { id, isUp, isResponsive: isUp && !suspicion.isSuspect(id) };

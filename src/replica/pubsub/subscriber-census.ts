@@ -15,13 +15,13 @@ export interface CensusQuery extends Pick<SubscriptionsRequest, 'of' | 'names' |
 
 export class SubscriberCensus {
   readonly #id: NodeId;
-  readonly #calls: Pick<RemoteCalls, 'askOne'>;
+  readonly #calls: Pick<RemoteCalls, 'callOne'>;
   readonly #peers: () => readonly { readonly id: NodeId }[];
   readonly #subscriptions: Subscriptions;
 
   constructor(options: {
     readonly id: NodeId;
-    readonly calls: Pick<RemoteCalls, 'askOne'>;
+    readonly calls: Pick<RemoteCalls, 'callOne'>;
     readonly peers: () => readonly { readonly id: NodeId }[];
     readonly subscriptions: Subscriptions;
   }) {
@@ -38,7 +38,7 @@ export class SubscriberCensus {
     const isQueried = (id: string): boolean => nodeIds === undefined || nodeIds.includes(id);
     const peerReplies = await Promise.all(
       this.#peers().map(async ({ id }) => {
-        const reply = isQueried(id) ? await this.#calls.askOne(id, request, timeoutMs) : undefined;
+        const reply = isQueried(id) ? await this.#calls.callOne(id, request, timeoutMs) : undefined;
         return reply?.kind === 'subscriptions' ? [reply] : [];
       }),
     );

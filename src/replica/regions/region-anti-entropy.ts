@@ -37,7 +37,7 @@ export interface RegionAntiEntropyOptions {
   readonly authority: PartitionAuthority;
   readonly treeCompleteness: Pick<TreeCompleteness, 'fillPartition'>;
   readonly regions: Pick<RegionPeers, 'activeRegions' | 'isUp' | 'incarnationOf' | 'clockAheadMs'>;
-  readonly health: Pick<PeerHealth, 'conditionOf'>;
+  readonly health: Pick<PeerHealth, 'statusOf'>;
   /** The status that this node reports in heartbeats. */
   readonly status: () => NodeStatus;
   readonly receiver: Pick<RegionReceiver, 'storeFetched' | 'unresolvedCount'>;
@@ -142,7 +142,7 @@ export class RegionAntiEntropy {
     const { config, placement, isUp } = nodeContext;
     const localStatus = status();
     const statusOf = (replicaId: NodeId): NodeStatus | undefined =>
-      replicaId === config.id ? localStatus : health.conditionOf(replicaId);
+      replicaId === config.id ? localStatus : health.statusOf(replicaId);
     const isWritable = (replicaId: NodeId): boolean =>
       isUp(replicaId) && statusOf(replicaId)?.isWritable !== false;
     const reachesRegion = (replicaId: NodeId): boolean => statusOf(replicaId)?.isRegionUnreachable !== true;
@@ -150,7 +150,7 @@ export class RegionAntiEntropy {
       const isAuthoritative = (replicaId: NodeId): boolean =>
         replicaId === config.id
           ? authority.isAuthoritative(partition)
-          : health.conditionOf(replicaId)?.isAuthoritative !== false;
+          : health.statusOf(replicaId)?.isAuthoritative !== false;
       const writable = currentReplicas(placement, partition).filter(isWritable);
       // If no replica can reach the other region, choose a replica anyway, so that the lag is still reported.
       const eligible = writable.some(reachesRegion) ? writable.filter(reachesRegion) : writable;

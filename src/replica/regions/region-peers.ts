@@ -145,8 +145,8 @@ export class RegionPeers {
       clock: options.clock,
       health: this.#health,
       calls: () => this.#controlCalls,
-      pingFor: () => ({ kind: 'ping', logEntries: options.logEntries() }),
-      condition: options.status,
+      createPing: () => ({ kind: 'ping', logEntries: options.logEntries() }),
+      status: options.status,
       onPong: (peer, pong) => this.#onPong(peer, pong),
       onSuspects: options.onSuspects,
     });
@@ -160,7 +160,7 @@ export class RegionPeers {
         }
       },
       call: (peer: NodeId, request: ForwardRequest | ForwardCancel, timeoutMs: number, onResult: OnResult) =>
-        this.#controlCalls.ask([peer], request, timeoutMs, onResult),
+        this.#controlCalls.call([peer], request, timeoutMs, onResult),
     };
     this.forwarder = new HomeForwarder(regionTransport, options.observer, options.serialStart);
   }
@@ -179,7 +179,7 @@ export class RegionPeers {
   }
 
   statusOf(peer: NodeId): NodeStatus | undefined {
-    return this.#health.conditionOf(peer);
+    return this.#health.statusOf(peer);
   }
 
   silentMs(peer: NodeId): number | undefined {
@@ -402,7 +402,7 @@ export class RegionPeers {
   #onPong(peer: NodeId, { status }: Pong): void {
     const regionState = this.#regionByNode.get(peer);
     if (regionState === undefined || status === undefined) return;
-    this.#health.told(peer, status);
+    this.#health.onStatus(peer, status);
     this.#clockOffsetsMs.set(peer, status.wallMs - this.#options.clock.monotonicNow());
     if (status.epoch !== regionState.record?.version) void this.#fetchRecord(peer, regionState);
   }
@@ -437,7 +437,7 @@ export class RegionPeers {
       this.#unlisted.set(peer.id, peer.founding);
       this.#resolveUnlisted();
     }
-    this.#health.connected(peer, this.#options.clock.monotonicNow());
+    this.#health.onConnected(peer, this.#options.clock.monotonicNow());
     const regionState = this.#regionByNode.get(peer.id);
     if (regionState === undefined) return;
     this.#heartbeat.probeNext(peer.id);
@@ -446,7 +446,7 @@ export class RegionPeers {
 
   onDisconnected(peer: PeerIdentity): void {
     this.#unlisted.delete(peer.id);
-    this.#health.disconnected(peer);
+    this.#health.onDisconnected(peer);
     this.#cancelRequests(peer);
     this.activeRegionOf(peer.id)?.calls.onDisconnected(peer);
   }
@@ -460,7 +460,7 @@ export class RegionPeers {
   /** Handles a frame from a node of another region. Never throws. */
   onFrame(from: PeerIdentity, frame: Uint8Array): void {
     const { clock, observer } = this.#options;
-    this.#health.heard(from.id, clock.monotonicNow());
+    this.#health.onMessage(from.id, clock.monotonicNow());
     try {
       const message = decodeMessage(frame, this.#options.partitioner);
       const { header } = message;
@@ -524,7 +524,7 @@ export class RegionPeers {
     if (regionState.isFetchingRecord === true) return;
     regionState.isFetchingRecord = true;
     const { requestTimeoutMs: timeoutMs } = this.#options.config.timing;
-    const reply = await this.#controlCalls.askOne(
+    const reply = await this.#controlCalls.callOne(
       peer,
       { kind: 'record', step: 'ask', timeoutMs },
       timeoutMs,
@@ -597,7 +597,7 @@ export class RegionPeers {
       incarnation,
       clockReading,
       peerIncarnation: (peer) => this.#health.incarnationOf(peer),
-      ...(onStaleEpoch === undefined ? {} : { onBehind: onStaleEpoch }),
+      ...(onStaleEpoch === undefined ? {} : { onStaleEpoch }),
     });
   }
 }

@@ -102,7 +102,7 @@ export class RegionSender {
       for (const replicaId of this.#liveReplicas(region, record)) {
         const remainingMs = deadlineMs - clock.monotonicNow();
         if (remainingMs <= 0) return false;
-        const reply = await region.calls.askOne(replicaId, createPutRequest(run), Math.ceil(remainingMs));
+        const reply = await region.calls.callOne(replicaId, createPutRequest(run), Math.ceil(remainingMs));
         if (reply.kind === 'stored' && reply.refusals.length === 0) return true;
       }
       return false;
@@ -153,7 +153,7 @@ export class RegionSender {
       checksum,
       batch.flatMap(({ pages }) => pages),
     );
-    region.calls.ask([replicaId], createPutRequest(run), config.timing.requestTimeoutMs, (_, result) => {
+    region.calls.call([replicaId], createPutRequest(run), config.timing.requestTimeoutMs, (_, result) => {
       queue.inFlightMessages--;
       onDone(result.kind === 'stored' ? batch.length - result.refusals.length : 0);
       this.#flush(region);
@@ -170,6 +170,6 @@ export class RegionSender {
 
 function createPutRequest(
   run: EntryRun,
-): Extract<Parameters<ActiveRegion['calls']['ask']>[1], { readonly kind: 'put' }> {
+): Extract<Parameters<ActiveRegion['calls']['call']>[1], { readonly kind: 'put' }> {
   return { kind: 'put', hintFor: undefined, path: 'handoff', ageMsMax: undefined, run };
 }

@@ -25,7 +25,7 @@ function exchangeOf(
   const exchange = new AntiEntropyClient({
     peer: n2,
     calls: {
-      ask: (_peers, request, _timeoutMs, onResult) => {
+      call: (_peers, request, _timeoutMs, onResult) => {
         asked.push(request.kind as AntiEntropyRequest['kind']);
         if (answer !== undefined) onResult(n2, answer);
       },

@@ -25,7 +25,7 @@ import {
 } from '../../protocol/anti-entropy-messages.ts';
 import type { TraceKeyRequest } from '../../protocol/key-trace-messages.ts';
 import { frameBytes } from '../../protocol/codec-table.ts';
-import { askUntilAborted, type RemoteCalls } from '../peers/rpc/remote-calls.ts';
+import { callUntilAborted, type RemoteCalls } from '../peers/rpc/remote-calls.ts';
 
 export interface RecordPage {
   readonly records: readonly StoredRecord[];
@@ -35,7 +35,7 @@ export interface RecordPage {
 
 export class AntiEntropyClient {
   readonly peer: NodeId;
-  readonly #calls: Pick<RemoteCalls, 'ask'>;
+  readonly #calls: Pick<RemoteCalls, 'call'>;
   readonly #timeoutMs: number;
   readonly #isSameIncarnation: () => boolean;
   readonly #signal: AbortSignal;
@@ -44,7 +44,7 @@ export class AntiEntropyClient {
 
   constructor(options: {
     readonly peer: NodeId;
-    readonly calls: Pick<RemoteCalls, 'ask'>;
+    readonly calls: Pick<RemoteCalls, 'call'>;
     readonly timeoutMs: number;
     /** Returns false once the peer has restarted. The exchange must then stop, because the peer may have lost records in the restart. */
     readonly isSameIncarnation: () => boolean;
@@ -142,7 +142,7 @@ export class AntiEntropyClient {
       throw new StoreError('NOT_READY', `${this.peer} has restarted`, { retryable: true });
     }
     this.#sentBytes += frameBytes(antiEntropyRequestCodecs, request);
-    const result = await askUntilAborted(this.#calls, this.peer, request, this.#signal);
+    const result = await callUntilAborted(this.#calls, this.peer, request, this.#signal);
     switch (result.kind) {
       case 'partition-sums':
       case 'range-sums':

@@ -38,7 +38,7 @@ export async function handOver(
     return { kind: 'answered', refusals: toErrorCodes(refusals, records.length) };
   }
   const request = { kind: 'put', hintFor: undefined, path, ageMsMax: undefined, run } as const;
-  const result = await calls.askOne(receiver, request, config.timing.requestTimeoutMs);
+  const result = await calls.callOne(receiver, request, config.timing.requestTimeoutMs);
   if (result.kind === 'refused') return { kind: 'failed', reason: `${result.code}: ${result.message}` };
   if (result.kind !== 'stored') return { kind: 'failed', reason: result.kind };
   if (result.count !== records.length)

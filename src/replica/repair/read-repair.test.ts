@@ -59,8 +59,8 @@ test('read repairs in flight are bounded, go only to replicas, and free their sl
   const counted: string[] = [];
   const asked: (readonly NodeId[])[] = [];
   const results: OnResult[] = [];
-  const calls: Pick<RemoteCalls, 'ask'> = {
-    ask(peers, _request, _timeoutMs, onResult) {
+  const calls: Pick<RemoteCalls, 'call'> = {
+    call(peers, _request, _timeoutMs, onResult) {
       asked.push(peers);
       results.push(onResult);
     },

@@ -22,7 +22,7 @@ function choose({ replicas, level = levelFor.workerForwarding, down, full }: Sit
     clock: { monotonicNow: () => 0 },
     health: {
       isUp: (id: string) => id !== down,
-      conditionOf: (id: string) => ({ isWritable: id !== full }),
+      statusOf: (id: string) => ({ isWritable: id !== full }),
     },
     suspicion: { isSuspect: () => false },
   };

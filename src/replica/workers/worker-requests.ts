@@ -98,7 +98,7 @@ export class WorkerRequests implements WorkersApi {
     this.#requests = new ForwardedRequests({
       ...options,
       name: 'workers',
-      call: (peer, request, timeoutMs, onResult) => this.#calls.ask([peer], request, timeoutMs, onResult),
+      call: (peer, request, timeoutMs, onResult) => this.#calls.call([peer], request, timeoutMs, onResult),
     });
   }
 
@@ -204,7 +204,7 @@ export class WorkerRequests implements WorkersApi {
   #isHealthy(worker: NodeId): boolean {
     const { health, suspicion } = this.#options;
     if (!this.#isUp(worker) || suspicion.isSuspect(worker)) return false;
-    const condition = health.conditionOf(worker);
+    const condition = health.statusOf(worker);
     return condition !== undefined && condition.isWritable && condition.hasSlowDisk !== true;
   }
 }

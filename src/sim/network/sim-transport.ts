@@ -214,7 +214,7 @@ export class SimTransport implements Transport, ConnectedLife {
   /** Called when a peer has refused this incarnation. */
   refusedBy(peer: NodeId, refusal: IncarnationRefusal): void {
     this.scope.enter(() => {
-      if (this.isListening) this.#admission.refusedBy(peer, refusal);
+      if (this.isListening) this.#admission.onRefusedBy(peer, refusal);
     });
   }
 
@@ -255,7 +255,7 @@ export class SimTransport implements Transport, ConnectedLife {
     const lastHeardMicros = this.#network.scheduler.nowMicros;
     this.#open.set(from.id, { connection, end, identity, speaks: from.speaks, lastHeardMicros });
     this.#backoffMicros.delete(from.id);
-    this.#admission.welcomedBy(from.id);
+    this.#admission.onAcceptedBy(from.id);
     this.#handler?.onConnected(identity);
     return true;
   }

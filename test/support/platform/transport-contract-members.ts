@@ -16,7 +16,7 @@ import {
 } from '../ports/transport-contract.ts';
 import { RecordingAdmission } from '../ports/transport-contract-admission.ts';
 import type { PeerTls } from '../../../src/platform/tls/peer-tls.ts';
-import { SharedPort, type PortProtocol } from '../../../src/platform/network/port-sharing.ts';
+import { SharedPort, type PortProtocol } from '../../../src/platform/network/shared-port.ts';
 import { SystemClock } from '../../../src/platform/system-clock.ts';
 import { SystemRandom } from '../../../src/platform/system-random.ts';
 import { TcpTransport, type TcpTransportOptions } from '../../../src/platform/network/tcp-transport.ts';
@@ -111,7 +111,7 @@ export class TcpMember implements TransportMember {
   async listen(): Promise<void> {
     // Look up the protocol on each connection, because the transport is created only after the port is listening.
     const protocolOf = (index: number): PortProtocol => ({
-      claims: (...first) => this.transport.protocols[index]?.claims(...first),
+      matches: (...first) => this.transport.protocols[index]?.matches(...first),
       accept: (socket) => this.transport.protocols[index]?.accept(socket),
       ...(this.#tls !== undefined && index === 0 ? { acceptsPaused: true } : {}),
     });

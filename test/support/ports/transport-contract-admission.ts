@@ -20,7 +20,7 @@ export class RecordingAdmission implements PeerAdmission {
   /** Called on every refusal, including duplicates. */
   onRefused: () => void = () => {};
   /** Simulates persisting a peer's incarnation: `persist` returns this hook's promise. If unset, `persist` completes immediately. */
-  keep: ((peer: NodeId) => Promise<void>) | undefined;
+  store: ((peer: NodeId) => Promise<void>) | undefined;
   readonly #lives = new Map<NodeId, IncarnationWithLog>();
 
   get(peer: NodeId): IncarnationWithLog | undefined {
@@ -39,12 +39,12 @@ export class RecordingAdmission implements PeerAdmission {
     const known = this.#lives.get(id);
     if (known !== undefined && isSameIncarnation(known, { incarnation, life })) return undefined;
     this.#lives.set(id, { incarnation, life, log });
-    return this.keep?.(id);
+    return this.store?.(id);
   }
 
-  welcomedBy(): void {}
+  onAcceptedBy(): void {}
 
-  refusedBy(peer: NodeId, { code, known }: IncarnationRefusal): void {
+  onRefusedBy(peer: NodeId, { code, known }: IncarnationRefusal): void {
     const refusal = `${peer} knows ${known.incarnation}.${known.life}: ${code}`;
     if (!this.refusals.includes(refusal)) this.refusals.push(refusal);
     this.onRefused();

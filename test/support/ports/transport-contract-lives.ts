@@ -40,7 +40,7 @@ export function testTransportLives(name: string, withTransports: WithTransports)
         [left, atLeft],
         [right, atRight],
       ] as const) {
-        member.admission.keep = async (peer) => {
+        member.admission.store = async (peer) => {
           steps.push(`${member.id} remembers ${peer}`);
           // Wait long enough for any frame in flight to arrive.
           for (let turn = 0; turn < 100; turn++) await Promise.resolve();

@@ -35,7 +35,7 @@ export interface SentinelPortOptions extends Omit<
 }
 
 interface Protocol {
-  readonly claims: (firstByte: number, firstBytes: Uint8Array) => boolean | undefined;
+  readonly matches: (firstByte: number, firstBytes: Uint8Array) => boolean | undefined;
   readonly accept: (socket: Socket) => void;
   readonly closeIdle?: () => boolean;
 }
@@ -51,11 +51,11 @@ export class SentinelPort {
   /** The protocols for the port's listener. A connection that does not speak the Redis protocol is closed. */
   readonly protocols: readonly Protocol[] = [
     {
-      claims: (_, firstBytes) => isRedisPreamble(firstBytes),
+      matches: (_, firstBytes) => isRedisPreamble(firstBytes),
       accept: (socket) => this.accept(socket),
       closeIdle: () => closeLongestIdle(this.#connections, this.#server.node.wallNow()),
     },
-    { claims: () => true, accept: (socket) => void socket.destroy() },
+    { matches: () => true, accept: (socket) => void socket.destroy() },
   ];
 
   constructor({

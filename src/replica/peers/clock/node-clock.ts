@@ -29,7 +29,7 @@ import type { Clock } from '../../../ports/clock.ts';
 import { sleep } from '../../../ports/clock.ts';
 import { MajorityClock } from './majority-clock.ts';
 import { MemberClocks } from './member-clocks.ts';
-import { beatsPerRotation } from '../liveness/probe-schedule.ts';
+import { heartbeatsPerRotation } from '../liveness/probe-schedule.ts';
 
 /** The minimum lead of the persisted bound over the clock. A restart after a crash may have to wait this long. */
 const boundAheadMs = 1_000;
@@ -130,7 +130,7 @@ export class NodeClock {
     const peers = config.members.map(({ id }) => id).filter((id) => id !== config.id);
     this.#isSingleNode = peers.length === 0;
     this.#members.setPeers(peers);
-    this.#majority.heartbeatsPerReading = beatsPerRotation({
+    this.#majority.heartbeatsPerReading = heartbeatsPerRotation({
       peers: peers.length + removed.length,
       level: placement.level,
     });

@@ -23,7 +23,7 @@ import type { ClusterAdmission, ClusterOffer, PeerInfo } from '../../../ports/tr
 import type { IncarnationStore } from './incarnation-check.ts';
 
 export class ClusterIdentity implements ClusterAdmission {
-  readonly #memory: Pick<IncarnationStore, 'get'>;
+  readonly #knownPeers: Pick<IncarnationStore, 'get'>;
   readonly #observer: Observer;
   #id: string | undefined;
   /** The latest cluster id offered by each member, on inbound and on outbound connections. */
@@ -31,8 +31,8 @@ export class ClusterIdentity implements ClusterAdmission {
   /** Members whose cluster id this node has declined. Used to log the warning only once per member. */
   readonly #declined = new Set<NodeId>();
 
-  constructor(memory: Pick<IncarnationStore, 'get'>, observer: Observer) {
-    this.#memory = memory;
+  constructor(knownPeers: Pick<IncarnationStore, 'get'>, observer: Observer) {
+    this.#knownPeers = knownPeers;
     this.#observer = observer;
   }
 
@@ -41,18 +41,18 @@ export class ClusterIdentity implements ClusterAdmission {
   }
 
   /** Takes the id from the current cluster record. A record without an id does not clear an adopted id. */
-  follow({ id }: Pick<ClusterRecord, 'id'>): void {
+  applyRecord({ id }: Pick<ClusterRecord, 'id'>): void {
     this.#id = id ?? this.#id;
   }
 
   knowsPeer({ id, log }: PeerInfo): boolean {
-    return this.#memory.get(id)?.log.generation === log.generation;
+    return this.#knownPeers.get(id)?.log.generation === log.generation;
   }
 
   offerClusterId(peer: NodeId, offer: ClusterOffer, direction: 'inbound' | 'outbound'): boolean {
     if (this.#id !== undefined) return false;
     const { clusterId } = offer;
-    const knownDisk = this.#memory.get(peer)?.log.generation;
+    const knownDisk = this.#knownPeers.get(peer)?.log.generation;
     if (!offer.knowsPeer && knownDisk !== offer.disk) {
       if (knownDisk !== undefined) {
         // Warn only on outbound connections, because an inbound handshake doesn't report whether the peer has met this node.

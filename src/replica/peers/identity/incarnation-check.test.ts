@@ -31,7 +31,7 @@ class Stage {
   });
 
   refused(by: NodeId, code: 'ROLLED_BACK' | 'ID_IN_USE', incarnation = 9): void {
-    this.admission.refusedBy(by, { code, known: { incarnation, life: 90 } });
+    this.admission.onRefusedBy(by, { code, known: { incarnation, life: 90 } });
   }
 }
 
@@ -79,14 +79,14 @@ describe('the incarnations of peers', () => {
     const admission = new IncarnationCheck();
     void admission.persist({ id: n2, incarnation: 3, life: 1, log });
     assert.equal(admission.check({ id: n2, incarnation: 2, life: 1, log }, () => false)?.code, 'ROLLED_BACK');
-    admission.refusedBy(n2, { code: 'ROLLED_BACK', known: { incarnation: 9, life: 1 } });
+    admission.onRefusedBy(n2, { code: 'ROLLED_BACK', known: { incarnation: 9, life: 1 } });
   });
 });
 
 describe('this node', () => {
   test('was rolled back if a peer that never admitted it knows another incarnation, which is reported once', () => {
     const stage = new Stage();
-    stage.admission.welcomedBy(n3);
+    stage.admission.onAcceptedBy(n3);
     stage.refused(n2, 'ROLLED_BACK');
     stage.refused(n2, 'ROLLED_BACK');
     stage.refused(n3, 'ROLLED_BACK');
@@ -96,7 +96,7 @@ describe('this node', () => {
   test('has a duplicate if a peer that admitted it has seen another incarnation; the message names both', () => {
     for (const code of ['ROLLED_BACK', 'ID_IN_USE'] as const) {
       const stage = new Stage();
-      stage.admission.welcomedBy(n2);
+      stage.admission.onAcceptedBy(n2);
       stage.refused(n2, code);
       assert.equal(stage.told.length, 1);
       assert.match(
@@ -120,7 +120,7 @@ describe('this node', () => {
 
   test('has no duplicate if a refusal for its former incarnation arrives late', () => {
     const stage = new Stage();
-    stage.admission.welcomedBy(n2);
+    stage.admission.onAcceptedBy(n2);
     stage.refused(n2, 'ID_IN_USE', own.incarnation - 1);
     assert.deepEqual(stage.told, []);
     stage.refused(n2, 'ID_IN_USE', own.incarnation);

@@ -95,12 +95,12 @@ export class IncarnationCheck implements PeerAdmission {
     this.#store.recordLogLength(peer, entries, this.#options?.monotonicNow() ?? 0);
   }
 
-  welcomedBy(peer: NodeId): void {
+  onAcceptedBy(peer: NodeId): void {
     this.#acceptedBy.add(peer);
     this.#inUseSinceMs.delete(peer);
   }
 
-  refusedBy(peer: NodeId, { code, known: knownIncarnation }: IncarnationRefusal): void {
+  onRefusedBy(peer: NodeId, { code, known: knownIncarnation }: IncarnationRefusal): void {
     if (this.#options === undefined || this.#hasReported) return;
     const { events, self } = this.#options;
     // A peer that still sees this node's previous incarnation as alive may report the id as in use, even after accepting the current one.

@@ -19,11 +19,11 @@ export interface HeartbeatOptions {
   readonly clock: Pick<Clock, 'monotonicNow'>;
   readonly health: PeerHealth;
   /** Returns the RPC client of the current configuration epoch. */
-  readonly calls: () => Pick<RemoteCalls, 'ask'>;
-  readonly pingFor: (peer: NodeId) => Ping;
-  readonly condition: () => NodeStatus;
-  /** Called with each reply to a probe. `askedAtMs` is the monotonic time at which the probe was sent. */
-  readonly onPong: (peer: NodeId, pong: Pong, askedAtMs: number) => void;
+  readonly calls: () => Pick<RemoteCalls, 'call'>;
+  readonly createPing: (peer: NodeId) => Ping;
+  readonly status: () => NodeStatus;
+  /** Called with each reply to a probe. `sentAtMs` is the monotonic time at which the probe was sent. */
+  readonly onPong: (peer: NodeId, pong: Pong, sentAtMs: number) => void;
   /**
    * Called with the peers that have just missed a probe. The callback can alert nodes that also monitor those peers, but that this
    * `Heartbeat` does not probe.
@@ -54,7 +54,7 @@ export class Heartbeat {
     const { peers, suspects: rumours } = this.#schedule.beat({
       isUp: (peer) => health.isUp(peer, nowMs),
       isOverdue: (peer) => health.unansweredMs(peer, nowMs) >= timing.heartbeatMs / 2,
-      hasNews: this.#schedule.spreadsRumours && this.#takeNews(nowMs),
+      hasStatusChanged: this.#schedule.spreadsRumours && this.#pollStatusChange(nowMs),
     });
     for (const peer of peers) this.probe(peer, rumours);
     const suspects = rumours.filter((node) => node !== self);
@@ -73,23 +73,23 @@ export class Heartbeat {
 
   /** Schedules a probe of a peer for the next heartbeat, regardless of its position in the round-robin order. */
   probeNext(peer: NodeId): void {
-    this.#schedule.probed(peer);
+    this.#schedule.onProbeSent(peer);
   }
 
   onSuspectGossip(from: NodeId, rumours: readonly NodeId[]): void {
-    for (const peer of this.#schedule.hear(from, rumours)) this.probe(peer);
+    for (const peer of this.#schedule.onRumours(from, rumours)) this.probe(peer);
   }
 
   probe(peer: NodeId, suspects: readonly NodeId[] = []): void {
-    const { health, clock, timing, calls, pingFor, onPong } = this.#options;
-    const askedAtMs = clock.monotonicNow();
-    health.probed(peer, askedAtMs);
-    this.#schedule.probed(peer);
-    const ping = suspects.length === 0 ? pingFor(peer) : { ...pingFor(peer), suspects };
-    calls().ask([peer], ping, timing.peerDownAfterMs, (_, result) => {
+    const { health, clock, timing, calls, createPing, onPong } = this.#options;
+    const sentAtMs = clock.monotonicNow();
+    health.onProbeSent(peer, sentAtMs);
+    this.#schedule.onProbeSent(peer);
+    const ping = suspects.length === 0 ? createPing(peer) : { ...createPing(peer), suspects };
+    calls().call([peer], ping, timing.peerDownAfterMs, (_, result) => {
       if (result.kind !== 'pong') return;
-      this.#schedule.answered(peer);
-      onPong(peer, result, askedAtMs);
+      this.#schedule.onReply(peer);
+      onPong(peer, result, sentAtMs);
     });
   }
 
@@ -101,9 +101,9 @@ export class Heartbeat {
   stalledMs(peer: NodeId): number {
     const { health, clock } = this.#options;
     const nowMs = clock.monotonicNow();
-    const quietMs = health.msWithout(peer, nowMs);
+    const quietMs = health.silentMsOrInfinity(peer, nowMs);
     if (quietMs <= replicaLimits.quietPeerMs || quietMs === Infinity) return quietMs;
-    if (!health.isProbed(peer)) this.probe(peer);
+    if (!health.hasPendingProbe(peer)) this.probe(peer);
     const unansweredMs = health.unansweredMs(peer, nowMs);
     return unansweredMs < replicaLimits.quietPeerMs ? unansweredMs : quietMs;
   }
@@ -112,7 +112,7 @@ export class Heartbeat {
    * Whether this node's condition has changed, or its wall clock has jumped, since the last call. A progress counter counts as changed only
    * when it reaches or leaves zero.
    */
-  #takeNews(nowMs: number): boolean {
+  #pollStatusChange(nowMs: number): boolean {
     const {
       wallMs,
       partitionsToFetch,
@@ -120,7 +120,7 @@ export class Heartbeat {
       confirmedMs: _,
       regionLag,
       ...flags
-    } = this.#options.condition();
+    } = this.#options.status();
     const state = JSON.stringify([
       flags,
       partitionsToFetch === 0,
@@ -128,10 +128,10 @@ export class Heartbeat {
       regionLag?.ms === Infinity,
     ]);
     const offsetMs = wallMs - nowMs;
-    const before = this.#announced;
-    const isStepped =
-      Math.abs(offsetMs - (before?.offsetMs ?? offsetMs)) > this.#options.timing.clockSkewMsMax / 10;
+    const previous = this.#announced;
+    const hasClockJumped =
+      Math.abs(offsetMs - (previous?.offsetMs ?? offsetMs)) > this.#options.timing.clockSkewMsMax / 10;
     this.#announced = { state, offsetMs };
-    return isStepped || state !== before?.state;
+    return hasClockJumped || state !== previous?.state;
   }
 }

@@ -7,8 +7,8 @@
  */
 
 /** Share of samples that may exceed the estimate. */
-const shareAbove = 0.02;
-/** The relative size of an upward step. A downward step is `shareAbove` times this size. */
+const tailFraction = 0.02;
+/** The relative size of an upward step. A downward step is `tailFraction` times this size. */
 const step = 0.05;
 const estimateMsMin = 0.1;
 
@@ -25,7 +25,7 @@ export class LatencyQuantile {
   }
 
   add(latencyMs: number): void {
-    if (latencyMs > this.#estimateMs) this.#estimateMs *= 1 + step * (1 - shareAbove);
-    else this.#estimateMs = Math.max(estimateMsMin, this.#estimateMs * (1 - step * shareAbove));
+    if (latencyMs > this.#estimateMs) this.#estimateMs *= 1 + step * (1 - tailFraction);
+    else this.#estimateMs = Math.max(estimateMsMin, this.#estimateMs * (1 - step * tailFraction));
   }
 }

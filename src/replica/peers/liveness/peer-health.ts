@@ -18,7 +18,7 @@ interface PeerState {
   lastHeardMs: number | undefined;
   /** When the oldest unanswered probe was sent; undefined if no probe is outstanding. */
   probedAtMs: number | undefined;
-  condition: NodeStatus | undefined;
+  status: NodeStatus | undefined;
 }
 
 export class PeerHealth {
@@ -48,39 +48,39 @@ export class PeerHealth {
         connected: false,
         lastHeardMs: undefined,
         probedAtMs: undefined,
-        condition: undefined,
+        status: undefined,
       });
     }
   }
 
-  connected(peer: PeerIdentity, nowMs: number): void {
+  onConnected(peer: PeerIdentity, nowMs: number): void {
     const state = this.#peers.get(peer.id);
     if (state === undefined) return;
-    if (state.incarnation !== peer.incarnation) state.condition = undefined;
+    if (state.incarnation !== peer.incarnation) state.status = undefined;
     state.incarnation = peer.incarnation;
     state.connected = true;
-    this.heard(peer.id, nowMs);
+    this.onMessage(peer.id, nowMs);
   }
 
-  disconnected(peer: PeerIdentity): void {
+  onDisconnected(peer: PeerIdentity): void {
     const state = this.#peers.get(peer.id);
     if (state !== undefined && state.incarnation === peer.incarnation) state.connected = false;
   }
 
-  heard(peer: NodeId, nowMs: number): void {
+  onMessage(peer: NodeId, nowMs: number): void {
     const state = this.#peers.get(peer);
     if (state === undefined) return;
     state.lastHeardMs = nowMs;
     state.probedAtMs = undefined;
   }
 
-  probed(peer: NodeId, nowMs: number): void {
+  onProbeSent(peer: NodeId, nowMs: number): void {
     const state = this.#peers.get(peer);
     if (state !== undefined) state.probedAtMs ??= nowMs;
   }
 
   /** Whether a probe to this peer is still unanswered. */
-  isProbed(peer: NodeId): boolean {
+  hasPendingProbe(peer: NodeId): boolean {
     return this.#peers.get(peer)?.probedAtMs !== undefined;
   }
 
@@ -89,14 +89,14 @@ export class PeerHealth {
     return nowMs - (this.#peers.get(peer)?.probedAtMs ?? nowMs);
   }
 
-  told(peer: NodeId, condition: NodeStatus): void {
+  onStatus(peer: NodeId, status: NodeStatus): void {
     const state = this.#peers.get(peer);
-    if (state !== undefined) state.condition = condition;
+    if (state !== undefined) state.status = status;
   }
 
   /** The status (`NodeStatus`) that a peer last reported; undefined before its first report, and for peers that never send one. */
-  conditionOf(peer: NodeId): NodeStatus | undefined {
-    return this.#peers.get(peer)?.condition;
+  statusOf(peer: NodeId): NodeStatus | undefined {
+    return this.#peers.get(peer)?.status;
   }
 
   /** Called every `heartbeatMs`. A late call shows that this node itself has stalled. */
@@ -140,14 +140,14 @@ export class PeerHealth {
   }
 
   /** Milliseconds since the last message from a peer; `Infinity` if the peer is down. */
-  msWithout(peer: NodeId, nowMs: number): number {
+  silentMsOrInfinity(peer: NodeId, nowMs: number): number {
     if (!this.#peers.has(peer)) return 0;
     return this.isUp(peer, nowMs) ? (this.silentMs(peer, nowMs) ?? 0) : Number.POSITIVE_INFINITY;
   }
 
   /** Milliseconds since the last message from a peer; undefined if none has been received. */
   silentMs(peer: NodeId, nowMs: number): number | undefined {
-    const heard = this.#peers.get(peer)?.lastHeardMs;
-    return heard === undefined ? undefined : nowMs - heard;
+    const lastHeardMs = this.#peers.get(peer)?.lastHeardMs;
+    return lastHeardMs === undefined ? undefined : nowMs - lastHeardMs;
   }
 }

@@ -21,8 +21,8 @@ function stage(): Stage {
   });
   const warmUp = (): number => {
     for (let nowMs = 0; nowMs < 1_000; nowMs += 10) {
-      suspicion.answered(n2, { sentAtMs: nowMs - 1, nowMs });
-      suspicion.answered(n3, { sentAtMs: nowMs - 1, nowMs });
+      suspicion.onReply(n2, { sentAtMs: nowMs - 1, nowMs });
+      suspicion.onReply(n3, { sentAtMs: nowMs - 1, nowMs });
     }
     return 1_000;
   };
@@ -32,11 +32,11 @@ function stage(): Stage {
 test('three slow answers make a peer suspect and put it last', () => {
   const { suspicion, changes, warmUp } = stage();
   const startMs = warmUp();
-  assert.equal(suspicion.anyDemoted, false);
+  assert.equal(suspicion.hasDemoted, false);
   for (let index = 1; index <= 3; index++) {
     assert.equal(suspicion.isSuspect(n3), false);
     const nowMs = startMs + 500 * index;
-    suspicion.answered(n3, { sentAtMs: nowMs - 500, nowMs });
+    suspicion.onReply(n3, { sentAtMs: nowMs - 500, nowMs });
   }
   assert.deepEqual(changes, ['n3 suspect']);
   assert.deepEqual([suspicion.rank(n2), suspicion.rank(n3)], [0, 2]);
@@ -46,7 +46,7 @@ test('a peer that does not reply is suspect before any request to it has timed o
   const { suspicion, warmUp } = stage();
   const startMs = warmUp();
   for (let waitedMs = 0; waitedMs <= 60; waitedMs += 10) {
-    suspicion.waitedFor(n3, { sentAtMs: startMs, nowMs: startMs + waitedMs });
+    suspicion.onStillWaiting(n3, { sentAtMs: startMs, nowMs: startMs + waitedMs });
   }
   assert.equal(suspicion.isSuspect(n3), true);
 });
@@ -55,14 +55,14 @@ test('three timeouts make a peer suspect, one or two with a quick answer in betw
   const { suspicion, changes, warmUp } = stage();
   let nowMs = warmUp();
   for (let round = 0; round < 10; round++) {
-    suspicion.timedOut(n3, { sentAtMs: nowMs, nowMs: nowMs + 2_000 });
-    suspicion.timedOut(n3, { sentAtMs: nowMs + 20, nowMs: nowMs + 2_020 });
+    suspicion.onTimeout(n3, { sentAtMs: nowMs, nowMs: nowMs + 2_000 });
+    suspicion.onTimeout(n3, { sentAtMs: nowMs + 20, nowMs: nowMs + 2_020 });
     nowMs += 3_000;
-    suspicion.answered(n3, { sentAtMs: nowMs - 1, nowMs });
+    suspicion.onReply(n3, { sentAtMs: nowMs - 1, nowMs });
   }
   assert.deepEqual(changes, []);
   for (let index = 0; index < 3; index++) {
-    suspicion.timedOut(n3, { sentAtMs: nowMs, nowMs: nowMs + 2_000 + 20 * index });
+    suspicion.onTimeout(n3, { sentAtMs: nowMs, nowMs: nowMs + 2_000 + 20 * index });
   }
   assert.deepEqual(changes, ['n3 suspect']);
 });
@@ -71,9 +71,9 @@ test('all requests in flight during a single pause of a peer count as one strike
   const { suspicion, changes, warmUp } = stage();
   const sentAtMs = warmUp();
   for (let index = 0; index < 100; index++) {
-    suspicion.answered(n3, { sentAtMs, nowMs: sentAtMs + 100 + index / 20 });
+    suspicion.onReply(n3, { sentAtMs, nowMs: sentAtMs + 100 + index / 20 });
   }
-  suspicion.answered(n3, { sentAtMs: sentAtMs + 199, nowMs: sentAtMs + 200 });
+  suspicion.onReply(n3, { sentAtMs: sentAtMs + 199, nowMs: sentAtMs + 200 });
   assert.deepEqual(changes, []);
 });
 
@@ -81,13 +81,13 @@ test('two consecutive fast replies clear the suspicion', () => {
   const { suspicion, changes, warmUp } = stage();
   let nowMs = warmUp();
   for (let index = 0; index < 3; index++, nowMs += 500) {
-    suspicion.answered(n3, { sentAtMs: nowMs, nowMs: nowMs + 500 });
+    suspicion.onReply(n3, { sentAtMs: nowMs, nowMs: nowMs + 500 });
   }
-  suspicion.answered(n3, { sentAtMs: nowMs, nowMs: nowMs + 1 });
-  suspicion.answered(n3, { sentAtMs: nowMs + 100, nowMs: nowMs + 600 });
-  suspicion.answered(n3, { sentAtMs: nowMs + 1_000, nowMs: nowMs + 1_001 });
+  suspicion.onReply(n3, { sentAtMs: nowMs, nowMs: nowMs + 1 });
+  suspicion.onReply(n3, { sentAtMs: nowMs + 100, nowMs: nowMs + 600 });
+  suspicion.onReply(n3, { sentAtMs: nowMs + 1_000, nowMs: nowMs + 1_001 });
   assert.equal(suspicion.isSuspect(n3), true);
-  suspicion.answered(n3, { sentAtMs: nowMs + 1_500, nowMs: nowMs + 1_501 });
+  suspicion.onReply(n3, { sentAtMs: nowMs + 1_500, nowMs: nowMs + 1_501 });
   assert.deepEqual(changes, ['n3 suspect', 'n3 trusted']);
   assert.equal(suspicion.rank(n3), 0);
 });
@@ -96,16 +96,16 @@ test('a node that stalled blames no peer for the requests that were in flight', 
   const { suspicion, changes, warmUp } = stage();
   const sentAtMs = warmUp();
   const wokeAtMs = sentAtMs + 3_000;
-  assert.equal(suspicion.timerFired({ dueAtMs: sentAtMs + 50, nowMs: wokeAtMs }), true);
+  assert.equal(suspicion.onTimer({ dueAtMs: sentAtMs + 50, nowMs: wokeAtMs }), true);
   for (let index = 0; index < 10; index++) {
     const nowMs = wokeAtMs + 20 * index;
-    suspicion.timedOut(n3, { sentAtMs, nowMs });
-    suspicion.answered(n3, { sentAtMs, nowMs });
-    suspicion.waitedFor(n3, { sentAtMs, nowMs });
+    suspicion.onTimeout(n3, { sentAtMs, nowMs });
+    suspicion.onReply(n3, { sentAtMs, nowMs });
+    suspicion.onStillWaiting(n3, { sentAtMs, nowMs });
   }
   assert.deepEqual(changes, []);
   assert.equal(suspicion.rank(n3), 0);
-  assert.equal(suspicion.timerFired({ dueAtMs: wokeAtMs, nowMs: wokeAtMs + 1 }), false);
+  assert.equal(suspicion.onTimer({ dueAtMs: wokeAtMs, nowMs: wokeAtMs + 1 }), false);
 });
 
 test('peers that are all slow are compared with each other, and none is suspect', () => {
@@ -115,18 +115,18 @@ test('peers that are all slow are compared with each other, and none is suspect'
     // Load makes both slower bit by bit.
     const latencyMs = 1 + index;
     const nowMs = startMs + 250 * index;
-    suspicion.answered(n2, { sentAtMs: nowMs - latencyMs, nowMs });
-    suspicion.answered(n3, { sentAtMs: nowMs - latencyMs, nowMs });
+    suspicion.onReply(n2, { sentAtMs: nowMs - latencyMs, nowMs });
+    suspicion.onReply(n3, { sentAtMs: nowMs - latencyMs, nowMs });
   }
   assert.equal(changes.filter((change) => change.endsWith('suspect')).length, 0, changes.join());
 });
 
 test('a distant peer is asked after the near ones, and is not suspect', () => {
   const { suspicion, changes } = stage();
-  suspicion.connected(n3);
+  suspicion.onConnected(n3);
   for (let nowMs = 0; nowMs < 5_000; nowMs += 100) {
-    suspicion.answered(n2, { sentAtMs: nowMs - 1, nowMs });
-    suspicion.answered(n3, { sentAtMs: nowMs - 80, nowMs });
+    suspicion.onReply(n2, { sentAtMs: nowMs - 1, nowMs });
+    suspicion.onReply(n3, { sentAtMs: nowMs - 80, nowMs });
   }
   assert.deepEqual(changes, []);
   assert.deepEqual([suspicion.rank(n2), suspicion.rank(n3)], [0, 1]);
@@ -135,21 +135,21 @@ test('a distant peer is asked after the near ones, and is not suspect', () => {
 test('one slow answer among quick ones demotes no peer', () => {
   const { suspicion, warmUp } = stage();
   const nowMs = warmUp();
-  suspicion.answered(n3, { sentAtMs: nowMs - 400, nowMs });
-  suspicion.answered(n2, { sentAtMs: nowMs + 19, nowMs: nowMs + 20 });
-  assert.equal(suspicion.anyDemoted, false);
+  suspicion.onReply(n3, { sentAtMs: nowMs - 400, nowMs });
+  suspicion.onReply(n2, { sentAtMs: nowMs + 19, nowMs: nowMs + 20 });
+  assert.equal(suspicion.hasDemoted, false);
 });
 
 test('a suspect is probed at most once per interval, and other peers never', () => {
   const { suspicion, warmUp } = stage();
   const startMs = warmUp();
   for (let index = 1; index <= 3; index++) {
-    suspicion.timedOut(n3, { sentAtMs: startMs, nowMs: startMs + 100 * index });
+    suspicion.onTimeout(n3, { sentAtMs: startMs, nowMs: startMs + 100 * index });
   }
   let probes = 0;
   for (let nowMs = startMs; nowMs < startMs + 1_000; nowMs++) {
-    if (suspicion.takeProbe(n3, nowMs)) probes++;
-    assert.equal(suspicion.takeProbe(n2, nowMs), false);
+    if (suspicion.tryProbe(n3, nowMs)) probes++;
+    assert.equal(suspicion.tryProbe(n2, nowMs), false);
   }
   assert.equal(probes, 1_000 / replicaLimits.probeMs);
 });
@@ -158,9 +158,9 @@ test('a new connection starts without suspicion', () => {
   const { suspicion, warmUp } = stage();
   const startMs = warmUp();
   for (let index = 1; index <= 3; index++) {
-    suspicion.timedOut(n3, { sentAtMs: startMs, nowMs: startMs + 100 * index });
+    suspicion.onTimeout(n3, { sentAtMs: startMs, nowMs: startMs + 100 * index });
   }
-  suspicion.connected(n3);
+  suspicion.onConnected(n3);
   assert.equal(suspicion.isSuspect(n3), false);
   assert.equal(suspicion.latencyMs(n3), undefined);
 });

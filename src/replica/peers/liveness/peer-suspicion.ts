@@ -28,26 +28,26 @@ export interface RequestTimes {
  */
 export type PeerRank = 0 | 1 | 2;
 
-interface PeerRecord {
+interface PeerStats {
   /** The moving average of the reply latency; undefined until the first reply on this connection. */
   averageMs: number | undefined;
   /** The lowest latency seen on this connection, which approximates the network round-trip time. */
-  quickestMs: number;
+  minLatencyMs: number;
   strikes: number;
   lastStrikeMs: number;
   isSuspect: boolean;
-  fastInRow: number;
+  consecutiveFast: number;
   lastProbeMs: number;
   rank: PeerRank;
 }
 
 const strikesMax = 3;
 const strikeSpacingMs = 10;
-const fastAnswersToTrust = 2;
+const fastRepliesToTrust = 2;
 /** The weight of a new sample in the moving average. Samples below the average weigh more, so the average falls faster than it rises. */
 const averageWeight = { up: 0.2, down: 0.5 };
 /** How often ranks are computed from the averages. */
-const rankEveryMs = 10;
+const rankIntervalMs = 10;
 /**
  * A reply is slow if its latency exceeds all of these:
  * - `replicaLimits.suspectAfterMsMin`;
@@ -63,17 +63,17 @@ const slowerFactor = 3;
 const slowerByMs = 2;
 
 export class PeerSuspicion {
-  readonly #peers = new Map<NodeId, PeerRecord>();
+  readonly #peers = new Map<NodeId, PeerStats>();
   readonly #onChange: (peer: NodeId, isSuspect: boolean) => void;
   /** Estimates the 98th percentile latency of the peers that are not suspect. */
   readonly #quantile = new LatencyQuantile(replicaLimits.suspectAfterMsMin / 2);
-  #stoodStillUntilMs = Number.NEGATIVE_INFINITY;
+  #stalledUntilMs = Number.NEGATIVE_INFINITY;
   #rankedAtMs = Number.NEGATIVE_INFINITY;
-  #anyDemoted = false;
+  #hasDemoted = false;
   /** The fastest peer that is not suspect. The next two fields are its average latency and that of the second fastest peer. */
-  #quickest: PeerRecord | undefined;
-  #quickestMs = Number.POSITIVE_INFINITY;
-  #secondMs = Number.POSITIVE_INFINITY;
+  #fastest: PeerStats | undefined;
+  #fastestMs = Number.POSITIVE_INFINITY;
+  #secondFastestMs = Number.POSITIVE_INFINITY;
 
   constructor(options: {
     readonly peers: readonly NodeId[];
@@ -86,53 +86,53 @@ export class PeerSuspicion {
   /** Sets the list of peers. Peers that were already in the list keep their state. */
   setPeers(peers: readonly NodeId[]): void {
     for (const id of [...this.#peers.keys()]) if (!peers.includes(id)) this.#peers.delete(id);
-    for (const id of peers) if (!this.#peers.has(id)) this.#peers.set(id, newRecord());
+    for (const id of peers) if (!this.#peers.has(id)) this.#peers.set(id, createStats());
     this.#rankAll(Number.NEGATIVE_INFINITY);
   }
 
   /** Resets a peer's statistics: a new connection may take another route, and often leads to a new process. */
-  connected(peer: NodeId): void {
+  onConnected(peer: NodeId): void {
     if (!this.#peers.has(peer)) return;
-    this.#peers.set(peer, newRecord());
+    this.#peers.set(peer, createStats());
     this.#rankAll(Number.NEGATIVE_INFINITY);
   }
 
   /** Records the latency of a small reply to a read or a heartbeat. */
-  answered(peer: NodeId, { sentAtMs, nowMs }: RequestTimes): void {
-    const record = this.#peers.get(peer);
-    if (record === undefined) return;
+  onReply(peer: NodeId, { sentAtMs, nowMs }: RequestTimes): void {
+    const stats = this.#peers.get(peer);
+    if (stats === undefined) return;
     const latencyMs = nowMs - sentAtMs;
-    const slowMs = this.#slowMs(record);
+    const slowMs = this.#slowThresholdMs(stats);
     if (latencyMs > slowMs) {
-      if (this.#isExcused(sentAtMs)) return;
-      this.#strike(peer, record, { sentAtMs, nowMs });
+      if (this.#overlapsStall(sentAtMs)) return;
+      this.#strike(peer, stats, { sentAtMs, nowMs });
     } else {
-      record.strikes = 0;
-      if (!record.isSuspect) this.#quantile.add(latencyMs);
-      else if (++record.fastInRow >= fastAnswersToTrust) this.#trust(peer, record, latencyMs);
+      stats.strikes = 0;
+      if (!stats.isSuspect) this.#quantile.add(latencyMs);
+      else if (++stats.consecutiveFast >= fastRepliesToTrust) this.#clearSuspicion(peer, stats, latencyMs);
     }
-    this.#average(record, latencyMs, slowMs);
-    if (nowMs - this.#rankedAtMs >= rankEveryMs) this.#rankAll(nowMs);
+    this.#updateAverage(stats, latencyMs, slowMs);
+    if (nowMs - this.#rankedAtMs >= rankIntervalMs) this.#rankAll(nowMs);
   }
 
   /** Called while a read is still waiting for this peer. Counts a strike if the reply is already slow. */
-  waitedFor(peer: NodeId, times: RequestTimes): void {
-    const record = this.#peers.get(peer);
-    if (record === undefined) return;
-    if (times.nowMs - times.sentAtMs > this.#slowMs(record)) this.#strike(peer, record, times);
+  onStillWaiting(peer: NodeId, times: RequestTimes): void {
+    const stats = this.#peers.get(peer);
+    if (stats === undefined) return;
+    if (times.nowMs - times.sentAtMs > this.#slowThresholdMs(stats)) this.#strike(peer, stats, times);
   }
 
   /** Counts a strike for a request that has timed out. */
-  timedOut(peer: NodeId, times: RequestTimes): void {
-    const record = this.#peers.get(peer);
-    if (record !== undefined) this.#strike(peer, record, times);
+  onTimeout(peer: NodeId, times: RequestTimes): void {
+    const stats = this.#peers.get(peer);
+    if (stats !== undefined) this.#strike(peer, stats, times);
   }
 
   /** Called when a timer fires. Returns true if it fired so late that this node itself must have stalled. */
-  timerFired({ dueAtMs, nowMs }: { readonly dueAtMs: number; readonly nowMs: number }): boolean {
+  onTimer({ dueAtMs, nowMs }: { readonly dueAtMs: number; readonly nowMs: number }): boolean {
     if (nowMs - dueAtMs < replicaLimits.suspectAfterMsMin) return false;
-    this.#stoodStillUntilMs = nowMs;
-    for (const record of this.#peers.values()) record.strikes = 0;
+    this.#stalledUntilMs = nowMs;
+    for (const stats of this.#peers.values()) stats.strikes = 0;
     return true;
   }
 
@@ -146,19 +146,19 @@ export class PeerSuspicion {
   }
 
   /** True if any peer has a rank above 0. If not, reads can skip ranking the peers. */
-  get anyDemoted(): boolean {
-    return this.#anyDemoted;
+  get hasDemoted(): boolean {
+    return this.#hasDemoted;
   }
 
   /**
    * True if a read should probe this suspect peer. A probe is an extra query, on top of those that the read needs. Returns true at most
    * once per `probeMs`.
    */
-  takeProbe(peer: NodeId, nowMs: number): boolean {
-    const record = this.#peers.get(peer);
-    if (record === undefined || !record.isSuspect || nowMs - record.lastProbeMs < replicaLimits.probeMs)
+  tryProbe(peer: NodeId, nowMs: number): boolean {
+    const stats = this.#peers.get(peer);
+    if (stats === undefined || !stats.isSuspect || nowMs - stats.lastProbeMs < replicaLimits.probeMs)
       return false;
-    record.lastProbeMs = nowMs;
+    stats.lastProbeMs = nowMs;
     return true;
   }
 
@@ -168,82 +168,82 @@ export class PeerSuspicion {
   }
 
   /** The latency within which about 98% of the replies from non-suspect peers arrive, in milliseconds. */
-  get usualMsMax(): number {
+  get tailLatencyMs(): number {
     return this.#quantile.valueMs;
   }
 
   /** The latency above which a reply of this peer is slow. A reply can be slow only if there is another peer to compare with. */
-  #slowMs(record: PeerRecord): number {
-    const quickestOtherMs = record === this.#quickest ? this.#secondMs : this.#quickestMs;
-    const atItsBestMs = record.averageMs === undefined ? 0 : record.quickestMs;
-    return Math.max(replicaLimits.suspectAfterMsMin, slowFactor * quickestOtherMs, slowFactor * atItsBestMs);
+  #slowThresholdMs(stats: PeerStats): number {
+    const fastestOtherMs = stats === this.#fastest ? this.#secondFastestMs : this.#fastestMs;
+    const bestMs = stats.averageMs === undefined ? 0 : stats.minLatencyMs;
+    return Math.max(replicaLimits.suspectAfterMsMin, slowFactor * fastestOtherMs, slowFactor * bestMs);
   }
 
   /** Adds a sample to the moving average. The sample is capped at `slowMs`, so that a single pause does not demote the peer. */
-  #average(record: PeerRecord, latencyMs: number, slowMs: number): void {
-    const isFirst = record.averageMs === undefined;
+  #updateAverage(stats: PeerStats, latencyMs: number, slowMs: number): void {
+    const isFirst = stats.averageMs === undefined;
     const sampleMs = Math.min(latencyMs, slowMs);
-    const averageMs = Math.min(record.averageMs ?? sampleMs, slowMs);
+    const averageMs = Math.min(stats.averageMs ?? sampleMs, slowMs);
     const weight = sampleMs < averageMs ? averageWeight.down : averageWeight.up;
-    record.averageMs = averageMs + weight * (sampleMs - averageMs);
-    record.quickestMs = Math.min(record.quickestMs, latencyMs);
+    stats.averageMs = averageMs + weight * (sampleMs - averageMs);
+    stats.minLatencyMs = Math.min(stats.minLatencyMs, latencyMs);
     if (isFirst) this.#rankedAtMs = Number.NEGATIVE_INFINITY;
   }
 
-  #strike(peer: NodeId, record: PeerRecord, { sentAtMs, nowMs }: RequestTimes): void {
-    if (this.#isExcused(sentAtMs)) return;
-    record.fastInRow = 0;
-    if (nowMs - record.lastStrikeMs < strikeSpacingMs) return;
-    record.lastStrikeMs = nowMs;
-    record.strikes++;
-    if (record.isSuspect || record.strikes < strikesMax) return;
-    record.isSuspect = true;
+  #strike(peer: NodeId, stats: PeerStats, { sentAtMs, nowMs }: RequestTimes): void {
+    if (this.#overlapsStall(sentAtMs)) return;
+    stats.consecutiveFast = 0;
+    if (nowMs - stats.lastStrikeMs < strikeSpacingMs) return;
+    stats.lastStrikeMs = nowMs;
+    stats.strikes++;
+    if (stats.isSuspect || stats.strikes < strikesMax) return;
+    stats.isSuspect = true;
     this.#rankAll(nowMs);
     this.#onChange(peer, true);
   }
 
   /** Whether a request was in flight while this node stalled. If so, its latency must not count against the peer. */
-  #isExcused(sentAtMs: number): boolean {
-    return sentAtMs <= this.#stoodStillUntilMs;
+  #overlapsStall(sentAtMs: number): boolean {
+    return sentAtMs <= this.#stalledUntilMs;
   }
 
-  #trust(peer: NodeId, record: PeerRecord, latencyMs: number): void {
-    record.isSuspect = false;
-    record.fastInRow = 0;
-    record.averageMs = latencyMs;
+  #clearSuspicion(peer: NodeId, stats: PeerStats, latencyMs: number): void {
+    stats.isSuspect = false;
+    stats.consecutiveFast = 0;
+    stats.averageMs = latencyMs;
     this.#rankedAtMs = Number.NEGATIVE_INFINITY;
     this.#onChange(peer, false);
   }
 
   #rankAll(nowMs: number): void {
     this.#rankedAtMs = nowMs;
-    this.#quickest = undefined;
-    this.#quickestMs = this.#secondMs = Number.POSITIVE_INFINITY;
-    for (const record of this.#peers.values()) {
-      if (record.averageMs === undefined || record.isSuspect) continue;
-      if (record.averageMs < this.#quickestMs) {
-        this.#secondMs = this.#quickestMs;
-        this.#quickestMs = record.averageMs;
-        this.#quickest = record;
-      } else this.#secondMs = Math.min(this.#secondMs, record.averageMs);
+    this.#fastest = undefined;
+    this.#fastestMs = this.#secondFastestMs = Number.POSITIVE_INFINITY;
+    for (const stats of this.#peers.values()) {
+      if (stats.averageMs === undefined || stats.isSuspect) continue;
+      if (stats.averageMs < this.#fastestMs) {
+        this.#secondFastestMs = this.#fastestMs;
+        this.#fastestMs = stats.averageMs;
+        this.#fastest = stats;
+      } else this.#secondFastestMs = Math.min(this.#secondFastestMs, stats.averageMs);
     }
-    const slowerMs = slowerFactor * this.#quickestMs + slowerByMs;
-    this.#anyDemoted = false;
-    for (const record of this.#peers.values()) {
-      record.rank = record.isSuspect ? 2 : (record.averageMs ?? 0) > slowerMs ? 1 : 0;
-      if (record.rank > 0) this.#anyDemoted = true;
+    const slowerMs = slowerFactor * this.#fastestMs + slowerByMs;
+    this.#hasDemoted = false;
+    for (const stats of this.#peers.values()) {
+      stats.rank = stats.isSuspect ? 2 : (stats.averageMs ?? 0) > slowerMs ? 1 : 0;
+      if (stats.rank > 0) this.#hasDemoted = true;
     }
   }
 }
 
-function newRecord(): PeerRecord {
+function createStats(): PeerStats {
   return {
     averageMs: undefined,
-    quickestMs: Number.POSITIVE_INFINITY,
+    minLatencyMs: Number.POSITIVE_INFINITY,
     strikes: 0,
     lastStrikeMs: Number.NEGATIVE_INFINITY,
     isSuspect: false,
-    fastInRow: 0,
+    consecutiveFast: 0,
     lastProbeMs: Number.NEGATIVE_INFINITY,
     rank: 0,
   };

@@ -2,10 +2,10 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { NodeId } from '../../../core/config.ts';
 import { latestLevel, levelFor } from '../../../core/ring/cluster-level.ts';
-import { beatsPerRotation, ProbeSchedule, type PeerView } from './probe-schedule.ts';
+import { heartbeatsPerRotation, ProbeSchedule, type PeerView } from './probe-schedule.ts';
 
 const [self, dead, other] = ['n10', 'n11', 'n12'] as [NodeId, NodeId, NodeId];
-const healthy: PeerView = { isUp: () => true, isOverdue: () => false, hasNews: false };
+const healthy: PeerView = { isUp: () => true, isOverdue: () => false, hasStatusChanged: false };
 const silent: PeerView = { ...healthy, isOverdue: (peer) => peer === dead };
 
 function scheduleOf(count: number, level = latestLevel): ProbeSchedule {
@@ -21,7 +21,7 @@ test('each peer is probed once in a rotation, and at most six at a heartbeat', (
   for (let peers = 1; peers < 256; peers++) {
     const schedule = scheduleOf(peers);
     for (let rotation = 0; rotation < 3; rotation++) {
-      const length = beatsPerRotation({ peers, level: latestLevel });
+      const length = heartbeatsPerRotation({ peers, level: latestLevel });
       const beats = Array.from({ length }, () => schedule.beat(healthy).peers);
       assert.ok(beats.every((probed) => probed.length <= 6));
       assert.equal(new Set(beats.flat()).size, peers);
@@ -30,14 +30,14 @@ test('each peer is probed once in a rotation, and at most six at a heartbeat', (
 });
 
 test('below the level of rumours every heartbeat probes all peers', () => {
-  const { peers, suspects } = scheduleOf(30, levelFor.gossip - 1).beat({ ...silent, hasNews: true });
+  const { peers, suspects } = scheduleOf(30, levelFor.gossip - 1).beat({ ...silent, hasStatusChanged: true });
   assert.deepEqual([peers.length, suspects], [30, []]);
 });
 
 test('a silent peer is named to all once, and probed at each heartbeat until it is down', () => {
   const schedule = scheduleOf(30);
   schedule.beat(healthy);
-  schedule.probed(dead);
+  schedule.onProbeSent(dead);
   const { peers, suspects } = schedule.beat(silent);
   assert.deepEqual([peers.length, suspects], [30, [dead]]);
   const next = schedule.beat(silent);
@@ -47,15 +47,15 @@ test('a silent peer is named to all once, and probed at each heartbeat until it 
 
 test('a rumour triggers one probe, and is not spread further', () => {
   const schedule = scheduleOf(30);
-  assert.deepEqual(schedule.hear(other, [dead, self, 'stranger' as NodeId]), [dead]);
-  schedule.probed(dead);
-  assert.deepEqual(schedule.hear(other, [dead]), []);
+  assert.deepEqual(schedule.onRumours(other, [dead, self, 'stranger' as NodeId]), [dead]);
+  schedule.onProbeSent(dead);
+  assert.deepEqual(schedule.onRumours(other, [dead]), []);
   assert.deepEqual(schedule.beat(silent).suspects, []);
 });
 
 test('a node with news names itself, and is probed even if a probe is in flight', () => {
   const schedule = scheduleOf(30);
-  assert.deepEqual(schedule.beat({ ...healthy, hasNews: true }).suspects, [self]);
-  schedule.probed(other);
-  assert.deepEqual(schedule.hear(other, [other]), [other]);
+  assert.deepEqual(schedule.beat({ ...healthy, hasStatusChanged: true }).suspects, [self]);
+  schedule.onProbeSent(other);
+  assert.deepEqual(schedule.onRumours(other, [other]), [other]);
 });

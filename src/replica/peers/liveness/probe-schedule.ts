@@ -16,7 +16,7 @@ import { levelFor } from '../../../core/ring/cluster-level.ts';
 import { replicaLimits } from '../../replica-limits.ts';
 
 /** How many heartbeats it takes to probe each peer once. */
-export function beatsPerRotation(cluster: { readonly peers: number; readonly level: number }): number {
+export function heartbeatsPerRotation(cluster: { readonly peers: number; readonly level: number }): number {
   // compat(level 4): earlier releases do not support rumours, so every heartbeat probes all peers.
   if (cluster.level < levelFor.gossip) return 1;
   return Math.max(1, Math.ceil(cluster.peers / replicaLimits.probesPerHeartbeat));
@@ -28,7 +28,7 @@ export interface PeerView {
   /** Whether the peer has failed to reply to the previous heartbeat's probe. */
   isOverdue(peer: NodeId): boolean;
   /** Whether this node's status has changed since the last heartbeat. */
-  readonly hasNews: boolean;
+  readonly hasStatusChanged: boolean;
 }
 
 export interface Probes {
@@ -44,7 +44,7 @@ export class ProbeSchedule {
   #next = 0;
   #probesAll = true;
   /** The peers with an outstanding probe. `isRumoured` is true once a rumour about the peer has been sent or received. */
-  readonly #open = new Map<NodeId, { isRumoured: boolean }>();
+  readonly #pendingProbes = new Map<NodeId, { isRumoured: boolean }>();
 
   constructor(self: NodeId) {
     this.#self = self;
@@ -63,21 +63,22 @@ export class ProbeSchedule {
    * needed for peers in another region, because there, starting after this node's id would not spread the probes evenly.
    */
   setPeers(peers: readonly NodeId[], level: number, phase = 0): void {
-    this.#probesAll = beatsPerRotation({ peers: peers.length, level }) === 1;
+    this.#probesAll = heartbeatsPerRotation({ peers: peers.length, level }) === 1;
     const sorted = peers.toSorted();
     const [after, before] = [sorted.filter((id) => id > this.#self), sorted.filter((id) => id < this.#self)];
     const [order, first] = [[...after, ...before], Math.floor(phase * peers.length)];
     this.#rotation = this.#probesAll ? peers : [...order.slice(first), ...order.slice(0, first)];
-    for (const peer of this.#open.keys()) if (!peers.includes(peer)) this.#open.delete(peer);
+    for (const peer of this.#pendingProbes.keys())
+      if (!peers.includes(peer)) this.#pendingProbes.delete(peer);
   }
 
   /** Returns the probes to send at this heartbeat. */
   beat(view: PeerView): Probes {
     const rotation = this.#rotation;
     if (this.#probesAll) return { peers: rotation, suspects: [] };
-    const suspects = view.hasNews ? [this.#self] : [];
+    const suspects = view.hasStatusChanged ? [this.#self] : [];
     const peers = new Set<NodeId>();
-    for (const [peer, probe] of this.#open) {
+    for (const [peer, probe] of this.#pendingProbes) {
       // A peer that is down is probed only when the rotation reaches it.
       if (!view.isUp(peer)) continue;
       peers.add(peer);
@@ -94,20 +95,20 @@ export class ProbeSchedule {
   }
 
   /** Handles rumours received from a peer, and returns the nodes to probe immediately. */
-  hear(from: NodeId, suspects: readonly NodeId[]): readonly NodeId[] {
-    const named = suspects.filter((node) => this.#rotation.includes(node));
+  onRumours(from: NodeId, suspects: readonly NodeId[]): readonly NodeId[] {
+    const rumoured = suspects.filter((node) => this.#rotation.includes(node));
     // If the rumour is about its sender, probe the sender even if a probe is outstanding. The reply to the earlier probe may predate the
     // sender's status change.
-    const toProbe = named.filter((node) => node === from || !this.#open.has(node));
-    for (const node of named) if (node !== from) this.#open.set(node, { isRumoured: true });
+    const toProbe = rumoured.filter((node) => node === from || !this.#pendingProbes.has(node));
+    for (const node of rumoured) if (node !== from) this.#pendingProbes.set(node, { isRumoured: true });
     return toProbe;
   }
 
-  probed(peer: NodeId): void {
-    if (!this.#open.has(peer)) this.#open.set(peer, { isRumoured: false });
+  onProbeSent(peer: NodeId): void {
+    if (!this.#pendingProbes.has(peer)) this.#pendingProbes.set(peer, { isRumoured: false });
   }
 
-  answered(peer: NodeId): void {
-    this.#open.delete(peer);
+  onReply(peer: NodeId): void {
+    this.#pendingProbes.delete(peer);
   }
 }

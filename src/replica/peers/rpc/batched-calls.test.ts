@@ -68,7 +68,7 @@ function callsAt(
   failure?: CallResult,
 ): { calls: BatchedCalls; sent: [readonly NodeId[], Request][] } {
   const sent: [readonly NodeId[], Request][] = [];
-  const ask: RemoteCalls['ask'] = (asked, request, _, onResult, onLateReply) => {
+  const call: RemoteCalls['call'] = (asked, request, _, onResult, onLateReply) => {
     sent.push([asked, request]);
     const arrived = decodeMessage(encodeRequest(header, request), murmur3);
     assert.ok(arrived.type === 'request');
@@ -77,7 +77,7 @@ function callsAt(
       if (failure?.kind === 'timeout') onLateReply?.(peer, answer(arrived.request));
     }
   };
-  return { calls: new BatchedCalls({ ask } as RemoteCalls, { checksum: crc32, level }), sent };
+  return { calls: new BatchedCalls({ call } as RemoteCalls, { checksum: crc32, level }), sent };
 }
 
 const someCalls = fc.array(
@@ -99,7 +99,7 @@ test('each caller gets the reply that its own message would have got, in time or
       (wanted, level, failure) => {
         const { calls, sent } = callsAt(level, failure);
         let replies = 0;
-        calls.together(() => {
+        calls.batch(() => {
           for (const { kind, keys, to } of wanted) {
             const request = requestFor(kind, keys);
             const check = (_: NodeId, reply: CallResult): void => {
@@ -107,7 +107,7 @@ test('each caller gets the reply that its own message would have got, in time or
               assert.deepEqual(encodeReply(header, reply), encodeReply(header, answer(request)));
               replies++;
             };
-            calls.ask(
+            calls.call(
               to,
               request,
               timeoutMs,
@@ -127,8 +127,8 @@ test('a call that shares no message is encoded once for all its peers', () => {
   const { calls, sent } = callsAt(latestLevel);
   const keys = Array.from({ length: limits.keysPerMessageMax }, () => records[0] ?? assert.fail());
   const [first, second] = [requestFor('write', keys), requestFor('write', keys)];
-  calls.together(() => {
-    for (const request of [first, second]) calls.ask(peers, request, timeoutMs, () => undefined);
+  calls.batch(() => {
+    for (const request of [first, second]) calls.call(peers, request, timeoutMs, () => undefined);
   });
   assert.deepEqual(sent, [
     [peers, first],
@@ -140,10 +140,10 @@ test('calls with different timeouts, and traced calls, have messages of their ow
   const { calls, sent } = callsAt(latestLevel);
   const [request, to] = [requestFor('write', records), peers.slice(0, 1)];
   const traceparent = `00-${'a'.repeat(32)}-${'b'.repeat(16)}-01`;
-  calls.together(() => {
-    calls.ask(to, request, timeoutMs, () => undefined);
-    calls.ask(to, request, timeoutMs / 2, () => undefined);
-    calls.ask(to, { ...request, traceparent }, timeoutMs, () => undefined);
+  calls.batch(() => {
+    calls.call(to, request, timeoutMs, () => undefined);
+    calls.call(to, request, timeoutMs / 2, () => undefined);
+    calls.call(to, { ...request, traceparent }, timeoutMs, () => undefined);
   });
   assert.equal(sent.length, 3);
 });

@@ -8,15 +8,15 @@
 
 import type { NodeId } from '../../../core/config.ts';
 import type { Request } from '../../../protocol/messages.ts';
-import { isJoinable, JoinedRequest, type JoinableRequest, type JoiningTerms } from './joined-request.ts';
+import { isJoinable, JoinedRequest, type JoinableRequest, type JoinOptions } from './joined-request.ts';
 import type { CallResult, OnLateReply, OnResult, RemoteCalls } from './remote-calls.ts';
 
-type DirectCalls = Pick<RemoteCalls, 'ask' | 'askOne' | 'flushAfter' | 'isOver' | 'isBehind'>;
+type DirectCalls = Pick<RemoteCalls, 'call' | 'callOne' | 'flushAfter' | 'isStopped' | 'isEpochStale'>;
 
 /** The RPC interface that a node's components use. */
 export interface PeerCalls extends DirectCalls {
   /** Runs `work`, and merges the reads, writes and prepares that it sends into one message per peer. */
-  together(work: () => void): void;
+  batch(work: () => void): void;
 }
 
 interface Call {
@@ -36,38 +36,38 @@ interface Batch {
 
 export class BatchedCalls implements PeerCalls {
   readonly #calls: DirectCalls;
-  readonly #terms: JoiningTerms;
+  readonly #options: JoinOptions;
   /** The calls queued by the running `together`; undefined outside it. */
   #queued: Call[] | undefined;
 
-  constructor(calls: DirectCalls, terms: JoiningTerms) {
+  constructor(calls: DirectCalls, options: JoinOptions) {
     this.#calls = calls;
-    this.#terms = terms;
+    this.#options = options;
   }
 
-  get isOver(): boolean {
-    return this.#calls.isOver;
+  get isStopped(): boolean {
+    return this.#calls.isStopped;
   }
 
-  get isBehind(): boolean {
-    return this.#calls.isBehind;
+  get isEpochStale(): boolean {
+    return this.#calls.isEpochStale;
   }
 
-  readonly ask: PeerCalls['ask'] = (peers, request, timeoutMs, onResult, onLateReply) => {
+  readonly call: PeerCalls['call'] = (peers, request, timeoutMs, onResult, onLateReply) => {
     if (this.#queued === undefined || !isJoinable(request))
-      this.#calls.ask(peers, request, timeoutMs, onResult, onLateReply);
+      this.#calls.call(peers, request, timeoutMs, onResult, onLateReply);
     else this.#queued.push({ peers, request, timeoutMs, onResult, onLateReply });
   };
 
-  askOne(peer: NodeId, request: Request, timeoutMs: number): Promise<CallResult> {
-    return this.#calls.askOne(peer, request, timeoutMs);
+  callOne(peer: NodeId, request: Request, timeoutMs: number): Promise<CallResult> {
+    return this.#calls.callOne(peer, request, timeoutMs);
   }
 
   flushAfter(work: () => void): void {
     this.#calls.flushAfter(work);
   }
 
-  together(work: () => void): void {
+  batch(work: () => void): void {
     if (this.#queued !== undefined) return work();
     const queued: Call[] = (this.#queued = []);
     try {
@@ -75,49 +75,51 @@ export class BatchedCalls implements PeerCalls {
     } finally {
       this.#queued = undefined;
       if (queued.length > 1) this.#sendByPeer(queued);
-      else for (const call of queued) this.#sendAlone(call, call.peers);
+      else for (const call of queued) this.#sendUnbatched(call, call.peers);
     }
   }
 
   /** Sends the calls, merged per peer. Batches are sent in the order of their first calls, so each peer receives the calls in order. */
   #sendByPeer(calls: readonly Call[]): void {
-    const ofPeers = new Map<NodeId, Batch[]>();
-    const begun = calls.map((call) => call.peers.flatMap((peer) => this.#addTo(ofPeers, peer, call)));
-    calls.forEach((call, at) => {
-      const alone: NodeId[] = [];
-      for (const batch of begun[at] ?? []) {
-        if (batch.calls.length === 1) alone.push(batch.peer);
+    const batchesByPeer = new Map<NodeId, Batch[]>();
+    const startedBatches = calls.map((call) =>
+      call.peers.flatMap((peer) => this.#addTo(batchesByPeer, peer, call)),
+    );
+    calls.forEach((call, index) => {
+      const unbatchedPeers: NodeId[] = [];
+      for (const batch of startedBatches[index] ?? []) {
+        if (batch.calls.length === 1) unbatchedPeers.push(batch.peer);
         else this.#sendBatch(batch, call.timeoutMs);
       }
-      if (alone.length > 0) this.#sendAlone(call, alone);
+      if (unbatchedPeers.length > 0) this.#sendUnbatched(call, unbatchedPeers);
     });
   }
 
   /** Adds a call to a compatible batch for `peer`, or starts a new batch. Returns the batch only if it is new. */
-  #addTo(ofPeers: Map<NodeId, Batch[]>, peer: NodeId, call: Call): Batch | readonly [] {
-    const batches = ofPeers.get(peer);
-    const last = batches?.findLast(({ request }) => request.isLike(call.request, call.timeoutMs));
+  #addTo(batchesByPeer: Map<NodeId, Batch[]>, peer: NodeId, call: Call): Batch | readonly [] {
+    const batches = batchesByPeer.get(peer);
+    const last = batches?.findLast(({ request }) => request.isCompatible(call.request, call.timeoutMs));
     if (last?.request.add(call.request) === true) {
       last.calls.push(call);
       return none;
     }
-    const batch = { peer, request: new JoinedRequest(call, this.#terms), calls: [call] };
-    if (batches?.push(batch) === undefined) ofPeers.set(peer, [batch]);
+    const batch = { peer, request: new JoinedRequest(call, this.#options), calls: [call] };
+    if (batches?.push(batch) === undefined) batchesByPeer.set(peer, [batch]);
     return batch;
   }
 
-  #sendAlone({ request, timeoutMs, onResult, onLateReply }: Call, peers: readonly NodeId[]): void {
-    this.#calls.ask(peers, request, timeoutMs, onResult, onLateReply);
+  #sendUnbatched({ request, timeoutMs, onResult, onLateReply }: Call, peers: readonly NodeId[]): void {
+    this.#calls.call(peers, request, timeoutMs, onResult, onLateReply);
   }
 
   #sendBatch({ peer, request, calls }: Batch, timeoutMs: number): void {
     // Also batch any hints and follow-up reads that the callbacks send.
     const onResult: OnResult = (_, result) =>
-      this.together(() => request.split(result).forEach((share, at) => calls[at]?.onResult(peer, share)));
+      this.batch(() => request.split(result).forEach((part, index) => calls[index]?.onResult(peer, part)));
     const onLateReply: OnLateReply = (_, reply) =>
-      request.split(reply).forEach((share, at) => calls[at]?.onLateReply?.(peer, share));
+      request.split(reply).forEach((part, index) => calls[index]?.onLateReply?.(peer, part));
     const wantsLateReply = calls.some((call) => call.onLateReply !== undefined);
-    this.#calls.ask([peer], request.joined(), timeoutMs, onResult, wantsLateReply ? onLateReply : undefined);
+    this.#calls.call([peer], request.build(), timeoutMs, onResult, wantsLateReply ? onLateReply : undefined);
   }
 }
 

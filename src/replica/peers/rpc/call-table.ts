@@ -8,45 +8,45 @@
  * survives until the next full collection. On a busy node, this caused a third of all allocated memory to be copied twice needlessly.
  */
 
-const placesMin = 64;
+const slotsMin = 64;
 
 export class CallTable<Call extends { readonly sequence: number }> {
-  #places: (Call | undefined)[] = emptyPlaces(placesMin);
+  #slots: (Call | undefined)[] = createSlots(slotsMin);
   #count = 0;
   /** Starts just below 2^32, so that every node, real or simulated, wraps within its first few hundred calls. */
   #sequence = 2 ** 32 - 256;
 
   /** Returns a sequence number that no in-flight call uses. To use the number, call `add` before the next `nextSequence`. */
   nextSequence(): number {
-    if (2 * this.#count >= this.#places.length) this.#grow();
-    const mask = this.#places.length - 1;
+    if (2 * this.#count >= this.#slots.length) this.#grow();
+    const mask = this.#slots.length - 1;
     do {
       this.#sequence = (this.#sequence + 1) >>> 0;
-    } while (this.#places[this.#sequence & mask] !== undefined);
+    } while (this.#slots[this.#sequence & mask] !== undefined);
     return this.#sequence;
   }
 
   /** Adds a call, which must have the number most recently returned by `nextSequence`. */
   add(call: Call): void {
-    this.#places[call.sequence & (this.#places.length - 1)] = call;
+    this.#slots[call.sequence & (this.#slots.length - 1)] = call;
     this.#count++;
   }
 
   get(sequence: number): Call | undefined {
-    const call = this.#places[sequence & (this.#places.length - 1)];
+    const call = this.#slots[sequence & (this.#slots.length - 1)];
     return call?.sequence === sequence ? call : undefined;
   }
 
   delete(call: Call): void {
-    const place = call.sequence & (this.#places.length - 1);
-    if (this.#places[place] !== call) return;
-    this.#places[place] = undefined;
+    const slot = call.sequence & (this.#slots.length - 1);
+    if (this.#slots[slot] !== call) return;
+    this.#slots[slot] = undefined;
     this.#count--;
   }
 
   /** All calls, the oldest first. */
   all(): Call[] {
-    const calls = this.#places.filter((call) => call !== undefined);
+    const calls = this.#slots.filter((call) => call !== undefined);
     return calls.sort((left, right) => this.#ageOf(right) - this.#ageOf(left));
   }
 
@@ -57,20 +57,20 @@ export class CallTable<Call extends { readonly sequence: number }> {
 
   #grow(): void {
     const calls = this.all();
-    for (let length = this.#places.length * 2; ; length *= 2) {
-      this.#places = emptyPlaces(length);
-      if (calls.every((call) => this.#placeAgain(call))) return;
+    for (let length = this.#slots.length * 2; ; length *= 2) {
+      this.#slots = createSlots(length);
+      if (calls.every((call) => this.#reinsert(call))) return;
     }
   }
 
-  #placeAgain(call: Call): boolean {
-    const place = call.sequence & (this.#places.length - 1);
-    if (this.#places[place] !== undefined) return false;
-    this.#places[place] = call;
+  #reinsert(call: Call): boolean {
+    const slot = call.sequence & (this.#slots.length - 1);
+    if (this.#slots[slot] !== undefined) return false;
+    this.#slots[slot] = call;
     return true;
   }
 }
 
-function emptyPlaces(length: number): undefined[] {
+function createSlots(length: number): undefined[] {
   return new Array<undefined>(length).fill(undefined);
 }

@@ -26,7 +26,7 @@ import type { CallResult } from './remote-calls.ts';
 
 export type JoinableRequest = PutRequest | PrepareRequest | GetRequest | GetFingerprintsRequest;
 
-export interface JoiningTerms {
+export interface JoinOptions {
   readonly checksum: Checksum;
   /** The compatibility level of the cluster. */
   readonly level: number;
@@ -36,46 +36,49 @@ export interface JoiningTerms {
  * Timeouts and age limits count as equal if they differ by at most this much. Requests that are created together read the clock at slightly
  * different times.
  */
-const sameMs = 2;
+const toleranceMs = 2;
 
 /** Whether a request can be joined with others. Traced requests are never joined, because each needs its own span, and
  * neither is the read of a large record. */
 export function isJoinable(request: Request & TraceContext): request is JoinableRequest {
   const { kind } = request;
-  const isOfKeys = kind === 'put' || kind === 'claim' || kind === 'get' || kind === 'get-fingerprints';
-  return isOfKeys && request.traceparent === undefined && !(kind === 'get' && request.isUnbatched === true);
+  const isKeyed = kind === 'put' || kind === 'claim' || kind === 'get' || kind === 'get-fingerprints';
+  return isKeyed && request.traceparent === undefined && !(kind === 'get' && request.isUnbatched === true);
 }
 
 export class JoinedRequest {
   readonly #first: JoinableRequest;
   readonly #timeoutMs: number;
-  readonly #terms: JoiningTerms;
+  readonly #options: JoinOptions;
   readonly #parts: JoinableRequest[];
   #keys: number;
   #bytes: number;
 
-  constructor(first: { readonly request: JoinableRequest; readonly timeoutMs: number }, terms: JoiningTerms) {
+  constructor(
+    first: { readonly request: JoinableRequest; readonly timeoutMs: number },
+    options: JoinOptions,
+  ) {
     this.#first = first.request;
     this.#timeoutMs = first.timeoutMs;
-    this.#terms = terms;
+    this.#options = options;
     this.#parts = [first.request];
     this.#keys = countKeys(first.request);
     this.#bytes = countBytes(first.request);
   }
 
   /** Whether a request differs from the first one only in its keys. */
-  isLike(request: JoinableRequest, timeoutMs: number): boolean {
+  isCompatible(request: JoinableRequest, timeoutMs: number): boolean {
     const first = this.#first;
-    if (Math.abs(timeoutMs - this.#timeoutMs) > sameMs) return false;
+    if (Math.abs(timeoutMs - this.#timeoutMs) > toleranceMs) return false;
     if (first.kind === 'put' && request.kind === 'put') {
-      const isSameAge = Math.abs((first.ageMsMax ?? -1_000) - (request.ageMsMax ?? -1_000)) <= sameMs;
+      const isSameAge = Math.abs((first.ageMsMax ?? -1_000) - (request.ageMsMax ?? -1_000)) <= toleranceMs;
       return first.path === request.path && first.hintFor === request.hintFor && isSameAge;
     }
     const areReads = !('run' in first) && !('run' in request);
-    return first.kind === request.kind || (areReads && this.#terms.level >= levelFor.mixedReads);
+    return first.kind === request.kind || (areReads && this.#options.level >= levelFor.mixedReads);
   }
 
-  /** Adds a request for which `isLike` is true. Returns false if the message would be too large. */
+  /** Adds a request for which `isCompatible` is true. Returns false if the message would be too large. */
   add(request: JoinableRequest): boolean {
     const keys = this.#keys + countKeys(request);
     const bytes = this.#bytes + countBytes(request);
@@ -86,7 +89,7 @@ export class JoinedRequest {
     return true;
   }
 
-  joined(): Request {
+  build(): Request {
     const first = this.#first;
     const records: StoredRecord[] = [];
     const pages: RunPage[] = [];
@@ -100,7 +103,7 @@ export class JoinedRequest {
         if (part.run.pages !== undefined) pages.push(...part.run.pages);
       }
     }
-    if ('run' in first) return { ...first, run: buildRun(records, this.#terms.checksum, pages) };
+    if ('run' in first) return { ...first, run: buildRun(records, this.#options.checksum, pages) };
     const { timeoutMs } = first;
     const isBounded = this.#parts.some((part) => part.kind === 'get' && part.isBounded === true);
     const get = isBounded ? { timeoutMs, keys, isBounded } : { timeoutMs, keys };
@@ -114,19 +117,20 @@ export class JoinedRequest {
   split(result: Reply): Reply[];
   split(result: CallResult): CallResult[];
   split(result: CallResult): CallResult[] {
-    const answers = countAnswers(result);
-    if (answers !== this.#keys) return this.#parts.map(() => (answers === undefined ? result : wrongLength));
+    const resultCount = countResults(result);
+    if (resultCount !== this.#keys)
+      return this.#parts.map(() => (resultCount === undefined ? result : mismatchedReply));
     let [records, fingerprints] = [0, 0];
     return this.#parts.map((part) => {
       const count = countKeys(part);
       return part.kind === 'get-fingerprints'
-        ? shareOfFingerprints(result, fingerprints, (fingerprints += count))
-        : shareOfRecords(result, records, (records += count));
+        ? sliceFingerprints(result, fingerprints, (fingerprints += count))
+        : sliceReply(result, records, (records += count));
     });
   }
 }
 
-const wrongLength = {
+const mismatchedReply = {
   kind: 'refused',
   code: 'FRAME_INVALID',
   message: 'the reply does not match its request',
@@ -147,52 +151,52 @@ function countBytes(request: JoinableRequest): number {
 }
 
 /** The number of per-key results in a reply; undefined if it has none. */
-function countAnswers(result: CallResult): number | undefined {
+function countResults(result: CallResult): number | undefined {
   if (result.kind === 'stored') return result.count;
   if (result.kind === 'claimed' || result.kind === 'got') return result.records.length;
   if (result.kind === 'got-mixed') return result.records.length + result.fingerprints.count;
   return result.kind === 'fingerprints' ? result.fingerprints.count : undefined;
 }
 
-function shareOfFingerprints(result: CallResult, start: number, end: number): Reply {
-  if (result.kind !== 'fingerprints' && result.kind !== 'got-mixed') return wrongLength;
+function sliceFingerprints(result: CallResult, start: number, end: number): Reply {
+  if (result.kind !== 'fingerprints' && result.kind !== 'got-mixed') return mismatchedReply;
   const words = result.fingerprints.words.slice(start * fingerprintWords, end * fingerprintWords);
   return { kind: 'fingerprints', fingerprints: new Fingerprints(words) };
 }
 
-function shareOfRecords(result: CallResult, start: number, end: number): Reply {
+function sliceReply(result: CallResult, start: number, end: number): Reply {
   if (result.kind === 'stored')
-    return { kind: 'stored', count: end - start, refusals: refusalsWithin(result.refusals, start, end) };
+    return { kind: 'stored', count: end - start, refusals: sliceRefusals(result.refusals, start, end) };
   if (result.kind === 'got' || result.kind === 'got-mixed')
-    return { kind: 'got', ...heldWithin(result, start, end) };
-  if (result.kind !== 'claimed') return wrongLength;
-  const share = {
+    return { kind: 'got', ...sliceRecords(result, start, end) };
+  if (result.kind !== 'claimed') return mismatchedReply;
+  const reply = {
     kind: 'claimed',
-    ...heldWithin(result, start, end),
-    refusals: refusalsWithin(result.refusals, start, end),
+    ...sliceRecords(result, start, end),
+    refusals: sliceRefusals(result.refusals, start, end),
     floorsMs: result.floorsMs.slice(start, end),
   } as const;
-  return result.cutoffsMs === undefined ? share : { ...share, cutoffsMs: result.cutoffsMs.slice(start, end) };
+  return result.cutoffsMs === undefined ? reply : { ...reply, cutoffsMs: result.cutoffsMs.slice(start, end) };
 }
 
-function heldWithin(
+function sliceRecords(
   { records, nonAuthoritative, oversized }: ReplicaRecords,
   start: number,
   end: number,
 ): ReplicaRecords {
-  const within = (at: number): readonly number[] => (at >= start && at < end ? [at - start] : []);
-  const held = {
+  const rebase = (index: number): readonly number[] => (index >= start && index < end ? [index - start] : []);
+  const sliced = {
     records: records.slice(start, end),
     nonAuthoritative:
-      nonAuthoritative.size === 0 ? nonAuthoritative : new Set([...nonAuthoritative].flatMap(within)),
+      nonAuthoritative.size === 0 ? nonAuthoritative : new Set([...nonAuthoritative].flatMap(rebase)),
   };
-  const sizes = [...(oversized ?? [])].flatMap(([at, bytes]) =>
-    within(at).map((own) => [own, bytes] as const),
+  const sizes = [...(oversized ?? [])].flatMap(([index, bytes]) =>
+    rebase(index).map((rebased) => [rebased, bytes] as const),
   );
-  return sizes.length === 0 ? held : { ...held, oversized: new Map(sizes) };
+  return sizes.length === 0 ? sliced : { ...sliced, oversized: new Map(sizes) };
 }
 
-function refusalsWithin(
+function sliceRefusals(
   refusals: readonly RefusedRecord[],
   start: number,
   end: number,

@@ -56,7 +56,7 @@ function headerSent(sent: readonly [NodeId, MessageHeader][]): MessageHeader {
 test('a reply from the incarnation that was asked finishes the call and cancels its timer', () => {
   const { clock, remote, sent } = calls();
   const results: CallResult[] = [];
-  remote.ask([n2], { kind: 'ping', logEntries: 7 }, 100, (_, result) => results.push(result));
+  remote.call([n2], { kind: 'ping', logEntries: 7 }, 100, (_, result) => results.push(result));
   const header = headerSent(sent);
   remote.onReply({ id: n2, incarnation: 1, life: 1 }, header, { kind: 'pong' });
   remote.onReply({ id: n2, incarnation: 1, life: 1 }, header, { kind: 'pong' });
@@ -72,7 +72,7 @@ test('a large record is sent to each peer without a copy', () => {
   for (const record of [long, short]) {
     const run = runOf([record]);
     const put = { kind: 'put', hintFor: undefined, path: 'write', ageMsMax: 100, run } as const;
-    remote.ask([n2, n3], put, 100, () => undefined);
+    remote.call([n2, n3], put, 100, () => undefined);
     if (record === long)
       assert.deepEqual(
         tails.map((tail) => tail?.buffer),
@@ -85,7 +85,7 @@ test('a large record is sent to each peer without a copy', () => {
 test('replies to or from a past incarnation, or from a node that was not asked, are ignored', () => {
   const { remote, sent } = calls();
   const results: CallResult[] = [];
-  remote.ask([n2], { kind: 'ping', logEntries: 7 }, 100, (_, result) => results.push(result));
+  remote.call([n2], { kind: 'ping', logEntries: 7 }, 100, (_, result) => results.push(result));
   const header = headerSent(sent);
   remote.onReply({ id: n2, incarnation: 1, life: 1 }, { ...header, incarnation: 6 }, { kind: 'pong' });
   remote.onReply({ id: n2, incarnation: 2, life: 1 }, header, { kind: 'pong' });
@@ -96,7 +96,7 @@ test('replies to or from a past incarnation, or from a node that was not asked, 
 test('a silent peer results in a timeout, and an unconnected peer in unreachable', () => {
   const { clock, remote } = calls();
   const results = new Map<NodeId, string>();
-  remote.ask([n2, n3], { kind: 'ping', logEntries: 7 }, 100, (peer, result) =>
+  remote.call([n2, n3], { kind: 'ping', logEntries: 7 }, 100, (peer, result) =>
     results.set(peer, result.kind),
   );
   assert.deepEqual([...results], [[n3, 'unreachable']]);
@@ -107,7 +107,7 @@ test('a silent peer results in a timeout, and an unconnected peer in unreachable
 test('a closed connection fails the calls to that peer immediately', () => {
   const { clock, remote } = calls();
   const results: CallResult[] = [];
-  remote.ask([n2], { kind: 'ping', logEntries: 7 }, 100, (_, result) => results.push(result));
+  remote.call([n2], { kind: 'ping', logEntries: 7 }, 100, (_, result) => results.push(result));
   remote.onDisconnected({ id: n2, incarnation: 1 });
   assert.deepEqual(results, [{ kind: 'unreachable' }]);
   assert.equal(clock.timers, 0);
@@ -117,7 +117,7 @@ test('a peer that never answers holds no more than its limit of requests', () =>
   const { remote, sent } = calls();
   let unreachable = 0;
   for (let index = 0; index < replicaLimits.peerRequestsInFlightMax + 10; index++) {
-    remote.ask([n2], { kind: 'ping', logEntries: 7 }, 1_000, (_, result) => {
+    remote.call([n2], { kind: 'ping', logEntries: 7 }, 1_000, (_, result) => {
       if (result.kind === 'unreachable') unreachable++;
     });
   }
@@ -129,7 +129,7 @@ test('a reply after the timeout reaches a caller that asked for late replies, on
   const { clock, remote, sent } = calls();
   const results: string[] = [];
   const late: string[] = [];
-  remote.ask(
+  remote.call(
     [n2],
     { kind: 'ping', logEntries: 7 },
     100,
@@ -151,7 +151,7 @@ test('late replies are awaited for a second timeout period, and for a bounded nu
   const late: number[] = [];
   for (let index = 0; index <= replicaLimits.lateRepliesMax; index++) {
     const ignore = (): void => undefined;
-    remote.ask([n2], { kind: 'ping', logEntries: 7 }, 100, ignore, () => late.push(index));
+    remote.call([n2], { kind: 'ping', logEntries: 7 }, 100, ignore, () => late.push(index));
   }
   clock.advance(100);
   const headers = sent.map(([, header]) => header);
@@ -170,14 +170,14 @@ test('late replies are awaited for a second timeout period, and for a bounded nu
 test('the failure detector is notified of fast replies, timeouts and late timers', () => {
   const told: string[] = [];
   const { clock, remote, sent } = calls({
-    answered: (peer, { sentAtMs, nowMs }) => told.push(`${peer} answered in ${nowMs - sentAtMs}`),
-    timedOut: (peer, { sentAtMs, nowMs }) => told.push(`${peer} silent for ${nowMs - sentAtMs}`),
-    timerFired: ({ dueAtMs, nowMs }) => told.push(`timer ${nowMs - dueAtMs} late`) === 0,
+    onReply: (peer, { sentAtMs, nowMs }) => told.push(`${peer} answered in ${nowMs - sentAtMs}`),
+    onTimeout: (peer, { sentAtMs, nowMs }) => told.push(`${peer} silent for ${nowMs - sentAtMs}`),
+    onTimer: ({ dueAtMs, nowMs }) => told.push(`timer ${nowMs - dueAtMs} late`) === 0,
   });
-  remote.ask([n2], { kind: 'ping', logEntries: 7 }, 100, () => undefined);
+  remote.call([n2], { kind: 'ping', logEntries: 7 }, 100, () => undefined);
   clock.advance(3);
   remote.onReply({ id: n2, incarnation: 1, life: 1 }, headerSent(sent), { kind: 'pong' });
-  remote.ask([n2], { kind: 'ping', logEntries: 7 }, 100, () => undefined);
+  remote.call([n2], { kind: 'ping', logEntries: 7 }, 100, () => undefined);
   clock.advance(200);
   assert.deepEqual(told, ['n2 answered in 3', 'timer 0 late', 'n2 silent for 100']);
 });

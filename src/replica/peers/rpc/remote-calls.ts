@@ -19,7 +19,7 @@ import type { Reply, Request, TraceContext } from '../../../protocol/messages.ts
 import { largeTail } from '../../../protocol/request-codec.ts';
 import { CallTable } from './call-table.ts';
 import type { PeerSuspicion } from '../liveness/peer-suspicion.ts';
-import { tickOf } from './request-age.ts';
+import { toTick } from './request-age.ts';
 
 export type CallResult = Reply | { readonly kind: 'timeout' } | { readonly kind: 'unreachable' };
 
@@ -37,11 +37,11 @@ interface Call {
   readonly sentAtMs: number;
   readonly timeoutMs: number;
   /** The peers that have not replied yet. There are nearly always two, so this is an array: a `Map` would double the cost of a call. */
-  readonly waiting: AskedPeer[];
+  readonly waiting: CallTarget[];
   cancelTimer: CancelTimer;
 }
 
-interface AskedPeer {
+interface CallTarget {
   readonly id: NodeId;
   /** The peer's incarnation when the request was sent. */
   readonly incarnation: number;
@@ -50,7 +50,7 @@ interface AskedPeer {
 /** A call that has timed out, but whose caller still wants the replies. */
 interface LateCall {
   readonly onLateReply: OnLateReply;
-  readonly waiting: AskedPeer[];
+  readonly waiting: CallTarget[];
   readonly cancelTimer: CancelTimer;
 }
 
@@ -60,14 +60,14 @@ export class RemoteCalls {
   readonly #header: { readonly epoch: number; readonly incarnation: number };
   readonly #clockReading: () => HlcTime;
   readonly #peerIncarnation: (peer: NodeId) => number | undefined;
-  readonly #suspicion: Pick<PeerSuspicion, 'answered' | 'timedOut' | 'timerFired'> | undefined;
+  readonly #suspicion: Pick<PeerSuspicion, 'onReply' | 'onTimeout' | 'onTimer'> | undefined;
   readonly #calls = new CallTable<Call>();
   /** Timed-out calls that still accept late replies, oldest first. Holds at most `replicaLimits.lateRepliesMax`. */
-  readonly #late = new Map<number, LateCall>();
+  readonly #lateCalls = new Map<number, LateCall>();
   readonly #inFlight = new Map<NodeId, number>();
-  readonly #onBehind: ((peer: NodeId) => void) | undefined;
-  #isOver = false;
-  #isBehind = false;
+  readonly #onStaleEpoch: ((peer: NodeId) => void) | undefined;
+  #isStopped = false;
+  #isEpochStale = false;
 
   constructor(options: {
     readonly transport: Transport;
@@ -77,9 +77,9 @@ export class RemoteCalls {
     readonly clockReading: () => HlcTime;
     readonly peerIncarnation: (peer: NodeId) => number | undefined;
     /** The failure detector, which is notified of replies and timeouts. */
-    readonly suspicion?: Pick<PeerSuspicion, 'answered' | 'timedOut' | 'timerFired'>;
+    readonly suspicion?: Pick<PeerSuspicion, 'onReply' | 'onTimeout' | 'onTimer'>;
     /** Called when a peer rejects a request because the peer is already in a later placement epoch. */
-    readonly onBehind?: (peer: NodeId) => void;
+    readonly onStaleEpoch?: (peer: NodeId) => void;
   }) {
     this.#transport = options.transport;
     this.#clock = options.clock;
@@ -87,28 +87,28 @@ export class RemoteCalls {
     this.#clockReading = options.clockReading;
     this.#peerIncarnation = options.peerIncarnation;
     this.#suspicion = options.suspicion;
-    this.#onBehind = options.onBehind;
+    this.#onStaleEpoch = options.onStaleEpoch;
   }
 
   /** True after `stop`: the replies to all calls must be ignored. */
-  get isOver(): boolean {
-    return this.#isOver;
+  get isStopped(): boolean {
+    return this.#isStopped;
   }
 
   /** True once a peer has rejected a request because the peer is in a later placement epoch. */
-  get isBehind(): boolean {
-    return this.#isBehind;
+  get isEpochStale(): boolean {
+    return this.#isEpochStale;
   }
 
   /** The total number of outstanding requests to all peers. */
   get inFlight(): number {
     let count = 0;
-    for (const ofPeer of this.#inFlight.values()) count += ofPeer;
+    for (const peerCount of this.#inFlight.values()) count += peerCount;
     return count;
   }
 
   /** Sends one request to several peers, encoding it only once. `onResult` may be called before this method returns. */
-  ask(
+  call(
     peers: readonly NodeId[],
     request: Request & TraceContext,
     timeoutMs: number,
@@ -117,7 +117,7 @@ export class RemoteCalls {
   ): void {
     const sequence = this.#calls.nextSequence();
     const sentAtMs = this.#clock.monotonicNow();
-    const frame = encodeRequest(this.#headerOf(sequence, sentAtMs), request);
+    const frame = encodeRequest(this.#createHeader(sequence, sentAtMs), request);
     const tail = largeTail(request);
     const call: Call = {
       sequence,
@@ -135,7 +135,7 @@ export class RemoteCalls {
       const inFlight = this.#inFlight.get(peer) ?? 0;
       if (
         incarnation !== undefined &&
-        !this.#isOver &&
+        !this.#isStopped &&
         inFlight < replicaLimits.peerRequestsInFlightMax &&
         this.#transport.send(peer, frame, tail)
       ) {
@@ -159,9 +159,9 @@ export class RemoteCalls {
   }
 
   /** Sends one request to one peer and waits for its result. */
-  askOne(peer: NodeId, request: Request, timeoutMs: number): Promise<CallResult> {
+  callOne(peer: NodeId, request: Request, timeoutMs: number): Promise<CallResult> {
     return new Promise((resolve) => {
-      this.ask([peer], request, timeoutMs, (_, result) => resolve(result));
+      this.call([peer], request, timeoutMs, (_, result) => resolve(result));
     });
   }
 
@@ -171,11 +171,11 @@ export class RemoteCalls {
     if (call === undefined) return this.#onLateReply(from, header.sequence, reply);
     if (!isAwaited(call.waiting, from)) return;
     if (reply.kind === 'refused' && reply.code === 'PLACEMENT_MISMATCH') {
-      this.#isBehind = true;
-      this.#onBehind?.(from.id);
+      this.#isEpochStale = true;
+      this.#onStaleEpoch?.(from.id);
     }
-    if (tellsLatency(call.kind, reply)) {
-      this.#suspicion?.answered(from.id, { sentAtMs: call.sentAtMs, nowMs: this.#clock.monotonicNow() });
+    if (isLatencySample(call.kind, reply)) {
+      this.#suspicion?.onReply(from.id, { sentAtMs: call.sentAtMs, nowMs: this.#clock.monotonicNow() });
     }
     this.#finish(call, from.id, reply);
   }
@@ -189,50 +189,50 @@ export class RemoteCalls {
 
   /** Fails all calls in flight, and all later calls, as `unreachable`. */
   stop(): void {
-    this.#isOver = true;
+    this.#isStopped = true;
     for (const call of this.#calls.all()) {
       for (const { id } of [...call.waiting]) this.#finish(call, id, { kind: 'unreachable' });
     }
-    for (const sequence of this.#late.keys()) this.#forgetLate(sequence);
+    for (const sequence of this.#lateCalls.keys()) this.#dropLateCall(sequence);
   }
 
   #timeOut(call: Call): void {
     const nowMs = this.#clock.monotonicNow();
     const { sentAtMs, timeoutMs } = call;
-    this.#suspicion?.timerFired({ dueAtMs: sentAtMs + timeoutMs, nowMs });
-    if (call.onLateReply !== undefined) this.#keepForLate(call, call.onLateReply);
+    this.#suspicion?.onTimer({ dueAtMs: sentAtMs + timeoutMs, nowMs });
+    if (call.onLateReply !== undefined) this.#awaitLateReplies(call, call.onLateReply);
     for (const { id } of [...call.waiting]) {
-      if (isForeground(call.kind)) this.#suspicion?.timedOut(id, { sentAtMs, nowMs });
+      if (isForeground(call.kind)) this.#suspicion?.onTimeout(id, { sentAtMs, nowMs });
       this.#finish(call, id, { kind: 'timeout' });
     }
   }
 
-  #keepForLate({ sequence, waiting, timeoutMs }: Call, onLateReply: OnLateReply): void {
-    const oldest = this.#late.keys().next();
-    if (this.#late.size >= replicaLimits.lateRepliesMax && oldest.done !== true)
-      this.#forgetLate(oldest.value);
-    this.#late.set(sequence, {
+  #awaitLateReplies({ sequence, waiting, timeoutMs }: Call, onLateReply: OnLateReply): void {
+    const oldest = this.#lateCalls.keys().next();
+    if (this.#lateCalls.size >= replicaLimits.lateRepliesMax && oldest.done !== true)
+      this.#dropLateCall(oldest.value);
+    this.#lateCalls.set(sequence, {
       onLateReply,
       waiting: [...waiting],
-      cancelTimer: this.#clock.startTimer(timeoutMs, () => this.#late.delete(sequence)),
+      cancelTimer: this.#clock.startTimer(timeoutMs, () => this.#lateCalls.delete(sequence)),
     });
   }
 
-  #forgetLate(sequence: number): void {
-    this.#late.get(sequence)?.cancelTimer();
-    this.#late.delete(sequence);
+  #dropLateCall(sequence: number): void {
+    this.#lateCalls.get(sequence)?.cancelTimer();
+    this.#lateCalls.delete(sequence);
   }
 
   #onLateReply(from: PeerIdentity, sequence: number, reply: Reply): void {
-    const late = this.#late.get(sequence);
+    const late = this.#lateCalls.get(sequence);
     if (late === undefined || !isAwaited(late.waiting, from)) return;
-    takeOut(late.waiting, from.id);
-    if (late.waiting.length === 0) this.#forgetLate(sequence);
+    removeTarget(late.waiting, from.id);
+    if (late.waiting.length === 0) this.#dropLateCall(sequence);
     late.onLateReply(from.id, reply);
   }
 
   #finish(call: Call, peer: NodeId, result: CallResult): void {
-    if (!takeOut(call.waiting, peer)) return;
+    if (!removeTarget(call.waiting, peer)) return;
     this.#inFlight.set(peer, (this.#inFlight.get(peer) ?? 1) - 1);
     if (call.waiting.length === 0) {
       this.#calls.delete(call);
@@ -241,9 +241,9 @@ export class RemoteCalls {
     call.onResult(peer, result);
   }
 
-  #headerOf(sequence: number, sentAtMs: number): MessageHeader {
+  #createHeader(sequence: number, sentAtMs: number): MessageHeader {
     const { epoch, incarnation } = this.#header;
-    return { epoch, incarnation, sequence, sentTick: tickOf(sentAtMs), clock: this.#clockReading() };
+    return { epoch, incarnation, sequence, sentTick: toTick(sentAtMs), clock: this.#clockReading() };
   }
 }
 
@@ -251,8 +251,8 @@ export class RemoteCalls {
  * Sends a request to one peer. Resolves to `unreachable` as soon as `signal` aborts, so that shutdown does not wait for an unresponsive
  * peer.
  */
-export function askUntilAborted(
-  calls: Pick<RemoteCalls, 'ask'>,
+export function callUntilAborted(
+  calls: Pick<RemoteCalls, 'call'>,
   peer: NodeId,
   request: Request & { readonly timeoutMs: number },
   signal: AbortSignal,
@@ -261,7 +261,7 @@ export function askUntilAborted(
     const onAbort = (): void => resolve({ kind: 'unreachable' });
     if (signal.aborted) return onAbort();
     signal.addEventListener('abort', onAbort, { once: true });
-    calls.ask([peer], request, request.timeoutMs, (_, result) => {
+    calls.call([peer], request, request.timeoutMs, (_, result) => {
       signal.removeEventListener('abort', onAbort);
       resolve(result);
     });
@@ -269,12 +269,12 @@ export function askUntilAborted(
 }
 
 /** True if the call still waits for exactly this incarnation of the peer. */
-function isAwaited(waiting: readonly AskedPeer[], peer: AskedPeer): boolean {
+function isAwaited(waiting: readonly CallTarget[], peer: CallTarget): boolean {
   for (const { id, incarnation } of waiting) if (id === peer.id) return incarnation === peer.incarnation;
   return false;
 }
 
-function takeOut(waiting: AskedPeer[], peer: NodeId): boolean {
+function removeTarget(waiting: CallTarget[], peer: NodeId): boolean {
   const index = waiting.findIndex(({ id }) => id === peer);
   if (index >= 0) waiting.splice(index, 1);
   return index >= 0;
@@ -293,7 +293,7 @@ function isForeground(kind: Request['kind']): boolean {
 }
 
 /** True if this reply's latency is a valid sample of the peer's read latency: it is a small reply to a read or a heartbeat. */
-function tellsLatency(kind: Request['kind'], reply: Reply): boolean {
+function isLatencySample(kind: Request['kind'], reply: Reply): boolean {
   if (reply.kind !== 'got' && reply.kind !== 'got-mixed') return isShortRead(kind);
   return reply.records.every(
     (record) => record === undefined || record.length <= limits.sampledReplyBytesMax,

@@ -1,18 +1,18 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
-import { RequestAge, tickMs, tickOf } from './request-age.ts';
+import { RequestAge, tickMs, toTick } from './request-age.ts';
 
 /** A sender whose clock is unrelated to the receiver's. */
 function asker(clockOffsetMs: number, incarnation = 1) {
-  return (sentMs: number) => ({ incarnation, sentTick: tickOf(sentMs + clockOffsetMs) });
+  return (sentMs: number) => ({ incarnation, sentTick: toTick(sentMs + clockOffsetMs) });
 }
 
 test('a message with the usual transit time has no delay', () => {
   const age = new RequestAge();
   const sent = asker(123_456_789);
   for (let atMs = 0; atMs < 1_000_000; atMs += 10_007) {
-    assert.ok(age.of('n2', sent(atMs), atMs + 3) <= tickMs, `${atMs}`);
+    assert.ok(age.measure('n2', sent(atMs), atMs + 3) <= tickMs, `${atMs}`);
   }
 });
 
@@ -28,8 +28,8 @@ test('the delay of a message is its excess over other messages, for any two cloc
       ({ offsetMs, startMs, wayMs, waitedMs }) => {
         const age = new RequestAge();
         const sent = asker(offsetMs);
-        age.of('n2', sent(startMs), startMs + wayMs);
-        const told = age.of('n2', sent(startMs + 1_000), startMs + 1_000 + wayMs + waitedMs);
+        age.measure('n2', sent(startMs), startMs + wayMs);
+        const told = age.measure('n2', sent(startMs + 1_000), startMs + 1_000 + wayMs + waitedMs);
         assert.ok(Math.abs(told - waitedMs) <= 2 * tickMs, `${told}`);
       },
     ),
@@ -39,35 +39,35 @@ test('the delay of a message is its excess over other messages, for any two cloc
 test('one late message does not change the measured delay of later messages', () => {
   const age = new RequestAge();
   const sent = asker(0);
-  age.of('n2', sent(0), 5);
-  assert.ok(age.of('n2', sent(100), 4_100) >= 3_900);
-  assert.ok(age.of('n2', sent(4_200), 4_205) <= tickMs);
-  assert.ok(age.of('n2', sent(5_000), 7_005) >= 1_900);
+  age.measure('n2', sent(0), 5);
+  assert.ok(age.measure('n2', sent(100), 4_100) >= 3_900);
+  assert.ok(age.measure('n2', sent(4_200), 4_205) <= tickMs);
+  assert.ok(age.measure('n2', sent(5_000), 7_005) >= 1_900);
 });
 
 test('a new incarnation of the sender resets the measurement', () => {
   const age = new RequestAge();
-  age.of('n2', asker(0, 1)(0), 5);
-  assert.equal(age.of('n2', asker(-400_000, 2)(1_000), 1_005), 0);
+  age.measure('n2', asker(0, 1)(0), 5);
+  assert.equal(age.measure('n2', asker(-400_000, 2)(1_000), 1_005), 0);
 });
 
 test('clocks that drift apart by a hundred parts in a million are no delay', () => {
   const age = new RequestAge();
   for (let atMs = 0; atMs < 3_600_000; atMs += 500) {
-    const sent = { incarnation: 1, sentTick: tickOf(atMs * 0.9999) };
-    assert.ok(age.of('n2', sent, atMs + 2) <= 3 * tickMs, `${atMs}`);
+    const sent = { incarnation: 1, sentTick: toTick(atMs * 0.9999) };
+    assert.ok(age.measure('n2', sent, atMs + 2) <= 3 * tickMs, `${atMs}`);
   }
 });
 
 test('different peers are measured independently', () => {
   const age = new RequestAge();
-  age.of('n2', asker(0)(0), 5);
-  assert.equal(age.of('n3', asker(0)(0), 3_000), 0);
+  age.measure('n2', asker(0)(0), 5);
+  assert.equal(age.measure('n3', asker(0)(0), 3_000), 0);
 });
 
 test('after a partition of a day, the drift of two clocks does not make requests look old', () => {
   const ages = new RequestAge();
   const dayMs = 86_400_000;
-  ages.of('n2', { incarnation: 1, sentTick: tickOf(0) }, 0);
-  assert.equal(ages.of('n2', { incarnation: 1, sentTick: tickOf(dayMs - 8_000) }, dayMs), 0);
+  ages.measure('n2', { incarnation: 1, sentTick: toTick(0) }, 0);
+  assert.equal(ages.measure('n2', { incarnation: 1, sentTick: toTick(dayMs - 8_000) }, dayMs), 0);
 });

@@ -20,50 +20,53 @@ const windowMs = 60_000;
 const ageMsMax = ((tickMask + 1) / 2) * tickMs;
 
 /** Converts a monotonic time to the 16-bit tick count that messages carry. */
-export function tickOf(monotonicMs: number): number {
+export function toTick(monotonicMs: number): number {
   return Math.floor(monotonicMs / tickMs) & tickMask;
 }
 
-interface Way {
+interface Baseline {
   /** The sender's incarnation. A restart resets its monotonic clock, which invalidates the baseline. */
   readonly incarnation: number;
   /**
-   * The smallest difference between receive and send time in the current window (`least`) and the previous window (`leastBefore`), in
+   * The smallest difference between receive and send time in the current window (`minTicks`) and the previous window (`previousMinTicks`), in
    * ticks.
    */
-  least: number;
-  leastBefore: number;
+  minTicks: number;
+  previousMinTicks: number;
   windowEndsMs: number;
 }
 
 export class RequestAge {
-  readonly #ways = new Map<string, Way>();
+  readonly #baselines = new Map<string, Baseline>();
 
   /** The queueing delay of a message in milliseconds; 0 for the first message of an incarnation. */
-  of(
-    asker: string,
+  measure(
+    sender: string,
     message: { readonly incarnation: number; readonly sentTick: number },
     nowMs: number,
   ): number {
     const { incarnation, sentTick } = message;
-    const difference = (tickOf(nowMs) - sentTick) & tickMask;
-    let way = this.#ways.get(asker);
-    if (way?.incarnation !== incarnation || nowMs > way.windowEndsMs + ageMsMax) {
+    const difference = (toTick(nowMs) - sentTick) & tickMask;
+    let baseline = this.#baselines.get(sender);
+    if (baseline?.incarnation !== incarnation || nowMs > baseline.windowEndsMs + ageMsMax) {
       const windowEndsMs = nowMs + windowMs;
-      way = { incarnation, least: difference, leastBefore: difference, windowEndsMs };
-      this.#ways.set(asker, way);
-    } else if (nowMs >= way.windowEndsMs) {
-      way.leastBefore = way.least;
-      way.least = difference;
-      way.windowEndsMs = nowMs + windowMs;
+      baseline = { incarnation, minTicks: difference, previousMinTicks: difference, windowEndsMs };
+      this.#baselines.set(sender, baseline);
+    } else if (nowMs >= baseline.windowEndsMs) {
+      baseline.previousMinTicks = baseline.minTicks;
+      baseline.minTicks = difference;
+      baseline.windowEndsMs = nowMs + windowMs;
     }
-    if (beyond(difference, way.least) < 0) way.least = difference;
-    const usual = beyond(way.leastBefore, way.least) < 0 ? way.leastBefore : way.least;
-    return beyond(difference, usual) * tickMs;
+    if (subtractTicks(difference, baseline.minTicks) < 0) baseline.minTicks = difference;
+    const baselineTicks =
+      subtractTicks(baseline.previousMinTicks, baseline.minTicks) < 0
+        ? baseline.previousMinTicks
+        : baseline.minTicks;
+    return subtractTicks(difference, baselineTicks) * tickMs;
   }
 }
 
 /** Subtracts two 16-bit tick counts, allowing for wraparound. The result is signed. */
-function beyond(difference: number, other: number): number {
+function subtractTicks(difference: number, other: number): number {
   return ((difference - other) << 16) >> 16;
 }

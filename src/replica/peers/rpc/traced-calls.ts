@@ -4,19 +4,19 @@ import type { Span } from '../../../ports/tracing.ts';
 import type { PeerCalls } from './batched-calls.ts';
 import type { CallResult } from './remote-calls.ts';
 
-/** Wraps `calls` so that each RPC to a peer is recorded as a child span of `request`. */
-export function tracedCalls(calls: PeerCalls, request: Span): PeerCalls {
-  const ask: PeerCalls['ask'] = (peers, question, timeoutMs, onResult, onLateReply) => {
+/** Wraps `calls` so that each RPC to a peer is recorded as a child span of `parentSpan`. */
+export function withTracing(calls: PeerCalls, parentSpan: Span): PeerCalls {
+  const call: PeerCalls['call'] = (peers, request, timeoutMs, onResult, onLateReply) => {
     // Send a separate message to each peer, because each message carries the id of its own span.
     for (const peer of peers) {
-      const span = request.startClientSpan(`${question.kind} ${peer}`, { 'mini_dynamo.peer': peer });
-      const traced = { ...question, traceparent: span.traceparent };
-      calls.ask(
+      const span = parentSpan.startClientSpan(`${request.kind} ${peer}`, { 'mini_dynamo.peer': peer });
+      const traced = { ...request, traceparent: span.traceparent };
+      calls.call(
         [peer],
         traced,
         timeoutMs,
         (_, result) => {
-          span.end({ problem: problemIn(result) });
+          span.end({ problem: describeFailure(result) });
           onResult(peer, result);
         },
         onLateReply,
@@ -24,22 +24,22 @@ export function tracedCalls(calls: PeerCalls, request: Span): PeerCalls {
     }
   };
   return {
-    ask,
-    askOne: (peer, question, timeoutMs) =>
-      new Promise((resolve) => ask([peer], question, timeoutMs, (_, result) => resolve(result))),
+    call,
+    callOne: (peer, request, timeoutMs) =>
+      new Promise((resolve) => call([peer], request, timeoutMs, (_, result) => resolve(result))),
     flushAfter: (work) => calls.flushAfter(work),
-    together: (work) => calls.together(work),
-    get isOver() {
-      return calls.isOver;
+    batch: (work) => calls.batch(work),
+    get isStopped() {
+      return calls.isStopped;
     },
-    get isBehind() {
-      return calls.isBehind;
+    get isEpochStale() {
+      return calls.isEpochStale;
     },
   };
 }
 
 /** Why an RPC failed; undefined if it succeeded. */
-export function problemIn(result: CallResult): string | undefined {
+export function describeFailure(result: CallResult): string | undefined {
   if (result.kind === 'refused') return `${result.code}: ${result.message}`;
   return result.kind === 'timeout' || result.kind === 'unreachable' ? result.kind : undefined;
 }

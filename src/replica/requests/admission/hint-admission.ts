@@ -19,7 +19,7 @@ export class HintAdmission {
 
   /** Returns true if one more hint may be stored now for a replica that is up. */
   admit(replicaId: NodeId, nowMs: number): boolean {
-    const bucket = this.#bucketOf(replicaId, nowMs);
+    const bucket = this.#getBucket(replicaId, nowMs);
     const refill = ((nowMs - bucket.filledAtMs) * replicaLimits.hintsPerSecondWhileUp) / 1000;
     bucket.tokens = Math.min(replicaLimits.hintsPerSecondWhileUp, bucket.tokens + refill);
     bucket.filledAtMs = nowMs;
@@ -28,9 +28,9 @@ export class HintAdmission {
     return true;
   }
 
-  #bucketOf(replicaId: NodeId, nowMs: number): Bucket {
-    const known = this.#buckets.get(replicaId);
-    if (known !== undefined) return known;
+  #getBucket(replicaId: NodeId, nowMs: number): Bucket {
+    const existing = this.#buckets.get(replicaId);
+    if (existing !== undefined) return existing;
     const bucket: Bucket = { tokens: replicaLimits.hintsPerSecondWhileUp, filledAtMs: nowMs };
     this.#buckets.set(replicaId, bucket);
     return bucket;

@@ -1,17 +1,18 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { replicaLimits } from '../../replica-limits.ts';
-import { LargeFetches } from './large-fetch-limiter.ts';
+import { LargeFetchLimiter } from './large-fetch-limiter.ts';
 
 test('fetches start in order while they fit the limit, and an oversized fetch runs alone', () => {
   const half = replicaLimits.largeFetchBytesMax / 2;
-  const fetches = new LargeFetches();
+  const fetches = new LargeFetchLimiter();
   const started: number[] = [];
-  for (const [at, bytes] of [half, half, 4 * half, 1].entries()) fetches.enter(bytes, () => started.push(at));
-  fetches.leave(half);
+  for (const [at, bytes] of [half, half, 4 * half, 1].entries())
+    fetches.acquire(bytes, () => started.push(at));
+  fetches.release(half);
   assert.deepEqual(started, [0, 1]);
-  fetches.leave(half);
+  fetches.release(half);
   assert.deepEqual(started, [0, 1, 2]);
-  fetches.leave(4 * half);
+  fetches.release(4 * half);
   assert.deepEqual(started, [0, 1, 2, 3]);
 });

@@ -5,16 +5,16 @@
 
 import { replicaLimits } from '../../replica-limits.ts';
 
-export class LargeFetches {
+export class LargeFetchLimiter {
   readonly #waiting: { readonly bytes: number; readonly start: () => void }[] = [];
   #bytesInFlight = 0;
 
-  /** Queues a fetch. `start` may be called before this call returns. Once it has been called, the caller must call `leave` once. */
-  enter(bytes: number, start: () => void): void {
+  /** Queues a fetch. `start` may be called before this call returns. Once it has been called, the caller must call `release` once. */
+  acquire(bytes: number, start: () => void): void {
     if (this.#waiting.push({ bytes, start }) === 1) this.#startNext();
   }
 
-  leave(bytes: number): void {
+  release(bytes: number): void {
     this.#bytesInFlight -= bytes;
     this.#startNext();
   }

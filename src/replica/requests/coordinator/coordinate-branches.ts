@@ -23,7 +23,7 @@ export async function coordinateBranches(
   } as const;
   const peers =
     placement.level < levelFor.keyFilters ? [] : members.filter(({ id }) => id !== self && isUp(id));
-  const replies = await Promise.all(peers.map(({ id }) => calls.askOne(id, request, request.timeoutMs)));
+  const replies = await Promise.all(peers.map(({ id }) => calls.callOne(id, request, request.timeoutMs)));
   const lists = [store.branches(request.atMs), ...replies.filter((reply) => reply.kind === 'branches')];
   const copies = (Math.min(quorum.n, members.length) * lists.length) / members.length;
   const { branches, isComplete } = mergeBranches(lists);

@@ -26,12 +26,12 @@ import type { LogStore } from '../../../storage/log-store.ts';
 import { openTestStore } from '../../../../test/support/storage/log-store-harness-contract.ts';
 import { textOf } from '../../../../test/support/replica/stage-harness-contract.ts';
 import { createRead } from '../api/client-request.ts';
-import { LargeFetches } from '../admission/large-fetch-limiter.ts';
+import { LargeFetchLimiter } from '../admission/large-fetch-limiter.ts';
 import { coordinateReads } from './coordinate-read.ts';
 import type { NodeContext } from '../../node-context.ts';
 import type { ReadOutcome } from '../api/request-outcomes.ts';
 import { BatchedCalls } from '../../peers/rpc/batched-calls.ts';
-import { HedgePacing } from './hedge-policy.ts';
+import { HedgePolicy } from './hedge-policy.ts';
 import type { ReadKind } from './read-fan-out.ts';
 import { RequestRoutes } from './request-routes.ts';
 import { HintAdmission } from '../admission/hint-admission.ts';
@@ -134,7 +134,7 @@ async function startCoordinator(
     isUp: () => true,
     silentMs: () => 0,
     suspicion,
-    hedgePolicy: new HedgePacing({ delayMsMax: 50, usualMsMax: () => suspicion.usualMsMax }),
+    hedgePolicy: new HedgePolicy({ delayMsMax: 50, tailLatencyMs: () => suspicion.tailLatencyMs }),
     hintAdmission: new HintAdmission(),
     inFlightWrites: new InFlightWrites(),
     leases: new LeaseKeeper(clock, defaultTiming),
@@ -161,7 +161,7 @@ async function startCoordinator(
         const route = routes.routeOf(read.token);
         coordinateReads(nodeContext, readRepair, {
           reads: [read],
-          largeFetches: new LargeFetches(),
+          largeFetches: new LargeFetchLimiter(),
           nodes: nodes ?? routes.nextOrder(route),
           replicaSet: holders ?? route.replicaSet,
           r,
@@ -325,7 +325,7 @@ test('a read during which this node stalled asks no further replica and suspects
   clock.sleepThrough(300);
   await settle();
   assert.equal(asked.length, 1);
-  assert.equal(suspicion.anyDemoted, false);
+  assert.equal(suspicion.hasDemoted, false);
   clock.advance(2_000);
   await settle();
 });

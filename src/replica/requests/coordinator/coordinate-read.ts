@@ -19,7 +19,7 @@ import { voteWeight, oneInBoth, type ReplicaSet } from '../../../core/ring/quoru
 import { readsAsDeleted, type StoredRecord, type Version } from '../../../core/record/record.ts';
 import type { ReplicaRecords } from '../../../protocol/messages.ts';
 import type { NodeContext } from '../../node-context.ts';
-import type { LargeFetches } from '../admission/large-fetch-limiter.ts';
+import type { LargeFetchLimiter } from '../admission/large-fetch-limiter.ts';
 import type { ReadOutcome } from '../api/request-outcomes.ts';
 import { ReadFanOut } from './read-fan-out.ts';
 import type { ReadRepair } from '../../repair/read-repair.ts';
@@ -39,7 +39,7 @@ export interface ReadBatch {
    */
   readonly strict: boolean;
   readonly timeoutMs: number;
-  readonly largeFetches: LargeFetches;
+  readonly largeFetches: LargeFetchLimiter;
   /** Set if the only read has been admitted for a large record. */
   readonly isLarge?: true;
   /** Called once for each read. */
@@ -141,11 +141,11 @@ class CoordinatedReads {
     const { largeFetches } = this.#batch;
     const onDone: ReadBatch['onOutcome'] = (_, outcome) => {
       onOutcome(read, outcome);
-      largeFetches.leave(bytes);
+      largeFetches.release(bytes);
     };
     // A client's own timeout includes the wait.
     const deadlineMs = this.#deadlineMs + (read.options?.timeoutMs === undefined ? limits.queueWaitMsMax : 0);
-    largeFetches.enter(bytes, () => {
+    largeFetches.acquire(bytes, () => {
       const timeoutMs = Math.min(this.#batch.timeoutMs, deadlineMs - clock.monotonicNow());
       if (timeoutMs <= 0)
         return onDone(read, { kind: 'unavailable', ...queueTimeoutRefusal, answered: 0, required: r });

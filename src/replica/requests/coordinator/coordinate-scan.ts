@@ -396,7 +396,7 @@ class PageScan {
       // A scan treats a failing store like a replica that does not reply.
       return this.#local.handle(request).catch(() => ({ kind: 'unreachable' }) as const);
     }
-    return calls.askOne(replicaId, request, request.timeoutMs);
+    return calls.callOne(replicaId, request, request.timeoutMs);
   }
 }
 

@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { replicaLimits } from '../../replica-limits.ts';
-import { HedgePacing } from './hedge-policy.ts';
+import { HedgePolicy } from './hedge-policy.ts';
 
 test('a read is hedged after the usual reply latency, between a minimum and the configured maximum', () => {
   let usualMs = 0;
-  const pacing = new HedgePacing({ delayMsMax: 50, usualMsMax: () => usualMs });
+  const pacing = new HedgePolicy({ delayMsMax: 50, tailLatencyMs: () => usualMs });
   assert.equal(pacing.startRead(), replicaLimits.hedgeAfterMsMin);
   usualMs = 12;
   assert.equal(pacing.startRead(), 12);
@@ -14,11 +14,11 @@ test('a read is hedged after the usual reply latency, between a minimum and the 
 });
 
 test('beyond a burst, at most five of a hundred reads are hedged', () => {
-  const pacing = new HedgePacing({ delayMsMax: 50, usualMsMax: () => 5 });
+  const pacing = new HedgePolicy({ delayMsMax: 50, tailLatencyMs: () => 5 });
   let hedges = 0;
   for (let read = 0; read < 10_000; read++) {
     pacing.startRead();
-    if (pacing.takeHedge()) hedges++;
+    if (pacing.tryHedge()) hedges++;
   }
   assert.ok(hedges <= 500 + replicaLimits.hedgeBurst && hedges >= 499, String(hedges));
 });

@@ -83,9 +83,9 @@ export class ReadFanOut {
     this.#scheduleCheck(hedgePolicy.startRead());
     // Register all queried nodes before any reply can arrive. Otherwise the first reply would be mistaken for the last outstanding reply.
     this.#register(queried, true);
-    if (suspicion.anyDemoted) {
+    if (suspicion.hasDemoted) {
       const nowMs = clock.monotonicNow();
-      const probe = this.#unqueried.find((node) => suspicion.takeProbe(node, nowMs));
+      const probe = this.#unqueried.find((node) => suspicion.tryProbe(node, nowMs));
       if (probe !== undefined) {
         this.#unqueried = this.#unqueried.filter((node) => node !== probe);
         this.#register([probe], false);
@@ -129,7 +129,7 @@ export class ReadFanOut {
         kind === 'records'
           ? this.#createGetRequest(timeoutMs)
           : ({ kind: 'get-fingerprints', timeoutMs, tokens } as const);
-      calls.ask(peers, request, timeoutMs, (node, result) =>
+      calls.call(peers, request, timeoutMs, (node, result) =>
         this.#onCallDone(node, this.#extractReply(result)),
       );
     }
@@ -178,10 +178,10 @@ export class ReadFanOut {
       this.#options.onDeadline();
       return;
     }
-    this.#scheduleCheck(hedgePolicy.nextLookMs);
+    this.#scheduleCheck(hedgePolicy.checkIntervalMs);
     // If this node stalled, replies may be waiting unread, so no peer is considered late.
-    if (suspicion.timerFired({ dueAtMs, nowMs })) return;
-    for (const { node, sentAtMs } of this.#outstanding) suspicion.waitedFor(node, { sentAtMs, nowMs });
+    if (suspicion.onTimer({ dueAtMs, nowMs })) return;
+    for (const { node, sentAtMs } of this.#outstanding) suspicion.onStillWaiting(node, { sentAtMs, nowMs });
     if (this.#unqueried.length > 0 && this.#canQueryAnother()) this.queryNext();
   }
 
@@ -194,7 +194,7 @@ export class ReadFanOut {
     ) {
       return true;
     }
-    const isHedged = hedgePolicy.takeHedge();
+    const isHedged = hedgePolicy.tryHedge();
     observer.count(isHedged ? 'reads.hedged' : 'reads.hedges-left-out');
     return isHedged;
   }

@@ -28,7 +28,7 @@ class Stage {
   readonly finished: ((outcome: WriteOutcome | undefined) => void)[] = [];
   isInGroup = false;
   readonly outcomes: (WriteOutcome | undefined)[] = [];
-  readonly #calls = { isOver: false, isBehind: false };
+  readonly #calls = { isStopped: false, isEpochStale: false };
   readonly #sender: RequestSender;
   readonly #changeOwners: () => void;
 
@@ -49,7 +49,7 @@ class Stage {
     const nodeContext = {
       config,
       placement: placementFor(config),
-      calls: Object.assign(this.#calls, { ask: refuse, together: (work: () => void) => work() }),
+      calls: Object.assign(this.#calls, { call: refuse, batch: (work: () => void) => work() }),
       replica: { hasConsensusVersion: () => false },
       nodeClock: nodeClockOn(clock),
       clock,
@@ -71,7 +71,7 @@ class Stage {
   }
 
   changeOwners(): void {
-    this.#calls.isOver = true;
+    this.#calls.isStopped = true;
     this.#changeOwners();
   }
 

@@ -25,7 +25,7 @@ import { chooseImportedDot, inFlightMsMax } from '../../../core/record/imported-
 import type { GroupKeys } from '../../../core/groups/group-keys.ts';
 import type { Token } from '../../../core/ring/token.ts';
 import { siblingsContentType } from '../../../core/siblings/sibling-codec.ts';
-import { LargeFetches } from '../admission/large-fetch-limiter.ts';
+import { LargeFetchLimiter } from '../admission/large-fetch-limiter.ts';
 import { ReadRepair } from '../../repair/read-repair.ts';
 import type {
   ReadOutcome,
@@ -54,7 +54,7 @@ export type OnRequestDone<Request, Outcome> = (request: Request, outcome: Outcom
 export class RequestSender {
   #nodeContext: NodeContext;
   #readRepair: ReadRepair;
-  readonly #largeFetches = new LargeFetches();
+  readonly #largeFetches = new LargeFetchLimiter();
   readonly #actor: string;
   readonly #groupKeys: Pick<GroupKeys, 'has'>;
   #routes: RequestRoutes;
@@ -141,7 +141,7 @@ export class RequestSender {
       });
     };
     const batches = new RouteBatches(startBatch);
-    nodeContext.calls.together(() => {
+    nodeContext.calls.batch(() => {
       for (const read of reads) {
         if (this.#isInGroup(read)) {
           onDone(read, undefined);
@@ -174,7 +174,7 @@ export class RequestSender {
       order.end(write.token);
       onDone(write, outcome);
     };
-    this.#nodeContext.calls.together(() => this.#sendPlain(plain, waitedMs, onPlainDone));
+    this.#nodeContext.calls.batch(() => this.#sendPlain(plain, waitedMs, onPlainDone));
   }
 
   /**
@@ -304,7 +304,7 @@ export class RequestSender {
 
   /** True if an outcome must be discarded: the placement has changed, or the request failed and a peer has a newer placement. */
   #shouldDiscard({ calls }: NodeContext, isFailure: boolean): boolean {
-    return !this.#stopping && (calls.isOver || (calls.isBehind && isFailure));
+    return !this.#stopping && (calls.isStopped || (calls.isEpochStale && isFailure));
   }
 
   /**

@@ -13,7 +13,7 @@ import {
   SharedPort,
   type PortProtocol,
   type SharedPortOptions,
-} from './port-sharing.ts';
+} from './shared-port.ts';
 import { SystemClock } from '../system-clock.ts';
 import { RecordingObserver } from '../../../test/support/platform/transport-contract-members.ts';
 
@@ -33,9 +33,9 @@ function echoServer(options: { headersTimeout?: number } = {}): HttpServer {
 }
 
 /** A protocol that sends its name, and then echoes all input from the first byte on. */
-function echoProtocol(name: string, claims: (firstByte: number) => boolean): PortProtocol {
+function echoProtocol(name: string, matches: (firstByte: number) => boolean): PortProtocol {
   return {
-    claims,
+    matches,
     accept: (socket) => {
       socket.write(`${name}:`);
       socket.on('data', (chunk) => socket.write(chunk));
@@ -104,7 +104,7 @@ test('a protocol that cannot decide yet gets more bytes, up to a limit', async (
   const shown: string[] = [];
   const late: PortProtocol = {
     ...echoProtocol('late', () => true),
-    claims: (_, firstBytes) => {
+    matches: (_, firstBytes) => {
       const text = Buffer.from(firstBytes).toString();
       shown.push(text);
       return text.endsWith('!') ? true : undefined;
@@ -151,7 +151,7 @@ test('a client that half-closes after its request still gets the reply', async (
     assert.match(await exchange(port, ['GET /half HTTP/1.1\r\nHost: x\r\n\r\n']), /GET \/half \n/);
   });
   const late: PortProtocol = {
-    claims: () => true,
+    matches: () => true,
     accept: (socket) => socket.resume().on('end', () => setImmediate(() => socket.end('an answer'))),
   };
   await withPort({ protocols: [late] }, async (port) => {
@@ -173,7 +173,7 @@ test('the timeouts of the HTTP server still apply to a slow request', () =>
 
 test('a connection is closed if it never identifies its protocol, or if the client closes it without data', () =>
   withPort(
-    { protocols: [{ ...echoProtocol('any', () => true), claims: () => undefined }], firstBytesTimeoutMs: 20 },
+    { protocols: [{ ...echoProtocol('any', () => true), matches: () => undefined }], sniffTimeoutMs: 20 },
     async (port) => {
       const silent = await open(port);
       const partial = await open(port);

@@ -6,8 +6,8 @@
  */
 
 /** Decodes the file's bytes. On failure, throws an error whose message is meant to follow "cannot be read: " and includes the remedy. */
-export function decodeWrittenText(bytes: Uint8Array): string {
-  const encoding = encodingOf(bytes);
+export function decodeTextFile(bytes: Uint8Array): string {
+  const encoding = detectEncoding(bytes);
   try {
     return new TextDecoder(encoding, { fatal: true }).decode(bytes);
   } catch (error) {
@@ -15,7 +15,7 @@ export function decodeWrittenText(bytes: Uint8Array): string {
   }
 }
 
-function encodingOf([first, second]: Uint8Array): 'utf-8' | 'utf-16le' | 'utf-16be' {
+function detectEncoding([first, second]: Uint8Array): 'utf-8' | 'utf-16le' | 'utf-16be' {
   if ((first === 0xff && second === 0xfe) || (first !== 0 && second === 0)) return 'utf-16le';
   if ((first === 0xfe && second === 0xff) || (first === 0 && second !== 0)) return 'utf-16be';
   return 'utf-8';

@@ -7,29 +7,29 @@
  */
 
 import type { NodeId } from '../../core/config.ts';
-import type { HandshakeEnd } from './socket-handshake.ts';
+import type { HandshakeResult } from './socket-handshake.ts';
 
-export class AddressAnswers {
-  readonly #answers = new Map<NodeId, 'awaited' | 'silent' | 'with-id' | 'without-id'>();
+export class DialResults {
+  readonly #results = new Map<NodeId, 'pending' | 'unreachable' | 'with-id' | 'without-id'>();
 
   /** Records that the first outbound handshake with a member has started. */
-  expect(member: NodeId): void {
-    this.#answers.set(member, 'awaited');
+  markPending(member: NodeId): void {
+    this.#results.set(member, 'pending');
   }
 
   /** Records the result of an outbound handshake. */
-  note(member: NodeId, end: HandshakeEnd): void {
-    const hasId = end.kind === 'refused-by-peer' && end.refusal.offer !== undefined;
-    this.#answers.set(member, end.kind === 'broken' ? 'silent' : hasId ? 'with-id' : 'without-id');
+  record(member: NodeId, outcome: HandshakeResult): void {
+    const hasId = outcome.kind === 'refused-by-peer' && outcome.refusal.offer !== undefined;
+    this.#results.set(member, outcome.kind === 'failed' ? 'unreachable' : hasId ? 'with-id' : 'without-id');
   }
 
   /**
    * Whether to distrust an inbound connection that claims to be `member` and has no cluster id. Such a connection may come from another
    * cluster.
    */
-  doubts(member: NodeId): boolean {
-    const answer = this.#answers.get(member);
-    if (answer === 'awaited') return true;
-    return answer !== 'without-id' && [...this.#answers.values()].includes('with-id');
+  isSuspect(member: NodeId): boolean {
+    const result = this.#results.get(member);
+    if (result === 'pending') return true;
+    return result !== 'without-id' && [...this.#results.values()].includes('with-id');
   }
 }

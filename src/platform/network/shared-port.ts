@@ -22,7 +22,7 @@ export interface PortProtocol {
    * Whether a connection that starts with these bytes uses this protocol; undefined if more bytes are needed to decide. The port waits for
    * at most `limits.sniffBytesMax` bytes. The first protocol that returns true gets the connection.
    */
-  readonly claims: (firstByte: number, firstBytes: Uint8Array) => boolean | undefined;
+  readonly matches: (firstByte: number, firstBytes: Uint8Array) => boolean | undefined;
   /**
    * Takes ownership of a connection from which nothing has been consumed. The implementation must attach its listeners before returning,
    * and must eventually close the socket. It must also handle `end`, since the socket is left half-open after that event.
@@ -44,8 +44,8 @@ export interface SharedPortOptions {
   readonly protocols: readonly PortProtocol[];
   readonly clock: Clock;
   readonly observer: Observer;
-  /** `networkLimits.firstBytesTimeoutMs` by default. */
-  readonly firstBytesTimeoutMs?: number;
+  /** `networkLimits.sniffTimeoutMs` by default. */
+  readonly sniffTimeoutMs?: number;
   /**
    * Maximum open connections; `networkLimits.connectionsMax` by default. At the limit, a new connection evicts an idle one, or is closed
    * immediately if none is idle.
@@ -80,9 +80,9 @@ export class SharedPort {
     const { host, port, reusePort = false } = this.#options;
     await new Promise<void>((resolve, reject) => {
       this.#server.once('error', (cause) => {
-        const what = `cannot listen on ${host === '' ? '*' : host} port ${port}: ${describeSocketError(cause)}`;
-        const whatToDo = 'stop the process that is using the port, or give this node another address';
-        reject(new StoreError('CONFIG_INVALID', `${what}; ${whatToDo}`, { cause, retryable: true }));
+        const problem = `cannot listen on ${host === '' ? '*' : host} port ${port}: ${describeSocketError(cause)}`;
+        const remedy = 'stop the process that is using the port, or give this node another address';
+        reject(new StoreError('CONFIG_INVALID', `${problem}; ${remedy}`, { cause, retryable: true }));
       });
       const backlog = networkLimits.connectionsBacklogMax;
       this.#server.listen({ port, reusePort, backlog, ...hostToBind(host) }, resolve);
@@ -99,40 +99,40 @@ export class SharedPort {
 
   #onConnection(socket: Socket): void {
     const { observer, protocols, connectionsMax = networkLimits.connectionsMax } = this.#options;
-    if (this.#connections >= connectionsMax && !this.#makeRoom()) {
+    if (this.#connections >= connectionsMax && !this.#evictIdle()) {
       observer.count('connections.dropped');
       socket.destroy();
       return;
     }
     this.#connections++;
     socket.once('close', () => this.#connections--);
-    this.decide(socket, protocols);
+    this.detectProtocol(socket, protocols);
   }
 
   /**
    * Detects the protocol of an unread connection, and hands the connection to that protocol. It runs for every accepted connection,
    * and again for the decrypted stream of a TLS client.
    */
-  decide(socket: Socket, protocols: readonly PortProtocol[]): void {
-    const { clock, firstBytesTimeoutMs = networkLimits.firstBytesTimeoutMs } = this.#options;
+  detectProtocol(socket: Socket, protocols: readonly PortProtocol[]): void {
+    const { clock, sniffTimeoutMs = networkLimits.sniffTimeoutMs } = this.#options;
     let cancelTimer: CancelTimer | undefined;
-    let seen: Buffer | undefined;
+    let received: Buffer | undefined;
     this.#undecided.add(socket);
-    const decide = (): void => {
+    const detectProtocol = (): void => {
       cancelTimer?.();
       this.#undecided.delete(socket);
-      socket.off('data', onData).off('end', onEnd).off('error', onError).off('close', decide);
+      socket.off('data', onData).off('end', onEnd).off('error', onError).off('close', detectProtocol);
     };
     const onData = (chunk: Buffer): void => {
-      seen = seen === undefined ? chunk : Buffer.concat([seen, chunk]);
-      const protocol = protocolOf(protocols, seen);
+      received = received === undefined ? chunk : Buffer.concat([received, chunk]);
+      const protocol = matchProtocol(protocols, received);
       if (protocol === 'undecided') {
-        cancelTimer ??= clock.startTimer(firstBytesTimeoutMs, () => socket.destroy());
+        cancelTimer ??= clock.startTimer(sniffTimeoutMs, () => socket.destroy());
         return;
       }
-      decide();
+      detectProtocol();
       socket.pause();
-      socket.unshift(seen);
+      socket.unshift(received);
       if (protocol === undefined) {
         socket.destroy();
         return;
@@ -142,11 +142,11 @@ export class SharedPort {
     };
     const onEnd = (): void => void socket.destroy();
     const onError = (): void => void socket.destroy();
-    socket.on('data', onData).on('end', onEnd).on('error', onError).on('close', decide);
+    socket.on('data', onData).on('end', onEnd).on('error', onError).on('close', detectProtocol);
   }
 
   /** Closes an idle connection to make room for a new one. Returns false if none is idle. */
-  #makeRoom(): boolean {
+  #evictIdle(): boolean {
     const [oldest] = this.#undecided;
     if (oldest !== undefined) {
       this.#undecided.delete(oldest);
@@ -169,14 +169,14 @@ export function hostToBind(host: string): { readonly host?: string } {
 }
 
 /** The protocol of a connection that starts with these bytes; `undecided` if a protocol needs more bytes to decide. */
-function protocolOf(
+function matchProtocol(
   protocols: readonly PortProtocol[],
   firstBytes: Uint8Array,
 ): PortProtocol | 'undecided' | undefined {
   for (const protocol of protocols) {
-    const claimed = protocol.claims(firstBytes[0] ?? 0, firstBytes);
-    if (claimed === true) return protocol;
-    if (claimed === undefined && firstBytes.length < limits.sniffBytesMax) return 'undecided';
+    const isMatch = protocol.matches(firstBytes[0] ?? 0, firstBytes);
+    if (isMatch === true) return protocol;
+    if (isMatch === undefined && firstBytes.length < limits.sniffBytesMax) return 'undecided';
   }
   return protocols.at(-1);
 }
@@ -195,10 +195,10 @@ export function httpProtocol(
 ): PortProtocol {
   server.emit('listening');
   const { accept, closeIdle = () => false } = frontend;
-  return { claims: () => true, accept, closeIdle };
+  return { matches: () => true, accept, closeIdle };
 }
 
-const systemsReusingPorts: readonly NodeJS.Platform[] = ['linux', 'freebsd', 'aix', 'sunos'];
+const reusePortPlatforms: readonly NodeJS.Platform[] = ['linux', 'freebsd', 'aix', 'sunos'];
 
 /**
  * Whether several processes can share one listening port with `SO_REUSEPORT` (Linux 3.9, Node 22.12). The kernel gives each process its own
@@ -208,5 +208,5 @@ const systemsReusingPorts: readonly NodeJS.Platform[] = ['linux', 'freebsd', 'ai
  */
 export function canReusePort(platform: NodeJS.Platform, nodeVersion: string): boolean {
   const [major = 0, minor = 0] = nodeVersion.split('.').map(Number);
-  return systemsReusingPorts.includes(platform) && (major > 22 || (major === 22 && minor >= 12));
+  return reusePortPlatforms.includes(platform) && (major > 22 || (major === 22 && minor >= 12));
 }
