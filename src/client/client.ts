@@ -12,15 +12,15 @@
  * later write.
  */
 
-import { ChangedKeys } from './changed-keys.ts';
+import { ChangeFeed } from './change-feed.ts';
 import { ExactNumbers } from './exact-numbers.ts';
-import { foundIn, isMissing, versionOf, type Found, type Key, type Sum } from './found.ts';
-import { Failover, type Sent } from './failover.ts';
-import { workUnderLock, type Held, type LockKey, type LockOptions } from './lock.ts';
-import { pathOf } from './key-path.ts';
-import { conditionsOf, sendForKey, type KeyRequest } from './key-request.ts';
-import { eachOnItsOwn, type OutcomeOf } from './many.ts';
-import { onceIn, untilKnown } from './once.ts';
+import { parseReadResponse, isMissing, parseVersion, type Found, type Key, type Sum } from './read-result.ts';
+import { Failover, type ClientResponse } from './failover.ts';
+import { withLock, type Held, type LockKey, type LockOptions } from './lock.ts';
+import { encodeKey } from './key-path.ts';
+import { createConditionHeaders, sendKeyRequest, type KeyRequest } from './key-request.ts';
+import { mapSettled, type KeyOutcome } from './bulk.ts';
+import { runOnce, retryWhileUnknown } from './once.ts';
 import {
   checkOptions,
   type AddOptions,
@@ -40,34 +40,34 @@ import {
 import { countUse, type LimitCounter, type Limited } from './rate-limit.ts';
 import { runCommand, splitOptions, type CommandArgument, type CommandReply } from './redis-command.ts';
 import {
-  decodeToReplace,
-  encodeOver,
-  longestLived,
-  storedValueOf,
-  ttlOf,
+  decodeForUpdate,
+  encodeReplacement,
+  findLastToExpire,
+  parseStoredValue,
+  toTtlParameter,
   type NewValue,
-} from './replaced-value.ts';
+} from './stored-value.ts';
 import { isolatesRequests } from './runtime.ts';
 import type { Siblings, Written } from './results.ts';
-import { redirected, StoreError } from './store-error.ts';
+import { createRedirectError, StoreError } from './store-error.ts';
 import { openSubscription, type Message, type SubscribeOptions, type Subscription } from './subscription.ts';
 import {
-  bytesOfBase64,
-  failureAfterNothing,
-  isStoredAs,
-  storedSiblingsOf,
-  writtenAtMsOf,
+  decodeBase64,
+  diagnoseMergeFailure,
+  equalsStored,
+  parseSiblings,
+  parseVersionTimestampMs,
 } from './stored-siblings.ts';
 import {
-  OpenTransaction,
+  BufferedTransaction,
   type NewValues,
-  type ReadKey,
+  type KeyRead,
   type Transaction,
   type ValuesOrNone,
 } from './transaction.ts';
-import { untilUndisturbed } from './undisturbed.ts';
-import type { Watched } from './watch-request.ts';
-import { statesOf, type WatchTools } from './watching.ts';
+import { retryOnConflict } from './optimistic-retry.ts';
+import type { WatchTarget } from './watch-request.ts';
+import { watchKeys, type WatchDependencies } from './watch.ts';
 import { decodeValue, encodeValue, type Storable } from './value-encoding.ts';
 
 export {
@@ -96,7 +96,7 @@ export type {
   WatchOptions,
   WriteOptions,
 } from './options.ts';
-export type { Found, Key, Sum } from './found.ts';
+export type { Found, Key, Sum } from './read-result.ts';
 export type { Limited } from './rate-limit.ts';
 export type { CommandArgument, CommandReply } from './redis-command.ts';
 export type { Sibling, Siblings, Written } from './results.ts';
@@ -106,9 +106,9 @@ export type { Message, SubscribeOptions, Subscription } from './subscription.ts'
 export type { Storable } from './value-encoding.ts';
 
 /** The outcome for one key of `getMany`: either `result`, as `get` returns it, or `error`. */
-export type ReadOutcome<Value> = OutcomeOf<Key, Found<Value> | undefined>;
+export type ReadOutcome<Value> = KeyOutcome<Key, Found<Value> | undefined>;
 /** The outcome for one key of `putMany`: either `result`, as `put` returns it, or `error`. */
-export type WriteOutcome = OutcomeOf<Key, Written>;
+export type WriteOutcome = KeyOutcome<Key, Written>;
 
 /** The default TTL of the result that `once` stores. */
 const onceTtlMs = 24 * 60 * 60 * 1_000;
@@ -121,12 +121,12 @@ export function connect(nodes: string | readonly string[], options: ConnectOptio
 /** A client of one cluster; create it with `connect`. Failed requests reject with a `StoreError`. */
 export class Client {
   readonly #failover: Failover;
-  readonly #changed: ChangedKeys;
+  readonly #changeFeed: ChangeFeed;
 
   constructor(nodes: readonly string[], options: ConnectOptions) {
     checkOptions('connect', options);
     this.#failover = new Failover(nodes, options);
-    this.#changed = new ChangedKeys(this.#failover);
+    this.#changeFeed = new ChangeFeed(this.#failover);
   }
 
   /**
@@ -139,7 +139,7 @@ export class Client {
   async get(key: Key, options: ReadOptions = {}): Promise<Found<unknown> | undefined> {
     checkOptions('get', options);
     const { r, as } = options;
-    return foundIn(await this.#ask({ method: 'GET', key, options, query: { r } }), as);
+    return parseReadResponse(await this.#request({ method: 'GET', key, options, query: { r } }), as);
   }
 
   /**
@@ -152,7 +152,7 @@ export class Client {
     options: WatchOptions = {},
   ): AsyncGenerator<Found<Value> | undefined, void> {
     checkOptions('watch', options);
-    for await (const { result, error } of this.#watched<Value>({ keys: [key] }, options)) {
+    for await (const { result, error } of this.#watch<Value>({ keys: [key] }, options)) {
       if (error !== undefined) throw error;
       yield result;
     }
@@ -167,24 +167,27 @@ export class Client {
     options: WatchOptions = {},
   ): AsyncGenerator<ReadOutcome<Value>, void> {
     checkOptions('watchMany', options);
-    yield* this.#watched<Value>('prefix' in keys ? keys : { keys: [...keys] }, options);
+    yield* this.#watch<Value>('prefix' in keys ? keys : { keys: [...keys] }, options);
   }
 
-  async *#watched<Value>(watched: Watched, options: WatchOptions): AsyncGenerator<ReadOutcome<Value>, void> {
+  async *#watch<Value>(target: WatchTarget, options: WatchOptions): AsyncGenerator<ReadOutcome<Value>, void> {
     const { r, as, signal, everyMs = 1_000 } = options;
     if (!(everyMs >= 1)) throw new RangeError('everyMs must be at least 1 ms');
-    const tools: WatchTools = {
+    const dependencies: WatchDependencies = {
       failover: this.#failover,
-      changed: isolatesRequests ? new ChangedKeys(this.#failover) : this.#changed,
-      look: (key, known) => {
-        const headers: Record<string, string> = known === undefined ? {} : { 'If-None-Match': known };
-        return this.#ask({ method: 'GET', key, options, headers, query: { r } });
+      changeFeed: isolatesRequests ? new ChangeFeed(this.#failover) : this.#changeFeed,
+      read: (key, etag) => {
+        const headers: Record<string, string> = etag === undefined ? {} : { 'If-None-Match': etag };
+        return this.#request({ method: 'GET', key, options, headers, query: { r } });
       },
       list: (prefix) => this.keys({ prefix, ...(signal === undefined ? {} : { signal }) }),
     };
     try {
-      for await (const { key, result: answer, error } of statesOf(tools, watched, { everyMs, signal })) {
-        yield error === undefined ? readOutcomeOf<Value>(key, answer, as) : { key, error };
+      for await (const { key, result: response, error } of watchKeys(dependencies, target, {
+        everyMs,
+        signal,
+      })) {
+        yield error === undefined ? toReadOutcome<Value>(key, response, as) : { key, error };
       }
     } catch (error) {
       if (signal?.aborted !== true) throw error;
@@ -195,13 +198,13 @@ export class Client {
   async siblings<Value = unknown>(key: Key, options: ReadOptions = {}): Promise<Siblings<Value>> {
     checkOptions('siblings', options);
     const { r, as } = options;
-    const stored = storedSiblingsOf(await this.#ask({ method: 'GET', key, options, query: { r } }));
+    const stored = parseSiblings(await this.#request({ method: 'GET', key, options, query: { r } }));
     const siblings = stored.siblings.map((sibling) => {
       const { version } = sibling;
       return {
         value: decodeValue(sibling, as) as Value,
         version,
-        writtenAtMs: writtenAtMsOf(version),
+        writtenAtMs: parseVersionTimestampMs(version),
       };
     });
     return { siblings, context: stored.context };
@@ -212,8 +215,8 @@ export class Client {
     checkOptions('has', options);
     // `*` matches any value, so the node replies without the value. HEAD would do that too, but would also omit the body of an error.
     const headers = { 'If-None-Match': '*' };
-    const answer = await this.#ask({ method: 'GET', key, options, headers, query: { r: options.r } });
-    return answer.status !== 404;
+    const response = await this.#request({ method: 'GET', key, options, headers, query: { r: options.r } });
+    return response.status !== 404;
   }
 
   /**
@@ -234,11 +237,16 @@ export class Client {
   ): Promise<Written> {
     const headers = {
       'Content-Type': contentType,
-      ...conditionsOf(options),
+      ...createConditionHeaders(options),
       ...(options.ifAbsent === true ? { 'If-None-Match': '*' } : {}),
     };
-    const query = { w: options.w, regions: options.regions, ttl: ttlOf(ttlMs), expires_at: expiresAtMs };
-    return writtenOf(await this.#ask({ method: 'PUT', key, options, headers, body, query }));
+    const query = {
+      w: options.w,
+      regions: options.regions,
+      ttl: toTtlParameter(ttlMs),
+      expires_at: expiresAtMs,
+    };
+    return parseWriteResponse(await this.#request({ method: 'PUT', key, options, headers, body, query }));
   }
 
   /**
@@ -251,7 +259,7 @@ export class Client {
   ): Promise<ReadOutcome<Value>[]> {
     checkOptions('getMany', options);
     const items = Array.from(keys, (key) => ({ key }));
-    return await eachOnItsOwn(items, ({ key }) => this.get<Value>(key, options));
+    return await mapSettled(items, ({ key }) => this.get<Value>(key, options));
   }
 
   /**
@@ -264,9 +272,9 @@ export class Client {
   ): Promise<WriteOutcome[]> {
     checkOptions('putMany', options);
     const items = Array.from(entries, ([key, value]) => ({ key, value }));
-    const paths = new Set(items.map(({ key }) => pathOf(key)));
+    const paths = new Set(items.map(({ key }) => encodeKey(key)));
     if (paths.size < items.length) throw new TypeError('putMany was given the same key twice');
-    return await eachOnItsOwn(items, ({ key, value }) => this.put(key, value, options));
+    return await mapSettled(items, ({ key, value }) => this.put(key, value, options));
   }
 
   /** Deletes a key. Succeeds even if the key does not exist. */
@@ -276,9 +284,9 @@ export class Client {
   }
 
   async #delete(key: Key, options: DeleteOptions): Promise<Written> {
-    const headers = conditionsOf(options);
-    return writtenOf(
-      await this.#ask({
+    const headers = createConditionHeaders(options);
+    return parseWriteResponse(
+      await this.#request({
         method: 'DELETE',
         key,
         options,
@@ -296,14 +304,14 @@ export class Client {
   add(key: Key, by: bigint, options?: AddOptions): Promise<Sum<bigint>>;
   async add(key: Key, by: number | bigint = 1, options: AddOptions = {}): Promise<Sum<number | bigint>> {
     checkOptions('add', options);
-    const query = { add: by, least: options.least, ttl: ttlOf(options.ttlMs) };
-    const answer = await this.#ask({ method: 'POST', key, options, query });
-    const text = new TextDecoder().decode(answer.body);
+    const query = { add: by, least: options.least, ttl: toTtlParameter(options.ttlMs) };
+    const response = await this.#request({ method: 'POST', key, options, query });
+    const text = new TextDecoder().decode(response.body);
     const value = typeof by === 'bigint' ? BigInt(text) : Number(text);
     // A missing header means that this request was a retry of an addition that had already been applied. The node then returns the current
     // value without adding again.
-    const isRead = !answer.headers.has('x-replicas-answered');
-    return { value, ...versionOf(answer), ...(isRead ? { mayBeLater: true } : {}) };
+    const isDeduplicated = !response.headers.has('x-replicas-answered');
+    return { value, ...parseVersion(response), ...(isDeduplicated ? { mayBeLater: true } : {}) };
   }
 
   /**
@@ -316,15 +324,15 @@ export class Client {
     options: UpdateOptions = {},
   ): Promise<Found<Value>> {
     checkOptions('update', options);
-    return await untilUndisturbed(this.#failover, [key], options, async (inTime) => {
-      const found = await this.#readToReplace(key, inTime());
+    return await retryOnConflict(this.#failover, [key], options, async (remainingOptions) => {
+      const found = await this.#readForUpdate(key, remainingOptions());
       const numbers = new ExactNumbers();
-      const former = found && decodeToReplace(found.stored, options.as, numbers);
-      const value: Value = await change(former as Value | undefined);
-      const written = encodeOver(value, found?.stored, options, { numbers });
+      const previous = found && decodeForUpdate(found.stored, options.as, numbers);
+      const value: Value = await change(previous as Value | undefined);
+      const encodedValue = encodeReplacement(value, found?.stored, options, { numbers });
       const condition = found === undefined ? { ifAbsent: true } : { ifVersion: found.version };
       return async () => {
-        const { version } = await this.#write(key, written, { ...condition, ...inTime() });
+        const { version } = await this.#write(key, encodedValue, { ...condition, ...remainingOptions() });
         return { value, version };
       };
     });
@@ -340,9 +348,9 @@ export class Client {
     options: Omit<UpdateOptions, 'contentType'> = {},
   ): Promise<ValuesOrNone<Values>> {
     checkOptions('updateTogether', options);
-    const { ttlMs, ...others } = options;
+    const { ttlMs, ...rest } = options;
     const names = Array.from<Key>(keys);
-    if (new Set(names.map(pathOf)).size < names.length)
+    if (new Set(names.map(encodeKey)).size < names.length)
       throw new TypeError('updateTogether was given the same key twice');
     return await this.transact(
       names,
@@ -359,7 +367,7 @@ export class Client {
         }
         return values;
       },
-      others,
+      rest,
     );
   }
 
@@ -378,22 +386,25 @@ export class Client {
 
   async #transact<Result>(
     keys: Iterable<Key>,
-    change: (transaction: OpenTransaction) => Result | Promise<Result>,
+    change: (transaction: BufferedTransaction) => Result | Promise<Result>,
     options: TransactOptions,
   ): Promise<Result> {
-    const names = [...new Map(Array.from(keys, (key) => [pathOf(key), key])).values()];
-    return await untilUndisturbed(this.#failover, names, options, async (inTime) => {
+    const names = [...new Map(Array.from(keys, (key) => [encodeKey(key), key])).values()];
+    return await retryOnConflict(this.#failover, names, options, async (remainingOptions) => {
       // These reads are not a consistent snapshot. That is safe, because the commit checks that all versions are still current.
-      const read = names.map(async (key) => ({ key, found: await this.#readToReplace(key, inTime()) }));
-      const transaction = new OpenTransaction(await Promise.all(read), options.as);
+      const reads = names.map(async (key) => ({
+        key,
+        found: await this.#readForUpdate(key, remainingOptions()),
+      }));
+      const transaction = new BufferedTransaction(await Promise.all(reads), options.as);
       const result = await change(transaction);
       return async () => {
-        if (transaction.isSettled) return result;
-        const { text: body, isRepeatable } = transaction;
+        if (transaction.canSkipCommit) return result;
+        const { commitBody: body, isIdempotent } = transaction;
         const headers = { 'Content-Type': 'application/json' };
-        const request = { method: 'POST', path: '/keys', key: names[0], headers, body, isRepeatable };
-        const { status } = await this.#failover.send({ ...request, ...inTime() });
-        if (status !== 204) throw redirected(status);
+        const request = { method: 'POST', path: '/keys', key: names[0], headers, body, isIdempotent };
+        const { status } = await this.#failover.send({ ...request, ...remainingOptions() });
+        if (status !== 204) throw createRedirectError(status);
         return result;
       };
     });
@@ -411,18 +422,21 @@ export class Client {
     options: OnceOptions = {},
   ): Promise<Result> {
     checkOptions('once', options);
-    const { ttlMs = onceTtlMs, ...others } = options;
+    const { ttlMs = onceTtlMs, ...rest } = options;
     const names = [id, ...keys];
-    return await untilKnown(this.#failover, options, (leftMs) =>
-      this.#transact(names, (open) => onceIn(open, { id, ttlMs }, change), { ...others, timeoutMs: leftMs }),
+    return await retryWhileUnknown(this.#failover, options, (remainingMs) =>
+      this.#transact(names, (transaction) => runOnce(transaction, { id, ttlMs }, change), {
+        ...rest,
+        timeoutMs: remainingMs,
+      }),
     );
   }
 
-  async #readToReplace(key: Key, options: RequestOptions): Promise<ReadKey['found']> {
-    const answer = await this.#ask({ method: 'GET', key, options, query: {} });
-    return isMissing(answer)
+  async #readForUpdate(key: Key, options: RequestOptions): Promise<KeyRead['found']> {
+    const response = await this.#request({ method: 'GET', key, options, query: {} });
+    return isMissing(response)
       ? undefined
-      : { stored: storedValueOf(answer), version: versionOf(answer).version };
+      : { stored: parseStoredValue(response), version: parseVersion(response).version };
   }
 
   /**
@@ -435,7 +449,7 @@ export class Client {
     options: LockOptions = {},
   ): Promise<Result> {
     checkOptions('lock', options);
-    return await workUnderLock({ key: this.#lockKey(key), failover: this.#failover }, work, options);
+    return await withLock({ key: this.#createLockKey(key), failover: this.#failover }, work, options);
   }
 
   /** Like `lock`, but does not wait: returns undefined if another client holds the lock. */
@@ -446,12 +460,12 @@ export class Client {
   ): Promise<{ readonly result: Result } | undefined> {
     checkOptions('tryLock', options);
     let isHeld = false;
-    const begin = (held: Held): Result | Promise<Result> => {
+    const trackedWork = (held: Held): Result | Promise<Result> => {
       isHeld = true;
       return work(held);
     };
     try {
-      return { result: await this.lock(key, begin, { ...options, waitMs: 0 }) };
+      return { result: await this.lock(key, trackedWork, { ...options, waitMs: 0 }) };
     } catch (error) {
       // A `LOCKED` error from inside `work` is about a different lock, and must reach the caller.
       if (!isHeld && error instanceof StoreError && error.code === 'LOCKED') return undefined;
@@ -467,16 +481,21 @@ export class Client {
     checkOptions('limit', options);
     const { count, perMs, signal, timeoutMs } = options;
     const deadline = this.#failover.deadlineAfter(timeoutMs);
-    const inTime = (): RequestOptions => ({
+    const remainingOptions = (): RequestOptions => ({
       timeoutMs: Math.max(1, this.#failover.remainingMs(deadline)),
       ...(signal === undefined ? {} : { signal }),
     });
     const counter: LimitCounter = {
-      decrement: async (least, ttlMs) => (await this.add(key, -1, { ...inTime(), least, ttlMs })).value,
-      read: () => this.get(key, { ...inTime(), as: 'text' }),
+      decrement: async (least, ttlMs) =>
+        (await this.add(key, -1, { ...remainingOptions(), least, ttlMs })).value,
+      read: () => this.get(key, { ...remainingOptions(), as: 'text' }),
       expireAt: ({ value: body, version: ifVersion }, expiresAtMs) =>
-        this.#write(key, { body, contentType: 'application/json', expiresAtMs }, { ...inTime(), ifVersion }),
-      remove: ({ version: ifVersion }) => this.#delete(key, { ...inTime(), ifVersion }),
+        this.#write(
+          key,
+          { body, contentType: 'application/json', expiresAtMs },
+          { ...remainingOptions(), ifVersion },
+        ),
+      remove: ({ version: ifVersion }) => this.#delete(key, { ...remainingOptions(), ifVersion }),
     };
     return await countUse(counter, this.#failover, { count, perMs });
   }
@@ -485,36 +504,37 @@ export class Client {
    * Runs a Redis command, such as `command('ZINCRBY', 'board', 1, 'ada')`, and returns its reply. Options go
    * last. An error reply rejects with a `StoreError` whose `code` is the reply's first word.
    */
-  command<Reply = CommandReply>(name: string, ...words: readonly CommandArgument[]): Promise<Reply>;
+  command<Reply = CommandReply>(name: string, ...args: readonly CommandArgument[]): Promise<Reply>;
   command<Reply = CommandReply>(
     name: string,
-    ...words: readonly [...CommandArgument[], CommandOptions]
+    ...args: readonly [...CommandArgument[], CommandOptions]
   ): Promise<Reply>;
-  async command(name: string, ...words: readonly unknown[]): Promise<CommandReply> {
-    const [command, options] = splitOptions([name, ...words]);
+  async command(name: string, ...args: readonly unknown[]): Promise<CommandReply> {
+    const [command, options] = splitOptions([name, ...args]);
     checkOptions('command', options);
     return await runCommand(this.#failover, command, options);
   }
 
-  #lockKey(key: Key): LockKey {
+  #createLockKey(key: Key): LockKey {
     return {
       read: async (timeout) => {
         const found = await this.get(key, { ...timeout, as: 'bytes' });
         return found && { name: new TextDecoder().decode(found.value), version: found.version };
       },
-      write: async (name, { over, ttlMs, ...timeout }) => {
-        const condition = over === undefined ? { 'If-None-Match': '*' } : { 'If-Match': `"${over}"` };
+      write: async (name, { ifVersion, ttlMs, ...timeout }) => {
+        const condition =
+          ifVersion === undefined ? { 'If-None-Match': '*' } : { 'If-Match': `"${ifVersion}"` };
         const headers = { 'Content-Type': 'text/plain; charset=utf-8', ...condition };
-        const answer = await this.#ask({
+        const response = await this.#request({
           method: 'PUT',
           key,
           options: timeout,
           headers,
           body: name,
           query: { ttl: ttlMs },
-          isRepeatable: true,
+          isIdempotent: true,
         });
-        return versionOf(answer).version;
+        return parseVersion(response).version;
       },
       remove: (version, timeout) => this.delete(key, { ...timeout, ifVersion: version }),
     };
@@ -546,31 +566,36 @@ export class Client {
     checkOptions('merge', options);
     const { r, as, ttlMs, contentType } = options;
     const deadline = this.#failover.deadlineAfter(options.timeoutMs);
-    const answer = await this.#ask({ method: 'GET', key, options, query: { r } });
-    const { siblings, context } = storedSiblingsOf(answer);
+    const response = await this.#request({ method: 'GET', key, options, query: { r } });
+    const { siblings, context } = parseSiblings(response);
     const numbers = new ExactNumbers();
-    const value = await merge(siblings.map((sibling) => decodeToReplace(sibling, as, numbers) as Value));
+    const value = await merge(siblings.map((sibling) => decodeForUpdate(sibling, as, numbers) as Value));
     const write = { ...options, context, timeoutMs: Math.max(1, this.#failover.remainingMs(deadline)) };
     if (value === undefined) {
       if (siblings.length > 0) await this.#delete(key, write);
       return undefined;
     }
-    const [only, ...more] = siblings;
-    const isAsked = ttlMs !== undefined || contentType !== undefined;
-    const written = encodeOver(value, longestLived(siblings), options, {
+    const [only, ...otherSiblings] = siblings;
+    const hasExplicitOptions = ttlMs !== undefined || contentType !== undefined;
+    const encodedValue = encodeReplacement(value, findLastToExpire(siblings), options, {
       numbers,
-      isOneOfSeveral: more.length > 0,
+      isMerged: otherSiblings.length > 0,
     });
-    if (only !== undefined && more.length === 0 && !isAsked && isStoredAs(written, only)) {
+    if (
+      only !== undefined &&
+      otherSiblings.length === 0 &&
+      !hasExplicitOptions &&
+      equalsStored(encodedValue, only)
+    ) {
       return { value, version: only.version, context };
     }
     try {
-      const { acknowledged: _, ...version } = await this.#write(key, written, write);
+      const { acknowledged: _, ...version } = await this.#write(key, encodedValue, write);
       return { value, ...version };
     } catch (error) {
       // A conflict means that the siblings have expired since they were read.
-      const isOver = error instanceof StoreError && error.outcome === 'conflict';
-      if (isOver && this.#failover.remainingMs(deadline) > 0) return await this.merge(key, merge, options);
+      const isExpired = error instanceof StoreError && error.outcome === 'conflict';
+      if (isExpired && this.#failover.remainingMs(deadline) > 0) return await this.merge(key, merge, options);
       if (only !== undefined) throw error;
       const probe = {
         method: 'GET',
@@ -579,7 +604,7 @@ export class Client {
         headers: { 'X-Causal-Context': '' },
         query: {},
       } as const;
-      throw await failureAfterNothing(error, () => this.#ask(probe));
+      throw await diagnoseMergeFailure(error, () => this.#request(probe));
     }
   }
 
@@ -590,13 +615,13 @@ export class Client {
   async *keys(options: RequestOptions & { readonly prefix?: Key } = {}): AsyncGenerator<Key, void> {
     checkOptions('keys', options);
     const { prefix, signal, timeoutMs } = options;
-    const narrowed = prefix === undefined ? '' : `prefix=${pathOf(prefix)}`;
+    const prefixQuery = prefix === undefined ? '' : `prefix=${encodeKey(prefix)}`;
     let cursor: string | null = '0000000000000000';
     while (cursor !== null) {
-      const path = `/keys?cursor=${cursor}&${narrowed}`;
-      const answer = await this.#failover.send({ method: 'GET', path, signal, timeoutMs });
-      const page = decodeValue(answer, 'json') as KeysPage;
-      for (const { key, key_base64: encoded = '' } of page.keys) yield key ?? bytesOfBase64(encoded);
+      const path = `/keys?cursor=${cursor}&${prefixQuery}`;
+      const response = await this.#failover.send({ method: 'GET', path, signal, timeoutMs });
+      const page = decodeValue(response, 'json') as KeysPage;
+      for (const { key, key_base64: encoded = '' } of page.keys) yield key ?? decodeBase64(encoded);
       cursor = page.cursor;
     }
   }
@@ -612,10 +637,10 @@ export class Client {
   ): Promise<number> {
     checkOptions('publish', options);
     const { signal, timeoutMs } = options;
-    const path = `/messages?channel=${pathOf(channel)}`;
+    const path = `/messages?channel=${encodeKey(channel)}`;
     const { body } = encodeValue(message);
-    const answer = await this.#failover.send({ method: 'POST', path, body, signal, timeoutMs });
-    return (decodeValue(answer, 'json') as { readonly delivered: number }).delivered;
+    const response = await this.#failover.send({ method: 'POST', path, body, signal, timeoutMs });
+    return (decodeValue(response, 'json') as { readonly delivered: number }).delivered;
   }
 
   /**
@@ -629,22 +654,22 @@ export class Client {
   ): Promise<Subscription> {
     checkOptions('subscribe', options);
     const names = typeof channels === 'string' || channels instanceof Uint8Array ? [channels] : channels;
-    const wanted = [
-      ...names.map((name) => `channel=${pathOf(name)}`),
-      ...(options.patterns ?? []).map((pattern) => `pattern=${pathOf(pattern)}`),
+    const parameters = [
+      ...names.map((name) => `channel=${encodeKey(name)}`),
+      ...(options.patterns ?? []).map((pattern) => `pattern=${encodeKey(pattern)}`),
     ];
-    return await openSubscription(this.#failover, `/messages?${wanted.join('&')}`, listener, options);
+    return await openSubscription(this.#failover, `/messages?${parameters.join('&')}`, listener, options);
   }
 
-  #ask(request: KeyRequest): Promise<Sent> {
-    return sendForKey(this.#failover, request);
+  #request(request: KeyRequest): Promise<ClientResponse> {
+    return sendKeyRequest(this.#failover, request);
   }
 }
 
 /** Decodes the response for one watched key. A decoding error is returned in the outcome, so that it does not affect other keys. */
-function readOutcomeOf<Value>(key: Key, answer: Sent, as: ReadOptions['as']): ReadOutcome<Value> {
+function toReadOutcome<Value>(key: Key, response: ClientResponse, as: ReadOptions['as']): ReadOutcome<Value> {
   try {
-    return { key, result: foundIn(answer, as) as Found<Value> | undefined };
+    return { key, result: parseReadResponse(response, as) as Found<Value> | undefined };
   } catch (error) {
     if (error instanceof StoreError) return { key, error };
     throw error;
@@ -657,7 +682,7 @@ interface KeysPage {
   readonly cursor: string | null;
 }
 
-function writtenOf(answer: Sent): Written {
-  const acknowledged = Number(answer.headers.get('x-replicas-answered') ?? 0);
-  return { ...versionOf(answer), acknowledged };
+function parseWriteResponse(response: ClientResponse): Written {
+  const acknowledged = Number(response.headers.get('x-replicas-answered') ?? 0);
+  return { ...parseVersion(response), acknowledged };
 }

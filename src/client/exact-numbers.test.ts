@@ -12,7 +12,7 @@ const refusal = { code: 'VALUE_INVALID', outcome: 'not-applied', message: /same 
 
 function changed<Value>(text: string, change: (value: Value) => Value | object): string {
   const [numbers, stored, value] = [new ExactNumbers(), {}, JSON.parse(text) as Value];
-  numbers.note(stored, text, value);
+  numbers.register(stored, text, value);
   const result = change(value);
   return numbers.restore(result, JSON.stringify(result), stored);
 }

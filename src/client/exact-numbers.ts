@@ -16,7 +16,7 @@ interface Original {
   /** The same structure, with each number as its text. */
   readonly texts: unknown;
   /** False if this position may now hold a different element, as in a reordered array. */
-  readonly isCertain: boolean;
+  readonly isPositionStable: boolean;
 }
 
 const stringOrNumber = /"[^"\\]*(?:\\.[^"\\]*)*"|-?\d[\d.eE+-]*/g;
@@ -27,67 +27,76 @@ export class ExactNumbers {
   readonly #originals = new WeakMap<object, Original>();
   /** Maps each stored value to the `Original` of its top-level JSON value. */
   readonly #roots = new Map<object, Original>();
-  readonly #textsOfLong = new Map<number, Set<string>>();
+  readonly #highPrecisionTexts = new Map<number, Set<string>>();
   /** Values that are not indexed yet. Indexing is deferred until a number is found that would not serialise back to its original text. */
   readonly #pending: { readonly stored: object; readonly text: string; readonly value: unknown }[] = [];
   #isNeeded = false;
 
   /** Registers a value before it is passed to the application. `text` is the content of `stored`, and `value` was parsed from `text`. */
-  note(stored: object, text: string, value: unknown): void {
+  register(stored: object, text: string, value: unknown): void {
     this.#pending.push({ stored, text, value });
-    this.#isNeeded ||= hasRewrittenNumber(text);
+    this.#isNeeded ||= hasLossyNumber(text);
     if (!this.#isNeeded) return;
-    for (const read of this.#pending.splice(0)) {
-      const quoted = read.text.replace(stringOrNumber, (token) => (isString(token) ? token : `"${token}"`));
-      const root: Original = { value: JSON.parse(read.text), texts: JSON.parse(quoted), isCertain: true };
-      this.#roots.set(read.stored, root);
-      this.#index(read.value, root);
+    for (const entry of this.#pending.splice(0)) {
+      const quoted = entry.text.replace(stringOrNumber, (token) => (isString(token) ? token : `"${token}"`));
+      const root: Original = {
+        value: JSON.parse(entry.text),
+        texts: JSON.parse(quoted),
+        isPositionStable: true,
+      };
+      this.#roots.set(entry.stored, root);
+      this.#index(entry.value, root);
     }
   }
 
   /**
-   * Serialises a new value, restoring the original text of unchanged numbers. `plain` is `JSON.stringify(value)`, and `replaced` is the
+   * Serialises a new value, restoring the original text of unchanged numbers. `json` is `JSON.stringify(value)`, and `replaced` is the
    * stored value that is being overwritten. Throws `VALUE_INVALID` if the original text of a number is ambiguous.
    */
-  restore(value: unknown, plain: string, replaced: object | undefined): string {
-    if (!this.#isNeeded) return plain;
+  restore(value: unknown, json: string, replaced: object | undefined): string {
+    if (!this.#isNeeded) return json;
     // Node 20 has no `JSON.rawJSON`, so numbers are serialized as strings with a unique prefix, and unquoted afterwards.
-    let mark = '~0~';
-    for (let count = 1; plain.includes(mark); count++) mark = `~${count}~`;
-    const holders = new Map<unknown, Original | undefined>();
-    const visit = (holder: unknown, name: string, part: unknown): unknown => {
-      const atPlace = holders.has(holder)
-        ? memberOf(holders.get(holder), name)
+    let marker = '~0~';
+    for (let count = 1; json.includes(marker); count++) marker = `~${count}~`;
+    const parentOriginals = new Map<unknown, Original | undefined>();
+    const visit = (parent: unknown, name: string, member: unknown): unknown => {
+      const atPosition = parentOriginals.has(parent)
+        ? getMember(parentOriginals.get(parent), name)
         : replaced && this.#roots.get(replaced);
-      if (typeof part === 'number') {
-        const text = this.#textOf(part, atPlace);
-        return text === undefined ? part : mark + text;
+      if (typeof member === 'number') {
+        const text = this.#findOriginalText(member, atPosition);
+        return text === undefined ? member : marker + text;
       }
-      if (isObject(part)) holders.set(part, checkedOrder(part, this.#originals.get(part) ?? atPlace));
-      return part;
+      if (isObject(member))
+        parentOriginals.set(member, checkArrayOrder(member, this.#originals.get(member) ?? atPosition));
+      return member;
     };
-    const marked = JSON.stringify(value, function (this: unknown, name, part: unknown) {
-      return visit(this, name, part);
+    const marked = JSON.stringify(value, function (this: unknown, name, member: unknown) {
+      return visit(this, name, member);
     });
-    return marked.replace(new RegExp(`"${mark}([\\d.eE+-]+)"`, 'g'), '$1');
+    return marked.replace(new RegExp(`"${marker}([\\d.eE+-]+)"`, 'g'), '$1');
   }
 
-  #index(part: unknown, original: Original | undefined): void {
+  #index(member: unknown, original: Original | undefined): void {
     if (original === undefined) return;
     const { value, texts } = original;
-    if (typeof value === 'number' && isLong(value))
-      this.#textsOfLong.set(value, (this.#textsOfLong.get(value) ?? new Set<string>()).add(String(texts)));
+    if (typeof value === 'number' && isHighPrecision(value))
+      this.#highPrecisionTexts.set(
+        value,
+        (this.#highPrecisionTexts.get(value) ?? new Set<string>()).add(String(texts)),
+      );
     if (!isObject(value)) return;
-    if (isObject(part)) this.#originals.set(part, original);
+    if (isObject(member)) this.#originals.set(member, original);
     for (const name of Object.keys(value))
-      this.#index(isObject(part) ? part[name] : undefined, memberOf(original, name));
+      this.#index(isObject(member) ? member[name] : undefined, getMember(original, name));
   }
 
   /** The original text of a number; undefined for a number that the application computed. */
-  #textOf(number: number, atPlace: Original | undefined): string | undefined {
-    const candidates = this.#textsOfLong.get(number);
+  #findOriginalText(number: number, atPosition: Original | undefined): string | undefined {
+    const candidates = this.#highPrecisionTexts.get(number);
     const isAmbiguous = candidates !== undefined && candidates.size > 1;
-    if (atPlace?.value === number && (atPlace.isCertain || !isAmbiguous)) return String(atPlace.texts);
+    if (atPosition?.value === number && (atPosition.isPositionStable || !isAmbiguous))
+      return String(atPosition.texts);
     const [first, second] = candidates ?? [];
     if (!isAmbiguous) return first;
     const message =
@@ -97,7 +106,7 @@ export class ExactNumbers {
   }
 }
 
-function hasRewrittenNumber(text: string): boolean {
+function hasLossyNumber(text: string): boolean {
   for (const [token] of text.matchAll(stringOrNumber))
     if (!isString(token) && String(Number(token)) !== token) return true;
   return false;
@@ -111,7 +120,7 @@ function isString(token: string): boolean {
  * Whether a number is high-precision. Parsing may have rounded such a number, and an application is unlikely to compute the same digits by
  * chance.
  */
-function isLong(number: number): boolean {
+function isHighPrecision(number: number): boolean {
   if (Number.isSafeInteger(number)) return false;
   return Math.abs(number) > Number.MAX_SAFE_INTEGER || Number(number.toPrecision(12)) !== number;
 }
@@ -120,31 +129,33 @@ function isObject(value: unknown): value is Readonly<Record<string, unknown>> {
   return typeof value === 'object' && value !== null;
 }
 
-function memberOf(original: Original | undefined, name: string): Original | undefined {
+function getMember(original: Original | undefined, name: string): Original | undefined {
   if (original === undefined) return undefined;
-  const { value, texts, isCertain } = original;
+  const { value, texts, isPositionStable } = original;
   if (!isObject(value) || !isObject(texts) || !Object.hasOwn(value, name)) return undefined;
-  return { value: value[name], texts: texts[name], isCertain };
+  return { value: value[name], texts: texts[name], isPositionStable };
 }
 
 /**
- * Clears `isCertain` if an array may have been reordered. Positions are still trusted in two cases:
+ * Clears `isPositionStable` if an array may have been reordered. Positions are still trusted in two cases:
  * - the existing items are unchanged, although new ones may have been appended;
  * - only one item was edited, and its high-precision numbers are unchanged.
  */
-function checkedOrder(part: object, original: Original | undefined): Original | undefined {
-  if (original?.isCertain !== true || !Array.isArray(part) || !Array.isArray(original.value)) return original;
+function checkArrayOrder(member: object, original: Original | undefined): Original | undefined {
+  if (original?.isPositionStable !== true || !Array.isArray(member) || !Array.isArray(original.value))
+    return original;
   const changed = original.value
-    .map((item, at) => [JSON.stringify(item), JSON.stringify(part[at] ?? null)] as const)
+    .map((item, index) => [JSON.stringify(item), JSON.stringify(member[index] ?? null)] as const)
     .filter(([before, after]) => before !== after);
   const [edited, ...others] = changed;
-  const isCertain =
-    edited === undefined || (others.length === 0 && longNumbersIn(edited[0]) === longNumbersIn(edited[1]));
-  return { ...original, isCertain };
+  const isPositionStable =
+    edited === undefined ||
+    (others.length === 0 && joinHighPrecisionNumbers(edited[0]) === joinHighPrecisionNumbers(edited[1]));
+  return { ...original, isPositionStable };
 }
 
-function longNumbersIn(text: string): string {
+function joinHighPrecisionNumbers(text: string): string {
   return (text.match(stringOrNumber) ?? [])
-    .filter((token) => !isString(token) && isLong(Number(token)))
+    .filter((token) => !isString(token) && isHighPrecision(Number(token)))
     .join();
 }

@@ -13,8 +13,8 @@
 
 import { NodeLiveness } from './node-liveness.ts';
 import { ReplicaRouting, type RoutedNode as Node } from './replica-routing.ts';
-import { isolatesRequests, reportsRefusals } from './runtime.ts';
-import { StoreError, unknownAfter, withOutcome } from './store-error.ts';
+import { isolatesRequests, reportsConnectionRefused } from './runtime.ts';
+import { StoreError, withUnknownOutcome, withOutcome } from './store-error.ts';
 import { UpdateQueues } from './update-queues.ts';
 
 export interface ClientEnvironment {
@@ -29,7 +29,7 @@ export interface ClientEnvironment {
   readonly random: () => number;
 }
 
-export interface Sending {
+export interface ClientRequest {
   readonly method: string;
   readonly path: string;
   /** The key of the request, if any. Its replicas are tried first. */
@@ -39,17 +39,17 @@ export interface Sending {
   readonly signal?: AbortSignal | undefined;
   readonly timeoutMs?: number | undefined;
   /** Whether a write is safe to retry because a duplicate cannot overwrite another client's write. */
-  readonly isRepeatable?: boolean;
+  readonly isIdempotent?: boolean;
   /** Whether the response is a stream, which stays open until its reader closes it. */
   readonly isStream?: boolean;
   /** Whether the request is read-only. Defaults to true for GET and HEAD. */
   readonly isRead?: boolean;
   /** Extracts an error from the body of a response with a success status. */
-  readonly failureIn?: (answer: Sent) => Failure | undefined;
+  readonly extractFailure?: (response: ClientResponse) => Failure | undefined;
 }
 
 /** A successful response: 2xx, and for a read also 404, 304, or 300 (several siblings). */
-export interface Sent {
+export interface ClientResponse {
   readonly status: number;
   readonly headers: Headers;
   readonly contentType: string;
@@ -62,13 +62,13 @@ export interface Failure {
   /** The error. Its `outcome` describes only this attempt, not earlier ones. */
   readonly error: StoreError;
   /** Whether a retry, on another node or later, may succeed. */
-  readonly isWorthAnother: boolean;
+  readonly isRetryable: boolean;
   /** The node's `X-Retry-Of` header: the ids of the attempts that may have been applied. */
   readonly retryOf?: string | undefined;
   /** The causal context to send with the retry, so that it replaces any sibling that this attempt has written. */
   readonly context?: string | undefined;
   /** Whether the node replied `not-applied`. If so, the earlier attempts listed in the request's `X-Retry-Of` were not applied either. */
-  readonly isSaidToBeNowhere?: boolean;
+  readonly isConfirmedNotApplied?: boolean;
 }
 
 const defaultTimeoutMs = 10_000;
@@ -76,19 +76,19 @@ const defaultTimeoutMs = 10_000;
  * Timeout of one attempt of a retryable request. A healthy node replies within two seconds, even if it cannot reach a quorum. Large values
  * get extra time, to allow for slow links. The timeout doubles each time all nodes have failed.
  */
-const attemptMsMax = 3_000;
+const attemptTimeoutMs = 3_000;
 const slowBytesPerMs = 100;
 /** Timeout of `sendToFirst`. It is short because that request is only an optimisation. */
-const firstAnswerMsMax = 500;
+const firstNodeTimeoutMs = 500;
 /** Timeout of `GET /ring` and `GET /ready`. It is short because a request to an unresponsive node keeps the process from exiting until the timeout. */
-const ringMsMax = 1_000;
+const ringTimeoutMs = 1_000;
 /** Backoff after all nodes have failed. It starts short, in case a node is only restarting. */
-const restMsMin = 50;
-const restMsMax = 1_000;
+const backoffMsMin = 50;
+const backoffMsMax = 1_000;
 /** The maximum delay of `setTimeout`. A longer delay, such as a `timeoutMs` of `Infinity`, would fire immediately. */
 const timerMsMax = 2 ** 31 - 1;
 
-const platform: ClientEnvironment = {
+const defaultEnvironment: ClientEnvironment = {
   fetch: (url, init) => fetch(url, init),
   now: () => performance.now(),
   wallNow: () => Date.now(),
@@ -120,17 +120,17 @@ export class Failover {
   readonly #timeoutMs: number;
   readonly #headers: Readonly<Record<string, string>>;
   /** The index of the configured node that is currently in use. */
-  #present: number;
+  #currentIndex: number;
   /** The total number of responses received from any node. */
-  #answers = 0;
+  #responseCount = 0;
   /**
    * The offset from the monotonic clock (`now`) to the nodes' wall clock. The first estimate comes from the local wall clock, and later
    * ones from the timestamps of acknowledged writes. It is reset to undefined if a node rejects a write as too late before the client has
    * timed out.
    */
-  #nodesAheadMs: number | undefined;
+  #monotonicOffsetMs: number | undefined;
   /** The nodes' wall clock minus the local wall clock. Unlike `now`, the wall clock keeps running while the machine sleeps. */
-  #nodesAheadOfWallMs = 0;
+  #wallOffsetMs = 0;
 
   constructor(
     nodes: readonly string[],
@@ -145,29 +145,33 @@ export class Failover {
   ) {
     if (nodes.length === 0)
       throw new TypeError('connect() requires at least one node address, such as http://127.0.0.1:9001');
-    this.#nodes = nodes.map((node) => nodeOf(node, options));
-    this.#environment = options.environment ?? platform;
-    const usesPlatformFetch = this.#environment === platform;
+    this.#nodes = nodes.map((node) => parseNode(node, options));
+    this.#environment = options.environment ?? defaultEnvironment;
+    const usesPlatformFetch = this.#environment === defaultEnvironment;
     this.#liveness = new NodeLiveness({ nodeCount: nodes.length, usesPlatformFetch });
     this.#timeoutMs = options.timeoutMs ?? defaultTimeoutMs;
     this.#headers = options.headers ?? {};
     const { now, wallNow } = this.#environment;
-    this.#nodesAheadMs = wallNow === undefined ? undefined : wallNow() - now();
+    this.#monotonicOffsetMs = wallNow === undefined ? undefined : wallNow() - now();
     // Start at a random node, so that clients with the same node list spread their load.
-    this.#present = Math.floor(this.#environment.random() * nodes.length);
+    this.#currentIndex = Math.floor(this.#environment.random() * nodes.length);
     // Routing to replicas is off by default in runtimes whose `fetch` does not report why it failed. In those runtimes most writes need a
     // health probe first, and probing each replica would cost more than routing saves.
-    const { routeToReplicas = usesPlatformFetch && reportsRefusals } = options;
+    const { routeToReplicas = usesPlatformFetch && reportsConnectionRefused } = options;
     if (!routeToReplicas || isolatesRequests) return;
-    const ask = async (node: Node, path: string): Promise<Uint8Array | undefined> => {
-      const answer = await this.#attempt(node, { method: 'GET', path }, { remainingMs: ringMsMax, round: 0 });
-      return 'error' in answer ? undefined : answer.body;
+    const get = async (node: Node, path: string): Promise<Uint8Array | undefined> => {
+      const response = await this.#attempt(
+        node,
+        { method: 'GET', path },
+        { remainingMs: ringTimeoutMs, round: 0 },
+      );
+      return 'error' in response ? undefined : response.body;
     };
     this.#routing = new ReplicaRouting({
       now,
-      present: () => this.#nodes[this.#present] ?? noNode,
-      askRing: (node) => ask(node, '/ring'),
-      isReady: async (node) => (await ask(node, '/ready?keys=most')) !== undefined,
+      currentNode: () => this.#nodes[this.#currentIndex] ?? noNode,
+      fetchRing: (node) => get(node, '/ring'),
+      isReady: async (node) => (await get(node, '/ready?keys=most')) !== undefined,
     });
   }
 
@@ -180,48 +184,49 @@ export class Failover {
   }
 
   /** Sends a request, with failover and retries. Rejects with a `StoreError`, or with the abort reason of the request's signal. */
-  async send(request: Sending): Promise<Sent> {
+  async send(request: ClientRequest): Promise<ClientResponse> {
     const { now } = this.#environment;
     const deadline = this.deadlineAfter(request.timeoutMs);
-    let restMs = restMsMin;
-    /** `retryOf` holds the ids of earlier attempts that may have been applied. `isAnyLost` is set if one of those attempts has no id. */
+    let backoffMs = backoffMsMin;
+    /** `retryOf` holds the ids of earlier attempts that may have been applied. `hasUntrackedAttempt` is set if one of those attempts has no id. */
     let retryOf: string | undefined;
-    let isAnyLost = false;
+    let hasUntrackedAttempt = false;
     let context: string | undefined;
     /** The error to report. An error returned by a node is preferred, since it is more informative than a network error. */
-    let telling: StoreError | undefined;
+    let bestError: StoreError | undefined;
     const replicas = request.key === undefined ? [] : (this.#routing?.nodesFor(request.key) ?? []);
     // The replicas are tried first, while `failures` is zero or negative. Only failures of configured nodes count towards the backoff.
     for (let failures = 1 - replicas.length; ; failures++) {
       request.signal?.throwIfAborted();
-      const node = replicas[failures - 1 + replicas.length] ?? this.#nodes[this.#present] ?? noNode;
-      const answersBefore = this.#answers;
+      const node = replicas[failures - 1 + replicas.length] ?? this.#nodes[this.#currentIndex] ?? noNode;
+      const responseCountBefore = this.#responseCount;
       const round = Math.floor(Math.max(0, failures - 1) / this.#nodes.length);
       const remainingMs = deadline - now();
-      const attempt = this.#probedAttempt(node, request, { remainingMs, round, retryOf, context });
-      const answer = await attempt.catch((reason: unknown) => {
+      const attempt = this.#attemptWithProbe(node, request, { remainingMs, round, retryOf, context });
+      const response = await attempt.catch((reason: unknown) => {
         // The caller aborted the call. If no node has responded since this attempt began, this node may be hung, so switch to the next one.
-        if (this.#answers === answersBefore) this.#leave(node);
+        if (this.#responseCount === responseCountBefore) this.#switchFrom(node);
         throw reason;
       });
-      if (!('error' in answer)) return answer;
+      if (!('error' in response)) return response;
       // Switch nodes even if this call will not retry, because the next call would hit the same failure.
-      if (answer.isWorthAnother || answer.error.outcome === 'unknown') this.#leave(node);
+      if (response.isRetryable || response.error.outcome === 'unknown') this.#switchFrom(node);
       const mayBeApplied =
-        answer.error.outcome === 'unknown' ||
-        isAnyLost ||
-        (retryOf !== undefined && answer.isSaidToBeNowhere !== true);
-      if (telling === undefined || !isOfNode(telling) || isOfNode(answer.error)) telling = answer.error;
-      const told = answer.isWorthAnother ? telling : answer.error;
-      const error = mayBeApplied ? unknownAfter(told) : told;
-      if (!answer.isWorthAnother || now() >= deadline) throw error;
-      retryOf = answer.retryOf ?? retryOf;
-      context = answer.context ?? context;
-      isAnyLost ||= answer.error.outcome === 'unknown' && answer.retryOf === undefined;
+        response.error.outcome === 'unknown' ||
+        hasUntrackedAttempt ||
+        (retryOf !== undefined && response.isConfirmedNotApplied !== true);
+      if (bestError === undefined || !isNodeError(bestError) || isNodeError(response.error))
+        bestError = response.error;
+      const reportedError = response.isRetryable ? bestError : response.error;
+      const error = mayBeApplied ? withUnknownOutcome(reportedError) : reportedError;
+      if (!response.isRetryable || now() >= deadline) throw error;
+      retryOf = response.retryOf ?? retryOf;
+      context = response.context ?? context;
+      hasUntrackedAttempt ||= response.error.outcome === 'unknown' && response.retryOf === undefined;
       if (failures <= 0 || failures % this.#nodes.length > 0) continue;
-      if (now() + restMs >= deadline) throw error;
-      await this.rest(restMs, request.signal);
-      restMs = Math.min(2 * restMs, restMsMax);
+      if (now() + backoffMs >= deadline) throw error;
+      await this.sleep(backoffMs, request.signal);
+      backoffMs = Math.min(2 * backoffMs, backoffMsMax);
     }
   }
 
@@ -230,19 +235,19 @@ export class Failover {
    * over. Returns undefined if the request fails or times out.
    */
   async sendToFirst(
-    request: Pick<Sending, 'method' | 'path' | 'headers' | 'body' | 'signal'>,
-  ): Promise<Sent | undefined> {
+    request: Pick<ClientRequest, 'method' | 'path' | 'headers' | 'body' | 'signal'>,
+  ): Promise<ClientResponse | undefined> {
     const [first = noNode] = this.#nodes.toSorted((left, right) => (left.base < right.base ? -1 : 1));
-    const attempt = { remainingMs: firstAnswerMsMax, round: 0 };
-    const answer = await this.#attempt(first, { ...request, isStream: true }, attempt);
-    return 'error' in answer ? undefined : answer;
+    const attempt = { remainingMs: firstNodeTimeoutMs, round: 0 };
+    const response = await this.#attempt(first, { ...request, isStream: true }, attempt);
+    return 'error' in response ? undefined : response;
   }
 
   /** Switches to the next node, unless another call has already done so. */
-  #leave(node: Node): void {
-    this.#routing?.leave(node);
-    if (this.#nodes[this.#present]?.base === node.base)
-      this.#present = (this.#present + 1) % this.#nodes.length;
+  #switchFrom(node: Node): void {
+    this.#routing?.markUnreachable(node);
+    if (this.#nodes[this.#currentIndex]?.base === node.base)
+      this.#currentIndex = (this.#currentIndex + 1) % this.#nodes.length;
   }
 
   /** The deadline, on the monotonic clock, of a call that starts now. */
@@ -258,9 +263,9 @@ export class Failover {
   /** The milliseconds left until the nodes' clocks reach the Unix time `wallMs`, as estimated by this client. */
   wallMsUntil(wallMs: number): number {
     const { now, wallNow = now } = this.#environment;
-    const byWallMs = wallNow() + this.#nodesAheadOfWallMs;
+    const wallEstimateMs = wallNow() + this.#wallOffsetMs;
     // Use the later of two estimates, because the wall clock may have been set back, and the monotonic clock may have paused.
-    return wallMs - Math.max(byWallMs, now() + (this.#nodesAheadMs ?? -Infinity));
+    return wallMs - Math.max(wallEstimateMs, now() + (this.#monotonicOffsetMs ?? -Infinity));
   }
 
   /** Starts a timer, and returns a function that cancels it. */
@@ -280,125 +285,131 @@ export class Failover {
   }
 
   /** A random, unique id. */
-  randomName(): string {
+  randomId(): string {
     const { random } = this.#environment;
     return Array.from({ length: 3 }, () => random().toString(36).slice(2, 10)).join('');
   }
 
-  /** Sleeps for a random time of up to `longestMs`. */
-  async restAtMost(longestMs: number, signal: AbortSignal | undefined): Promise<void> {
-    await this.rest(this.#environment.random() * longestMs, signal);
+  /** Sleeps for a random time of up to `delayMsMax`. */
+  async sleepWithJitter(delayMsMax: number, signal: AbortSignal | undefined): Promise<void> {
+    await this.sleep(this.#environment.random() * delayMsMax, signal);
   }
 
   /** Makes one attempt. Before a write to a node that may be down, probes the node with `GET /health`. */
-  async #probedAttempt(node: Node, request: Sending, attempt: Attempt): Promise<Sent | Failure> {
-    if (!writes(request) || !this.#liveness.needsProbe(node.base, this.#environment.now()))
+  async #attemptWithProbe(
+    node: Node,
+    request: ClientRequest,
+    attempt: Attempt,
+  ): Promise<ClientResponse | Failure> {
+    if (!isWriteRequest(request) || !this.#liveness.needsProbe(node.base, this.#environment.now()))
       return await this.#attempt(node, request, attempt);
     const { remainingMs, round } = attempt;
     const deadline = this.deadlineAfter(remainingMs);
     const probe = { method: 'GET', path: '/health', signal: request.signal };
-    const answer = await this.#attempt(node, probe, { remainingMs, round });
+    const response = await this.#attempt(node, probe, { remainingMs, round });
     // Skip the node only after a network error, a timeout or a proxy's 5xx. A node that reports itself unhealthy may still coordinate
     // writes. A 4xx may mean only that a proxy does not forward `/health`.
-    if ('error' in answer && answer.isWorthAnother && !isOfNode(answer.error))
-      return { error: withOutcome(answer.error, 'not-applied'), isWorthAnother: true };
+    if ('error' in response && response.isRetryable && !isNodeError(response.error))
+      return { error: withOutcome(response.error, 'not-applied'), isRetryable: true };
     return await this.#attempt(node, request, { ...attempt, remainingMs: this.remainingMs(deadline) });
   }
 
   async #attempt(
-    { base, headers: login }: Node,
-    request: Sending,
+    { base, headers: authHeaders }: Node,
+    request: ClientRequest,
     { remainingMs, round, retryOf, context }: Attempt,
-  ): Promise<Sent | Failure> {
-    const { method, path, headers, body, signal, isRepeatable = false } = request;
-    const isWrite = writes(request);
-    const ending = new AbortController();
-    const end = (): void => ending.abort();
-    const forgetSignal = whenAborted(signal, end);
+  ): Promise<ClientResponse | Failure> {
+    const { method, path, headers, body, signal, isIdempotent = false } = request;
+    const isWrite = isWriteRequest(request);
+    const controller = new AbortController();
+    const abort = (): void => controller.abort();
+    const removeAbortListener = onAbort(signal, abort);
     const deadline = this.deadlineAfter(remainingMs);
     const timeoutMs =
-      isWrite && !isRepeatable ? remainingMs : Math.min(remainingMs, attemptMsFor(body?.length ?? 0, round));
-    let cancel = this.#environment.after(timeoutMs, end);
-    const countsUntil = isWrite ? this.#countsUntil(timeoutMs) : {};
+      isWrite && !isIdempotent
+        ? remainingMs
+        : Math.min(remainingMs, computeAttemptTimeoutMs(body?.length ?? 0, round));
+    let cancel = this.#environment.after(timeoutMs, abort);
+    const deadlineHeader = isWrite ? this.#createDeadlineHeader(timeoutMs) : {};
     try {
       const response = await this.#environment.fetch(base + path, {
         method,
         // Ask for errors as JSON. Values are still returned with their stored content type.
         headers: {
           Accept: 'application/json, */*;q=0.5',
-          ...login,
+          ...authHeaders,
           ...this.#headers,
           ...headers,
-          ...countsUntil,
+          ...deadlineHeader,
           ...(retryOf === undefined ? {} : { 'X-Retry-Of': retryOf }),
           ...(context === undefined ? {} : { 'X-Causal-Context': context }),
         },
         ...(body === undefined ? {} : { body }),
-        signal: ending.signal,
+        signal: controller.signal,
       });
-      this.#answers++;
-      this.#liveness.noteAnswer(base, this.#environment.now());
+      this.#responseCount++;
+      this.#liveness.recordResponse(base, this.#environment.now());
       if (request.isStream === true && response.ok && response.body !== null) {
-        const { status, headers: answered, body: stream } = response;
-        return { status, headers: answered, contentType: '', body: new Uint8Array(0), stream };
+        const { status, headers: responseHeaders, body: stream } = response;
+        return { status, headers: responseHeaders, contentType: '', body: new Uint8Array(0), stream };
       }
       if (!isWrite) {
         cancel();
-        const bytesToCome = Number(response.headers.get('content-length') ?? Infinity);
+        const contentLength = Number(response.headers.get('content-length') ?? Infinity);
         cancel = this.#environment.after(
-          Math.min(this.remainingMs(deadline), attemptMsFor(bytesToCome, round)),
-          end,
+          Math.min(this.remainingMs(deadline), computeAttemptTimeoutMs(contentLength, round)),
+          abort,
         );
       }
       const bytes = new Uint8Array(await response.arrayBuffer());
-      const { status, headers: answered } = response;
+      const { status, headers: responseHeaders } = response;
       // Only a 404 with `X-Replicas-Answered` means that the key does not exist. Any other 404 comes from a proxy, or means that the path
       // is unknown.
-      const isRead =
+      const isReadResult =
         !isWrite &&
         (status === 304 ||
-          (status === 404 && answered.has('x-replicas-answered')) ||
-          (status === 300 && answered.has('x-causal-context')));
-      if (response.ok || isRead) {
-        if (isWrite && retryOf === undefined) this.#learnTime(answered.get('etag'));
-        const sent = {
+          (status === 404 && responseHeaders.has('x-replicas-answered')) ||
+          (status === 300 && responseHeaders.has('x-causal-context')));
+      if (response.ok || isReadResult) {
+        if (isWrite && retryOf === undefined) this.#updateClockOffset(responseHeaders.get('etag'));
+        const result = {
           status,
-          headers: answered,
-          contentType: answered.get('content-type') ?? '',
+          headers: responseHeaders,
+          contentType: responseHeaders.get('content-type') ?? '',
           body: bytes,
         };
-        return request.failureIn?.(sent) ?? sent;
+        return request.extractFailure?.(result) ?? result;
       }
-      const refusal = refusalOf(response, bytes, { isWrite, isRepeatable });
-      if (status >= 500 && !isOfNode(refusal.error)) this.#liveness.noteFailure(base);
-      const isTooLate = refusal.error.code === 'REQUEST_TIMEOUT' && 'X-Counts-Until' in countsUntil;
-      if (!isTooLate) return refusal;
+      const failure = parseFailure(response, bytes, { isWrite, isIdempotent });
+      if (status >= 500 && !isNodeError(failure.error)) this.#liveness.recordFailure(base);
+      const isTooLate = failure.error.code === 'REQUEST_TIMEOUT' && 'X-Counts-Until' in deadlineHeader;
+      if (!isTooLate) return failure;
       // The node reports that the deadline has passed, but the client has not timed out. The clock estimate must be wrong, so retry without
       // a deadline.
-      this.#nodesAheadMs = undefined;
-      return { ...refusal, isWorthAnother: true };
+      this.#monotonicOffsetMs = undefined;
+      return { ...failure, isRetryable: true };
     } catch (cause) {
-      this.#liveness.noteFailure(base);
+      this.#liveness.recordFailure(base);
       signal?.throwIfAborted();
-      const isNowhere = !isWrite || wasNeverSent(cause);
-      const outcome = isWrite ? (isNowhere ? 'not-applied' : 'unknown') : undefined;
-      const [code, what] = ending.signal.aborted
+      const isNotApplied = !isWrite || wasNeverSent(cause);
+      const outcome = isWrite ? (isNotApplied ? 'not-applied' : 'unknown') : undefined;
+      const [code, description] = controller.signal.aborted
         ? ['TIMEOUT', 'did not reply in time']
-        : ['UNREACHABLE', `can't be reached: ${reasonOf(cause)}`];
+        : ['UNREACHABLE', `can't be reached: ${formatError(cause)}`];
       return {
-        error: new StoreError(code, `${base} ${what}`, { outcome, cause }),
-        isWorthAnother: isNowhere || isRepeatable,
+        error: new StoreError(code, `${base} ${description}`, { outcome, cause }),
+        isRetryable: isNotApplied || isIdempotent,
       };
     } finally {
       cancel();
-      forgetSignal();
+      removeAbortListener();
     }
   }
 
   /** The deadline header. It keeps a stalled node from applying a write after the client has given up and written again. */
-  #countsUntil(timeoutMs: number): Readonly<Record<string, string>> {
-    if (this.#nodesAheadMs === undefined) return {};
-    const untilMs = this.#environment.now() + timeoutMs + this.#nodesAheadMs;
+  #createDeadlineHeader(timeoutMs: number): Readonly<Record<string, string>> {
+    if (this.#monotonicOffsetMs === undefined) return {};
+    const untilMs = this.#environment.now() + timeoutMs + this.#monotonicOffsetMs;
     // If the timeout is long, round the deadline down. Consecutive requests then have identical headers, which a node parses only once.
     const stepMs = timeoutMs < 1_000 ? 1 : 100;
     const text = String(Math.floor(untilMs / stepMs) * stepMs);
@@ -406,24 +417,24 @@ export class Failover {
   }
 
   /** Updates the estimate of the nodes' clocks from the timestamp of a write that was just acknowledged. */
-  #learnTime(tag: string | null): void {
+  #updateClockOffset(tag: string | null): void {
     const timestampMs = Number(/^(?:W\/)?"?(\d+)-/.exec(tag ?? '')?.[1] ?? NaN);
     if (Number.isNaN(timestampMs)) return;
     const { now, wallNow = now } = this.#environment;
-    this.#nodesAheadMs = timestampMs - now();
-    this.#nodesAheadOfWallMs = timestampMs - wallNow();
+    this.#monotonicOffsetMs = timestampMs - now();
+    this.#wallOffsetMs = timestampMs - wallNow();
   }
 
   /** Sleeps for `delayMs`, or until `until` resolves. If the signal aborts, rejects with its reason. */
-  async rest(delayMs: number, signal: AbortSignal | undefined, until?: Promise<void>): Promise<void> {
+  async sleep(delayMs: number, signal: AbortSignal | undefined, until?: Promise<void>): Promise<void> {
     signal?.throwIfAborted();
     await new Promise<void>((resolve) => {
       const cancel = this.#environment.after(delayMs, done);
-      const forgetSignal = whenAborted(signal, done);
+      const removeAbortListener = onAbort(signal, done);
       void until?.then(done);
       function done(): void {
         cancel();
-        forgetSignal();
+        removeAbortListener();
         resolve();
       }
     });
@@ -431,90 +442,94 @@ export class Failover {
   }
 }
 
-function writes({ method, isRead = method === 'GET' || method === 'HEAD' }: Sending): boolean {
+function isWriteRequest({ method, isRead = method === 'GET' || method === 'HEAD' }: ClientRequest): boolean {
   return !isRead;
 }
 
 /** The timeout of one attempt of a retryable request that sends or receives `bytes`. */
-function attemptMsFor(bytes: number, round: number): number {
-  return (attemptMsMax + bytes / slowBytesPerMs) * 2 ** round;
+function computeAttemptTimeoutMs(bytes: number, round: number): number {
+  return (attemptTimeoutMs + bytes / slowBytesPerMs) * 2 ** round;
 }
 
-interface Endings {
+interface AbortListeners {
   readonly callbacks: Set<() => void>;
   readonly fire: () => void;
 }
 
-const endingsBySignal = new WeakMap<AbortSignal, Endings>();
+const listenersBySignal = new WeakMap<AbortSignal, AbortListeners>();
 
 /**
  * Calls back when the signal aborts, and returns a function that unregisters the callback. All calls with the same signal share one
  * listener, because Node 20 and 22 warn when a signal has more than ten listeners.
  */
-function whenAborted(signal: AbortSignal | undefined, callback: () => void): () => void {
+function onAbort(signal: AbortSignal | undefined, callback: () => void): () => void {
   if (signal === undefined) return () => undefined;
-  const endings = endingsBySignal.get(signal) ?? listenTo(signal);
-  const { callbacks, fire } = endings;
+  const listeners = listenersBySignal.get(signal) ?? createAbortListeners(signal);
+  const { callbacks, fire } = listeners;
   callbacks.add(callback);
   return () => {
     if (!callbacks.delete(callback) || callbacks.size > 0) return;
     signal.removeEventListener('abort', fire);
-    endingsBySignal.delete(signal);
+    listenersBySignal.delete(signal);
   };
 }
 
-function listenTo(signal: AbortSignal): Endings {
+function createAbortListeners(signal: AbortSignal): AbortListeners {
   const callbacks = new Set<() => void>();
   const fire = (): void => {
     for (const callback of callbacks) callback();
   };
   signal.addEventListener('abort', fire);
-  const endings = { callbacks, fire };
-  endingsBySignal.set(signal, endings);
-  return endings;
+  const listeners = { callbacks, fire };
+  listenersBySignal.set(signal, listeners);
+  return listeners;
 }
 
 /** Whether the error came from a node, rather than from a proxy, a timeout or the network. */
-function isOfNode({ code }: StoreError): boolean {
+function isNodeError({ code }: StoreError): boolean {
   return !/^(?:UNREACHABLE|TIMEOUT|HTTP_\d+)$/.test(code);
 }
 
 /** Converts an error response from a node or a proxy to a `Failure`. */
-function refusalOf(
+function parseFailure(
   { status, headers }: Response,
   body: Uint8Array,
-  { isWrite, isRepeatable }: { readonly isWrite: boolean; readonly isRepeatable: boolean },
+  { isWrite, isIdempotent }: { readonly isWrite: boolean; readonly isIdempotent: boolean },
 ): Failure {
   const text = new TextDecoder().decode(body).trim();
-  const fields = fieldsOf(text);
-  const textOf = (name: string): string | undefined => {
+  const fields = parseFields(text);
+  const stringField = (name: string): string | undefined => {
     const value = fields[name];
     return typeof value === 'string' ? value : undefined;
   };
-  const numberOf = (name: string): number | undefined => {
+  const numberField = (name: string): number | undefined => {
     const value = fields[name];
     return typeof value === 'number' ? value : undefined;
   };
-  const said = textOf('outcome');
-  const isSaidToBeNowhere = said === 'not-applied';
+  const reportedOutcome = stringField('outcome');
+  const isConfirmedNotApplied = reportedOutcome === 'not-applied';
   // A 4xx means that the write was not applied, unless the node says `unknown`. After a proxy's 502 the outcome is unknown.
-  const isNowhere = isSaidToBeNowhere || (status < 500 && said !== 'unknown');
-  const nowhere = status === 412 ? 'conflict' : 'not-applied';
+  const isNotApplied = isConfirmedNotApplied || (status < 500 && reportedOutcome !== 'unknown');
+  const notAppliedOutcome = status === 412 ? 'conflict' : 'not-applied';
   const retryOf = headers.get('x-retry-of') ?? undefined;
   const context = headers.get('x-causal-context') ?? undefined;
   const retryAfter = Number(headers.get('retry-after') ?? NaN);
-  const error = new StoreError(textOf('code') ?? `HTTP_${status}`, textOf('message') ?? `${status} ${text}`, {
-    outcome: isWrite ? (isNowhere ? nowhere : 'unknown') : undefined,
-    acknowledged: numberOf(isWrite ? 'acknowledged' : 'answered'),
-    required: numberOf('required'),
-    retryAfterMs: Number.isNaN(retryAfter) ? undefined : retryAfter * 1000,
-  });
-  const isNamed = retryOf !== undefined || context !== undefined;
-  const isWorthAnother = status >= 500 && (!isWrite || isNowhere || isRepeatable || isNamed);
-  return { error, isWorthAnother, retryOf, context, isSaidToBeNowhere };
+  const error = new StoreError(
+    stringField('code') ?? `HTTP_${status}`,
+    stringField('message') ?? `${status} ${text}`,
+    {
+      outcome: isWrite ? (isNotApplied ? notAppliedOutcome : 'unknown') : undefined,
+      acknowledged: numberField(isWrite ? 'acknowledged' : 'answered'),
+      required: numberField('required'),
+      retryAfterMs: Number.isNaN(retryAfter) ? undefined : retryAfter * 1000,
+    },
+  );
+  const hasRetryToken = retryOf !== undefined || context !== undefined;
+  const isRetryable = status >= 500 && (!isWrite || isNotApplied || isIdempotent || hasRetryToken);
+  return { error, isRetryable, retryOf, context, isConfirmedNotApplied };
 }
 
-function fieldsOf(text: string): Readonly<Record<string, unknown>> {
+function parseFields(text: string): Readonly<Record<string, unknown>> {
   try {
     const parsed: unknown = JSON.parse(text);
     return typeof parsed === 'object' && parsed !== null ? { ...parsed } : {};
@@ -524,28 +539,28 @@ function fieldsOf(text: string): Readonly<Record<string, unknown>> {
 }
 
 /** Matches the errors with which Node, Deno and Bun report a failure to connect. Browsers and workerd do not report the cause. */
-const neverSent =
+const connectErrorPattern =
   /ECONNREFUSED|ENOTFOUND|EAI_AGAIN|EHOSTUNREACH|ENETUNREACH|UND_ERR_CONNECT_TIMEOUT|ConnectionRefused|tcp connect error/;
 
 function wasNeverSent(error: unknown): boolean {
-  return neverSent.test(reasonOf(error));
+  return connectErrorPattern.test(formatError(error));
 }
 
 /** Joins the messages of an error and its causes, since `fetch failed` alone is not informative. */
-function reasonOf(error: unknown): string {
+function formatError(error: unknown): string {
   // `instanceof Error` would fail under Jest, where the errors of `fetch` come from another JavaScript realm.
   if (typeof error !== 'object' || error === null || !('message' in error)) return String(error);
   const { code, cause, message } = error as { code?: unknown; cause?: unknown; message: unknown };
   const text = String(message);
-  const own = typeof code === 'string' && !text.includes(code) ? `${code} ${text}` : text;
-  return cause === undefined ? own : `${own}: ${reasonOf(cause)}`;
+  const description = typeof code === 'string' && !text.includes(code) ? `${code} ${text}` : text;
+  return cause === undefined ? description : `${description}: ${formatError(cause)}`;
 }
 
 /**
  * Normalises an address, so that `localhost:9001` and `http://localhost:9001/` are the same node. Moves credentials from the URL to a
  * header, because `fetch` rejects URLs with credentials, and error messages must not show them.
  */
-function nodeOf(
+function parseNode(
   node: string,
   {
     user,
@@ -557,35 +572,35 @@ function nodeOf(
     readonly headers?: Readonly<Record<string, string>>;
   },
 ): Node {
-  const url = urlOf(node);
-  const login =
+  const url = parseNodeUrl(node);
+  const credentials =
     url.username === ''
       ? { user, password }
-      : { user: decoded(url.username), password: decoded(url.password) };
+      : { user: percentDecode(url.username), password: percentDecode(url.password) };
   url.username = '';
   url.password = '';
   const base = url.href.replace(/\/+$/, '');
-  const isGiven = Object.keys(headers).some((name) => name.toLowerCase() === 'authorization');
-  if (login.user === undefined || isGiven) return { base, headers: {} };
-  const bytes = new TextEncoder().encode(`${login.user}:${login.password}`);
+  const hasAuthorization = Object.keys(headers).some((name) => name.toLowerCase() === 'authorization');
+  if (credentials.user === undefined || hasAuthorization) return { base, headers: {} };
+  const bytes = new TextEncoder().encode(`${credentials.user}:${credentials.password}`);
   return { base, headers: { Authorization: `Basic ${btoa(String.fromCharCode(...bytes))}` } };
 }
 
 /** Parses a node's address. Throws a `TypeError` if it is invalid. The message omits the address, which may contain a password. */
-function urlOf(node: unknown): URL {
+function parseNodeUrl(node: unknown): URL {
   // An untyped JavaScript caller may pass `undefined`, such as an unset environment variable.
   const address = typeof node === 'string' ? node.trim() : '';
   const url = /^[a-z][a-z\d+.-]*:\/\//i.test(address) ? address : `http://${address}`;
   const parsed = URL.canParse(url) ? new URL(url) : undefined;
-  const isNode = parsed !== undefined && /^https?:$/.test(parsed.protocol) && !/[?#]/.test(parsed.href);
-  if (isNode && !/\/kv\/*$/.test(parsed.pathname)) return parsed;
+  const isHttpUrl = parsed !== undefined && /^https?:$/.test(parsed.protocol) && !/[?#]/.test(parsed.href);
+  if (isHttpUrl && !/\/kv\/*$/.test(parsed.pathname)) return parsed;
   throw new TypeError(
     'invalid node address: expected a URL such as http://127.0.0.1:9001, without /kv or a query. In a password, percent-encode ?, # and /',
   );
 }
 
 /** Percent-decodes part of a URL. Text with an invalid escape is assumed not to be encoded. */
-function decoded(part: string): string {
+function percentDecode(part: string): string {
   try {
     return decodeURIComponent(part);
   } catch {

@@ -1,6 +1,6 @@
 /** Encodes keys for URLs. The client also uses the encoded form to compare keys. */
 
-import type { Key } from './found.ts';
+import type { Key } from './read-result.ts';
 
 const unreserved = /[A-Za-z0-9_~-]/;
 
@@ -8,8 +8,8 @@ const unreserved = /[A-Za-z0-9_~-]/;
  * Percent-encodes every byte except ASCII letters, digits, `_`, `~` and `-`. Dots are encoded because a path segment `.` or `..` would be
  * normalised in transit. Throws for a string with a lone surrogate, which has no UTF-8 encoding.
  */
-export function pathOf(key: Key): string {
-  const bytes = bytesOf(key);
+export function encodeKey(key: Key): string {
+  const bytes = toBytes(key);
   let path = '';
   for (const byte of bytes) {
     const character = String.fromCharCode(byte);
@@ -19,7 +19,7 @@ export function pathOf(key: Key): string {
 }
 
 /** Converts a key to bytes. The type is checked because an untyped JavaScript caller may pass anything, such as a numeric row id. */
-function bytesOf(key: unknown): Uint8Array {
+function toBytes(key: unknown): Uint8Array {
   if (key instanceof Uint8Array) return key;
   if (typeof key !== 'string')
     throw new TypeError(`a key must be a string or a Uint8Array, not ${typeof key}`);

@@ -1,8 +1,8 @@
 /** Builds a `/kv` request: its path, its conditions, and whether it is safe to retry. */
 
-import type { Failover, Sent } from './failover.ts';
-import type { Key } from './found.ts';
-import { pathOf } from './key-path.ts';
+import type { Failover, ClientResponse } from './failover.ts';
+import type { Key } from './read-result.ts';
+import { encodeKey } from './key-path.ts';
 import type { DeleteOptions, RequestOptions } from './options.ts';
 
 export interface KeyRequest {
@@ -12,30 +12,30 @@ export interface KeyRequest {
   readonly query: Readonly<Record<string, number | bigint | undefined>>;
   readonly headers?: Readonly<Record<string, string>>;
   readonly body?: Uint8Array | string;
-  readonly isRepeatable?: boolean;
+  readonly isIdempotent?: boolean;
 }
 
 /** Sends a request for one key. Rejects like `Failover.send`, or with a `TypeError` if `fetch` cannot send the key. */
-export async function sendForKey(failover: Failover, request: KeyRequest): Promise<Sent> {
+export async function sendKeyRequest(failover: Failover, request: KeyRequest): Promise<ClientResponse> {
   const { method, key, options, query, headers = {}, body } = request;
   const { mode, signal, timeoutMs } = options;
   const parameters = Object.entries({ ...query, mode })
     .filter(([, value]) => value !== undefined)
     .map(([name, value]) => `${name}=${value ?? ''}`);
-  const encoded = pathOf(key);
+  const encoded = encodeKey(key);
   if (/^(?:%2E){1,2}$/.test(encoded)) {
     throw new TypeError('fetch cannot request the keys "." and "..": it treats them as relative paths');
   }
   const path = `/kv/${encoded}${parameters.length === 0 ? '' : `?${parameters.join('&')}`}`;
   // Writes with `If-Match` are safe to retry, because a replaced version never matches again. Writes with a causal context are also safe,
   // because they replace only the siblings in that context.
-  const isRepeatable =
-    request.isRepeatable ?? (headers['If-Match'] !== undefined || options.context !== undefined);
-  return await failover.send({ method, path, key, headers, body, signal, timeoutMs, isRepeatable });
+  const isIdempotent =
+    request.isIdempotent ?? (headers['If-Match'] !== undefined || options.context !== undefined);
+  return await failover.send({ method, path, key, headers, body, signal, timeoutMs, isIdempotent });
 }
 
 /** The headers for the conditions of a write. Throws a `TypeError` for options that contradict each other. */
-export function conditionsOf(options: DeleteOptions): Record<string, string> {
+export function createConditionHeaders(options: DeleteOptions): Record<string, string> {
   const { after, ifVersion, context } = options;
   if (after !== undefined && context !== undefined) {
     throw new TypeError(

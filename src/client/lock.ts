@@ -32,7 +32,7 @@ export interface Held {
 }
 
 /** The signal and timeout of a request for the lock's key. */
-interface LockTimeout {
+interface LockRequestOptions {
   readonly signal: AbortSignal;
   /** Default: the client's timeout. */
   readonly timeoutMs?: number;
@@ -40,20 +40,20 @@ interface LockTimeout {
 
 export interface LockKey {
   readonly read: (
-    timeout: LockTimeout,
+    requestOptions: LockRequestOptions,
   ) => Promise<{ readonly name: string; readonly version: string } | undefined>;
-  /** Writes only if the key has the version `over`, or is absent if `over` is undefined. Returns the new version. */
+  /** Writes only if the key has the version `ifVersion`, or is absent if `ifVersion` is undefined. Returns the new version. */
   readonly write: (
     name: string,
-    options: LockTimeout & { readonly over: string | undefined; readonly ttlMs: number },
+    options: LockRequestOptions & { readonly ifVersion: string | undefined; readonly ttlMs: number },
   ) => Promise<string>;
-  readonly remove: (version: string, timeout: LockTimeout) => Promise<unknown>;
+  readonly remove: (version: string, requestOptions: LockRequestOptions) => Promise<unknown>;
 }
 
 const ttlMsDefault = 30_000;
 const waitMsDefault = 10_000;
 /** Maximum polling interval while another client holds the lock. */
-const lookMsMax = 500;
+const pollMsMax = 500;
 /** Maximum backoff between attempts to renew or release the lock. */
 const retryMsMax = 100;
 /** Maximum time spent on releasing a lock. A lock that is not released in this time expires at the end of its TTL. */
@@ -65,7 +65,7 @@ const releaseMsMax = 3_000;
 const timeoutMsMin = 250;
 
 /** Acquires the lock, runs `work`, and releases the lock. Rejects with `LOCKED` if another client still holds the lock after `waitMs`. */
-export async function workUnderLock<Result>(
+export async function withLock<Result>(
   lock: { readonly key: LockKey; readonly failover: Failover },
   work: (held: Held) => Result | Promise<Result>,
   options: LockOptions,
@@ -73,27 +73,27 @@ export async function workUnderLock<Result>(
   const { signal } = options;
   const holder = new LockHolder(lock.key, lock.failover, options.ttlMs ?? ttlMsDefault);
   const waitMs = options.waitMs ?? waitMsDefault;
-  const acquiring = holder.acquire(waitMs, signal ?? new AbortController().signal);
-  const version = await acquiring.catch((error: unknown) => {
-    void holder.withdraw();
+  const acquisition = holder.acquire(waitMs, signal ?? new AbortController().signal);
+  const version = await acquisition.catch((error: unknown) => {
+    void holder.abandon();
     throw error;
   });
-  const losing = new AbortController();
-  const passOn = (): void => losing.abort(signal?.reason);
-  signal?.addEventListener('abort', passOn);
-  if (signal?.aborted === true) passOn();
-  const ending = new AbortController();
-  const renewing = holder.renewUntil(ending.signal, () => {
-    losing.abort(
+  const lockLost = new AbortController();
+  const forwardAbort = (): void => lockLost.abort(signal?.reason);
+  signal?.addEventListener('abort', forwardAbort);
+  if (signal?.aborted === true) forwardAbort();
+  const workDone = new AbortController();
+  const renewal = holder.renewUntil(workDone.signal, () => {
+    lockLost.abort(
       new StoreError('LOCK_LOST', 'the lock was not renewed in time, and another client may hold it now'),
     );
   });
   try {
-    return await work({ fence: fenceOf(version), signal: losing.signal });
+    return await work({ fence: toFencingToken(version), signal: lockLost.signal });
   } finally {
-    signal?.removeEventListener('abort', passOn);
-    ending.abort();
-    await renewing;
+    signal?.removeEventListener('abort', forwardAbort);
+    workDone.abort();
+    await renewal;
     await holder.release();
   }
 }
@@ -106,7 +106,7 @@ class LockHolder {
   /** The latest version of the key that this holder is known to have written. */
   #version = '';
   /** True if the last write got no response, so the key may contain this holder's name. */
-  #isUnsure = false;
+  #isOutcomeUnknown = false;
   /** The earliest time at which the lock can expire: one TTL after the start of the last successful write. */
   #deadline = 0;
 
@@ -114,80 +114,80 @@ class LockHolder {
     this.#key = key;
     this.#failover = failover;
     this.#ttlMs = ttlMs;
-    this.#name = failover.randomName();
+    this.#name = failover.randomId();
   }
 
   /** Returns the version of the write that acquired the lock. */
   async acquire(waitMs: number, signal: AbortSignal): Promise<string> {
     const deadline = this.#failover.deadlineAfter(waitMs);
-    let over: string | undefined;
-    let wasLate = false;
+    let ifVersion: string | undefined;
+    let wasSlow = false;
     for (;;) {
-      const failure = await this.#write(over, { signal });
+      const failure = await this.#write(ifVersion, { signal });
       if (failure === undefined) {
-        if (this.#safeMs > 0) return this.#version;
-        if (wasLate && this.#failover.remainingMs(deadline) <= 0)
+        if (this.#safeRemainingMs > 0) return this.#version;
+        if (wasSlow && this.#failover.remainingMs(deadline) <= 0)
           throw new StoreError(
             'LOCK_LOST',
             'acquiring the lock used up most of its TTL because the nodes are slow; increase ttlMs',
           );
         // The write was so slow that most of the TTL has elapsed, so renew the lock before the work starts.
-        wasLate = true;
-        over = this.#version;
+        wasSlow = true;
+        ifVersion = this.#version;
         continue;
       }
       for (;;) {
         const found = await this.#key.read({ signal });
-        over = found?.name === this.#name ? found.version : undefined;
-        if (over !== undefined) break;
+        ifVersion = found?.name === this.#name ? found.version : undefined;
+        if (ifVersion !== undefined) break;
         if (this.#failover.remainingMs(deadline) <= 0) {
           if (failure.outcome === 'unknown') throw failure;
           throw new StoreError('LOCKED', 'another client holds the lock', { outcome: 'conflict' });
         }
-        await this.#failover.restAtMost(lookMsMax, signal);
+        await this.#failover.sleepWithJitter(pollMsMax, signal);
         if (found === undefined) break;
       }
     }
   }
 
-  /** Keeps renewing the lock until `ending` aborts. Calls `onLost` and stops if the lock may have been lost. Never rejects. */
-  async renewUntil(ending: AbortSignal, onLost: () => void): Promise<void> {
-    const stopping = new AbortController();
-    const stop = (): void => stopping.abort();
-    ending.addEventListener('abort', stop);
-    const lose = (): void => {
+  /** Keeps renewing the lock until `doneSignal` aborts. Calls `onLost` and stops if the lock may have been lost. Never rejects. */
+  async renewUntil(doneSignal: AbortSignal, onLost: () => void): Promise<void> {
+    const controller = new AbortController();
+    const stop = (): void => controller.abort();
+    doneSignal.addEventListener('abort', stop);
+    const reportLost = (): void => {
       stop();
       onLost();
     };
-    const watchTime = (): (() => void) => this.#failover.after(this.#safeMs, lose);
-    let cancel = watchTime();
+    const startExpiryTimer = (): (() => void) => this.#failover.after(this.#safeRemainingMs, reportLost);
+    let cancel = startExpiryTimer();
     try {
       for (;;) {
-        await this.#failover.rest(this.#ttlMs / 3, stopping.signal);
-        const isRenewed = await this.#renew(stopping.signal);
+        await this.#failover.sleep(this.#ttlMs / 3, controller.signal);
+        const isRenewed = await this.#renew(controller.signal);
         cancel();
-        if (!isRenewed) return lose();
-        cancel = watchTime();
+        if (!isRenewed) return reportLost();
+        cancel = startExpiryTimer();
       }
     } catch (error) {
-      if (!stopping.signal.aborted) throw error;
+      if (!controller.signal.aborted) throw error;
     } finally {
       cancel();
-      ending.removeEventListener('abort', stop);
+      doneSignal.removeEventListener('abort', stop);
     }
   }
 
   /** Releases the lock if it is still held. This is best effort, and never rejects. */
   async release(): Promise<void> {
-    const leftMs = Math.min(this.#failover.remainingMs(this.#deadline), releaseMsMax);
-    const giving = new AbortController();
-    const cancel = this.#failover.after(leftMs, () => giving.abort());
-    const timeout = { signal: giving.signal, timeoutMs: Math.max(leftMs / 4, timeoutMsMin) };
+    const remainingMs = Math.min(this.#failover.remainingMs(this.#deadline), releaseMsMax);
+    const controller = new AbortController();
+    const cancel = this.#failover.after(remainingMs, () => controller.abort());
+    const requestOptions = { signal: controller.signal, timeoutMs: Math.max(remainingMs / 4, timeoutMsMin) };
     try {
-      while (!(await this.#isRemoved(timeout))) {
+      while (!(await this.#tryRemove(requestOptions))) {
         // An unacknowledged renewal may have created a newer version.
-        if (!(await this.#isStillHeld(timeout))) return;
-        await this.#failover.restAtMost(retryMsMax, giving.signal);
+        if (!(await this.#isStillHeld(requestOptions))) return;
+        await this.#failover.sleepWithJitter(retryMsMax, controller.signal);
       }
     } catch {
       // Ignore the failure: the work is done, and the lock will expire.
@@ -200,11 +200,11 @@ class LockHolder {
    * Cleans up after a failed `acquire`. An unacknowledged write may have taken the lock. If so, this method releases the lock, so that
    * other clients need not wait for it to expire. Never rejects.
    */
-  async withdraw(): Promise<void> {
-    if (!this.#isUnsure) return;
+  async abandon(): Promise<void> {
+    if (!this.#isOutcomeUnknown) return;
     try {
       // Wait first, because the write may still be in flight.
-      await this.#failover.rest(lookMsMax, undefined);
+      await this.#failover.sleep(pollMsMax, undefined);
       const { signal } = new AbortController();
       if (!(await this.#isStillHeld({ signal, timeoutMs: releaseMsMax }))) return;
       this.#deadline = this.#failover.deadlineAfter(this.#ttlMs);
@@ -218,13 +218,13 @@ class LockHolder {
    * How much longer the work may safely run: the time until the lock can expire, minus a margin for stopping the work. The margin is a
    * quarter of the TTL.
    */
-  get #safeMs(): number {
+  get #safeRemainingMs(): number {
     return this.#failover.remainingMs(this.#deadline) - this.#ttlMs / 4;
   }
 
-  async #isRemoved(timeout: LockTimeout): Promise<boolean> {
+  async #tryRemove(requestOptions: LockRequestOptions): Promise<boolean> {
     try {
-      await this.#key.remove(this.#version, timeout);
+      await this.#key.remove(this.#version, requestOptions);
       return true;
     } catch (error) {
       if (mayHaveChanged(error)) return false;
@@ -234,22 +234,22 @@ class LockHolder {
 
   /** Renews the lock, retrying until the outcome is known or the signal aborts. Returns false if the lock is lost. */
   async #renew(signal: AbortSignal): Promise<boolean> {
-    const timeout = { signal, timeoutMs: Math.max(this.#ttlMs / 8, timeoutMsMin) };
+    const requestOptions = { signal, timeoutMs: Math.max(this.#ttlMs / 8, timeoutMsMin) };
     for (;;) {
       try {
-        if ((await this.#write(this.#version, timeout)) === undefined) return true;
-        if (!(await this.#isStillHeld(timeout))) return false;
+        if ((await this.#write(this.#version, requestOptions)) === undefined) return true;
+        if (!(await this.#isStillHeld(requestOptions))) return false;
       } catch {
         // No node can serve the request now; retry.
         signal.throwIfAborted();
       }
-      await this.#failover.restAtMost(retryMsMax, signal);
+      await this.#failover.sleepWithJitter(retryMsMax, signal);
     }
   }
 
   /** Reads the key, and returns whether it still contains this holder's name. If so, updates `#version`. */
-  async #isStillHeld(timeout: LockTimeout): Promise<boolean> {
-    const found = await this.#key.read(timeout);
+  async #isStillHeld(requestOptions: LockRequestOptions): Promise<boolean> {
+    const found = await this.#key.read(requestOptions);
     if (found?.name !== this.#name) return false;
     this.#version = found.version;
     return true;
@@ -259,15 +259,18 @@ class LockHolder {
    * Acquires or renews the lock with one conditional write. Returns undefined on success. Returns the error if its outcome is `conflict` or
    * `unknown`, and throws any other error.
    */
-  async #write(over: string | undefined, timeout: LockTimeout): Promise<StoreError | undefined> {
+  async #write(
+    ifVersion: string | undefined,
+    requestOptions: LockRequestOptions,
+  ): Promise<StoreError | undefined> {
     const deadline = this.#failover.deadlineAfter(this.#ttlMs);
-    this.#isUnsure = true;
+    this.#isOutcomeUnknown = true;
     try {
-      this.#version = await this.#key.write(this.#name, { ...timeout, over, ttlMs: this.#ttlMs });
+      this.#version = await this.#key.write(this.#name, { ...requestOptions, ifVersion, ttlMs: this.#ttlMs });
       this.#deadline = deadline;
       return undefined;
     } catch (error) {
-      this.#isUnsure = !(error instanceof StoreError) || error.outcome === 'unknown';
+      this.#isOutcomeUnknown = !(error instanceof StoreError) || error.outcome === 'unknown';
       if (mayHaveChanged(error)) return error;
       throw error;
     }
@@ -280,7 +283,7 @@ function mayHaveChanged(error: unknown): error is StoreError {
 }
 
 /** Converts a version to a fencing token. Its timestamp and counter are zero-padded, so that tokens can be compared as strings. */
-function fenceOf(version: string): string {
+function toFencingToken(version: string): string {
   return version.replace(
     /^(\d+)-(\d+)/,
     (_, time: string, counter: string) => `${time.padStart(15, '0')}-${counter.padStart(5, '0')}`,

@@ -24,15 +24,16 @@ export function stamp<Value>(value: Value, replaced?: Stamped<unknown>): Stamped
 export function lastWriter<Value>(values: readonly Stamped<Value>[]): Stamped<Value> | undefined {
   let last: Stamped<Value> | undefined;
   for (const stamped of values) {
-    if (typeof fieldsOf(stamped)['at'] !== 'number') throw wrongShape('lastWriter', '{ value, at }', stamped);
+    if (typeof toFields(stamped)['at'] !== 'number')
+      throw createShapeError('lastWriter', '{ value, at }', stamped);
     if (last === undefined || isLater(stamped, last)) last = stamped;
   }
   return last;
 }
 
-function isLater(one: Stamped<unknown>, other: Stamped<unknown>): boolean {
+function isLater(left: Stamped<unknown>, right: Stamped<unknown>): boolean {
   // All clients must break a tie in the same way.
-  return one.at === other.at ? JSON.stringify(one) > JSON.stringify(other) : one.at > other.at;
+  return left.at === right.at ? JSON.stringify(left) > JSON.stringify(right) : left.at > right.at;
 }
 
 /**
@@ -41,8 +42,8 @@ function isLater(one: Stamped<unknown>, other: Stamped<unknown>): boolean {
  */
 export function unionOfSets<Member>(sets: readonly (readonly Member[])[]): Member[] {
   const texts = sets.flatMap((set) => {
-    if (!Array.isArray(set)) throw wrongShape('unionOfSets', 'arrays', set);
-    return set.map(normalTextOf);
+    if (!Array.isArray(set)) throw createShapeError('unionOfSets', 'arrays', set);
+    return set.map(toCanonicalJson);
   });
   return [...new Set(texts)].sort().map((text) => JSON.parse(text) as Member);
 }
@@ -79,48 +80,48 @@ export function mapsByField(
 export function countersByActor(
   counters: readonly Readonly<Record<string, number>>[],
 ): Record<string, number> {
-  const greatest = groupByField(counters, 'countersByActor').map(([actor, counts]) => {
-    const other = counts.find((count) => typeof count !== 'number');
-    if (other !== undefined) throw wrongShape('countersByActor', 'a number for each actor', other);
+  const maxima = groupByField(counters, 'countersByActor').map(([actor, counts]) => {
+    const invalid = counts.find((count) => typeof count !== 'number');
+    if (invalid !== undefined) throw createShapeError('countersByActor', 'a number for each actor', invalid);
     return [actor, Math.max(...(counts as number[]))] as const;
   });
-  return Object.fromEntries(greatest);
+  return Object.fromEntries(maxima);
 }
 
 /** Groups the values of all objects by field, sorted by field name. */
 function groupByField(maps: readonly object[], merge: string): [name: string, values: unknown[]][] {
   const valuesByName = new Map<string, unknown[]>();
   for (const map of maps) {
-    if (!isPlainObject(map)) throw wrongShape(merge, 'objects', map);
+    if (!isPlainObject(map)) throw createShapeError(merge, 'objects', map);
     for (const [name, value] of Object.entries(map)) {
       const values = valuesByName.get(name);
       if (values === undefined) valuesByName.set(name, [value]);
       else values.push(value);
     }
   }
-  return byName([...valuesByName]);
+  return sortByName([...valuesByName]);
 }
 
 /** Canonical JSON: equal values give the same text, whatever the order of their fields. */
-function normalTextOf(value: unknown): string {
+function toCanonicalJson(value: unknown): string {
   return JSON.stringify(value, (_, inner: unknown) =>
-    isPlainObject(inner) ? Object.fromEntries(byName(Object.entries(inner))) : inner,
+    isPlainObject(inner) ? Object.fromEntries(sortByName(Object.entries(inner))) : inner,
   );
 }
 
-function byName<Value>(entries: [name: string, Value][]): [name: string, Value][] {
-  return entries.sort(([one], [other]) => (one < other ? -1 : 1));
+function sortByName<Value>(entries: [name: string, Value][]): [name: string, Value][] {
+  return entries.sort(([left], [right]) => (left < right ? -1 : 1));
 }
 
 function isPlainObject(value: unknown): value is object {
   return typeof value === 'object' && value !== null && !Array.isArray(value);
 }
 
-function fieldsOf(value: unknown): Readonly<Record<string, unknown>> {
+function toFields(value: unknown): Readonly<Record<string, unknown>> {
   return isPlainObject(value) ? { ...value } : {};
 }
 
-function wrongShape(merge: string, expected: string, value: unknown): TypeError {
+function createShapeError(merge: string, expected: string, value: unknown): TypeError {
   const text = JSON.stringify(value) as string | undefined;
   return new TypeError(
     `${merge} expects ${expected}, but one value is ${text?.slice(0, 60) ?? typeof value}`,

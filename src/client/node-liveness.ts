@@ -6,16 +6,16 @@
  * outcome. A probe is a read, so it can always fail over.
  */
 
-import { reportsRefusals } from './runtime.ts';
+import { reportsConnectionRefused } from './runtime.ts';
 
 /** How long a node is assumed to be up after a response. Back-to-back requests therefore need no probes. */
-const answerTrustedMs = 100;
+const responseTrustedMs = 100;
 
 /** The time of each node's last response to any client of this process, by address. */
-const answersInProcess = new Map<string, number>();
+const sharedResponseTimes = new Map<string, number>();
 
 export class NodeLiveness {
-  readonly #answers: Map<string, number>;
+  readonly #responseTimes: Map<string, number>;
   readonly #trustedMs: number;
   readonly #isProbing: boolean;
 
@@ -25,21 +25,22 @@ export class NodeLiveness {
    * a wrapper around `fetch` hides the cause of errors.
    */
   constructor(client: { readonly nodeCount: number; readonly usesPlatformFetch: boolean }) {
-    this.#isProbing = !reportsRefusals || (client.usesPlatformFetch && client.nodeCount > 1);
-    this.#answers = reportsRefusals && this.#isProbing ? answersInProcess : new Map<string, number>();
-    this.#trustedMs = reportsRefusals ? Infinity : answerTrustedMs;
+    this.#isProbing = !reportsConnectionRefused || (client.usesPlatformFetch && client.nodeCount > 1);
+    this.#responseTimes =
+      reportsConnectionRefused && this.#isProbing ? sharedResponseTimes : new Map<string, number>();
+    this.#trustedMs = reportsConnectionRefused ? Infinity : responseTrustedMs;
   }
 
   needsProbe(address: string, nowMs: number): boolean {
-    const answeredAtMs = this.#answers.get(address);
-    return this.#isProbing && (answeredAtMs === undefined || nowMs - answeredAtMs > this.#trustedMs);
+    const respondedAtMs = this.#responseTimes.get(address);
+    return this.#isProbing && (respondedAtMs === undefined || nowMs - respondedAtMs > this.#trustedMs);
   }
 
-  noteAnswer(address: string, nowMs: number): void {
-    this.#answers.set(address, nowMs);
+  recordResponse(address: string, nowMs: number): void {
+    this.#responseTimes.set(address, nowMs);
   }
 
-  noteFailure(address: string): void {
-    this.#answers.delete(address);
+  recordFailure(address: string): void {
+    this.#responseTimes.delete(address);
   }
 }

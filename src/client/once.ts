@@ -8,29 +8,29 @@
  */
 
 import type { Failover } from './failover.ts';
-import type { Key } from './found.ts';
-import { pathOf } from './key-path.ts';
+import type { Key } from './read-result.ts';
+import { encodeKey } from './key-path.ts';
 import type { OnceOptions } from './options.ts';
-import type { StoredValue } from './replaced-value.ts';
-import { StoreError, unknownAfter } from './store-error.ts';
-import { base64Of, bytesOfBase64 } from './stored-siblings.ts';
-import type { OpenTransaction, Transaction } from './transaction.ts';
+import type { StoredValue } from './stored-value.ts';
+import { StoreError, withUnknownOutcome } from './store-error.ts';
+import { encodeBase64, decodeBase64 } from './stored-siblings.ts';
+import type { BufferedTransaction, Transaction } from './transaction.ts';
 import { decodeValue } from './value-encoding.ts';
 
 /** Type annotations for a value and its members. They cover only types that JSON cannot express. */
-interface Types {
+interface TypeAnnotations {
   readonly type?: keyof typeof revivers | undefined;
-  readonly members?: Readonly<Record<string, Types>>;
+  readonly members?: Readonly<Record<string, TypeAnnotations>>;
 }
 
 interface OnceRecord {
   readonly result?: unknown;
-  readonly result_types?: Types | undefined;
+  readonly result_types?: TypeAnnotations | undefined;
 }
 
 const recordType = 'application/json';
 /** Maximum backoff before retrying an attempt whose outcome is unknown. */
-const restMsMax = 250;
+const backoffMsMax = 250;
 
 /** Node's `Buffer` class; undefined in browsers. */
 const { Buffer } = globalThis as {
@@ -42,8 +42,8 @@ const revivers = {
   number: Number,
   bigint: (text: unknown) => BigInt(text as string),
   Date: (text: unknown) => new Date((text as string | null) ?? NaN),
-  Uint8Array: (text: unknown) => bytesOfBase64(text as string),
-  Buffer: (text: unknown) => Buffer?.from(bytesOfBase64(text as string)) ?? bytesOfBase64(text as string),
+  Uint8Array: (text: unknown) => decodeBase64(text as string),
+  Buffer: (text: unknown) => Buffer?.from(decodeBase64(text as string)) ?? decodeBase64(text as string),
   Map: (entries: unknown) => new Map(entries as [unknown, unknown][]),
   Set: (members: unknown) => new Set(members as unknown[]),
 };
@@ -52,16 +52,16 @@ const revivers = {
  * Runs `change` and stores its result under the key `id`. If that key already holds an idempotency record, returns the stored result
  * instead. Throws `VALUE_INVALID` if the key holds any other value, and a `TypeError` if `change` writes the key.
  */
-export async function onceIn<Result>(
-  transaction: OpenTransaction,
+export async function runOnce<Result>(
+  transaction: BufferedTransaction,
   { id, ttlMs }: { readonly id: Key; readonly ttlMs: number },
   change: (transaction: Transaction) => Result | Promise<Result>,
 ): Promise<Result> {
-  const advice = `pass once() an id that is not one of your data keys, such as once/${nameOf(id)}`;
+  const advice = `pass once() an id that is not one of your data keys, such as once/${formatId(id)}`;
   const stored = transaction.stored(id);
   if (stored !== undefined) {
-    const record = recordIn(stored, ttlMs);
-    if (record !== undefined) return resultOf(record) as Result;
+    const record = parseOnceRecord(stored, ttlMs);
+    if (record !== undefined) return decodeResult(record) as Result;
     throw new StoreError('VALUE_INVALID', `the id is a key that already holds other data: ${advice}`, {
       outcome: 'not-applied',
     });
@@ -70,21 +70,21 @@ export async function onceIn<Result>(
   if (transaction.changes(id))
     throw new TypeError(`the transaction must not write its id key, where the result is stored: ${advice}`);
   if (!transaction.isChanged) return result;
-  const { json, types } = flattened(result);
+  const { json, types } = flatten(result);
   const text = JSON.stringify({ result: json, result_types: types } satisfies OnceRecord);
   transaction.set(id, text, { ttlMs, contentType: recordType });
   // Round-trip the result through the record, so that the first call returns exactly the same result as a repeated call.
-  return resultOf(JSON.parse(text) as OnceRecord) as Result;
+  return decodeResult(JSON.parse(text) as OnceRecord) as Result;
 }
 
 /**
  * Retries `attempt` until its outcome is known or the call times out. This is safe because a retry either finds the idempotency record or
  * applies the transaction for the first time.
  */
-export async function untilKnown<Result>(
+export async function retryWhileUnknown<Result>(
   failover: Failover,
   { signal, timeoutMs }: OnceOptions,
-  attempt: (leftMs: number) => Promise<Result>,
+  attempt: (remainingMs: number) => Promise<Result>,
 ): Promise<Result> {
   const deadline = failover.deadlineAfter(timeoutMs);
   for (let isFirst = true; ; isFirst = false) {
@@ -92,19 +92,19 @@ export async function untilKnown<Result>(
       return await attempt(Math.max(1, failover.remainingMs(deadline)));
     } catch (error) {
       if (!(error instanceof StoreError)) throw error;
-      const isOver = error.outcome !== 'unknown' || failover.remainingMs(deadline) <= 0;
-      if (isOver) throw isFirst ? error : unknownAfter(error);
-      await failover.restAtMost(restMsMax, signal);
+      const isFinal = error.outcome !== 'unknown' || failover.remainingMs(deadline) <= 0;
+      if (isFinal) throw isFirst ? error : withUnknownOutcome(error);
+      await failover.sleepWithJitter(backoffMsMax, signal);
     }
   }
 }
 
-function nameOf(id: Key): string {
-  return typeof id === 'string' ? id : pathOf(id);
+function formatId(id: Key): string {
+  return typeof id === 'string' ? id : encodeKey(id);
 }
 
 /** Parses a stored value as an idempotency record. Returns undefined if `once` did not write the value. */
-function recordIn(stored: StoredValue, ttlMs: number): OnceRecord | undefined {
+function parseOnceRecord(stored: StoredValue, ttlMs: number): OnceRecord | undefined {
   if (stored.contentType !== recordType || stored.storedType !== undefined) return undefined;
   const value = decodeValue(stored, 'json');
   if (typeof value !== 'object' || value === null || Array.isArray(value)) return undefined;
@@ -115,12 +115,12 @@ function recordIn(stored: StoredValue, ttlMs: number): OnceRecord | undefined {
   return names.every((name) => name === 'result' || name === 'result_types') ? value : undefined;
 }
 
-function resultOf({ result, result_types: types }: OnceRecord): unknown {
-  return revived(result, types);
+function decodeResult({ result, result_types: types }: OnceRecord): unknown {
+  return revive(result, types);
 }
 
 /** Splits a value into its JSON form and the types needed to restore it. */
-function flattened(value: unknown): { readonly json: unknown; readonly types?: Types | undefined } {
+function flatten(value: unknown): { readonly json: unknown; readonly types?: TypeAnnotations | undefined } {
   if (value === undefined) return { json: undefined, types: { type: 'undefined' } };
   if (typeof value === 'bigint') return { json: String(value), types: { type: 'bigint' } };
   if (typeof value === 'number' && !Number.isFinite(value))
@@ -131,32 +131,32 @@ function flattened(value: unknown): { readonly json: unknown; readonly types?: T
   if (type === 'Date') return { json: (value as Date).toJSON(), types: { type } };
   if (type === 'Uint8Array') {
     const types = { type: Buffer?.isBuffer(value) === true ? 'Buffer' : type } as const;
-    return { json: base64Of(value as Uint8Array), types };
+    return { json: encodeBase64(value as Uint8Array), types };
   }
   if (type === 'Map' || type === 'Set') {
-    const { json, types } = flattened([...(value as Iterable<unknown>)]);
+    const { json, types } = flatten([...(value as Iterable<unknown>)]);
     return { json, types: { ...types, type } };
   }
   const { toJSON } = value as { readonly toJSON?: unknown };
   if (typeof toJSON === 'function') return { json: value };
-  const parts = Object.entries(Array.isArray(value) ? Array.from<unknown>(value) : value).map(
-    ([name, member]) => ({ name, ...flattened(member) }),
+  const entries = Object.entries(Array.isArray(value) ? Array.from<unknown>(value) : value).map(
+    ([name, member]) => ({ name, ...flatten(member) }),
   );
-  const members = parts.flatMap(({ name, types }) => (types === undefined ? [] : [[name, types] as const]));
+  const members = entries.flatMap(({ name, types }) => (types === undefined ? [] : [[name, types] as const]));
   return {
     json: Array.isArray(value)
-      ? parts.map(({ json }) => json)
-      : Object.fromEntries(parts.map(({ name, json }) => [name, json])),
+      ? entries.map(({ json }) => json)
+      : Object.fromEntries(entries.map(({ name, json }) => [name, json])),
     types: members.length === 0 ? undefined : { members: Object.fromEntries(members) },
   };
 }
 
-function revived(json: unknown, { type, members = {} }: Types = {}): unknown {
+function revive(json: unknown, { type, members = {} }: TypeAnnotations = {}): unknown {
   for (const [name, types] of Object.entries(members)) {
-    const holder = json as Record<string, unknown>;
-    const value = revived(Object.hasOwn(holder, name) ? holder[name] : undefined, types);
+    const parent = json as Record<string, unknown>;
+    const value = revive(Object.hasOwn(parent, name) ? parent[name] : undefined, types);
     // Use `defineProperty`, because assigning to a member named `__proto__` would change the prototype.
-    Object.defineProperty(holder, name, { value, enumerable: true, writable: true, configurable: true });
+    Object.defineProperty(parent, name, { value, enumerable: true, writable: true, configurable: true });
   }
   return type === undefined ? json : revivers[type](json);
 }

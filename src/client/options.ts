@@ -3,7 +3,7 @@
 import type { ClientEnvironment } from './failover.ts';
 import type { LockOptions } from './lock.ts';
 import type { SubscribeOptions } from './subscription.ts';
-import type { Reading } from './value-encoding.ts';
+import type { Decoding } from './value-encoding.ts';
 
 export interface ConnectOptions {
   /** The default timeout of a call in milliseconds, including all retries. Default: 10 seconds. */
@@ -35,7 +35,7 @@ export interface ReadOptions extends RequestOptions {
   /** The read quorum: how many replicas must reply. Default: the cluster's setting. */
   readonly r?: number;
   /** How to decode the value. Default: according to its content type. */
-  readonly as?: Reading;
+  readonly as?: Decoding;
 }
 
 export interface WatchOptions extends ReadOptions {
@@ -77,7 +77,7 @@ export interface AddOptions extends Omit<RequestOptions, 'mode'> {
 
 export interface UpdateOptions extends Omit<RequestOptions, 'mode'> {
   /** How to decode the value, as for `get`. Required for a string written by a Redis client, which has no content type. */
-  readonly as?: Reading;
+  readonly as?: Decoding;
   /** The new value expires after this many milliseconds; `Infinity` removes the expiry. Default: the old value's expiry. */
   readonly ttlMs?: number;
   /** The media type to store. Default: the old value's media type, if the old and new values are both text, both JSON or both bytes. */
@@ -88,7 +88,7 @@ export interface MergeOptions extends RequestOptions {
   readonly r?: number;
   readonly w?: number;
   /** How to decode the values, as for `update`. */
-  readonly as?: Reading;
+  readonly as?: Decoding;
   /** The TTL in milliseconds, as for `update`. By default, the merged value gets the latest expiry among the siblings. */
   readonly ttlMs?: number;
   readonly contentType?: string;
@@ -96,7 +96,7 @@ export interface MergeOptions extends RequestOptions {
 
 export interface TransactOptions extends Omit<RequestOptions, 'mode'> {
   /** How to decode the values, as for `update`. */
-  readonly as?: Reading | undefined;
+  readonly as?: Decoding | undefined;
 }
 
 export interface OnceOptions extends TransactOptions {
@@ -119,22 +119,32 @@ export interface CommandOptions extends Omit<RequestOptions, 'mode'> {
 }
 
 /** The names of all options of a type. The compiler reports a missing or an extra name. */
-type Names<Options> = Readonly<Record<keyof Options, true>>;
+type OptionNames<Options> = Readonly<Record<keyof Options, true>>;
 
-const ofRequest: Names<RequestOptions> = { signal: true, timeoutMs: true, mode: true };
-const ofAgreement: Names<Omit<RequestOptions, 'mode'>> = { signal: true, timeoutMs: true };
-const ofRead: Names<ReadOptions> = { r: true, as: true, ...ofRequest };
-const ofDelete: Names<DeleteOptions> = {
+const requestOptionNames: OptionNames<RequestOptions> = { signal: true, timeoutMs: true, mode: true };
+const baseOptionNames: OptionNames<Omit<RequestOptions, 'mode'>> = { signal: true, timeoutMs: true };
+const readOptionNames: OptionNames<ReadOptions> = { r: true, as: true, ...requestOptionNames };
+const deleteOptionNames: OptionNames<DeleteOptions> = {
   w: true,
   regions: true,
   after: true,
   ifVersion: true,
   context: true,
-  ...ofRequest,
+  ...requestOptionNames,
 };
-const ofWrite: Names<WriteOptions> = { ttlMs: true, contentType: true, ifAbsent: true, ...ofDelete };
-const ofUpdate: Names<UpdateOptions> = { as: true, ttlMs: true, contentType: true, ...ofAgreement };
-const ofConnect: Names<ConnectOptions> = {
+const writeOptionNames: OptionNames<WriteOptions> = {
+  ttlMs: true,
+  contentType: true,
+  ifAbsent: true,
+  ...deleteOptionNames,
+};
+const updateOptionNames: OptionNames<UpdateOptions> = {
+  as: true,
+  ttlMs: true,
+  contentType: true,
+  ...baseOptionNames,
+};
+const connectOptionNames: OptionNames<ConnectOptions> = {
   timeoutMs: true,
   user: true,
   password: true,
@@ -142,46 +152,50 @@ const ofConnect: Names<ConnectOptions> = {
   routeToReplicas: true,
   environment: true,
 };
-const ofLock: Names<LockOptions> = { ttlMs: true, waitMs: true, signal: true };
-const ofSubscribe: Names<SubscribeOptions> = { patterns: true, onReconnect: true, signal: true };
-const ofMerge: Names<MergeOptions> = {
+const lockOptionNames: OptionNames<LockOptions> = { ttlMs: true, waitMs: true, signal: true };
+const subscribeOptionNames: OptionNames<SubscribeOptions> = {
+  patterns: true,
+  onReconnect: true,
+  signal: true,
+};
+const mergeOptionNames: OptionNames<MergeOptions> = {
   r: true,
   w: true,
   as: true,
   ttlMs: true,
   contentType: true,
-  ...ofRequest,
+  ...requestOptionNames,
 };
 
-const optionsOf = {
-  connect: ofConnect,
-  get: ofRead,
-  has: ofRead,
-  siblings: ofRead,
-  getMany: ofRead,
-  watch: { everyMs: true, ...ofRead },
-  watchMany: { everyMs: true, ...ofRead },
-  limit: { count: true, perMs: true, ...ofAgreement },
+const optionNamesByMethod = {
+  connect: connectOptionNames,
+  get: readOptionNames,
+  has: readOptionNames,
+  siblings: readOptionNames,
+  getMany: readOptionNames,
+  watch: { everyMs: true, ...readOptionNames },
+  watchMany: { everyMs: true, ...readOptionNames },
+  limit: { count: true, perMs: true, ...baseOptionNames },
   tryLock: { ttlMs: true, signal: true },
-  put: ofWrite,
-  putMany: ofWrite,
-  delete: ofDelete,
-  add: { ttlMs: true, least: true, ...ofAgreement },
-  update: ofUpdate,
-  updateTogether: { as: true, ttlMs: true, ...ofAgreement },
-  transact: { as: true, ...ofAgreement },
-  once: { as: true, ttlMs: true, ...ofAgreement },
-  merge: ofMerge,
-  lock: ofLock,
-  keys: { prefix: true, ...ofRequest },
-  publish: ofAgreement,
-  command: { as: true, ...ofAgreement },
-  subscribe: ofSubscribe,
+  put: writeOptionNames,
+  putMany: writeOptionNames,
+  delete: deleteOptionNames,
+  add: { ttlMs: true, least: true, ...baseOptionNames },
+  update: updateOptionNames,
+  updateTogether: { as: true, ttlMs: true, ...baseOptionNames },
+  transact: { as: true, ...baseOptionNames },
+  once: { as: true, ttlMs: true, ...baseOptionNames },
+  merge: mergeOptionNames,
+  lock: lockOptionNames,
+  keys: { prefix: true, ...requestOptionNames },
+  publish: baseOptionNames,
+  command: { as: true, ...baseOptionNames },
+  subscribe: subscribeOptionNames,
 } as const;
 
 /** The option names of all methods. A name in this set is never treated as a misspelling. */
 const allNames: ReadonlySet<string> = new Set(
-  Object.values(optionsOf).flatMap((names) => Object.keys(names)),
+  Object.values(optionNamesByMethod).flatMap((names) => Object.keys(names)),
 );
 /** Only option names of at least this length are checked for typos: shorter names are one letter away from too many other words. */
 const typoLengthMin = 6;
@@ -191,30 +205,33 @@ const typoLengthMin = 6;
  * instead of `ttlMs`, a value would silently never expire. Other unknown fields are ignored, because programs may share one options object
  * among methods, or pass their whole configuration.
  */
-export function checkOptions(call: keyof typeof optionsOf, options: object): void {
-  const given = options as Readonly<Record<string, unknown>>;
-  for (const [name, value] of Object.entries(given)) {
+export function checkOptions(method: keyof typeof optionNamesByMethod, options: object): void {
+  const fields = options as Readonly<Record<string, unknown>>;
+  for (const [name, value] of Object.entries(fields)) {
     if (value === undefined || allNames.has(name)) continue;
-    const meant = Object.keys(optionsOf[call]).find((known) => isNearMiss(name, known));
-    if (meant !== undefined && given[meant] === undefined)
-      throw new TypeError(`${call} has no option "${name}"; did you mean "${meant}"?`);
+    const intended = Object.keys(optionNamesByMethod[method]).find((optionName) =>
+      isNearMiss(name, optionName),
+    );
+    if (intended !== undefined && fields[intended] === undefined)
+      throw new TypeError(`${method} has no option "${name}"; did you mean "${intended}"?`);
   }
 }
 
-/** Whether `name` differs from the option `known` only in case, in separators, in its time unit suffix, or by one typo. */
-function isNearMiss(name: string, known: string): boolean {
-  const [typed, meant] = [name.toLowerCase().replaceAll(/[_-]/g, ''), known.toLowerCase()];
-  if (typed === meant || (meant.length >= typoLengthMin && isOneTypoApart(typed, meant))) return true;
+/** Whether `name` differs from the option `optionName` only in case, in separators, in its time unit suffix, or by one typo. */
+function isNearMiss(name: string, optionName: string): boolean {
+  const [actual, intended] = [name.toLowerCase().replaceAll(/[_-]/g, ''), optionName.toLowerCase()];
+  if (actual === intended || (intended.length >= typoLengthMin && isOneTypoApart(actual, intended)))
+    return true;
   const unit = /^(?:(?:in)?(?:ms|millis|milliseconds|s|secs?|seconds|mins?|minutes|hours|days))?$/;
-  const stem = meant.slice(0, -2);
-  return known.endsWith('Ms') && typed.startsWith(stem) && unit.test(typed.slice(stem.length));
+  const stem = intended.slice(0, -2);
+  return optionName.endsWith('Ms') && actual.startsWith(stem) && unit.test(actual.slice(stem.length));
 }
 
 /** Whether two names differ only by one missing, added or replaced letter, or by two swapped adjacent letters. */
-function isOneTypoApart(one: string, other: string): boolean {
-  let at = 0;
-  while (at < one.length && one[at] === other[at]) at++;
-  const [left, right] = [one.slice(at), other.slice(at)];
+function isOneTypoApart(first: string, second: string): boolean {
+  let index = 0;
+  while (index < first.length && first[index] === second[index]) index++;
+  const [left, right] = [first.slice(index), second.slice(index)];
   const swapped = right.charAt(1) + right.charAt(0) + right.slice(2);
   return (
     left.slice(1) === right.slice(1) || left.slice(1) === right || left === right.slice(1) || left === swapped

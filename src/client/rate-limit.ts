@@ -7,9 +7,9 @@
  */
 
 import type { Failover } from './failover.ts';
-import type { Found } from './found.ts';
+import type { Found } from './read-result.ts';
 import { StoreError } from './store-error.ts';
-import { writtenAtMsOf } from './stored-siblings.ts';
+import { parseVersionTimestampMs } from './stored-siblings.ts';
 
 /** The result of `limit`. */
 export interface Limited {
@@ -27,8 +27,8 @@ export interface LimitRule {
 
 /** The operations on a limiter's key. An operation whose condition does not hold rejects with the outcome `conflict`. */
 export interface LimitCounter {
-  /** Subtracts one and returns the new value. The condition is that the new value is at least `least`. */
-  readonly decrement: (least: number, ttlMs: number) => Promise<number>;
+  /** Subtracts one and returns the new value. The condition is that the new value is at least `min`. */
+  readonly decrement: (min: number, ttlMs: number) => Promise<number>;
   readonly read: () => Promise<Found<string> | undefined>;
   /** `expireAt` and `remove` are conditional on the version in `found`. An `expiresAtMs` in the past also causes a conflict. */
   readonly expireAt: (found: Found<string>, expiresAtMs: number) => Promise<unknown>;
@@ -40,7 +40,7 @@ const attemptsMax = 3;
 
 /** Counts one use, and returns whether it is allowed. Throws a `RangeError` for an invalid rule. */
 export async function countUse(counter: LimitCounter, failover: Failover, rule: LimitRule): Promise<Limited> {
-  const { count, perMs } = checkedRule(rule);
+  const { count, perMs } = validateRule(rule);
   for (let attempt = 1; attempt <= attemptsMax; attempt++) {
     const value = await counter.decrement(-count, perMs).catch(ignoreConflict);
     if (value !== undefined) {
@@ -48,19 +48,19 @@ export async function countUse(counter: LimitCounter, failover: Failover, rule: 
       return { isAllowed: true, left: count + value, retryAfterMs: 0 };
     }
     const found = await counter.read();
-    if (found === undefined && count === 0) return refused(perMs);
+    if (found === undefined && count === 0) return createDenial(perMs);
     if (found === undefined) continue;
     // The window started no later than the counter's last write, so it ends at most `perMs` after that write. The expiry and the write time
     // both come from the nodes, so the local clock does not matter.
     const { expiresAtMs = Infinity } = found;
-    const endMs = Math.min(expiresAtMs, writtenAtMsOf(found.version) + perMs);
+    const endMs = Math.min(expiresAtMs, parseVersionTimestampMs(found.version) + perMs);
     if (endMs === expiresAtMs || (await counter.expireAt(found, endMs).catch(ignoreConflict)) !== undefined)
-      return refused(Math.min(Math.ceil(failover.wallMsUntil(endMs)), perMs));
+      return createDenial(Math.min(Math.ceil(failover.wallMsUntil(endMs)), perMs));
     // A conflict means that the window has ended, so delete the counter. If another client's write caused the conflict instead, the version
     // no longer matches and nothing is deleted.
     await counter.remove(found).catch(ignoreConflict);
   }
-  return refused(0);
+  return createDenial(0);
 }
 
 /** If the counter has no expiry, makes it expire `perMs` after its last write. */
@@ -68,14 +68,14 @@ async function startWindow(counter: LimitCounter, perMs: number): Promise<void> 
   try {
     const found = await counter.read();
     if (found !== undefined && found.expiresAtMs === undefined)
-      await counter.expireAt(found, writtenAtMsOf(found.version) + perMs);
+      await counter.expireAt(found, parseVersionTimestampMs(found.version) + perMs);
   } catch (error) {
     // Ignore a failed request, because this use is already counted and allowed. The first rejected use will set the expiry.
     if (!(error instanceof StoreError)) throw error;
   }
 }
 
-function refused(retryAfterMs: number): Limited {
+function createDenial(retryAfterMs: number): Limited {
   return { isAllowed: false, left: 0, retryAfterMs: Math.max(1, retryAfterMs) };
 }
 
@@ -85,15 +85,15 @@ function ignoreConflict(error: unknown): undefined {
 }
 
 /** Validates a rule. JavaScript callers may pass the values of environment variables, which are strings or undefined. */
-function checkedRule(rule: Readonly<Record<keyof LimitRule, unknown>>): LimitRule {
-  const [count, perMs] = [numberOf(rule.count), numberOf(rule.perMs)];
+function validateRule(rule: Readonly<Record<keyof LimitRule, unknown>>): LimitRule {
+  const [count, perMs] = [toNumber(rule.count), toNumber(rule.perMs)];
   if (!Number.isSafeInteger(count) || count < 0)
     throw new RangeError(`count must be a non-negative integer, not ${String(rule.count)}`);
   if (!(perMs >= 1)) throw new RangeError(`perMs must be at least 1 ms, not ${String(rule.perMs)}`);
   return { count, perMs: Math.ceil(perMs) };
 }
 
-function numberOf(setting: unknown): number {
+function toNumber(setting: unknown): number {
   if (typeof setting === 'number') return setting;
   return typeof setting === 'string' && setting.trim() !== '' ? Number(setting) : NaN;
 }

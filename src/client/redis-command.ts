@@ -5,10 +5,10 @@
  * rejected the whole command. For a command that is not atomic, an error reply does not prove that nothing was written.
  */
 
-import type { Failover, Failure, Sent } from './failover.ts';
+import type { Failover, Failure, ClientResponse } from './failover.ts';
 import type { CommandOptions } from './options.ts';
-import { redirected, StoreError, type StoreErrorOutcome } from './store-error.ts';
-import { base64Of, bytesOfBase64 } from './stored-siblings.ts';
+import { createRedirectError, StoreError, type StoreErrorOutcome } from './store-error.ts';
+import { encodeBase64, decodeBase64 } from './stored-siblings.ts';
 
 export type CommandArgument = string | number | bigint | Uint8Array;
 
@@ -42,45 +42,50 @@ const scriptCommands = /^(?:eval|evalsha|fcall)$/;
 const temporaryCodes = /^(?:TRYAGAIN|BUSY|NOQUORUM|STOPPING|CLUSTERDOWN)$/;
 
 /** Splits the arguments of `command` into the Redis command and the options, which are an optional trailing plain object. */
-export function splitOptions(all: readonly unknown[]): [words: readonly unknown[], options: CommandOptions] {
-  const last = all.at(-1);
-  if (Object.prototype.toString.call(last) !== '[object Object]') return [all, {}];
+export function splitOptions(
+  parameters: readonly unknown[],
+): [words: readonly unknown[], options: CommandOptions] {
+  const last = parameters.at(-1);
+  if (Object.prototype.toString.call(last) !== '[object Object]') return [parameters, {}];
   const names = Object.keys(last as object);
   // Do not mistake a value for options: the object in `SET key { … }` must not be silently dropped.
   const isOptions = names.length === 0 || names.some((name) => /^(?:signal|timeoutMs|as)$/.test(name));
-  return isOptions ? [all.slice(0, -1), last as CommandOptions] : [all, {}];
+  return isOptions ? [parameters.slice(0, -1), last as CommandOptions] : [parameters, {}];
 }
 
 /** Runs the command and returns its reply. For an error reply, rejects with a `StoreError` whose code is the reply's first word. */
 export async function runCommand(
   failover: Failover,
-  words: readonly unknown[],
+  args: readonly unknown[],
   { signal, timeoutMs, as }: CommandOptions,
 ): Promise<CommandReply> {
-  const [first] = words;
+  const [first] = args;
   if (typeof first !== 'string')
     throw new TypeError("the first argument of command() must be a command name, such as 'ZINCRBY'");
   const name = first.toLowerCase();
   const isRead = readCommands.has(name);
-  const failureIn = (sent: Sent): Failure | undefined => {
-    const reply = replyIn(sent);
-    if (reply === undefined) return { error: redirected(sent.status), isWorthAnother: false };
+  const extractFailure = (response: ClientResponse): Failure | undefined => {
+    const reply = parseReply(response);
+    if (reply === undefined) return { error: createRedirectError(response.status), isRetryable: false };
     if (!isError(reply)) return undefined;
-    const error = errorOf(reply, isRead ? undefined : outcomeOf(name, words.length - 1, reply.error));
-    return { error, isWorthAnother: temporaryCodes.test(error.code) && error.outcome !== 'unknown' };
+    const error = toStoreError(
+      reply,
+      isRead ? undefined : classifyWriteError(name, args.length - 1, reply.error),
+    );
+    return { error, isRetryable: temporaryCodes.test(error.code) && error.outcome !== 'unknown' };
   };
-  const body = JSON.stringify({ commands: [words.map(jsonOfArgument)] });
+  const body = JSON.stringify({ commands: [args.map(encodeArgument)] });
   const headers = { 'Content-Type': 'application/json' };
   // Guess the key for routing. In most commands, the key is the first argument. A wrong guess costs only one extra round trip.
-  const word = words[/^(?:eval|evalsha|fcall)(?:_ro)?$/.test(name) ? 3 : 1];
-  const key = typeof word === 'string' || word instanceof Uint8Array ? word : undefined;
-  const request = { method: 'POST', path: '/commands', key, headers, body, isRead, failureIn };
-  return decoded(replyIn(await failover.send({ ...request, signal, timeoutMs })) ?? null, as);
+  const arg = args[/^(?:eval|evalsha|fcall)(?:_ro)?$/.test(name) ? 3 : 1];
+  const key = typeof arg === 'string' || arg instanceof Uint8Array ? arg : undefined;
+  const request = { method: 'POST', path: '/commands', key, headers, body, isRead, extractFailure };
+  return decodeReply(parseReply(await failover.send({ ...request, signal, timeoutMs })) ?? null, as);
 }
 
 /** The outcome of a write that got an error reply. */
-function outcomeOf(name: string, argumentCount: number, error: string): StoreErrorOutcome {
-  const code = codeOf(error);
+function classifyWriteError(name: string, argumentCount: number, error: string): StoreErrorOutcome {
+  const code = parseErrorCode(error);
   if (scriptCommands.test(name)) return code === 'NOSCRIPT' ? 'not-applied' : 'unknown';
   // MSET, DEL, UNLINK and the FLUSH commands write each key separately, so they can fail after writing some of the keys.
   const isPartial = name === 'mset' ? argumentCount > 2 : /^(?:del|unlink)$/.test(name) && argumentCount > 1;
@@ -92,19 +97,19 @@ function outcomeOf(name: string, argumentCount: number, error: string): StoreErr
 }
 
 /** Encodes a command argument for JSON. Numbers are sent as strings, so that no JSON parser rounds them. */
-function jsonOfArgument(word: unknown, at: number): string | { readonly base64: string } {
-  if (word instanceof Uint8Array) return { base64: base64Of(word) };
-  if (typeof word === 'string' && word.isWellFormed()) return word;
-  if (typeof word === 'bigint') return String(word);
-  if (typeof word === 'number' && !Number.isNaN(word)) return String(word).replace('Infinity', 'inf');
-  throw new TypeError(`argument ${at} of the command is not a valid string, number, bigint or Uint8Array`);
+function encodeArgument(arg: unknown, index: number): string | { readonly base64: string } {
+  if (arg instanceof Uint8Array) return { base64: encodeBase64(arg) };
+  if (typeof arg === 'string' && arg.isWellFormed()) return arg;
+  if (typeof arg === 'bigint') return String(arg);
+  if (typeof arg === 'number' && !Number.isNaN(arg)) return String(arg).replace('Infinity', 'inf');
+  throw new TypeError(`argument ${index} of the command is not a valid string, number, bigint or Uint8Array`);
 }
 
 /**
  * Extracts the reply from a response. Returns undefined if a redirect turned the POST into a GET, because `GET /commands` only lists the
  * commands. Throws if the body is not JSON.
  */
-function replyIn({ body }: Sent): JsonReply | undefined {
+function parseReply({ body }: ClientResponse): JsonReply | undefined {
   const { replies } = JSON.parse(new TextDecoder().decode(body)) as { replies?: readonly JsonReply[] };
   return replies?.[0];
 }
@@ -113,17 +118,17 @@ function isError(reply: JsonReply): reply is { readonly error: string } {
   return typeof reply === 'object' && reply !== null && 'error' in reply;
 }
 
-function codeOf(error: string): string {
+function parseErrorCode(error: string): string {
   return error.split(' ', 1)[0] ?? '';
 }
 
-function errorOf({ error }: { readonly error: string }, outcome?: StoreErrorOutcome): StoreError {
-  return new StoreError(codeOf(error), error, { outcome });
+function toStoreError({ error }: { readonly error: string }, outcome?: StoreErrorOutcome): StoreError {
+  return new StoreError(parseErrorCode(error), error, { outcome });
 }
 
-function decoded(reply: JsonReply, as: CommandOptions['as']): CommandReply {
+function decodeReply(reply: JsonReply, as: CommandOptions['as']): CommandReply {
   if (typeof reply === 'string' && as === 'bytes') return new TextEncoder().encode(reply);
   if (typeof reply !== 'object' || reply === null) return reply;
-  if (isError(reply)) return errorOf(reply);
-  return 'base64' in reply ? bytesOfBase64(reply.base64) : reply.map((item) => decoded(item, as));
+  if (isError(reply)) return toStoreError(reply);
+  return 'base64' in reply ? decodeBase64(reply.base64) : reply.map((item) => decodeReply(item, as));
 }

@@ -7,7 +7,7 @@
  * has confirmed its address and cluster id and that it is ready, and stops doing so when a request to that member fails.
  */
 
-import { parseRing, replicasOf, type Ring } from './ring.ts';
+import { parseRing, findReplicas, type Ring } from './ring.ts';
 
 export interface RoutedNode {
   /** The base URL, without a trailing slash. */
@@ -18,9 +18,9 @@ export interface RoutedNode {
 export interface ReplicaRoutingOptions {
   readonly now: () => number;
   /** The configured node that the client currently uses. */
-  readonly present: () => RoutedNode;
+  readonly currentNode: () => RoutedNode;
   /** Fetches `GET /ring` from a node. Resolves to the body, or to undefined if the request fails. Never rejects. */
-  readonly askRing: (node: RoutedNode) => Promise<Uint8Array | undefined>;
+  readonly fetchRing: (node: RoutedNode) => Promise<Uint8Array | undefined>;
   /** Whether a node can serve requests. A node that is cut off from its peers can't, although it returns the ring. Never rejects. */
   readonly isReady: (node: RoutedNode) => Promise<boolean>;
 }
@@ -39,7 +39,7 @@ export class ReplicaRouting {
   readonly #reachable = new Map<string, RoutedNode>();
   #calls = 0;
   #refreshAtMs = -Infinity;
-  #pauseMs = refreshMs;
+  #refreshDelayMs = refreshMs;
 
   constructor(options: ReplicaRoutingOptions) {
     this.#options = options;
@@ -49,62 +49,68 @@ export class ReplicaRouting {
   nodesFor(key: string | Uint8Array): readonly RoutedNode[] {
     const nowMs = this.#options.now();
     if (++this.#calls > callsBeforeRing && nowMs >= this.#refreshAtMs) {
-      this.#pauseMs = Math.min(2 * this.#pauseMs, refreshMs);
-      this.#refreshAtMs = nowMs + this.#pauseMs;
+      this.#refreshDelayMs = Math.min(2 * this.#refreshDelayMs, refreshMs);
+      this.#refreshAtMs = nowMs + this.#refreshDelayMs;
       void this.#refresh();
     }
     if (this.#ring === undefined) return [];
     const bytes = typeof key === 'string' ? new TextEncoder().encode(key) : key;
-    return replicasOf(this.#ring, bytes).flatMap((address) => this.#reachable.get(address) ?? []);
+    return findReplicas(this.#ring, bytes).flatMap((address) => this.#reachable.get(address) ?? []);
   }
 
   /** Stops routing to a node until a later refresh finds it ready. */
-  leave({ base }: RoutedNode): void {
+  markUnreachable({ base }: RoutedNode): void {
     for (const [address, node] of this.#reachable) {
       if (node.base !== base) continue;
       this.#reachable.delete(address);
-      this.#pauseMs = retryMsMin;
+      this.#refreshDelayMs = retryMsMin;
       this.#refreshAtMs = Math.min(this.#refreshAtMs, this.#options.now() + retryMsMin);
     }
   }
 
   async #refresh(): Promise<void> {
-    const given = this.#options.present();
+    const configured = this.#options.currentNode();
     // If the configured node is down, fetch the ring from any reachable member.
     const [member] = this.#reachable.values();
-    const ofGiven = await this.#ask(given);
-    const source = ofGiven === undefined && member !== undefined ? member : given;
-    const ring = source === given ? ofGiven : await this.#ask(source);
+    const configuredRing = await this.#fetchRing(configured);
+    const source = configuredRing === undefined && member !== undefined ? member : configured;
+    const ring = source === configured ? configuredRing : await this.#fetchRing(source);
     if (ring === undefined) return;
     if (ring.cluster_id !== this.#ring?.cluster_id) this.#reachable.clear();
-    this.#ring = ring.addresses.some((address) => isAt(source, address)) ? ring : undefined;
+    this.#ring = ring.addresses.some((address) => isDirectAddress(source, address)) ? ring : undefined;
     for (const address of this.#reachable.keys()) {
       if (this.#ring?.addresses.includes(address) !== true) this.#reachable.delete(address);
     }
     const untried = this.#ring?.addresses.filter((address) => !this.#reachable.has(address)) ?? [];
-    await Promise.all(untried.map((address) => this.#try(address, source, ring)));
+    await Promise.all(untried.map((address) => this.#probeMember(address, source, ring)));
   }
 
-  async #try(address: string, source: RoutedNode, ring: Ring): Promise<void> {
+  async #probeMember(address: string, source: RoutedNode, ring: Ring): Promise<void> {
     const base = `${new URL(source.base).protocol}//${address}`;
-    const node = isAt(source, address) ? source : { base, headers: source.headers };
-    const own = node === source ? ring : await this.#ask(node);
-    const isMember = own?.cluster_id === ring.cluster_id && own.addresses[own.self] === address;
+    const node = isDirectAddress(source, address) ? source : { base, headers: source.headers };
+    const memberRing = node === source ? ring : await this.#fetchRing(node);
+    const isMember =
+      memberRing?.cluster_id === ring.cluster_id && memberRing.addresses[memberRing.self] === address;
     const canServe = isMember && (await this.#options.isReady(node));
     if (canServe && this.#ring?.cluster_id === ring.cluster_id) this.#reachable.set(address, node);
   }
 
-  async #ask(node: RoutedNode): Promise<Ring | undefined> {
-    const body = await this.#options.askRing(node);
+  async #fetchRing(node: RoutedNode): Promise<Ring | undefined> {
+    const body = await this.#options.fetchRing(node);
     return body && parseRing(body);
   }
 }
 
 /** Whether a node's URL points directly at a member's `address`. `localhost`, `127.0.0.1` and `[::1]` are treated as equal. */
-function isAt({ base }: RoutedNode, address: string): boolean {
-  const given = new URL(base);
-  const text = `${given.protocol}//${address}`;
+function isDirectAddress({ base }: RoutedNode, address: string): boolean {
+  const configured = new URL(base);
+  const text = `${configured.protocol}//${address}`;
   const member = URL.canParse(text) ? new URL(text) : undefined;
-  const hostOf = ({ hostname }: URL): string => hostname.replace(/^(?:127\.0\.0\.1|\[::1\])$/, 'localhost');
-  return given.pathname === '/' && given.port === member?.port && hostOf(given) === hostOf(member);
+  const normalizeHost = ({ hostname }: URL): string =>
+    hostname.replace(/^(?:127\.0\.0\.1|\[::1\])$/, 'localhost');
+  return (
+    configured.pathname === '/' &&
+    configured.port === member?.port &&
+    normalizeHost(configured) === normalizeHost(member)
+  );
 }

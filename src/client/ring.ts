@@ -23,36 +23,36 @@ export interface Ring {
 export function parseRing(body: Uint8Array): Ring | undefined {
   try {
     const ring = JSON.parse(new TextDecoder().decode(body)) as Ring;
-    const areTexts = [...ring.addresses, ...ring.groups].every((text) => typeof text === 'string');
-    const isWhole = ring.replicas.length > 0 && ring.replicas.every((list) => Array.isArray(list));
+    const hasValidNames = [...ring.addresses, ...ring.groups].every((text) => typeof text === 'string');
+    const hasValidReplicas = ring.replicas.length > 0 && ring.replicas.every((list) => Array.isArray(list));
     const isKnown = ring.partitioner === undefined || isPartitionerName(ring.partitioner);
-    return areTexts && isWhole && isKnown ? ring : undefined;
+    return hasValidNames && hasValidReplicas && isKnown ? ring : undefined;
   } catch {
     return undefined;
   }
 }
 
 /** The addresses of a key's replicas, in preference order. */
-export function replicasOf(ring: Ring, key: Uint8Array): readonly string[] {
+export function findReplicas(ring: Ring, key: Uint8Array): readonly string[] {
   const partitions = ring.replicas.length;
   const { tokenOf } = createPartitioner({ partitioner: ring.partitioner, partitions });
-  const partition = partitionOf(tokenOf(recordOf(key, ring.groups)), partitions);
-  return ring.replicas[partition]?.flatMap((at) => ring.addresses[at] ?? []) ?? [];
+  const partition = partitionOf(tokenOf(toRoutingKey(key, ring.groups)), partitions);
+  return ring.replicas[partition]?.flatMap((index) => ring.addresses[index] ?? []) ?? [];
 }
 
-const [open, close] = [0x7b, 0x7d];
+const [openBrace, closeBrace] = [0x7b, 0x7d];
 
 /**
  * The routing key for `key`: the name of its key group, or else the key itself. All keys of a key group are stored in one record
  * (core/groups/named-groups.ts).
  */
-export function recordOf(key: Uint8Array, groups: readonly string[]): Uint8Array {
-  const start = groups.includes('{}') ? key.indexOf(open) : -1;
-  const end = start < 0 ? -1 : key.indexOf(close, start + 1);
+export function toRoutingKey(key: Uint8Array, groups: readonly string[]): Uint8Array {
+  const start = groups.includes('{}') ? key.indexOf(openBrace) : -1;
+  const end = start < 0 ? -1 : key.indexOf(closeBrace, start + 1);
   if (end > start + 1) return key.subarray(start, end + 1);
   const encoder = new TextEncoder();
   const [prefix] = groups
-    .filter((name) => name !== '{}' && encoder.encode(name).every((byte, at) => key[at] === byte))
+    .filter((name) => name !== '{}' && encoder.encode(name).every((byte, index) => key[index] === byte))
     .toSorted((left, right) => right.length - left.length);
   return prefix === undefined ? key : encoder.encode(prefix === '' ? '{}' : prefix);
 }

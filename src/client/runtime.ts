@@ -13,5 +13,5 @@ const { navigator, process, Deno } = globalThis as {
 export const isolatesRequests: boolean = navigator?.userAgent === 'Cloudflare-Workers';
 
 /** Whether `fetch` distinguishes a refused connection from a broken one. True in Node, Bun and Deno, but not in workerd or browsers. */
-export const reportsRefusals: boolean =
+export const reportsConnectionRefused: boolean =
   !isolatesRequests && (process?.versions?.node !== undefined || Deno !== undefined);

@@ -52,13 +52,13 @@ export function withOutcome(
 }
 
 /** The error for a redirected `POST`. `fetch` follows the redirect with a `GET`, which succeeds but writes nothing. */
-export function redirected(status: number): StoreError {
+export function createRedirectError(status: number): StoreError {
   const message = 'a redirect turned this write into a read: connect directly to the redirect target';
   return new StoreError(`HTTP_${status}`, message, { outcome: 'not-applied' });
 }
 
 /** Marks the outcome of an error as unknown, because an earlier attempt may have been applied. */
-export function unknownAfter(error: StoreError): StoreError {
+export function withUnknownOutcome(error: StoreError): StoreError {
   if (error.outcome === 'unknown') return error;
   return withOutcome(error, 'unknown', `${error.message}; another attempt may have taken effect`);
 }

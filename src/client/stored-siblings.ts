@@ -1,7 +1,7 @@
 /** Parses a node's response for a key that keeps siblings (docs/reference/http-api.md). */
 
-import type { Sent } from './failover.ts';
-import { storedValueOf, type NewValue, type StoredValue } from './replaced-value.ts';
+import type { ClientResponse } from './failover.ts';
+import { parseStoredValue, type NewValue, type StoredValue } from './stored-value.ts';
 import { StoreError } from './store-error.ts';
 import { decodeValue } from './value-encoding.ts';
 
@@ -17,16 +17,19 @@ export interface StoredSiblings {
 }
 
 /** Extracts the siblings from the response to a read. Throws `NO_SIBLINGS` if siblings are not enabled for the key. */
-export function storedSiblingsOf(answer: Sent): StoredSiblings {
-  const { status, headers, contentType, body } = answer;
+export function parseSiblings(response: ClientResponse): StoredSiblings {
+  const { status, headers, contentType, body } = response;
   if (status === 404) return { siblings: [], context: '' };
   const context = headers.get('x-causal-context');
-  if (context === null) throw noSiblings();
+  if (context === null) throw createNoSiblingsError();
   if (status !== 300) {
-    return { siblings: [{ ...storedValueOf(answer), version: versionOfTag(headers.get('etag')) }], context };
+    return {
+      siblings: [{ ...parseStoredValue(response), version: parseEtag(headers.get('etag')) }],
+      context,
+    };
   }
-  const { siblings } = decodeValue({ contentType, body }, 'json') as SeveralValues;
-  return { siblings: siblings.map(storedSiblingOf), context };
+  const { siblings } = decodeValue({ contentType, body }, 'json') as MultipleChoicesBody;
+  return { siblings: siblings.map(parseSibling), context };
 }
 
 /**
@@ -36,27 +39,27 @@ export function storedSiblingsOf(answer: Sent): StoredSiblings {
  * a write can get that code for other reasons too. To tell the cases apart, `readWithEmptyContext` sends a read with the empty context. If
  * that read is also rejected, the error is `NO_SIBLINGS`. This works with nodes of every release.
  */
-export async function failureAfterNothing(
+export async function diagnoseMergeFailure(
   error: unknown,
   readWithEmptyContext: () => Promise<unknown>,
 ): Promise<unknown> {
   if (!isBadRequest(error)) return error;
-  const isPlain = await readWithEmptyContext().then(() => false, isBadRequest);
-  return isPlain ? noSiblings(error) : error;
+  const areSiblingsDisabled = await readWithEmptyContext().then(() => false, isBadRequest);
+  return areSiblingsDisabled ? createNoSiblingsError(error) : error;
 }
 
 function isBadRequest(error: unknown): error is StoreError {
   return error instanceof StoreError && error.code === 'BAD_REQUEST';
 }
 
-function noSiblings(cause?: StoreError): StoreError {
+function createNoSiblingsError(cause?: StoreError): StoreError {
   const message =
     "siblings are not enabled for this key: use update(), or enable them for the key's prefix in the cluster's settings";
   return new StoreError('NO_SIBLINGS', message, { outcome: cause?.outcome, cause });
 }
 
 /** The body of a `300 Multiple Choices`. */
-interface SeveralValues {
+interface MultipleChoicesBody {
   readonly siblings: readonly SiblingEntry[];
 }
 
@@ -69,34 +72,34 @@ interface SiblingEntry {
   readonly etag: string;
 }
 
-function storedSiblingOf(entry: SiblingEntry): StoredSibling {
+function parseSibling(entry: SiblingEntry): StoredSibling {
   const { value, value_base64: encoded = '', content_type: contentType, etag } = entry;
-  const body = value === undefined ? bytesOfBase64(encoded) : new TextEncoder().encode(value);
+  const body = value === undefined ? decodeBase64(encoded) : new TextEncoder().encode(value);
   const { stored_type: storedType, expires_at: expiresAtMs } = entry;
-  return { body, contentType, storedType, expiresAtMs, version: versionOfTag(etag) };
+  return { body, contentType, storedType, expiresAtMs, version: parseEtag(etag) };
 }
 
 /** Whether `value` equals the stored value, so that writing it would change nothing. */
-export function isStoredAs(value: NewValue, { body, contentType }: StoredSibling): boolean {
+export function equalsStored(value: NewValue, { body, contentType }: StoredSibling): boolean {
   const isText = typeof value.body === 'string' && value.contentType === contentType;
   return isText && value.body === new TextDecoder('utf-8', { ignoreBOM: true }).decode(body);
 }
 
 /** The timestamp at the start of a version string, as Unix time in milliseconds. */
-export function writtenAtMsOf(version: string): number {
+export function parseVersionTimestampMs(version: string): number {
   return Number.parseInt(version, 10);
 }
 
 /** Extracts the version from an `ETag`, ignoring the weak prefix (`W/`) that a proxy may add. */
-export function versionOfTag(tag: string | null): string {
+export function parseEtag(tag: string | null): string {
   return (tag ?? '').replace(/^W\//, '').replaceAll('"', '');
 }
 
-export function bytesOfBase64(text: string): Uint8Array {
+export function decodeBase64(text: string): Uint8Array {
   return Uint8Array.from(atob(text), (character) => character.charCodeAt(0));
 }
 
-export function base64Of(bytes: Uint8Array): string {
+export function encodeBase64(bytes: Uint8Array): string {
   let text = '';
   for (const byte of bytes) text += String.fromCharCode(byte);
   return btoa(text);

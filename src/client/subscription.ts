@@ -5,9 +5,9 @@
  */
 
 import { readEvents } from './event-stream.ts';
-import type { Failover, Sent } from './failover.ts';
+import type { Failover, ClientResponse } from './failover.ts';
 import { StoreError } from './store-error.ts';
-import { bytesOfBase64 } from './stored-siblings.ts';
+import { decodeBase64 } from './stored-siblings.ts';
 
 export interface Message {
   readonly channel: string;
@@ -44,8 +44,8 @@ interface EventFields {
 }
 
 /** Minimum interval between connection attempts, in case a proxy accepts each stream and closes it immediately. */
-const connectionMsMin = 1_000;
-const finalCodes =
+const reconnectMsMin = 1_000;
+const permanentCodes =
   /^(?:BAD_REQUEST|FOREIGN_PAGE|KEY_TOO_LARGE|LOGIN_REQUIRED|NOT_FOUND|PERMISSION_DENIED|VALUE_TOO_LARGE)$/;
 
 /** Opens a subscription, and resolves once it is active. From then on, the listener receives messages published on any node. */
@@ -56,58 +56,58 @@ export async function openSubscription(
   { signal, onReconnect }: SubscribeOptions,
 ): Promise<Subscription> {
   signal?.throwIfAborted();
-  const ending = new AbortController();
-  const end = (): void => ending.abort();
-  const passOn = (): void => ending.abort(signal?.reason);
-  const forgetSignal = (): void => signal?.removeEventListener('abort', passOn);
-  signal?.addEventListener('abort', passOn);
+  const controller = new AbortController();
+  const end = (): void => controller.abort();
+  const forwardAbort = (): void => controller.abort(signal?.reason);
+  const removeAbortListener = (): void => signal?.removeEventListener('abort', forwardAbort);
+  signal?.addEventListener('abort', forwardAbort);
   const headers = { Accept: 'text/event-stream' };
-  const open = (): Promise<Sent> =>
-    failover.send({ method: 'GET', path, headers, signal: ending.signal, isStream: true });
+  const open = (): Promise<ClientResponse> =>
+    failover.send({ method: 'GET', path, headers, signal: controller.signal, isStream: true });
   // An exception in the listener must not close the subscription.
-  const hear = (data: string): void => failover.callSafely(() => listener(messageOf(data)));
-  const follow = async (first: Sent): Promise<StoreError | undefined> => {
-    let nextConnection = failover.deadlineAfter(connectionMsMin);
-    for (let stream: Sent | undefined = first; ; stream = undefined) {
+  const onData = (data: string): void => failover.callSafely(() => listener(parseMessage(data)));
+  const consume = async (first: ClientResponse): Promise<StoreError | undefined> => {
+    let nextConnection = failover.deadlineAfter(reconnectMsMin);
+    for (let stream: ClientResponse | undefined = first; ; stream = undefined) {
       try {
         if (stream === undefined) {
-          const restMs = failover.remainingMs(nextConnection);
-          if (restMs > 0) await failover.rest(restMs, ending.signal);
-          nextConnection = failover.deadlineAfter(connectionMsMin);
+          const delayMs = failover.remainingMs(nextConnection);
+          if (delayMs > 0) await failover.sleep(delayMs, controller.signal);
+          nextConnection = failover.deadlineAfter(reconnectMsMin);
           stream = await open();
           if (onReconnect !== undefined) failover.callSafely(onReconnect);
         }
-        await readEvents(failover, stream, hear, ending.signal);
+        await readEvents(failover, stream, onData, controller.signal);
       } catch (error) {
-        if (ending.signal.aborted) return undefined;
-        if (isFinal(error)) return error;
+        if (controller.signal.aborted) return undefined;
+        if (isPermanentError(error)) return error;
       }
-      if (ending.signal.aborted) return undefined;
+      if (controller.signal.aborted) return undefined;
     }
   };
   try {
     const first = await open();
-    return { end, ended: follow(first).finally(forgetSignal) };
+    return { end, ended: consume(first).finally(removeAbortListener) };
   } catch (error) {
-    forgetSignal();
+    removeAbortListener();
     throw error;
   }
 }
 
 /** Whether an error is permanent: a retry on any node would fail in the same way. */
-export function isFinal(error: unknown): error is StoreError {
-  return error instanceof StoreError && finalCodes.test(error.code);
+export function isPermanentError(error: unknown): error is StoreError {
+  return error instanceof StoreError && permanentCodes.test(error.code);
 }
 
-function messageOf(data: string): Message {
+function parseMessage(data: string): Message {
   const fields = JSON.parse(data) as EventFields;
   const bytes =
     fields.message === undefined
-      ? bytesOfBase64(fields.message_base64 ?? '')
+      ? decodeBase64(fields.message_base64 ?? '')
       : new TextEncoder().encode(fields.message);
   const decoder = new TextDecoder('utf-8', { ignoreBOM: true });
   return {
-    channel: fields.channel ?? decoder.decode(bytesOfBase64(fields.channel_base64 ?? '')),
+    channel: fields.channel ?? decoder.decode(decodeBase64(fields.channel_base64 ?? '')),
     ...(fields.pattern === undefined ? {} : { pattern: fields.pattern }),
     text: fields.message ?? decoder.decode(bytes),
     bytes,

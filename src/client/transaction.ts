@@ -4,18 +4,18 @@
  */
 
 import { ExactNumbers } from './exact-numbers.ts';
-import type { Key } from './found.ts';
-import { pathOf } from './key-path.ts';
+import type { Key } from './read-result.ts';
+import { encodeKey } from './key-path.ts';
 import {
-  decodeToReplace,
-  encodeOver,
-  refuseCollection,
-  ttlOf,
+  decodeForUpdate,
+  encodeReplacement,
+  rejectCollection,
+  toTtlParameter,
   type NewValueOptions,
   type StoredValue,
-} from './replaced-value.ts';
-import { base64Of } from './stored-siblings.ts';
-import type { Reading, Storable } from './value-encoding.ts';
+} from './stored-value.ts';
+import { encodeBase64 } from './stored-siblings.ts';
+import type { Decoding, Storable } from './value-encoding.ts';
 
 /**
  * The transaction object that `transact` passes to the application. All its writes commit atomically, and only if none of its keys has
@@ -26,7 +26,7 @@ export interface Transaction {
   get(key: Key, as: 'text'): string | undefined;
   get(key: Key, as: 'bytes'): Uint8Array | undefined;
   // oxlint-disable-next-line typescript/no-unnecessary-type-parameters -- the caller names the type, as for `Client.get`
-  get<Value = unknown>(key: Key, as?: Reading): Value | undefined;
+  get<Value = unknown>(key: Key, as?: Decoding): Value | undefined;
   /** Sets the value of one of the transaction's keys. By default, the key keeps its expiry. */
   set<Value>(key: Key, value: Storable<Value>, options?: SetOptions): void;
   delete(key: Key): void;
@@ -50,113 +50,113 @@ export type NewValues<Values extends readonly unknown[]> = {
 };
 
 /** The result of a read for one key. */
-export interface ReadKey {
+export interface KeyRead {
   readonly key: Key;
   /** The stored value and its version; undefined if the key does not exist. */
   readonly found: { readonly stored: StoredValue; readonly version: string } | undefined;
 }
 
-type Change =
+type PendingWrite =
   | { readonly kind: 'set'; readonly value: unknown; readonly options: NewValueOptions }
   | { readonly kind: 'delete' };
 
-export class OpenTransaction implements Transaction {
-  readonly #as: Reading | undefined;
-  readonly #read = new Map<string, ReadKey>();
-  readonly #changes = new Map<string, Change>();
+export class BufferedTransaction implements Transaction {
+  readonly #as: Decoding | undefined;
+  readonly #reads = new Map<string, KeyRead>();
+  readonly #writes = new Map<string, PendingWrite>();
   readonly #numbers = new ExactNumbers();
 
   /** `as` is the default decoding for `get`. */
-  constructor(read: readonly ReadKey[], as: Reading | undefined) {
+  constructor(read: readonly KeyRead[], as: Decoding | undefined) {
     this.#as = as;
-    for (const each of read) this.#read.set(pathOf(each.key), each);
+    for (const entry of read) this.#reads.set(encodeKey(entry.key), entry);
   }
 
   get(key: Key, as: 'text'): string | undefined;
   get(key: Key, as: 'bytes'): Uint8Array | undefined;
   // oxlint-disable-next-line typescript/no-unnecessary-type-parameters -- the caller names the type, as for `Client.get`
-  get<Value = unknown>(key: Key, as?: Reading): Value | undefined;
+  get<Value = unknown>(key: Key, as?: Decoding): Value | undefined;
   get(key: Key, as = this.#as): unknown {
-    const { path, found } = this.#placeOf(key);
-    const change = this.#changes.get(path);
-    if (change !== undefined) return change.kind === 'set' ? change.value : undefined;
-    return found && decodeToReplace(found.stored, as, this.#numbers);
+    const { path, found } = this.#lookUp(key);
+    const write = this.#writes.get(path);
+    if (write !== undefined) return write.kind === 'set' ? write.value : undefined;
+    return found && decodeForUpdate(found.stored, as, this.#numbers);
   }
 
   set<Value>(key: Key, value: Storable<Value>, options: SetOptions = {}): void {
-    const { path, found } = this.#placeOf(key);
-    if (found !== undefined) refuseCollection(found.stored);
-    const whole = { as: this.#as, ...options };
+    const { path, found } = this.#lookUp(key);
+    if (found !== undefined) rejectCollection(found.stored);
+    const mergedOptions = { as: this.#as, ...options };
     // Encode the value now only to validate it, so that the error is thrown by `set` rather than at commit.
-    encodeOver(value, found?.stored, whole, { numbers: this.#numbers });
-    this.#changes.set(path, { kind: 'set', value, options: whole });
+    encodeReplacement(value, found?.stored, mergedOptions, { numbers: this.#numbers });
+    this.#writes.set(path, { kind: 'set', value, options: mergedOptions });
   }
 
   delete(key: Key): void {
-    this.#changes.set(this.#placeOf(key).path, { kind: 'delete' });
+    this.#writes.set(this.#lookUp(key).path, { kind: 'delete' });
   }
 
   /** The value that was read for a key. */
   stored(key: Key): StoredValue | undefined {
-    return this.#placeOf(key).found?.stored;
+    return this.#lookUp(key).found?.stored;
   }
 
   /** Whether a key was set or deleted. */
   changes(key: Key): boolean {
-    return this.#changes.has(pathOf(key));
+    return this.#writes.has(encodeKey(key));
   }
 
   get isChanged(): boolean {
-    return this.#changes.size > 0;
+    return this.#writes.size > 0;
   }
 
   /** Whether the commit can be skipped: a read-only transaction on a single key needs no validation. */
-  get isSettled(): boolean {
-    return !this.isChanged && this.#read.size <= 1;
+  get canSkipCommit(): boolean {
+    return !this.isChanged && this.#reads.size <= 1;
   }
 
   /** Whether the commit is safe to retry. A commit that changes an existing key is safe, because that key's version can match only once. */
-  get isRepeatable(): boolean {
-    return [...this.#changes.keys()].some((path) => this.#read.get(path)?.found !== undefined);
+  get isIdempotent(): boolean {
+    return [...this.#writes.keys()].some((path) => this.#reads.get(path)?.found !== undefined);
   }
 
   /** The body of `POST /keys`. */
-  get text(): string {
-    const changes = [...this.#read].map(([path, { key, found }]) => ({
-      ...keyFieldsOf(key),
+  get commitBody(): string {
+    const changes = [...this.#reads].map(([path, { key, found }]) => ({
+      ...toKeyFields(key),
       ...(found === undefined ? { if_absent: true } : { if_match: `"${found.version}"` }),
-      ...contentOf(this.#changes.get(path), found?.stored, this.#numbers),
+      ...encodeWrite(this.#writes.get(path), found?.stored, this.#numbers),
     }));
     return JSON.stringify({ changes });
   }
 
-  #placeOf(key: Key): { readonly path: string; readonly found: ReadKey['found'] } {
-    const path = pathOf(key);
-    const read = this.#read.get(path);
+  #lookUp(key: Key): { readonly path: string; readonly found: KeyRead['found'] } {
+    const path = encodeKey(key);
+    const read = this.#reads.get(path);
     if (read === undefined) throw new TypeError(`${path} is not one of the keys of this transaction`);
     return { path, found: read.found };
   }
 }
 
-function contentOf(
-  change: Change | undefined,
+function encodeWrite(
+  write: PendingWrite | undefined,
   replaced: StoredValue | undefined,
   numbers: ExactNumbers,
 ): object {
-  if (change === undefined) return {};
-  if (change.kind === 'delete') return replaced === undefined ? {} : { delete: true };
-  const { body, contentType, ttlMs, expiresAtMs } = encodeOver(change.value, replaced, change.options, {
+  if (write === undefined) return {};
+  if (write.kind === 'delete') return replaced === undefined ? {} : { delete: true };
+  const { body, contentType, ttlMs, expiresAtMs } = encodeReplacement(write.value, replaced, write.options, {
     numbers,
   });
   return {
-    ...(typeof body === 'string' ? { value: body } : { value_base64: base64Of(body) }),
+    ...(typeof body === 'string' ? { value: body } : { value_base64: encodeBase64(body) }),
     content_type: contentType,
-    ttl: ttlOf(ttlMs),
+    ttl: toTtlParameter(ttlMs),
     expires_at: expiresAtMs,
   };
 }
 
 /** The JSON fields that identify a key in a request. */
-export function keyFieldsOf(key: Key): object {
-  return typeof key === 'string' ? { key } : { key_base64: base64Of(key) };
+export function toKeyFields(key: Key): object {
+  return typeof key === 'string' ? { key } : { key_base64: encodeBase64(key) };
 }

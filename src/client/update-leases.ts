@@ -7,29 +7,29 @@
 
 import { readEvents } from './event-stream.ts';
 import type { Failover } from './failover.ts';
-import type { Key } from './found.ts';
-import { keyFieldsOf } from './transaction.ts';
+import type { Key } from './read-result.ts';
+import { toKeyFields } from './transaction.ts';
 
 /** Waits up to `waitMs` for the lease, and returns a function that releases it. Returns undefined if the request to the node fails. */
-export async function takeLeaseAtNode(
+export async function acquireLease(
   failover: Failover,
   keys: readonly Key[],
   { waitMs, signal }: { readonly waitMs: number; readonly signal: AbortSignal | undefined },
 ): Promise<(() => void) | undefined> {
-  const body = JSON.stringify({ keys: keys.map(keyFieldsOf) });
+  const body = JSON.stringify({ keys: keys.map(toKeyFields) });
   const headers = { Accept: 'text/event-stream', 'Content-Type': 'application/json' };
-  const sent = await failover.sendToFirst({ method: 'POST', path: '/keys/turn', headers, body, signal });
-  if (sent === undefined) return undefined;
-  const ending = new AbortController();
-  const end = (): void => ending.abort();
-  const begun = new Promise<void>((resolve) => {
-    readEvents(failover, sent, () => resolve(), ending.signal).then(resolve, resolve);
+  const response = await failover.sendToFirst({ method: 'POST', path: '/keys/turn', headers, body, signal });
+  if (response === undefined) return undefined;
+  const controller = new AbortController();
+  const release = (): void => controller.abort();
+  const acquired = new Promise<void>((resolve) => {
+    readEvents(failover, response, () => resolve(), controller.signal).then(resolve, resolve);
   });
   try {
-    await failover.rest(waitMs, signal, begun);
-    return end;
+    await failover.sleep(waitMs, signal, acquired);
+    return release;
   } catch (error) {
-    end();
+    release();
     throw error;
   }
 }

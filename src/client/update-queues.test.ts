@@ -21,9 +21,9 @@ test('the local lock on a key passes on when it is released or expires, and only
   const updateQueues = new UpdateQueues((delayMs, callback) => clock.startTimer(delayMs, callback));
   const begun: number[] = [];
   const take = (number: number): (() => void) => {
-    const { begun: beginning, end } = updateQueues.take(['k']);
+    const { acquired: beginning, release } = updateQueues.acquire(['k']);
     void beginning.then(() => begun.push(number));
-    return end;
+    return release;
   };
   const ends = [1, 2, 3, 4].map(take);
   const rest = async (): Promise<unknown> => await new Promise(setImmediate);

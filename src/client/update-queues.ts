@@ -10,48 +10,48 @@ const updateLockMsMax = 1_000;
 
 export interface UpdateLock {
   /** Resolves when all earlier holders have released the keys. */
-  readonly begun: Promise<void>;
+  readonly acquired: Promise<void>;
   /** Releases the lock. Must be called once, even if the lock was never acquired. */
-  readonly end: () => void;
+  readonly release: () => void;
 }
 
 export class UpdateQueues {
   readonly #after: (delayMs: number, callback: () => void) => () => void;
   /** For each key, a promise that resolves when the last caller in its queue is done. */
-  readonly #ends = new Map<string, Promise<void>>();
+  readonly #tails = new Map<string, Promise<void>>();
 
   constructor(after: (delayMs: number, callback: () => void) => () => void) {
     this.#after = after;
   }
 
   /** Requests a lock on all of these keys. The caller joins all their queues atomically, so two callers cannot deadlock. */
-  take(keys: readonly string[]): UpdateLock {
-    const locks = keys.map((key) => this.#takeOne(key));
+  acquire(keys: readonly string[]): UpdateLock {
+    const locks = keys.map((key) => this.#acquireOne(key));
     return {
-      begun: Promise.all(locks.map(({ begun }) => begun)).then(() => undefined),
-      end: () => {
-        for (const { end } of locks) end();
+      acquired: Promise.all(locks.map(({ acquired }) => acquired)).then(() => undefined),
+      release: () => {
+        for (const { release } of locks) release();
       },
     };
   }
 
-  #takeOne(key: string): UpdateLock {
-    const former = this.#ends.get(key) ?? Promise.resolve();
-    let pass = (): void => undefined;
+  #acquireOne(key: string): UpdateLock {
+    const previous = this.#tails.get(key) ?? Promise.resolve();
+    let handOver = (): void => undefined;
     // A caller that gives up while waiting passes the lock on only after its predecessor is done.
-    const ended = new Promise<void>((resolve) => (pass = () => resolve(former)));
-    this.#ends.set(key, ended);
+    const released = new Promise<void>((resolve) => (handOver = () => resolve(previous)));
+    this.#tails.set(key, released);
     let cancel = (): void => undefined;
-    let isOver = false;
-    const begun = former.then(() => {
-      if (!isOver) cancel = this.#after(updateLockMsMax, pass);
+    let isReleased = false;
+    const acquired = previous.then(() => {
+      if (!isReleased) cancel = this.#after(updateLockMsMax, handOver);
     });
-    const end = (): void => {
-      isOver = true;
+    const release = (): void => {
+      isReleased = true;
       cancel();
-      pass();
-      if (this.#ends.get(key) === ended) this.#ends.delete(key);
+      handOver();
+      if (this.#tails.get(key) === released) this.#tails.delete(key);
     };
-    return { begun, end };
+    return { acquired, release };
   }
 }

@@ -3,7 +3,7 @@
 import { StoreError } from './store-error.ts';
 
 /** How a value is decoded. */
-export type Reading = 'json' | 'text' | 'bytes';
+export type Decoding = 'json' | 'text' | 'bytes';
 
 export interface EncodedValue {
   readonly body: string | Uint8Array;
@@ -11,7 +11,7 @@ export interface EncodedValue {
 }
 
 /** Types that `JSON.stringify` drops, rejects or turns into `{}`. */
-type Lost =
+type Unserializable =
   | undefined
   | void
   | bigint
@@ -20,16 +20,16 @@ type Lost =
   | ReadonlyMap<unknown, unknown>
   | ReadonlySet<unknown>
   | PromiseLike<unknown>;
-type IsLost<Value> = [0] extends [1 & Value]
+type IsUnserializable<Value> = [0] extends [1 & Value]
   ? false
   : Value extends { toJSON(): unknown }
     ? false
-    : Value extends Lost
+    : Value extends Unserializable
       ? true
       : false;
 
 /** `Value` itself, or `never` if it can't be stored. An unconstrained type, such as `unknown` or a type parameter, is allowed. */
-export type Storable<Value> = true extends IsLost<Value> ? never : Value;
+export type Storable<Value> = true extends IsUnserializable<Value> ? never : Value;
 
 /**
  * Encodes a value, and chooses its content type. Throws a `TypeError` for a value that JSON cannot represent, such as a function, a `Map`,
@@ -44,8 +44,8 @@ export function encodeValue(value: unknown): EncodedValue {
   }
   const text = JSON.stringify(value) as string | undefined;
   const kind = Object.prototype.toString.call(value).slice('[object '.length, -1);
-  const isLost = (text === 'null' && value !== null) || (text === '{}' && kind !== 'Object');
-  if (text === undefined || isLost)
+  const isUnserializable = (text === 'null' && value !== null) || (text === '{}' && kind !== 'Object');
+  if (text === undefined || isUnserializable)
     throw new TypeError(`this value of type ${kind} cannot be stored as JSON`);
   return { body: text, contentType: 'application/json' };
 }
@@ -53,7 +53,7 @@ export function encodeValue(value: unknown): EncodedValue {
 /** Decodes a body, by default according to its content type. Throws `VALUE_INVALID` for invalid UTF-8 text or invalid JSON. */
 export function decodeValue(
   { contentType, body }: { readonly contentType: string; readonly body: Uint8Array },
-  as: Reading = readingOf(contentType, body),
+  as: Decoding = chooseDecoding(contentType, body),
 ): unknown {
   if (as === 'bytes') return body;
   try {
@@ -68,7 +68,7 @@ export function decodeValue(
 }
 
 /** The default decoding for a content type. */
-export function readingOf(contentType: string, body: string | Uint8Array): Reading {
+export function chooseDecoding(contentType: string, body: string | Uint8Array): Decoding {
   const type = contentType.split(';', 1)[0]?.trim().toLowerCase() ?? '';
   if (type === 'application/json' || type.endsWith('+json')) return 'json';
   // curl and wget send this content type by default, for both text and binary bodies, so inspect the body.

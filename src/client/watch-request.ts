@@ -5,11 +5,11 @@
  * watched keys, and ignores events for other keys.
  */
 
-import type { Key } from './found.ts';
-import { keyFieldsOf } from './transaction.ts';
+import type { Key } from './read-result.ts';
+import { toKeyFields } from './transaction.ts';
 
 /** The target of a watch: a list of keys, or a key prefix. */
-export type Watched = { readonly keys: readonly Key[] } | { readonly prefix: string };
+export type WatchTarget = { readonly keys: readonly Key[] } | { readonly prefix: string };
 
 /**
  * Request limits. A node accepts up to 1,000 keys and 1,000 prefixes, in a body of up to 1 MiB. `bodyLengthMax` is in characters, each of
@@ -26,19 +26,19 @@ const coveringLengthMax = 256;
  * all keys that the user may read. The fallbacks are needed because a node may reject a request: it may be too large, or the user may be
  * allowed to read only some of the keys under one of its prefixes.
  */
-export function watchRequestsOf(watched: readonly Watched[]): readonly string[] {
-  const keys = [...new Set(watched.flatMap((each) => ('keys' in each ? each.keys : [])))];
-  const prefixes = [...new Set(watched.flatMap((each) => ('prefix' in each ? [each.prefix] : [])))];
+export function buildWatchRequests(targets: readonly WatchTarget[]): readonly string[] {
+  const keys = [...new Set(targets.flatMap((entry) => ('keys' in entry ? entry.keys : [])))];
+  const prefixes = [...new Set(targets.flatMap((entry) => ('prefix' in entry ? [entry.prefix] : [])))];
   if (keys.length + prefixes.length === 0) return [];
-  const covering = coveringPrefixes([...keys.map(textPrefixOf), ...prefixes]);
-  const wider = [covering, ['']].map((each) => JSON.stringify({ keys: [], prefixes: each }));
-  if (keys.length > namesMax || prefixes.length > namesMax) return wider;
-  const exact = JSON.stringify({ keys: keys.map(keyFieldsOf), prefixes });
-  return exact.length > bodyLengthMax ? wider : [exact, ...wider];
+  const covering = computeCoveringPrefixes([...keys.map(toTextPrefix), ...prefixes]);
+  const fallbacks = [covering, ['']].map((entry) => JSON.stringify({ keys: [], prefixes: entry }));
+  if (keys.length > namesMax || prefixes.length > namesMax) return fallbacks;
+  const exact = JSON.stringify({ keys: keys.map(toKeyFields), prefixes });
+  return exact.length > bodyLengthMax ? fallbacks : [exact, ...fallbacks];
 }
 
 /** Truncates keys and prefixes to a common length: the longest for which at most `coveringPrefixesMax` distinct prefixes remain. */
-function coveringPrefixes(names: readonly string[]): readonly string[] {
+function computeCoveringPrefixes(names: readonly string[]): readonly string[] {
   let covering = [''];
   for (let length = 1; length <= coveringLengthMax; length++) {
     // Do not split a surrogate pair: a lone surrogate has no UTF-8 encoding.
@@ -51,7 +51,7 @@ function coveringPrefixes(names: readonly string[]): readonly string[] {
 }
 
 /** The text prefix that covers a key. Prefixes must be text, so for a binary key this is its leading ASCII characters. */
-function textPrefixOf(key: Key): string {
+function toTextPrefix(key: Key): string {
   if (typeof key === 'string') return key;
   const end = key.findIndex((byte) => byte > 0x7f);
   return String.fromCharCode(...key.subarray(0, Math.min(end < 0 ? key.length : end, coveringLengthMax)));

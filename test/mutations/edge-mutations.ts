@@ -232,7 +232,7 @@ export const edgeMutations: readonly Mutation[] = [
     name: 'lost-attempt-remembered',
     guarantee: "a conflict after a lost reply may be with the client's own write",
     file: 'src/client/failover.ts',
-    find: "isAnyLost ||= answer.error.outcome === 'unknown' && answer.retryOf === undefined;",
+    find: "hasUntrackedAttempt ||= response.error.outcome === 'unknown' && response.retryOf === undefined;",
     replace: '',
     tests: ['src/client/client.test.ts'],
   },

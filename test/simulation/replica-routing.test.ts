@@ -5,7 +5,7 @@ import { test } from 'node:test';
 import fc from 'fast-check';
 import { connect, type Client } from '../../src/client/client.ts';
 import type { ClientEnvironment } from '../../src/client/failover.ts';
-import { recordOf } from '../../src/client/ring.ts';
+import { toRoutingKey } from '../../src/client/ring.ts';
 import { NamedGroups } from '../../src/core/groups/named-groups.ts';
 import { keyBytes } from '../../src/core/record/key-bytes.ts';
 import { buildClientRing } from '../../src/frontends/http/admin/ring-route.ts';
@@ -164,7 +164,7 @@ test('the client finds the record of a key as the nodes do', () => {
   const groups = fc.subarray(['{}', '', 'a', 'a:', 'é']);
   fc.assert(
     fc.property(keys, groups, (key, names) =>
-      assert.deepEqual(recordOf(key, names), new NamedGroups(names).recordKeyOf(keyBytes(key)) ?? key),
+      assert.deepEqual(toRoutingKey(key, names), new NamedGroups(names).recordKeyOf(keyBytes(key)) ?? key),
     ),
     { numRuns: 2_000 },
   );

@@ -115,9 +115,9 @@ function acquireLock(
   { reply, names }: { readonly reply: ClientReply; readonly names: readonly Uint8Array[] },
 ): void {
   streams.open(reply, { names }, ': in line\n\n', () => {
-    const lock = updateQueues.take(names.map((name) => keyToString(keyBytes(name))));
-    void lock.begun.then(() => streams.send(reply, 'data: {}\n\n'));
-    return lock.end;
+    const lock = updateQueues.acquire(names.map((name) => keyToString(keyBytes(name))));
+    void lock.acquired.then(() => streams.send(reply, 'data: {}\n\n'));
+    return lock.release;
   });
 }
 

@@ -1,9 +1,9 @@
 /** The types of keys and read results, and the decoding of read responses. */
 
-import type { Sent } from './failover.ts';
+import type { ClientResponse } from './failover.ts';
 import { StoreError } from './store-error.ts';
-import { versionOfTag } from './stored-siblings.ts';
-import { decodeValue, type Reading } from './value-encoding.ts';
+import { parseEtag } from './stored-siblings.ts';
+import { decodeValue, type Decoding } from './value-encoding.ts';
 
 /** A key: a string, or bytes for a key that is not UTF-8. */
 export type Key = string | Uint8Array;
@@ -29,25 +29,31 @@ export interface Sum<Value> extends Found<Value> {
 }
 
 /** Decodes the response to a read; undefined if the key does not exist. */
-export function foundIn(answer: Sent, as: Reading | undefined): Found<unknown> | undefined {
-  if (isMissing(answer)) return undefined;
-  const expiresAt = answer.headers.get('x-expires-at');
+export function parseReadResponse(
+  response: ClientResponse,
+  as: Decoding | undefined,
+): Found<unknown> | undefined {
+  if (isMissing(response)) return undefined;
+  const expiresAt = response.headers.get('x-expires-at');
   return {
-    value: decodeValue(answer, as),
-    ...versionOf(answer),
+    value: decodeValue(response, as),
+    ...parseVersion(response),
     ...(expiresAt === null ? {} : { expiresAtMs: Number(expiresAt) }),
   };
 }
 
 /** Whether a read found no value. Throws `SIBLINGS` if it found several. */
-export function isMissing({ status }: Sent): boolean {
+export function isMissing({ status }: ClientResponse): boolean {
   if (status !== 300) return status === 404;
   const message =
     'this key has several concurrent values: combine them with merge(), or read them all with siblings()';
   throw new StoreError('SIBLINGS', message);
 }
 
-export function versionOf({ headers }: Sent): { readonly version: string; readonly context?: string } {
+export function parseVersion({ headers }: ClientResponse): {
+  readonly version: string;
+  readonly context?: string;
+} {
   const context = headers.get('x-causal-context');
-  return { version: versionOfTag(headers.get('etag')), ...(context === null ? {} : { context }) };
+  return { version: parseEtag(headers.get('etag')), ...(context === null ? {} : { context }) };
 }

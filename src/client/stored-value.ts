@@ -9,9 +9,9 @@
  */
 
 import type { ExactNumbers } from './exact-numbers.ts';
-import type { Sent } from './failover.ts';
+import type { ClientResponse } from './failover.ts';
 import { StoreError } from './store-error.ts';
-import { decodeValue, encodeValue, isText, readingOf, type Reading } from './value-encoding.ts';
+import { decodeValue, encodeValue, isText, chooseDecoding, type Decoding } from './value-encoding.ts';
 
 export interface StoredValue {
   readonly body: Uint8Array;
@@ -31,14 +31,14 @@ export interface NewValue {
 
 export interface NewValueOptions {
   /** How the replaced value was decoded. */
-  readonly as?: Reading | undefined;
+  readonly as?: Decoding | undefined;
   readonly contentType?: string | undefined;
   readonly ttlMs?: number | undefined;
 }
 
 const collectionType = /^application\/vnd\.mini-dynamo\.(.+)$/;
 
-export function storedValueOf({ headers, contentType, body }: Sent): StoredValue {
+export function parseStoredValue({ headers, contentType, body }: ClientResponse): StoredValue {
   const expiresAt = headers.get('x-expires-at');
   return {
     body,
@@ -49,7 +49,7 @@ export function storedValueOf({ headers, contentType, body }: Sent): StoredValue
 }
 
 /** Throws `VALUE_INVALID` for a Redis collection, which a write would replace with JSON. */
-export function refuseCollection({ storedType = '' }: StoredValue): void {
+export function rejectCollection({ storedType = '' }: StoredValue): void {
   const [, collection] = collectionType.exec(storedType) ?? [];
   if (collection === undefined) return;
   const message = `this key holds a Redis ${collection}, which this write would replace with JSON: use Redis commands to change it`;
@@ -57,12 +57,12 @@ export function refuseCollection({ storedType = '' }: StoredValue): void {
 }
 
 /** Decodes a stored value to pass it to an update function. Throws `VALUE_INVALID` if the update would corrupt the value. */
-export function decodeToReplace(
+export function decodeForUpdate(
   stored: StoredValue,
-  as: Reading | undefined,
+  as: Decoding | undefined,
   numbers: ExactNumbers,
 ): unknown {
-  refuseCollection(stored);
+  rejectCollection(stored);
   const { storedType, body } = stored;
   if (as === undefined && storedType === 'none' && isText(body)) {
     const message =
@@ -70,41 +70,45 @@ export function decodeToReplace(
     throw new StoreError('VALUE_INVALID', message, { outcome: 'not-applied' });
   }
   const value = decodeValue(stored, as);
-  if ((as ?? readingOf(stored.contentType, body)) === 'json')
-    numbers.note(stored, new TextDecoder().decode(body), value);
+  if ((as ?? chooseDecoding(stored.contentType, body)) === 'json')
+    numbers.register(stored, new TextDecoder().decode(body), value);
   return value;
 }
 
-/** Encodes the value that overwrites `replaced`. Set `isOneOfSeveral` if `replaced` is one of several siblings that were merged. */
-export function encodeOver(
+/** Encodes the value that overwrites `replaced`. Set `isMerged` if `replaced` is one of several siblings that were merged. */
+export function encodeReplacement(
   value: unknown,
   replaced: StoredValue | undefined,
   options: NewValueOptions,
-  { numbers, isOneOfSeveral = false }: { readonly numbers: ExactNumbers; readonly isOneOfSeveral?: boolean },
+  { numbers, isMerged = false }: { readonly numbers: ExactNumbers; readonly isMerged?: boolean },
 ): NewValue {
   const { as, ttlMs } = options;
   const { body, contentType } = encodeValue(value);
   const expiresAtMs = ttlMs === undefined ? replaced?.expiresAtMs : undefined;
-  const kept = replaced?.storedType === undefined ? replaced : undefined;
-  const isAlike =
-    kept !== undefined && readingOf(contentType, body) === (as ?? readingOf(kept.contentType, kept.body));
+  const typedPrevious = replaced?.storedType === undefined ? replaced : undefined;
+  const hasSameDecoding =
+    typedPrevious !== undefined &&
+    chooseDecoding(contentType, body) ===
+      (as ?? chooseDecoding(typedPrevious.contentType, typedPrevious.body));
   const isJson = typeof body === 'string' && typeof value !== 'string';
   return {
-    body: isJson ? numbers.restore(value, body, isOneOfSeveral ? undefined : replaced) : body,
-    contentType: options.contentType ?? (isAlike ? kept.contentType : contentType),
+    body: isJson ? numbers.restore(value, body, isMerged ? undefined : replaced) : body,
+    contentType: options.contentType ?? (hasSameDecoding ? typedPrevious.contentType : contentType),
     ttlMs,
     expiresAtMs,
   };
 }
 
 /** The value that expires last. */
-export function longestLived<Value extends StoredValue>(values: readonly Value[]): Value | undefined {
+export function findLastToExpire<Value extends StoredValue>(values: readonly Value[]): Value | undefined {
   const [first, ...others] = values;
-  const endOf = ({ expiresAtMs = Infinity }: Value): number => expiresAtMs;
-  return first && others.reduce((longest, each) => (endOf(each) > endOf(longest) ? each : longest), first);
+  const expiryOf = ({ expiresAtMs = Infinity }: Value): number => expiresAtMs;
+  return (
+    first && others.reduce((latest, value) => (expiryOf(value) > expiryOf(latest) ? value : latest), first)
+  );
 }
 
 /** The `ttl` query parameter; undefined for no expiry. */
-export function ttlOf(ttlMs: number | undefined): number | undefined {
+export function toTtlParameter(ttlMs: number | undefined): number | undefined {
   return ttlMs === Infinity ? undefined : ttlMs;
 }

@@ -1,23 +1,23 @@
 /** Bulk operations: one request and one outcome per key, with bounded concurrency. */
 
 /** The outcome for one key of a bulk operation: either a result, or the error of that key's request. */
-export type OutcomeOf<Key, Result> =
+export type KeyOutcome<Key, Result> =
   | { readonly key: Key; readonly result: Result; readonly error?: undefined }
   | { readonly key: Key; readonly result?: undefined; readonly error: Error };
 
 /** Maximum requests in flight. Additional requests would only be queued by the nodes or by the browser. */
-const underWayMax = 32;
+const concurrencyMax = 32;
 
 /** Calls `work` for each item, and returns the outcomes in the order of the items. Never rejects. */
-export async function eachOnItsOwn<Key, Item extends { readonly key: Key }, Result>(
+export async function mapSettled<Key, Item extends { readonly key: Key }, Result>(
   items: readonly Item[],
   work: (item: Item) => Promise<Result>,
-): Promise<OutcomeOf<Key, Result>[]> {
-  const outcomes: OutcomeOf<Key, Result>[] = [];
-  // All concurrent `takeNext` loops share this iterator, so each item is processed once.
-  const waiting = items.entries();
-  const takeNext = async (): Promise<void> => {
-    for (const [index, item] of waiting) {
+): Promise<KeyOutcome<Key, Result>[]> {
+  const outcomes: KeyOutcome<Key, Result>[] = [];
+  // All concurrent `runWorker` loops share this iterator, so each item is processed once.
+  const iterator = items.entries();
+  const runWorker = async (): Promise<void> => {
+    for (const [index, item] of iterator) {
       const { key } = item;
       try {
         outcomes[index] = { key, result: await work(item) };
@@ -29,6 +29,6 @@ export async function eachOnItsOwn<Key, Item extends { readonly key: Key }, Resu
       }
     }
   };
-  await Promise.all(Array.from({ length: Math.min(underWayMax, items.length) }, takeNext));
+  await Promise.all(Array.from({ length: Math.min(concurrencyMax, items.length) }, runWorker));
   return outcomes;
 }

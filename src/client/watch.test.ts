@@ -9,7 +9,7 @@ import { boundMs } from '../../test/e2e/wait-bound.ts';
 import { startHarness } from '../../test/support/frontends/test-harness.ts';
 import { lostConnection } from '../../test/support/sim/simulated-fetch.ts';
 import { connect, type Client, type StoreError } from './client.ts';
-import { watchRequestsOf } from './watch-request.ts';
+import { buildWatchRequests } from './watch-request.ts';
 
 /** A watch by a client whose network and clocks the test controls, and another client that writes. */
 function stageOf(t: TestContext, url: string, wallNow = (): number => Date.now()) {
@@ -136,10 +136,14 @@ test('keys beyond the limits of a request are covered by few prefixes', () => {
   const many = Array.from({ length: 5_000 }, (_, at) => `cart/😀${at}`);
   const long = Array.from({ length: 900 }, (_, at) => `page/${at}/${'é'.repeat(900)}`);
   for (const keys of [many, long]) {
-    const [request = ''] = watchRequestsOf([{ keys }, { keys: [Uint8Array.of(98, 255)] }, { prefix: 'x/' }]);
+    const [request = ''] = buildWatchRequests([
+      { keys },
+      { keys: [Uint8Array.of(98, 255)] },
+      { prefix: 'x/' },
+    ]);
     const { prefixes } = JSON.parse(request) as { prefixes: readonly string[] };
     assert.ok(prefixes.length <= 100 && prefixes.every((prefix) => prefix !== '' && prefix.isWellFormed()));
     assert.ok([...keys, 'b', 'x/'].every((key) => prefixes.some((prefix) => key.startsWith(prefix))));
   }
-  assert.deepEqual(watchRequestsOf([{ keys: [] }]), []);
+  assert.deepEqual(buildWatchRequests([{ keys: [] }]), []);
 });

@@ -1,0 +1,99 @@
+/**
+ * Change notifications for watches. All watches of a client share one event stream, because a browser allows only six connections per
+ * server, and some must stay free for writes.
+ *
+ * If no stream is available (during an outage, or with nodes of earlier releases), all watches poll once a second.
+ */
+
+import { readEvents } from './event-stream.ts';
+import type { Failover } from './failover.ts';
+import type { Key } from './read-result.ts';
+import { StoreError } from './store-error.ts';
+import { decodeBase64 } from './stored-siblings.ts';
+import { buildWatchRequests, type WatchTarget } from './watch-request.ts';
+
+interface Subscriber {
+  readonly target: WatchTarget;
+  /**
+   * Called with a key that may have changed, even if this watch does not cover that key. `undefined` means that any key may have changed.
+   */
+  readonly onChange: (key: Key | undefined) => void;
+}
+
+/** The payload of a change event. An event without a key means that any key may have changed. */
+interface ChangeEvent {
+  readonly key?: string;
+  readonly key_base64?: string;
+}
+
+/** Delay before the stream is opened, so that watches registered at about the same time need only one request. */
+const debounceMs = 20;
+const pollIntervalMs = 1_000;
+/** After one of these errors, the request for the stream is retried with broader key prefixes. */
+const rejectionCodes =
+  /^(?:BAD_REQUEST|KEY_TOO_LARGE|LIMIT_EXCEEDED|OVERLOADED|PERMISSION_DENIED|VALUE_TOO_LARGE)$/;
+
+export class ChangeFeed {
+  readonly #failover: Failover;
+  readonly #subscribers = new Set<Subscriber>();
+  #controller: AbortController | undefined;
+  #isReopenScheduled = false;
+
+  constructor(failover: Failover) {
+    this.#failover = failover;
+  }
+
+  /** Registers a watch, and returns a function that cancels it. */
+  subscribe(target: WatchTarget, onChange: Subscriber['onChange']): () => void {
+    const subscriber = { target, onChange };
+    this.#subscribers.add(subscriber);
+    if (!this.#isReopenScheduled) this.#failover.after(debounceMs, () => this.#reopen());
+    this.#isReopenScheduled = true;
+    return () => {
+      this.#subscribers.delete(subscriber);
+      if (this.#subscribers.size === 0) this.#controller?.abort();
+    };
+  }
+
+  /** Replaces the stream with a new stream that covers all current watches. */
+  #reopen(): void {
+    this.#isReopenScheduled = false;
+    const previous = this.#controller;
+    if (this.#subscribers.size === 0) return previous?.abort();
+    this.#controller = new AbortController();
+    void this.#stream(this.#controller.signal, () => previous?.abort());
+  }
+
+  async #stream(signal: AbortSignal, onStarted: () => void): Promise<void> {
+    const bodies = buildWatchRequests(Array.from(this.#subscribers, ({ target }) => target));
+    if (bodies.length === 0) return onStarted();
+    let rejections = 0;
+    const request = { method: 'POST', path: '/keys/watch', isStream: true, isRead: true } as const;
+    const headers = { Accept: 'text/event-stream', 'Content-Type': 'application/json' };
+    while (!signal.aborted) {
+      try {
+        const body = bodies[rejections % bodies.length];
+        const response = await this.#failover.send({ ...request, headers, body, signal });
+        onStarted();
+        await readEvents(
+          this.#failover,
+          response,
+          (data) => this.#notify(JSON.parse(data) as ChangeEvent),
+          signal,
+        );
+      } catch (error) {
+        // The error is not reported here. If it persists, each watch encounters it on its next read.
+        onStarted();
+        if (error instanceof StoreError && rejectionCodes.test(error.code)) rejections++;
+      }
+      if (signal.aborted) return;
+      this.#notify({});
+      await this.#failover.sleep(pollIntervalMs, signal).catch(() => undefined);
+    }
+  }
+
+  #notify({ key, key_base64: encoded }: ChangeEvent): void {
+    const changedKey = encoded === undefined ? key : decodeBase64(encoded);
+    for (const { onChange } of [...this.#subscribers]) onChange(changedKey);
+  }
+}

@@ -1,0 +1,63 @@
+/** The retry loop of optimistic updates: read, compute, write conditionally, and start again after a conflict. */
+
+import type { Failover } from './failover.ts';
+import type { Key } from './read-result.ts';
+import { encodeKey } from './key-path.ts';
+import { acquireLease } from './update-leases.ts';
+import type { RequestOptions } from './options.ts';
+import { StoreError, withOutcome } from './store-error.ts';
+
+/** The bounds of the exponential backoff after a conflict. */
+const conflictBackoffMsMin = 4;
+const conflictBackoffMsMax = 250;
+
+/**
+ * Runs an optimistic update until it succeeds without a conflict. On each attempt, `prepare` reads the keys and returns a function that
+ * performs the write. Rejects with `BUSY` if conflicts persist until the timeout.
+ */
+export async function retryOnConflict<Result>(
+  failover: Failover,
+  keys: readonly Key[],
+  { signal, timeoutMs }: Pick<RequestOptions, 'signal' | 'timeoutMs'>,
+  prepare: (remainingOptions: () => RequestOptions) => Promise<() => Promise<Result>>,
+): Promise<Result> {
+  const deadline = failover.deadlineAfter(timeoutMs);
+  const remainingMs = (): number => failover.remainingMs(deadline);
+  const remainingOptions = (): RequestOptions => ({
+    timeoutMs: Math.max(1, remainingMs()),
+    ...(signal === undefined ? {} : { signal }),
+  });
+  const lock = failover.updateQueues.acquire(keys.map(encodeKey));
+  let releaseLease: (() => void) | undefined;
+  try {
+    await failover.sleep(remainingMs(), signal, lock.acquired);
+    if (remainingMs() <= 0) throw createContentionError();
+    for (let backoffMs = conflictBackoffMsMin; ; backoffMs = Math.min(2 * backoffMs, conflictBackoffMsMax)) {
+      const write = await prepare(remainingOptions).catch((error: unknown) => {
+        const isReadError = error instanceof StoreError && error.outcome === undefined;
+        throw isReadError ? withOutcome(error, 'not-applied') : error;
+      });
+      try {
+        return await write();
+      } catch (error) {
+        const isConflict = error instanceof StoreError && error.outcome === 'conflict';
+        if (!isConflict) throw error;
+        if (remainingMs() <= backoffMs) throw createContentionError(error);
+      }
+      if (releaseLease === undefined) {
+        releaseLease = await acquireLease(failover, keys, { waitMs: remainingMs(), signal });
+        if (releaseLease !== undefined) continue;
+      }
+      await failover.sleepWithJitter(backoffMs, signal);
+    }
+  } finally {
+    lock.release();
+    releaseLease?.();
+  }
+}
+
+function createContentionError(cause?: StoreError): StoreError {
+  const message =
+    'timed out because other clients kept changing this key: under high contention, use add() or a Lua script';
+  return new StoreError('BUSY', message, { outcome: 'not-applied', cause });
+}
