@@ -8,7 +8,7 @@ COPY . .
 RUN npm run build
 
 FROM node:26-bookworm-slim
-# All but the first as for any node that the program starts itself (src/program/program-process.ts).
+# All but the first as for any node that the program starts itself (src/program/process-flags.ts).
 ENV NODE_ENV=production MALLOC_MMAP_THRESHOLD_=131072 MALLOC_ARENA_MAX=1 GLIBC_TUNABLES=glibc.malloc.hugetlb=1
 WORKDIR /app
 COPY --from=build /app/dist dist

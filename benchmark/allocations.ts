@@ -115,7 +115,7 @@ try {
   const areSettled = async (): Promise<boolean> =>
     (await Promise.all(urls.map((url) => isSettled(url).catch(() => false)))).every(Boolean);
   const [url] = urls;
-  if (!(await waitUntil(areSettled, { boundMs: 60_000 })) || url === undefined || coordinator === undefined)
+  if (!(await waitUntil(areSettled, { timeoutMs: 60_000 })) || url === undefined || coordinator === undefined)
     throw new Error(`the nodes of ${checkout} did not start`);
   for (const name of values.only) {
     const command = commands[name];

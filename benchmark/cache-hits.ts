@@ -12,7 +12,7 @@ import { parseArgs } from 'node:util';
 
 import { Redis } from 'ioredis';
 
-import { pageOf } from '../src/program/api-client/typed-request.ts';
+import { callRouteOrUndefined } from '../src/program/api-client/typed-request.ts';
 import { ZipfKeys } from '../src/sim/clients/zipf-keys.ts';
 import { SimRandom } from '../src/sim/kernel/sim-random.ts';
 import { startRedis } from './redis-process.ts';
@@ -90,7 +90,7 @@ async function main(): Promise<void> {
   await theirs.config('SET', 'maxmemory-policy', 'allkeys-lru');
   const sides = [new Side('mini-dynamo', ours), new Side('Redis', theirs)];
   const usedShare = async (): Promise<number | undefined> => {
-    const [cache] = (await pageOf(node.address, 'GET /debug/persist'))?.caches ?? [];
+    const [cache] = (await callRouteOrUndefined(node.address, 'GET /debug/persist'))?.caches ?? [];
     const used = cache?.used_bytes ?? undefined;
     return cache === undefined || used === undefined ? undefined : used / cache.bytes;
   };

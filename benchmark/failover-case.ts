@@ -181,7 +181,7 @@ async function knowReplicas(hosts: readonly string[], { sentinelPort }: System):
 
 async function until<Value>(what: string, look: () => Promise<Value | undefined>): Promise<Value> {
   let value: Value | undefined;
-  await waitUntil(async () => (value = await look()) !== undefined, { boundMs, everyMs: 500 });
+  await waitUntil(async () => (value = await look()) !== undefined, { timeoutMs: boundMs, intervalMs: 500 });
   if (value === undefined) throw new Error(`gave up waiting for ${what}`);
   return value;
 }

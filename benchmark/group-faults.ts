@@ -13,7 +13,7 @@ import { parseArgs } from 'node:util';
 
 import type { Redis } from 'ioredis';
 
-import { AnyMember } from '../src/cli/options/any-member.ts';
+import { ClusterAdminClient } from '../src/cli/options/cluster-admin-client.ts';
 import { joinHere } from '../src/server/local-cluster/join-here.ts';
 import { processesOf } from '../src/server/local-cluster/local-cluster.ts';
 import { waitUntil } from '../src/program/wait-until.ts';
@@ -169,7 +169,7 @@ async function isInSync(id: string): Promise<boolean> {
 async function timed(isDone: () => Promise<boolean>): Promise<string> {
   const load = new Load();
   const beganAtMs = performance.now();
-  const isHealed = await waitUntil(isDone, { boundMs: healedWithinMs, everyMs: 100 });
+  const isHealed = await waitUntil(isDone, { timeoutMs: healedWithinMs, intervalMs: 100 });
   const seconds = ((performance.now() - beganAtMs) / 1_000).toFixed(1);
   return `${isHealed ? '' : 'not '}after ${seconds} s; meanwhile ${await load.end()}`;
 }
@@ -217,12 +217,12 @@ try {
   await cluster.lookAgain();
   await cluster.start('n4');
   await cluster.connected();
-  const member = new AnyMember(
+  const member = new ClusterAdminClient(
     cluster.nodes.map(({ address }) => address),
     cluster.local.file,
   );
-  const plan = await member.ask('GET /cluster/plan');
-  await member.ask('POST /cluster/apply', { version: plan.version });
+  const plan = await member.request('GET /cluster/plan');
+  await member.request('POST /cluster/apply', { version: plan.version });
   const hasMoved = async (): Promise<boolean> => !(await member.cluster()).page.changing;
   const moving = `n4 has joined, and its share of ${Math.round((plan.bytes ?? 0) / mebibyte)} MiB is there`;
   say(moving, await timed(hasMoved));

@@ -17,7 +17,7 @@ import { parseArgs, promisify } from 'node:util';
 
 import { childEnvironment } from '../src/program/compile-cache.ts';
 import { freePorts } from '../src/server/local-cluster/free-ports.ts';
-import { heapFlags, mainPath } from '../src/program/program-process.ts';
+import { heapFlags, mainPath } from '../src/program/process-flags.ts';
 import { defaultVnodes, choosePartitionCount } from '../src/core/config.ts';
 import { encodeRecord } from '../src/core/record/record.ts';
 import { latestLevel } from '../src/core/ring/cluster-level.ts';

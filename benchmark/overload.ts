@@ -17,7 +17,7 @@ import { execFileSync } from 'node:child_process';
 import { writeFileSync } from 'node:fs';
 import { parseArgs } from 'node:util';
 
-import { mainPath } from '../src/program/program-process.ts';
+import { mainPath } from '../src/program/process-flags.ts';
 import { Started } from './server-process.ts';
 import { fillKeys, halfReads } from './suite/bench.ts';
 import { storeHttp } from './suite/contestants.ts';

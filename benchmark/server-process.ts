@@ -49,7 +49,7 @@ export async function startServer(plan: ServerPlan): Promise<RunningServer> {
     await Promise.all(children.map(endProcess));
     await rm(folder, { recursive: true, force: true });
   };
-  if (!(await waitUntil(() => plan.isReady(), { boundMs: readyWithinMs }))) {
+  if (!(await waitUntil(() => plan.isReady(), { timeoutMs: readyWithinMs }))) {
     await stop();
     throw new Error(`${argv0} does not start: ${plan.hint}`);
   }

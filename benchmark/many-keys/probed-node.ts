@@ -9,7 +9,7 @@ import type { Readable } from 'node:stream';
 import { setTimeout as sleep } from 'node:timers/promises';
 
 import { childEnvironment } from '../../src/program/compile-cache.ts';
-import { mainPath } from '../../src/program/program-process.ts';
+import { mainPath } from '../../src/program/process-flags.ts';
 import { chooseHeapOptions } from '../../src/program/semi-space.ts';
 import { textOf } from '../server-process.ts';
 import type { ProbeReport } from './node-probe.ts';

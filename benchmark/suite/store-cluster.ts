@@ -10,8 +10,8 @@ import { Redis, type RedisOptions } from 'ioredis';
 
 import { clusterSchema } from '../../src/frontends/http/openapi/response-schemas.ts';
 import type { ClusterNode } from '../../src/config/cluster-node.ts';
-import { quorumFor } from '../../src/config/cluster-settings.ts';
-import { mainPath } from '../../src/program/program-process.ts';
+import { defaultQuorumFor } from '../../src/config/cluster-settings.ts';
+import { mainPath } from '../../src/program/process-flags.ts';
 import { ThrowawayCluster } from '../../src/testing/throwaway-cluster.ts';
 import { waitUntil } from '../../src/program/wait-until.ts';
 import { textOf, type RunningServer } from '../server-process.ts';
@@ -31,7 +31,7 @@ export async function startStore(nodes: number, settings: object = { groups }): 
   const server = await startVersion(mainPath(), { nodes, settings });
   const areSettled = async (): Promise<boolean> =>
     (await Promise.all(server.urls.map(isSettled))).every(Boolean);
-  if (await waitUntil(areSettled, { boundMs: settledWithinMs })) return server;
+  if (await waitUntil(areSettled, { timeoutMs: settledWithinMs })) return server;
   await server.stop();
   throw new Error('the nodes of the store did not find each other');
 }
@@ -41,7 +41,10 @@ export async function startVersion(
   program: string,
   { nodes, settings }: { readonly nodes: number; readonly settings?: object },
 ): Promise<RunningStore> {
-  const cluster = await ThrowawayCluster.create({ nodes, settings: { ...quorumFor(nodes), ...settings } });
+  const cluster = await ThrowawayCluster.create({
+    nodes,
+    settings: { ...defaultQuorumFor(nodes), ...settings },
+  });
   const { dataRoot, options } = cluster.local;
   try {
     await promisify(execFile)(process.execPath, [program, 'up', ...options]);

@@ -7,15 +7,15 @@
 
 import { CommanderError } from 'commander';
 
-import { exitCodeOf, exitCodes } from '../program/command-failure.ts';
+import { toExitCode, exitCodes } from '../program/command-failure.ts';
 import { translateGoFlags } from '../server/go-demo-flags.ts';
 import { createProgram } from './commands/program.ts';
 import { execWithHeapOptions } from '../program/semi-space.ts';
-import { describeError, reasonOf } from '../program/system-error.ts';
-import { outliveOutput, remark } from '../program/terminal.ts';
+import { describeError, describeCause } from '../program/system-error.ts';
+import { handleOutputErrors, printDiagnostic } from '../program/terminal.ts';
 
-outliveOutput((error) => {
-  if (process.exitCode === undefined) remark(`Cannot write the output: ${reasonOf(error)}`);
+handleOutputErrors((error) => {
+  if (process.exitCode === undefined) printDiagnostic(`Cannot write the output: ${describeCause(error)}`);
   process.exitCode ??= exitCodes.failed;
 });
 
@@ -32,7 +32,7 @@ async function run(commandLine: readonly string[]): Promise<number> {
   } catch (error) {
     // Commander has already printed the message. It also throws after `--help` and `--version`, with exit code 0.
     if (error instanceof CommanderError) return error.exitCode === 0 ? exitCodes.ok : exitCodes.usage;
-    remark(describeError(error));
-    return exitCodeOf(error);
+    printDiagnostic(describeError(error));
+    return toExitCode(error);
   }
 }

@@ -35,7 +35,7 @@ function stageOf(t: TestContext, url: string, wallNow = (): number => Date.now()
     random: () => 0,
   };
   const until = async (isMet: () => boolean): Promise<void> =>
-    assert.ok(await waitUntil(async () => isMet(), { boundMs }));
+    assert.ok(await waitUntil(async () => isMet(), { timeoutMs: boundMs }));
   const watch = (watched: Parameters<Client['watchMany']>[0], timeoutMs = boundMs) => {
     const ending = new AbortController();
     t.after(() => ending.abort());

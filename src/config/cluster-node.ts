@@ -13,11 +13,11 @@ export interface ClusterNode {
   readonly zone: string;
   readonly weight: number;
   /** This process's position among the workers of its node; undefined for a single-process node. */
-  readonly worker: WorkerPlace | undefined;
+  readonly worker: WorkerIdentity | undefined;
 }
 
 /** Identifies a worker: one process of a multi-process node (see `worker-members.ts`). */
-export interface WorkerPlace {
+export interface WorkerIdentity {
   /** The worker's number, starting at 1. */
   readonly number: number;
   /** The id of the node, which is also the id of its first worker. */

@@ -19,7 +19,7 @@ export const engines = ['log', 'classic-level'] as const;
 export type Engine = (typeof engines)[number];
 
 /** Returns a warning if the obsolete `classic-level` engine is selected. */
-export function engineRemarks(engine: Engine | undefined): string[] {
+export function engineWarnings(engine: Engine | undefined): string[] {
   if (engine !== 'classic-level') return [];
   return [
     'the log is now the only storage engine, and classic-level data is converted automatically: remove this setting',
@@ -81,7 +81,7 @@ export interface ClusterSettings {
   readonly shared: Readonly<Record<string, unknown>>;
 }
 
-export const durabilityForm = 'always, interval:<milliseconds> (1 to 60000) or never';
+export const durabilitySyntax = 'always, interval:<milliseconds> (1 to 60000) or never';
 
 /** Parses `always`, `interval:100` or `never`; undefined for anything else. */
 export function parseDurability(text: string): Durability | undefined {
@@ -98,18 +98,18 @@ export function formatDurability(durability: Durability): string {
 }
 
 /** Finds a member by its id. If there is none, throws a `CONFIG_INVALID` error that lists the known ids. */
-export function nodeOf(settings: ClusterSettings, id: string): ClusterNode {
+export function findNode(settings: ClusterSettings, id: string): ClusterNode {
   const node = settings.nodes.find((candidate) => candidate.id === id);
   if (node !== undefined) return node;
-  const known = settings.nodes.map((candidate) => candidate.id).join(', ');
+  const knownIds = settings.nodes.map((candidate) => candidate.id).join(', ');
   throw new StoreError(
     'CONFIG_INVALID',
-    `no node ${JSON.stringify(id)} in ${settings.path ?? 'the built-in settings'}; its nodes are ${known}`,
+    `no node ${JSON.stringify(id)} in ${settings.path ?? 'the built-in settings'}; its nodes are ${knownIds}`,
   );
 }
 
 /** The part of the settings that one node needs. */
-export function nodeConfigOf({ config, nodes }: ClusterSettings, id: NodeId): NodeConfig {
+export function createNodeConfig({ config, nodes }: ClusterSettings, id: NodeId): NodeConfig {
   const members = nodes.map(({ id: member, weight, zone, worker }) => ({
     id: member,
     weight,
@@ -120,45 +120,57 @@ export function nodeConfigOf({ config, nodes }: ClusterSettings, id: NodeId): No
 }
 
 /** The default quorum for a cluster of this size: N is the number of nodes, up to 3, and R and W are a majority of N. */
-export function quorumFor(nodes: number): { readonly n: number; readonly r: number; readonly w: number } {
+export function defaultQuorumFor(nodes: number): {
+  readonly n: number;
+  readonly r: number;
+  readonly w: number;
+} {
   const n = Math.min(nodes, 3);
   const majority = Math.floor(n / 2) + 1;
   return { n, r: majority, w: majority };
 }
 
 /** The TLS file paths of a node, with `{id}` replaced by the node's id. All workers of a node share its certificate. */
-export function ofNode<
+export function resolveTlsPaths<
   Files extends { readonly ca: string | undefined; readonly cert: string; readonly key: string },
 >(files: Files, { id, worker }: Pick<ClusterNode, 'id' | 'worker'>): Files {
-  const named = (path: string): string => path.replaceAll('{id}', worker?.node ?? id);
-  return { ...files, ca: files.ca && named(files.ca), cert: named(files.cert), key: named(files.key) };
+  const substituteId = (path: string): string => path.replaceAll('{id}', worker?.node ?? id);
+  return {
+    ...files,
+    ca: files.ca && substituteId(files.ca),
+    cert: substituteId(files.cert),
+    key: substituteId(files.key),
+  };
 }
 
 /** Adds the TLS settings to a node's client addresses, if clients must use TLS. */
-export function reachedBy(node: ClusterNode, tls: ClientTlsSettings | undefined): ClusterNode {
+export function withClientTls(node: ClusterNode, tls: ClientTlsSettings | undefined): ClusterNode {
   if (tls?.mode !== 'required') return node;
-  const how = { tls: connectingWith(tls, node) };
+  const tlsFields = { tls: resolveClientTls(tls, node) };
   const { address, worker } = node;
   return {
     ...node,
-    address: { ...address, ...how },
-    worker: worker && { ...worker, sharedAddress: { ...worker.sharedAddress, ...how } },
+    address: { ...address, ...tlsFields },
+    worker: worker && { ...worker, sharedAddress: { ...worker.sharedAddress, ...tlsFields } },
   };
 }
 
 /** The TLS files that a client on this machine uses to connect to a node. */
-export function connectingWith(tls: ClientTlsSettings, node: Pick<ClusterNode, 'id' | 'worker'>): AddressTls {
+export function resolveClientTls(
+  tls: ClientTlsSettings,
+  node: Pick<ClusterNode, 'id' | 'worker'>,
+): AddressTls {
   const { localNode, clientCertificates } = tls;
-  const ofTarget = ofNode(tls, node);
+  const targetFiles = resolveTlsPaths(tls, node);
   const { ca, cert, key } =
-    localNode === undefined || canConnectWith(ofTarget)
-      ? ofTarget
-      : ofNode(tls, { id: localNode, worker: undefined });
+    localNode === undefined || hasClientTlsFiles(targetFiles)
+      ? targetFiles
+      : resolveTlsPaths(tls, { id: localNode, worker: undefined });
   return { ca, ...(clientCertificates && { shown: { cert, key } }) };
 }
 
 /** Whether this machine has the TLS files that a client needs. */
-export function canConnectWith({ ca, key, clientCertificates }: ClientTlsSettings): boolean {
+export function hasClientTlsFiles({ ca, key, clientCertificates }: ClientTlsSettings): boolean {
   return (ca === undefined || existsSync(ca)) && (!clientCertificates || existsSync(key));
 }
 
@@ -168,18 +180,18 @@ export function clientAddressOf(node: ClusterNode): Address {
 }
 
 /** Formats the client addresses of a process. A worker has two: its own address, and the address shared by all workers of its node. */
-export function addressesOf(node: ClusterNode): string {
+export function formatAddresses(node: ClusterNode): string {
   const shared = node.worker === undefined ? '' : ` and ${formatAddress(node.worker.sharedAddress)}`;
   return `${formatAddress(node.address)}${shared}`;
 }
 
 /** The members that commands start and stop. A multi-process node is represented by its first worker. */
-export function startedNodes(settings: Pick<ClusterSettings, 'nodes'>): readonly ClusterNode[] {
+export function listMainNodes(settings: Pick<ClusterSettings, 'nodes'>): readonly ClusterNode[] {
   return settings.nodes.filter((node) => node.worker === undefined || node.worker.number === 1);
 }
 
 /** All workers of the node to which `node` belongs; just `node` itself for a single-process node. */
-export function workersOfNode(
+export function listWorkers(
   settings: Pick<ClusterSettings, 'nodes'>,
   node: ClusterNode,
 ): readonly ClusterNode[] {
@@ -189,7 +201,7 @@ export function workersOfNode(
 }
 
 /** Formats a node for messages, as in `n1 (127.0.0.1:9001)`. */
-export function nameOf(node: ClusterNode): string {
+export function formatNode(node: ClusterNode): string {
   return `${node.id} (${formatAddress(clientAddressOf(node))})`;
 }
 
@@ -197,19 +209,19 @@ export function nameOf(node: ClusterNode): string {
  * The peer TLS settings of a node. A path on the command line overrides the corresponding path in the nodes file. Returns undefined if peer
  * TLS is not configured. Throws `UsageFailure` if only some of the CA, certificate and key are given.
  */
-export function peerTlsFor(
+export function resolvePeerTls(
   node: Pick<ClusterNode, 'id' | 'worker'>,
-  inFile: PeerTlsSettings | undefined,
-  given: { readonly peerCa?: string; readonly peerCert?: string; readonly peerKey?: string },
+  fileSettings: PeerTlsSettings | undefined,
+  flags: { readonly peerCa?: string; readonly peerCert?: string; readonly peerKey?: string },
 ): PeerTlsSettings | undefined {
-  const ca = given.peerCa ?? inFile?.ca;
-  const cert = given.peerCert ?? inFile?.cert;
-  const key = given.peerKey ?? inFile?.key;
+  const ca = flags.peerCa ?? fileSettings?.ca;
+  const cert = flags.peerCert ?? fileSettings?.cert;
+  const key = flags.peerKey ?? fileSettings?.key;
   if (ca === undefined && cert === undefined && key === undefined) return undefined;
   if (ca === undefined || cert === undefined || key === undefined) {
     throw new UsageFailure(
       'Give all of --peer-ca, --peer-cert and --peer-key, or none: peer connections use mutual TLS.',
     );
   }
-  return ofNode({ ca, cert, key, mode: inFile?.mode ?? 'required' }, node);
+  return resolveTlsPaths({ ca, cert, key, mode: fileSettings?.mode ?? 'required' }, node);
 }

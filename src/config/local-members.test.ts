@@ -8,9 +8,9 @@ import type { NodeId } from '../core/config.ts';
 import type { ClusterRecord } from '../core/ring/cluster-record.ts';
 import { FileDisk } from '../platform/disk/file-disk.ts';
 import { ClusterFile } from '../storage/node-files/cluster-file.ts';
-import { localMembers } from './local-members.ts';
+import { readLocalMembers } from './local-members.ts';
 import { parseNodesFile } from './nodes-file.ts';
-import { differenceOf, nodesFromHere } from './record-nodes.ts';
+import { describeMemberMismatch, toReachableNodes } from './record-nodes.ts';
 
 const nodes = [1, 2, 3].map((number) => ({ id: `n${number}`, addr: `127.0.0.1:900${number}` }));
 const file = parseNodesFile(JSON.stringify({ nodes }), 'nodes.json');
@@ -26,7 +26,10 @@ function recordOf(version: number, founding: number, ids: readonly string[]): Cl
 test('the newest cluster record on disk defines the members, and the nodes file their addresses', async (t) => {
   const root = await mkdtemp(join(tmpdir(), 'local-members-'));
   t.after(() => rm(root, { recursive: true }));
-  assert.deepEqual(await localMembers(file, join(root, 'none')), { nodes: file.nodes, record: undefined });
+  assert.deepEqual(await readLocalMembers(file, join(root, 'none')), {
+    nodes: file.nodes,
+    record: undefined,
+  });
   const records = {
     n1: recordOf(4, 1, ['n1', 'n2', 'n3', 'n4']),
     n2: recordOf(9, 1, ['n2', 'n3', 'n4', 'n5']),
@@ -39,7 +42,7 @@ test('the newest cluster record on disk defines the members, and the nodes file 
     const disk = new FileDisk({ root: join(root, id) });
     await (await ClusterFile.open(disk)).update(() => ({ vouched: new Set(), record }));
   }
-  const local = await localMembers(file, root);
+  const local = await readLocalMembers(file, root);
   assert.deepEqual(
     local.nodes.map(({ id, address }) => [id, address.port]),
     [
@@ -51,21 +54,21 @@ test('the newest cluster record on disk defines the members, and the nodes file 
   );
   assert.equal(local.record?.version, 9);
   assert.match(
-    differenceOf(file, records.n2) ?? '',
+    describeMemberMismatch(file, records.n2) ?? '',
     /^nodes\.json lists n1, n2, n3, but the members are n2, n3, n4, n5/,
   );
-  assert.equal(differenceOf(file, recordOf(2, 1, ['n3', 'n2', 'n1'])), undefined);
+  assert.equal(describeMemberMismatch(file, recordOf(2, 1, ['n3', 'n2', 'n1'])), undefined);
   // The founders have lost their disks, and the others still know them.
   for (const id of ['n1', 'n2']) await rm(join(root, id), { recursive: true });
   const found = async (founding: number): Promise<number | undefined> =>
-    (await localMembers(file, root, founding)).record?.version;
+    (await readLocalMembers(file, root, founding)).record?.version;
   assert.deepEqual([await found(1), await found(3)], [8, undefined]);
 });
 
 test('members in containers are reached where their ports are published', () => {
   const { members } = recordOf(2, 1, ['n1', 'n2', 'n4']);
   const addresses = (named: typeof members): readonly string[] =>
-    nodesFromHere(named, file).map(({ address }) => `${address.host}:${address.port}`);
+    toReachableNodes(named, file).map(({ address }) => `${address.host}:${address.port}`);
   const inContainers = members.map((member) => {
     const clients = `${member.id}:900${member.id.slice(1)}`;
     return { ...member, address: clients, clients };

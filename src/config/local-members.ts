@@ -3,7 +3,7 @@
  * written, minus nodes that have left.
  *
  * Each data folder holds its node's latest cluster record (the agreed membership, in `cluster.json`). The newest record therefore defines
- * the members, even if no node is running. Two clusters may share a parent folder, so records with a different cluster id or `founding`
+ * the members, even if no node is running. Two clusters may share a parent folder, so records with a different cluster id or `initialFingerprint`
  * (the fingerprint of the initial configuration) are ignored.
  */
 
@@ -13,7 +13,7 @@ import type { ClusterRecord } from '../core/ring/cluster-record.ts';
 import { FileDisk } from '../platform/disk/file-disk.ts';
 import { ClusterFile, clusterIdOf, type ClusterState } from '../storage/node-files/cluster-file.ts';
 import type { ClusterNode } from './cluster-node.ts';
-import { nodesOfRecord, type FileNodes } from './record-nodes.ts';
+import { toClusterNodes, type FileNodes } from './record-nodes.ts';
 
 export interface LocalMembers {
   readonly nodes: readonly ClusterNode[];
@@ -22,34 +22,34 @@ export interface LocalMembers {
 }
 
 /**
- * Reads the membership from the data folders under `dataRoot`. `founding` is the fingerprint of the nodes file. If the folders of all
+ * Reads the membership from the data folders under `dataRoot`. `initialFingerprint` is the fingerprint of the nodes file. If the folders of all
  * initial members have been deleted, this fingerprint is used to recognise the cluster's records.
  */
-export async function localMembers(
+export async function readLocalMembers(
   file: FileNodes,
   dataRoot: string,
-  founding?: number,
+  initialFingerprint?: number,
 ): Promise<LocalMembers> {
-  const folders = await foldersIn(dataRoot);
-  const states = await Promise.all(folders.map((folder) => stateIn(join(dataRoot, folder))));
-  const listed = new Set<string>(file.nodes.map(folderOf));
-  const ownStates = states.filter((_, index) => listed.has(folders[index] ?? ''));
-  const own = newest(ownStates.map((state) => state?.record));
-  const clusterId = own?.id ?? ownStates.map(clusterIdOf).find((id) => id !== undefined);
-  const ofCluster = states
+  const folders = await listFolders(dataRoot);
+  const states = await Promise.all(folders.map((folder) => readClusterState(join(dataRoot, folder))));
+  const listedFolders = new Set<string>(file.nodes.map(folderOf));
+  const listedStates = states.filter((_, index) => listedFolders.has(folders[index] ?? ''));
+  const listedRecord = findNewest(listedStates.map((state) => state?.record));
+  const clusterId = listedRecord?.id ?? listedStates.map(clusterIdOf).find((id) => id !== undefined);
+  const clusterRecords = states
     .map((state) => state?.record)
-    .filter((other) => other?.founding === (own?.founding ?? founding))
+    .filter((other) => other?.founding === (listedRecord?.founding ?? initialFingerprint))
     .filter((other) => clusterId === undefined || (other?.id ?? clusterId) === clusterId);
-  const record = newest(ofCluster) ?? own;
+  const record = findNewest(clusterRecords) ?? listedRecord;
   if (record === undefined) return { nodes: file.nodes, record: undefined };
   // Omit members that joined on other machines. They have no data folder here.
-  const nodes = nodesOfRecord(record.members, file).filter(
+  const nodes = toClusterNodes(record.members, file).filter(
     (node) => file.nodes.includes(node) || folders.includes(folderOf(node)),
   );
   return { nodes, record };
 }
 
-async function foldersIn(dataRoot: string): Promise<readonly string[]> {
+async function listFolders(dataRoot: string): Promise<readonly string[]> {
   const entries = await new FileDisk({ root: dataRoot }).list('');
   return entries.flatMap(({ name, isDirectory }) => (isDirectory ? [name] : []));
 }
@@ -58,14 +58,14 @@ function folderOf({ id, worker }: ClusterNode): string {
   return worker?.node ?? id;
 }
 
-function newest(records: readonly (ClusterRecord | undefined)[]): ClusterRecord | undefined {
+function findNewest(records: readonly (ClusterRecord | undefined)[]): ClusterRecord | undefined {
   return records.reduce(
     (best, record) => ((record?.version ?? 0) > (best?.version ?? 0) ? record : best),
     undefined,
   );
 }
 
-async function stateIn(folder: string): Promise<ClusterState | undefined> {
+async function readClusterState(folder: string): Promise<ClusterState | undefined> {
   // Ignore an unreadable file. The affected node reports the error itself, and the other nodes must remain usable.
   const file = await ClusterFile.open(new FileDisk({ root: folder })).catch(() => undefined);
   return file?.state;

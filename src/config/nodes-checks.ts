@@ -16,13 +16,13 @@ import { limits } from '../core/limits.ts';
 import { slotCount } from '../core/ring/partitioner.ts';
 import { formatAddress, type Address } from '../program/address.ts';
 import type { NodesFile } from './nodes-schema.ts';
-import { engineRemarks } from './cluster-settings.ts';
-import { hasWorkers, membersOf, workerProblems, workersOf } from './worker-members.ts';
+import { engineWarnings } from './cluster-settings.ts';
+import { hasWorkers, expandWorkers, workerProblems, workerCount } from './worker-members.ts';
 
 /** Returns an error message for each contradiction in the file. */
-export function contradictionsOf(file: NodesFile): string[] {
+export function findContradictions(file: NodesFile): string[] {
   const problems: string[] = [];
-  const { n, r, w } = quorumOf(file);
+  const { n, r, w } = resolveQuorum(file);
   const members = memberCount(file);
   if (n > members) {
     const origin = file.n === undefined ? ' (the default)' : '';
@@ -33,12 +33,12 @@ export function contradictionsOf(file: NodesFile): string[] {
   if (r > n) problems.push(`r is ${r}, but must be at most n, which is ${n}`);
   if (w > n) problems.push(`w is ${w}, but must be at most n, which is ${n}`);
   // The duplicate check derives the workers' addresses, so it can run only if the worker settings are valid.
-  const workers = problemsOfWorkers(file);
-  problems.push(...workers, ...(workers.length === 0 ? duplicates(file) : []));
+  const workers = findWorkerProblems(file);
+  problems.push(...workers, ...(workers.length === 0 ? findDuplicates(file) : []));
   problems.push(...partitionProblems(file), ...timingProblems(file));
   const { caches = [], siblings, groups } = file;
-  const ofCaches = validateCaches(caches, { ...(siblings && { siblings }), ...(groups && { groups }) });
-  if (ofCaches !== undefined) problems.push(`caches is invalid: ${ofCaches}`);
+  const cacheProblem = validateCaches(caches, { ...(siblings && { siblings }), ...(groups && { groups }) });
+  if (cacheProblem !== undefined) problems.push(`caches is invalid: ${cacheProblem}`);
   if (file.tls?.clientCertificates === true && file.tls.ca === undefined) {
     problems.push(
       'tls.ca is missing; with tls.clientCertificates it must be the CA that signs the client certificates',
@@ -48,10 +48,10 @@ export function contradictionsOf(file: NodesFile): string[] {
 }
 
 function memberCount(file: NodesFile): number {
-  return file.nodes.reduce((sum, node) => sum + workersOf(node), 0);
+  return file.nodes.reduce((sum, node) => sum + workerCount(node), 0);
 }
 
-function problemsOfWorkers(file: NodesFile): string[] {
+function findWorkerProblems(file: NodesFile): string[] {
   const { nodes } = file;
   const problems = nodes.flatMap((node, index) =>
     workerProblems(node).map((problem) => `nodes[${index}].${problem}`),
@@ -66,41 +66,50 @@ function problemsOfWorkers(file: NodesFile): string[] {
     problems.push(
       'only some nodes have a zone; in a cluster with workers, set a zone on all nodes, or on none to make each machine its own zone',
     );
-  } else if (!zones.has(undefined) && zones.size < quorumOf(file).n && nodes.length >= quorumOf(file).n) {
+  } else if (
+    !zones.has(undefined) &&
+    zones.size < resolveQuorum(file).n &&
+    nodes.length >= resolveQuorum(file).n
+  ) {
     // Placement spreads replicas over zones, not machines, so a zone with two replicas might keep both on one machine.
     problems.push(
-      `n is ${quorumOf(file).n} and there are ${zones.size} zones, so two replicas of a key could be on one machine; ` +
+      `n is ${resolveQuorum(file).n} and there are ${zones.size} zones, so two replicas of a key could be on one machine; ` +
         'in a cluster with workers, define at least n zones, or none',
     );
   }
   return problems;
 }
 
-function duplicates(file: NodesFile): string[] {
+function findDuplicates(file: NodesFile): string[] {
   const problems: string[] = [];
   const seen = new Map<string, string>();
-  function once(kind: string, value: string, field: string, shown: string): void {
+  function checkUnique(kind: string, value: string, field: string, displayValue: string): void {
     const first = seen.get(`${kind} ${value}`);
     if (first === undefined) seen.set(`${kind} ${value}`, field);
-    else problems.push(`${field} is ${JSON.stringify(shown)}, but must differ from ${first}`);
+    else problems.push(`${field} is ${JSON.stringify(displayValue)}, but must differ from ${first}`);
   }
   file.nodes.forEach((node, index) => {
     const field = `nodes[${index}]`;
     // Ids name data directories, and some file systems treat `n1` and `N1` as one name.
-    once('id', node.id.toLowerCase(), `${field}.id`, node.id);
-    once('addr', placeOf(node.addr), `${field}.addr`, formatAddress(node.addr));
+    checkUnique('id', node.id.toLowerCase(), `${field}.id`, node.id);
+    checkUnique('addr', canonicalAddress(node.addr), `${field}.addr`, formatAddress(node.addr));
     if (node.peerAddr === undefined) return;
-    once('addr', placeOf(node.peerAddr), `${field}.peerAddr`, formatAddress(node.peerAddr));
-    for (const { id, address } of membersOf([node]).slice(1)) {
-      once('id', id.toLowerCase(), `the id of worker ${id} of ${field}`, id);
-      once('addr', placeOf(address), `the address of worker ${id} of ${field}`, formatAddress(address));
+    checkUnique('addr', canonicalAddress(node.peerAddr), `${field}.peerAddr`, formatAddress(node.peerAddr));
+    for (const { id, address } of expandWorkers([node]).slice(1)) {
+      checkUnique('id', id.toLowerCase(), `the id of worker ${id} of ${field}`, id);
+      checkUnique(
+        'addr',
+        canonicalAddress(address),
+        `the address of worker ${id} of ${field}`,
+        formatAddress(address),
+      );
     }
   });
   return problems;
 }
 
 /** The canonical form of an address, for comparisons. Only `localhost` is resolved, because other host names have no fixed IP address. */
-function placeOf({ host, port }: Address): string {
+function canonicalAddress({ host, port }: Address): string {
   return formatAddress({ host: host === 'localhost' ? '127.0.0.1' : host, port });
 }
 
@@ -130,7 +139,7 @@ function partitionProblems(file: NodesFile): string[] {
 }
 
 function timingProblems(file: NodesFile): string[] {
-  const timing = timingOf(file);
+  const timing = resolveTiming(file);
   const problems: string[] = [];
   if (timing.peerDownAfterMs <= timing.heartbeatMs) {
     problems.push(
@@ -147,20 +156,20 @@ function timingProblems(file: NodesFile): string[] {
   return problems;
 }
 
-export function quorumOf(file: NodesFile): QuorumSettings {
+export function resolveQuorum(file: NodesFile): QuorumSettings {
   return { n: file.n ?? defaultQuorum.n, r: file.r ?? defaultQuorum.r, w: file.w ?? defaultQuorum.w };
 }
 
 /** The timing settings of the file, with defaults applied. */
-export function timingOf(file: NodesFile): Timing {
-  const given = Object.entries(file.timing ?? {}).filter(([, value]) => value !== undefined);
-  return { ...defaultTiming, ...Object.fromEntries(given) };
+export function resolveTiming(file: NodesFile): Timing {
+  const overrides = Object.entries(file.timing ?? {}).filter(([, value]) => value !== undefined);
+  return { ...defaultTiming, ...Object.fromEntries(overrides) };
 }
 
 /** Returns a warning for each setting that is valid but probably a mistake. */
-export function warningsOf(file: NodesFile): string[] {
-  const { n, r, w } = quorumOf(file);
-  const warnings = engineRemarks(file.engine);
+export function collectWarnings(file: NodesFile): string[] {
+  const { n, r, w } = resolveQuorum(file);
+  const warnings = engineWarnings(file.engine);
   if (r + w <= n) {
     warnings.push(`r + w is ${r + w}, not above n (${n}): a read may miss an acknowledged write`);
   }
@@ -176,9 +185,9 @@ export function warningsOf(file: NodesFile): string[] {
   }
   for (const { prefix } of file.caches ?? []) {
     if (!prefix.endsWith('*')) continue;
-    const meant = JSON.stringify(prefix.slice(0, -1));
+    const intended = JSON.stringify(prefix.slice(0, -1));
     warnings.push(
-      `the cache ${JSON.stringify(prefix)} matches only keys with a literal *: use ${meant} to match all keys with this prefix`,
+      `the cache ${JSON.stringify(prefix)} matches only keys with a literal *: use ${intended} to match all keys with this prefix`,
     );
   }
   return warnings;

@@ -9,7 +9,7 @@ import { StoreError } from '../core/errors.ts';
 import { storageLimits } from '../storage/storage-limits.ts';
 import { programLimits } from '../program/program-limits.ts';
 import { formatAddress } from '../program/address.ts';
-import { nodeConfigOf, nodeOf, type ClusterSettings } from './cluster-settings.ts';
+import { createNodeConfig, findNode, type ClusterSettings } from './cluster-settings.ts';
 import { parseNodesFile, readNodesFile } from './nodes-file.ts';
 
 const three = [
@@ -80,7 +80,7 @@ test('every optional field is read', () => {
     }),
     'nodes.json',
   );
-  const config = nodeConfigOf(settings, nodeOf(settings, 'a').id);
+  const config = createNodeConfig(settings, findNode(settings, 'a').id);
   assert.deepEqual(config, {
     id: 'a',
     clusterName: 'shop.eu-1',
@@ -292,7 +292,7 @@ test('numbers, true and false may stand in quotation marks', () => {
   const settings = read({ n: '3', r: ' 2', antiEntropy: 'false', ...withNode({ id: '7', weight: '1.5' }) });
   const [, { id, weight } = { id: '', weight: 0 }] = settings.nodes;
   assert.deepEqual([settings.config.quorum, id, weight], [{ n: 3, r: 2, w: 2 }, '7', 1.5]);
-  assert.equal(nodeConfigOf(settings, nodeOf(settings, '7').id).antiEntropy, false);
+  assert.equal(createNodeConfig(settings, findNode(settings, '7').id).antiEntropy, false);
   assert.match(refusalOf({ r: '' }), /r is "", but must be an integer/);
 });
 
@@ -309,7 +309,7 @@ test('groups reach the nodes, and those that join', () => {
   const settings = read({ groups: ['{}', ''] });
   const [{ id } = { id: '' as never }] = settings.nodes;
   assert.deepEqual(
-    [nodeConfigOf(settings, id).groups, settings.shared['groups']],
+    [createNodeConfig(settings, id).groups, settings.shared['groups']],
     [
       ['{}', ''],
       ['{}', ''],
@@ -320,7 +320,7 @@ test('groups reach the nodes, and those that join', () => {
 test('caches reach the nodes with their sizes in bytes', () => {
   const settings = read({ caches: { 'cache:': '2 GB', 'page:': 5_000 } });
   const [{ id } = { id: '' as never }] = settings.nodes;
-  assert.deepEqual(nodeConfigOf(settings, id).caches, [
+  assert.deepEqual(createNodeConfig(settings, id).caches, [
     { prefix: 'cache:', bytes: 2e9 },
     { prefix: 'page:', bytes: 5_000 },
   ]);
@@ -330,7 +330,7 @@ test('keys that keep siblings are refused to Redis clients unless the file says 
   const siblings = ['cart/', { prefix: 'profile/', redis: 'newest' }];
   const settings = read({ siblings });
   const [{ id } = { id: '' as never }] = settings.nodes;
-  assert.deepEqual(nodeConfigOf(settings, id).siblings, [
+  assert.deepEqual(createNodeConfig(settings, id).siblings, [
     { prefix: 'cart/', redis: 'refuse' },
     { prefix: 'profile/', redis: 'newest' },
   ]);
@@ -339,7 +339,7 @@ test('keys that keep siblings are refused to Redis clients unless the file says 
 
 test('an unknown node is refused with a list of the known ones', () => {
   const settings = read({});
-  assert.throws(() => nodeOf(settings, 'n9'), /no node "n9" in nodes\.json; its nodes are n1, n2, n3/);
+  assert.throws(() => findNode(settings, 'n9'), /no node "n9" in nodes\.json; its nodes are n1, n2, n3/);
 });
 
 test('a missing or oversized file is refused', async () => {

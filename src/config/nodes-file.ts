@@ -19,20 +19,20 @@ import { StoreError } from '../core/errors.ts';
 import { sizeWarnings } from '../frontends/schemas/caches-schema.ts';
 import { storageLimits } from '../storage/storage-limits.ts';
 import {
-  canConnectWith,
-  ofNode,
-  reachedBy,
-  startedNodes,
+  hasClientTlsFiles,
+  resolveTlsPaths,
+  withClientTls,
+  listMainNodes,
   type ClientTlsSettings,
   type ClusterSettings,
   type PeerTlsSettings,
   type UsersSettings,
 } from './cluster-settings.ts';
 import type { ClusterNode } from './cluster-node.ts';
-import { contradictionsOf, quorumOf, timingOf, warningsOf } from './nodes-checks.ts';
+import { findContradictions, resolveQuorum, resolveTiming, collectWarnings } from './nodes-checks.ts';
 import { checkShape, type NodesFile } from './nodes-schema.ts';
 import { checkUsers } from './users-schema.ts';
-import { membersOf, workersOf, type NodeEntry } from './worker-members.ts';
+import { expandWorkers, workerCount, type NodeEntry } from './worker-members.ts';
 import { parseJson, readJsonText } from '../program/json/json-file.ts';
 
 /**
@@ -40,7 +40,7 @@ import { parseJson, readJsonText } from '../program/json/json-file.ts';
  * all problems.
  */
 export async function readNodesFile(path: string, self?: string): Promise<ClusterSettings> {
-  const settings = await withUsersRead(parseNodesFile(await readJsonText(path, fileHint), path), path);
+  const settings = await loadUsers(parseNodesFile(await readJsonText(path, fileHint), path), path);
   return withLocalCertificate(settings, self);
 }
 
@@ -51,13 +51,14 @@ export async function readNodesFile(path: string, self?: string): Promise<Cluste
 function withLocalCertificate(settings: ClusterSettings, self: string | undefined): ClusterSettings {
   const { tls, nodes } = settings;
   if (tls === undefined) return settings;
-  const own = self !== undefined && isNodeId(self) ? self : undefined;
-  const localNode = own ?? startedNodes(settings).find((node) => canConnectWith(ofNode(tls, node)))?.id;
+  const selfId = self !== undefined && isNodeId(self) ? self : undefined;
+  const localNode =
+    selfId ?? listMainNodes(settings).find((node) => hasClientTlsFiles(resolveTlsPaths(tls, node)))?.id;
   const local = { ...tls, localNode };
-  return { ...settings, tls: local, nodes: nodes.map((node) => reachedBy(node, local)) };
+  return { ...settings, tls: local, nodes: nodes.map((node) => withClientTls(node, local)) };
 }
 
-async function withUsersRead(settings: ClusterSettings, path: string): Promise<ClusterSettings> {
+async function loadUsers(settings: ClusterSettings, path: string): Promise<ClusterSettings> {
   const { users } = settings;
   return users === undefined || users.path === path
     ? settings
@@ -67,7 +68,7 @@ async function withUsersRead(settings: ClusterSettings, path: string): Promise<C
 /** Reads and validates a separate users file. Throws `CONFIG_INVALID`. */
 async function readUsersFile(path: string): Promise<UsersSettings> {
   const checked = checkUsers(parseJson(await readJsonText(path, usersHint), path));
-  if (!checked.ok) throw refusal(path, checked.problems);
+  if (!checked.ok) throw createConfigError(path, checked.problems);
   return { path, entries: checked.users };
 }
 
@@ -78,11 +79,11 @@ async function readUsersFile(path: string): Promise<UsersSettings> {
 export function parseNodesFile(text: string, path: string): ClusterSettings {
   const fields = parseJson(text, path);
   const shape = checkShape(fields);
-  if (!shape.ok) throw refusal(path, shape.problems);
-  const contradictions = contradictionsOf(shape.file);
-  if (contradictions.length > 0) throw refusal(path, contradictions);
+  if (!shape.ok) throw createConfigError(path, shape.problems);
+  const contradictions = findContradictions(shape.file);
+  if (contradictions.length > 0) throw createConfigError(path, contradictions);
   // A value that passes `checkShape` is an object.
-  return settingsOf(shape.file, path, fields as Readonly<Record<string, unknown>>);
+  return buildSettings(shape.file, path, fields as Readonly<Record<string, unknown>>);
 }
 
 /**
@@ -94,8 +95,8 @@ export async function parseSharedSettings(
   { nodes, path }: { readonly nodes: readonly ClusterNode[]; readonly path: string },
 ): Promise<ClusterSettings> {
   const shape = checkShape({ ...fields, nodes: nodes.map(({ id }) => ({ id, addr: 'localhost:1' })) });
-  if (!shape.ok) throw refusal(path, shape.problems);
-  return { ...(await withUsersRead(settingsOf(shape.file, path, fields), path)), nodes };
+  if (!shape.ok) throw createConfigError(path, shape.problems);
+  return { ...(await loadUsers(buildSettings(shape.file, path, fields), path)), nodes };
 }
 
 const fileHint =
@@ -105,27 +106,27 @@ const fileHint =
 const usersHint = 'Add a user: mini-dynamo user add alice --write cart/';
 
 /** Builds the settings from a validated `file`, applying defaults. `fields` is the raw JSON of the same file. */
-function settingsOf(
+function buildSettings(
   file: NodesFile,
   path: string,
   fields: Readonly<Record<string, unknown>>,
 ): ClusterSettings {
-  const tls = clientTlsOf(file, path);
+  const tls = buildClientTls(file, path);
   // Count nodes, not workers, so that adding workers does not change the number of partitions.
   const partitions = file.partitions ?? choosePartitionCount(file.nodes.length, file.vnodes ?? defaultVnodes);
-  const ofEachNode = new Set(['nodes', 'vnodes', 'engine', 'peerTls', 'tls', 'users']);
-  const shared = Object.entries(fields).filter(([name]) => !ofEachNode.has(name));
+  const perNodeFields = new Set(['nodes', 'vnodes', 'engine', 'peerTls', 'tls', 'users']);
+  const shared = Object.entries(fields).filter(([name]) => !perNodeFields.has(name));
   return {
     path,
-    nodes: membersOf(file.nodes).map((node) => reachedBy(node, tls)),
+    nodes: expandWorkers(file.nodes).map((node) => withClientTls(node, tls)),
     config: {
       clusterName: file.clusterName ?? defaultClusterName,
       partitions,
       ...(file.partitioner && { partitioner: file.partitioner }),
-      quorum: quorumOf(file),
+      quorum: resolveQuorum(file),
       quorumMode: file.quorumMode ?? 'sloppy',
       valueBytesMax: file.valueBytesMax ?? storageLimits.valueBytesDefault,
-      timing: timingOf(file),
+      timing: resolveTiming(file),
       antiEntropy: file.antiEntropy ?? true,
       hintedHandoff: file.hintedHandoff ?? true,
       scrubMs: file.scrubDays === undefined ? defaultScrubMs : Math.round(file.scrubDays * 86_400_000),
@@ -138,10 +139,10 @@ function settingsOf(
     redisFlush: file.redisFlush ?? false,
     redisTransactions: file.redisTransactions ?? 'all',
     durability: file.durability ?? { mode: 'always' },
-    peerTls: peerTlsOf(file, path),
+    peerTls: buildPeerTls(file, path),
     tls,
-    users: usersOf(file, path),
-    warnings: [...warningsOf(file), ...sizeWarnings(fields['caches'])].map(
+    users: buildUsers(file, path),
+    warnings: [...collectWarnings(file), ...sizeWarnings(fields['caches'])].map(
       (warning) => `${path}: ${warning}`,
     ),
     shared: { ...Object.fromEntries(shared), partitions },
@@ -151,36 +152,42 @@ function settingsOf(
 /** The settings of a single node, for `serve` without a `nodes.json`. Each key has one copy, on one worker. */
 export function singleNodeSettings(entry: NodeEntry): ClusterSettings {
   const clusterName = `${defaultClusterName}-single`;
-  const partitions = choosePartitionCount(workersOf(entry), defaultVnodes);
+  const partitions = choosePartitionCount(workerCount(entry), defaultVnodes);
   const fields = { clusterName, partitions, n: 1, r: 1, w: 1 };
-  return { ...settingsOf({ ...fields, nodes: [entry] }, '', fields), path: undefined };
+  return { ...buildSettings({ ...fields, nodes: [entry] }, '', fields), path: undefined };
 }
 
 /** The peer TLS settings. Paths are resolved relative to the folder of the nodes file, not to the working directory. */
-function peerTlsOf({ peerTls }: NodesFile, path: string): PeerTlsSettings | undefined {
+function buildPeerTls({ peerTls }: NodesFile, path: string): PeerTlsSettings | undefined {
   if (peerTls === undefined) return undefined;
-  const at = (file: string): string => resolve(dirname(path), file);
+  const resolvePath = (file: string): string => resolve(dirname(path), file);
   return {
-    ca: at(peerTls.ca),
-    cert: at(peerTls.cert),
-    key: at(peerTls.key),
+    ca: resolvePath(peerTls.ca),
+    cert: resolvePath(peerTls.cert),
+    key: resolvePath(peerTls.key),
     mode: peerTls.mode ?? 'required',
   };
 }
 
-function clientTlsOf({ tls }: NodesFile, path: string): ClientTlsSettings | undefined {
+function buildClientTls({ tls }: NodesFile, path: string): ClientTlsSettings | undefined {
   if (tls === undefined) return undefined;
-  const at = (file: string): string => resolve(dirname(path), file);
+  const resolvePath = (file: string): string => resolve(dirname(path), file);
   const { ca, cert, key, mode = 'required', clientCertificates = false } = tls;
-  return { ca: ca && at(ca), cert: at(cert), key: at(key), mode, clientCertificates };
+  return {
+    ca: ca && resolvePath(ca),
+    cert: resolvePath(cert),
+    key: resolvePath(key),
+    mode,
+    clientCertificates,
+  };
 }
 
-function usersOf({ users }: NodesFile, path: string): UsersSettings | undefined {
+function buildUsers({ users }: NodesFile, path: string): UsersSettings | undefined {
   if (users === undefined) return undefined;
   if (typeof users === 'string') return { path: resolve(dirname(path), users), entries: [] };
   return { path, entries: users };
 }
 
-function refusal(path: string, problems: readonly string[]): StoreError {
+function createConfigError(path: string, problems: readonly string[]): StoreError {
   return new StoreError('CONFIG_INVALID', problems.map((problem) => `${path}: ${problem}`).join('\n'));
 }

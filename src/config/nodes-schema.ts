@@ -11,9 +11,9 @@ import { programLimits } from '../program/program-limits.ts';
 import { clientLimits } from '../frontends/client-limits.ts';
 import { limits } from '../core/limits.ts';
 import { storageLimits } from '../storage/storage-limits.ts';
-import { addressForm, parseAddress, type Address } from '../program/address.ts';
-import { durabilityForm, engines, parseDurability } from './cluster-settings.ts';
-import { problemsOf } from '../program/json/schema-problems.ts';
+import { addressSyntax, parseAddress, type Address } from '../program/address.ts';
+import { durabilitySyntax, engines, parseDurability } from './cluster-settings.ts';
+import { formatProblems } from '../program/json/schema-problems.ts';
 import { cachesSchema } from '../frontends/schemas/caches-schema.ts';
 import { parseOrigin } from '../frontends/http/access/cors.ts';
 import { siblingsSchema } from '../frontends/schemas/siblings-schema.ts';
@@ -29,32 +29,32 @@ const groupsSchema = z.array(z.string({ error }), { error }).superRefine((names,
   if (problem !== undefined) context.addIssue({ code: 'custom', message: `it ${problem}` });
 });
 
-const idForm = '1 to 64 letters, digits, "_" or "-"';
+const idSyntax = '1 to 64 letters, digits, "_" or "-"';
 
 /** Converts a numeric string, such as "3", to a number. Returns any other value unchanged. */
-function numberIn(written: unknown): unknown {
-  return typeof written === 'string' && /^\s*\d+(?:\.\d+)?\s*$/.test(written) ? Number(written) : written;
+function coerceNumber(input: unknown): unknown {
+  return typeof input === 'string' && /^\s*\d+(?:\.\d+)?\s*$/.test(input) ? Number(input) : input;
 }
 
 function integer(min: number, max: number) {
   const error = `must be an integer from ${min} to ${max}`;
-  const unambiguous = (written: unknown, context: z.core.$RefinementCtx): unknown => {
-    const number = typeof written === 'string' ? parseAmbiguousNumber(written) : undefined;
-    if (number === undefined || number.grouped > max) return numberIn(written);
+  const rejectAmbiguous = (input: unknown, context: z.core.$RefinementCtx): unknown => {
+    const number = typeof input === 'string' ? parseAmbiguousNumber(input) : undefined;
+    if (number === undefined || number.grouped > max) return coerceNumber(input);
     context.addIssue({ code: 'custom', message: `must be ${describeAmbiguity(number)}` });
     return z.NEVER;
   };
-  return z.preprocess(unambiguous, z.int({ error }).min(min, { error }).max(max, { error }));
+  return z.preprocess(rejectAmbiguous, z.int({ error }).min(min, { error }).max(max, { error }));
 }
 
-function text(form: string, pattern: RegExp): z.ZodString {
-  const error = `must be ${form}`;
+function text(syntax: string, pattern: RegExp): z.ZodString {
+  const error = `must be ${syntax}`;
   return z.string({ error }).regex(pattern, { error });
 }
 
-/** A schema for a string that `parse` converts to a value. `form` describes the valid strings in the error message. */
-function parsed<Value>(form: string, parse: (text: string) => Value | undefined) {
-  const error = `must be ${form}`;
+/** A schema for a string that `parse` converts to a value. `syntax` describes the valid strings in the error message. */
+function parsed<Value>(syntax: string, parse: (text: string) => Value | undefined) {
+  const error = `must be ${syntax}`;
   return z.string({ error }).transform((value, context): Value => {
     const result = parse(value);
     if (result !== undefined) return result;
@@ -63,37 +63,37 @@ function parsed<Value>(form: string, parse: (text: string) => Value | undefined)
   });
 }
 
-/** A schema for an optional number. `check` adds the bounds, and `form` describes them in the error message. */
-function number(form: string, check: (schema: z.ZodNumber, error: string) => z.ZodNumber) {
-  const error = `must be ${form}`;
-  return z.preprocess(numberIn, check(z.number({ error }), error)).optional();
+/** A schema for an optional number. `check` adds the bounds, and `syntax` describes them in the error message. */
+function number(syntax: string, check: (schema: z.ZodNumber, error: string) => z.ZodNumber) {
+  const error = `must be ${syntax}`;
+  return z.preprocess(coerceNumber, check(z.number({ error }), error)).optional();
 }
 
 /** A schema for an optional string that must be one of `choices`. `meaning` is appended to the error message. */
 function choice<const Choices extends readonly [string, ...string[]]>(choices: Choices, meaning = '') {
-  const error = `must be ${choices.map((each) => `"${each}"`).join(' or ')}${meaning}`;
+  const error = `must be ${choices.map((option) => `"${option}"`).join(' or ')}${meaning}`;
   return z.enum(choices, { error }).optional();
 }
 
-function flag(whether: string) {
-  const named = new Map<unknown, boolean>([
+function flag(description: string) {
+  const booleans = new Map<unknown, boolean>([
     ['true', true],
     ['false', false],
   ]);
-  const schema = z.boolean({ error: `must be true or false: whether ${whether}` });
-  return z.preprocess((written) => named.get(written) ?? written, schema).optional();
+  const schema = z.boolean({ error: `must be true or false: whether ${description}` });
+  return z.preprocess((input) => booleans.get(input) ?? input, schema).optional();
 }
 
-const addressSchema = z.string({ error: `must be ${addressForm}` }).transform((value, context): Address => {
+const addressSchema = z.string({ error: `must be ${addressSyntax}` }).transform((value, context): Address => {
   const parsed = parseAddress(value);
   if (parsed.ok) return parsed.address;
-  context.addIssue({ code: 'custom', message: `must be ${parsed.allowed}` });
+  context.addIssue({ code: 'custom', message: `must be ${parsed.expected}` });
   return z.NEVER;
 });
 
 const nodeSchema = z.strictObject(
   {
-    id: parsed(idForm, (value): NodeId | undefined => (isNodeId(value) ? value : undefined)),
+    id: parsed(idSyntax, (value): NodeId | undefined => (isNodeId(value) ? value : undefined)),
     addr: addressSchema,
     peerAddr: addressSchema.optional(),
     zone: text('1 to 64 printable characters', /^[^\p{C}]{1,64}$/u).optional(),
@@ -123,8 +123,8 @@ const timingSchema = z.strictObject(
   { error: `must be an object with any of these fields: ${Object.keys(defaultTiming).join(', ')}` },
 );
 
-const pathForm = 'the path of a PEM file, relative to this file; {id} stands for the id of the node';
-const pathSchema = text(pathForm, /^[^\p{Cc}]+$/u);
+const pathSyntax = 'the path of a PEM file, relative to this file; {id} stands for the id of the node';
+const pathSchema = text(pathSyntax, /^[^\p{Cc}]+$/u);
 const tlsFields = { cert: pathSchema, key: pathSchema, mode: choice(['required', 'optional']) };
 const tlsError = 'must be an object such as {"ca":"ca.crt","cert":"{id}.crt","key":"{id}.key"}';
 const peerTlsSchema = z.strictObject({ ca: pathSchema, ...tlsFields }, { error: tlsError });
@@ -175,7 +175,7 @@ const fileSchema = z.strictObject(
       ': with "manual", you finalize each upgrade by running "mini-dynamo upgrade"',
     ),
     engine: choice(engines),
-    durability: parsed(durabilityForm, parseDurability).optional(),
+    durability: parsed(durabilitySyntax, parseDurability).optional(),
     peerTls: peerTlsSchema.optional(),
     tls: clientTlsSchema.optional(),
     users: usersSchema.optional(),
@@ -194,7 +194,7 @@ export function checkShape(
   | { readonly ok: false; readonly problems: readonly string[] } {
   const result = fileSchema.safeParse(raw);
   if (result.success) return { ok: true, file: result.data };
-  return { ok: false, problems: problemsOf(raw, result.error, fieldsAt) };
+  return { ok: false, problems: formatProblems(raw, result.error, fieldsAt) };
 }
 
 function fieldsAt(path: readonly PropertyKey[]): string[] {

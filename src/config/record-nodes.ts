@@ -10,22 +10,22 @@ import type { SharedSettings } from '../core/config.ts';
 import { StoreError } from '../core/errors.ts';
 import { describeSiblings } from '../platform/network/siblings-setting.ts';
 import { formatAddress, parseAddress, type Address } from '../program/address.ts';
-import { clientAddressOf, reachedBy, type ClusterSettings } from './cluster-settings.ts';
+import { clientAddressOf, withClientTls, type ClusterSettings } from './cluster-settings.ts';
 import type { ClusterNode } from './cluster-node.ts';
 
 /** The nodes listed in a nodes file, and the TLS settings that clients use to connect to them. */
 export type FileNodes = Pick<ClusterSettings, 'nodes' | 'tls'>;
 
 /** A placeholder for a node that has no nodes file. */
-export const noFile: FileNodes = { nodes: [], tls: undefined };
+export const emptyFileNodes: FileNodes = { nodes: [], tls: undefined };
 
 /** Converts members to nodes. If the nodes file also lists a member, the file's entry is used. */
-export function nodesOfRecord(
+export function toClusterNodes(
   members: readonly ClusterMember[],
   { nodes, tls }: FileNodes,
 ): readonly ClusterNode[] {
   return members.map(
-    (member) => nodes.find(({ id }) => id === member.id) ?? reachedBy(nodeOfMember(member), tls),
+    (member) => nodes.find(({ id }) => id === member.id) ?? withClientTls(toClusterNode(member), tls),
   );
 }
 
@@ -34,15 +34,17 @@ export function nodesOfRecord(
  * resolve outside the container network, so commands must use the ports that the containers publish. If all nodes in the file are published
  * on the same host, nodes that joined later are assumed to be published on that host too.
  */
-export function nodesFromHere(members: readonly ClusterMember[], file: FileNodes): readonly ClusterNode[] {
-  const listed = members.flatMap((member) => {
-    const here = file.nodes.find(({ id }) => id === member.id);
-    return here === undefined ? [] : [{ here: here.address, there: nodeOfMember(member).address }];
+export function toReachableNodes(members: readonly ClusterMember[], file: FileNodes): readonly ClusterNode[] {
+  const inFile = members.flatMap((member) => {
+    const local = file.nodes.find(({ id }) => id === member.id);
+    return local === undefined ? [] : [{ local: local.address, advertised: toClusterNode(member).address }];
   });
-  const hosts = new Set(listed.map(({ here }) => here.host));
+  const hosts = new Set(inFile.map(({ local }) => local.host));
   const [host] = hosts;
-  const isPublished = listed.every(({ here, there }) => here.host !== there.host && here.port === there.port);
-  return nodesOfRecord(members, file).map((node) =>
+  const isPublished = inFile.every(
+    ({ local, advertised }) => local.host !== advertised.host && local.port === advertised.port,
+  );
+  return toClusterNodes(members, file).map((node) =>
     file.nodes.includes(node) || host === undefined || hosts.size > 1 || !isPublished
       ? node
       : { ...node, address: { ...node.address, host } },
@@ -50,83 +52,93 @@ export function nodesFromHere(members: readonly ClusterMember[], file: FileNodes
 }
 
 /** Returns a getter for the current members, which can change while the node runs. */
-export function nodesNow(record: () => ClusterRecord, file: FileNodes): () => readonly ClusterNode[] {
-  let seen: ClusterRecord | undefined;
+export function createNodesGetter(
+  record: () => ClusterRecord,
+  file: FileNodes,
+): () => readonly ClusterNode[] {
+  let cachedRecord: ClusterRecord | undefined;
   let nodes: readonly ClusterNode[] = [];
   return () => {
-    const present = record();
-    if (present !== seen) nodes = nodesOfRecord(present.members, file);
-    seen = present;
+    const current = record();
+    if (current !== cachedRecord) nodes = toClusterNodes(current.members, file);
+    cachedRecord = current;
     return nodes;
   };
 }
 
 /** A warning if the nodes file and the cluster record list different members (the record wins); undefined if they match. */
-export function differenceOf(
+export function describeMemberMismatch(
   file: Pick<ClusterSettings, 'path' | 'nodes'>,
   { members }: Pick<ClusterRecord, 'members'>,
 ): string | undefined {
-  const listed = file.nodes.map(({ id }) => id).toSorted();
-  const present = members.map(({ id }) => id).toSorted();
-  if (listed.join() === present.join()) return undefined;
+  const inFile = file.nodes.map(({ id }) => id).toSorted();
+  const current = members.map(({ id }) => id).toSorted();
+  if (inFile.join() === current.join()) return undefined;
   return (
-    `${file.path ?? 'The nodes file'} lists ${listed.join(', ')}, but the members are ${present.join(', ')}: ` +
+    `${file.path ?? 'The nodes file'} lists ${inFile.join(', ')}, but the members are ${current.join(', ')}: ` +
     'the membership has changed since the cluster was created'
   );
 }
 
 /** A warning for a nodes file whose shared settings differ from the settings in the cluster record; undefined if they are equal. */
-export function settingsDifferenceOf(
+export function describeSettingsMismatch(
   path: string | undefined,
   { siblings, groups = [] }: SharedSettings,
   { settings }: Pick<ClusterRecord, 'settings'>,
 ): string | undefined {
-  const named = (names: readonly string[]): string =>
+  const formatNames = (names: readonly string[]): string =>
     names
       .map((name) => JSON.stringify(name))
       .toSorted()
       .join(', ');
   const differences = [
     settings?.siblings && {
-      what: 'sets "siblings" to',
-      listed: describeSiblings(siblings),
-      agreed: describeSiblings(settings.siblings),
+      action: 'sets "siblings" to',
+      inFile: describeSiblings(siblings),
+      inRecord: describeSiblings(settings.siblings),
     },
-    settings?.groups && { what: 'sets "groups" to', listed: named(groups), agreed: named(settings.groups) },
+    settings?.groups && {
+      action: 'sets "groups" to',
+      inFile: formatNames(groups),
+      inRecord: formatNames(settings.groups),
+    },
   ].flatMap((difference) => {
-    if (difference === undefined || difference.listed === difference.agreed) return [];
-    const { what, listed, agreed } = difference;
-    return [`${what} ${listed || 'an empty list'}, but the cluster-wide value is ${agreed || 'empty'}`];
+    if (difference === undefined || difference.inFile === difference.inRecord) return [];
+    const { action, inFile, inRecord } = difference;
+    return [`${action} ${inFile || 'an empty list'}, but the cluster-wide value is ${inRecord || 'empty'}`];
   });
   if (differences.length === 0) return undefined;
   return `${path ?? 'The nodes file'} ${differences.join(', and ')}. Change the cluster-wide value with "mini-dynamo settings"`;
 }
 
 /** Computes the fingerprint of the initial configuration in a nodes file. This fingerprint identifies the cluster. */
-export function foundingOf({ nodes, config: { partitions, quorum } }: ClusterSettings): number {
-  return createInitialRecord(nodes.map(memberOfNode), { partitions, replicas: quorum.n }).founding;
+export function computeInitialFingerprint({
+  nodes,
+  config: { partitions, quorum },
+}: ClusterSettings): number {
+  return createInitialRecord(nodes.map(toClusterMember), { partitions, replicas: quorum.n }).founding;
 }
 
-export function memberOfNode(node: ClusterNode): ClusterMember {
+export function toClusterMember(node: ClusterNode): ClusterMember {
   const { id, weight, zone, worker } = node;
   return {
     id,
     weight,
     zone,
     disk: '',
-    ...placeOfNode(node),
+    ...toMemberAddresses(node),
     ...(worker === undefined ? {} : { node: worker.node }),
   };
 }
 
-export function placeOfNode(node: ClusterNode): Pick<ClusterMember, 'address' | 'clients'> {
+export function toMemberAddresses(node: ClusterNode): Pick<ClusterMember, 'address' | 'clients'> {
   const address = formatAddress(node.peerAddress ?? node.address);
   return { address, clients: formatAddress(clientAddressOf(node)) };
 }
 
-function nodeOfMember(member: ClusterMember): ClusterNode {
+function toClusterNode(member: ClusterMember): ClusterNode {
   const { id, weight, zone, node } = member;
-  const [clients, peers] = [addressOf(member, 'clients'), addressOf(member, 'address')];
+  const [clients, peers] = [parseMemberAddress(member, 'clients'), parseMemberAddress(member, 'address')];
   if (node === undefined) {
     const peerAddress = member.clients === member.address ? undefined : peers;
     return { id, address: clients, peerAddress, zone, weight, worker: undefined };
@@ -137,11 +149,11 @@ function nodeOfMember(member: ClusterMember): ClusterNode {
   return { id, address: peers, peerAddress: undefined, zone, weight, worker };
 }
 
-function addressOf(member: ClusterMember, field: 'address' | 'clients'): Address {
+function parseMemberAddress(member: ClusterMember, field: 'address' | 'clients'): Address {
   const parsed = parseAddress(member[field]);
   if (parsed.ok) return parsed.address;
   throw new StoreError(
     'RECORD_INVALID',
-    `invalid cluster record: the "${field}" field of member ${member.id} is ${member[field]}, but must be ${parsed.allowed}`,
+    `invalid cluster record: the "${field}" field of member ${member.id} is ${member[field]}, but must be ${parsed.expected}`,
   );
 }

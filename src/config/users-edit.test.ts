@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
 import { hashToken } from '../frontends/access/password-hash.ts';
-import { changeUsers, readUsers, type StoredUser } from './users-edit.ts';
+import { updateUsers, readUsers, type StoredUser } from './users-edit.ts';
 
 const token = hashToken('a');
 const nodes = { nodes: [{ id: 'n1', addr: '127.0.0.1:9001' }], n: 1, r: 1, w: 1 };
@@ -27,8 +27,8 @@ test('an edited file keeps its inode, owner and mode', async (context) => {
   await chmod(path, 0o640);
   if (process.getuid?.() === 0) await chown(path, 12, 34);
   const { ino, mode, uid, gid } = await stat(path);
-  await changeUsers(path, adding('carol'));
-  await changeUsers(path, ({ users }) => new Map([...users].filter(([name]) => name === 'alice')));
+  await updateUsers(path, adding('carol'));
+  await updateUsers(path, ({ users }) => new Map([...users].filter(([name]) => name === 'alice')));
   assert.deepEqual([...(await readUsers(path)).users.keys()], ['alice']);
   const after = await stat(path);
   assert.deepEqual([after.ino, after.mode, after.uid, after.gid], [ino, mode, uid, gid]);
@@ -41,7 +41,7 @@ test('a new users file gets the permissions of the nodes file', async (context) 
   const path = await nodesFileWith(context, 'users.json');
   await chmod(path, 0o640);
   if (process.getuid?.() === 0) await chown(path, 12, 34);
-  await changeUsers(path, adding('alice'));
+  await updateUsers(path, adding('alice'));
   const [nodesFile, usersFile] = [await stat(path), await stat(join(path, '..', 'users.json'))];
   assert.deepEqual(
     [usersFile.mode, usersFile.uid, usersFile.gid],
@@ -52,17 +52,17 @@ test('a new users file gets the permissions of the nodes file', async (context) 
 test('commands that change users at the same moment lose nothing', async (context) => {
   const path = await nodesFileWith(context, { alice: { token } });
   const names = Array.from({ length: 4 }, (_, index) => `service${index}`);
-  await Promise.all(names.map((name) => changeUsers(path, adding(name))));
+  await Promise.all(names.map((name) => updateUsers(path, adding(name))));
   assert.deepEqual([...(await readUsers(path)).users.keys()].toSorted(), ['alice', ...names]);
 });
 
 test('a refused change leaves the file as it was', async (context) => {
   const path = await nodesFileWith(context, { alice: { token } });
   const before = await readFile(path, 'utf8');
-  await assert.rejects(changeUsers(path, adding('bob', {})), /must have a password or a token/);
+  await assert.rejects(updateUsers(path, adding('bob', {})), /must have a password or a token/);
   const long = { token, write: ['x'.repeat(1 << 20)] };
   await assert.rejects(
-    changeUsers(path, adding('bob', long)),
+    updateUsers(path, adding('bob', long)),
     /would grow to \d+ bytes, which exceeds the limit/,
   );
   assert.equal(await readFile(path, 'utf8'), before);
@@ -87,11 +87,11 @@ for (const place of ['nodes.json', 'users.json']) {
       `  "alice": { "token": "${token}", /* ticket 7 */ "read": ["${prefix}"] }`;
     const bob = `  "bob": { "token": "${token}" }`;
     await writeFile(file, fileWith(`${alice('a')} // until May`));
-    await changeUsers(path, adding('bob'));
+    await updateUsers(path, adding('bob'));
     assert.equal(await readFile(file, 'utf8'), fileWith(`${alice('a')}, // until May`, bob));
-    await changeUsers(path, adding('alice', { token, read: ['b'] }));
+    await updateUsers(path, adding('alice', { token, read: ['b'] }));
     assert.equal(await readFile(file, 'utf8'), fileWith(`${alice('b')}, // until May`, bob));
-    await changeUsers(path, ({ users }) => new Map([...users].filter(([name]) => name !== 'bob')));
+    await updateUsers(path, ({ users }) => new Map([...users].filter(([name]) => name !== 'bob')));
     assert.equal(await readFile(file, 'utf8'), fileWith(`${alice('b')} // until May`));
   });
 }

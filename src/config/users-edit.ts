@@ -5,7 +5,13 @@ import { dirname, resolve } from 'node:path';
 
 import { StoreError } from '../core/errors.ts';
 import { parseJson, readJsonText } from '../program/json/json-file.ts';
-import { gapOf, lineOf, memberText, withMember, withValue } from '../program/json/json-member.ts';
+import {
+  detectMemberWhitespace,
+  formatInlineJson,
+  memberText,
+  withMember,
+  withValue,
+} from '../program/json/json-member.ts';
 import { programLimits } from '../program/program-limits.ts';
 import { rewriteFile } from '../program/rewrite-file.ts';
 import { parseNodesFile } from './nodes-file.ts';
@@ -27,7 +33,7 @@ export interface StoredUsers {
   readonly path: string;
   readonly users: ReadonlyMap<string, StoredUser>;
   /** Returns the text of the file at `path`, with its users replaced by `users`. Throws `CONFIG_INVALID` if the result is invalid. */
-  readonly textWith: (users: ReadonlyMap<string, StoredUser>) => string;
+  readonly formatFile: (users: ReadonlyMap<string, StoredUser>) => string;
 }
 
 /** Reads the users that a nodes file defines or refers to. The map is empty if there are none. Throws `CONFIG_INVALID`. */
@@ -39,11 +45,11 @@ export async function readUsers(nodesPath: string): Promise<StoredUsers> {
   return {
     path: nodesPath,
     users: usersByName(users ?? {}),
-    textWith: (changed) => {
+    formatFile: (changed) => {
       const changedText = withMember(
         text,
         'users',
-        usersText(memberText(text, 'users'), changed, gapOf(text)),
+        formatUsers(memberText(text, 'users'), changed, detectMemberWhitespace(text)),
       );
       parseNodesFile(changedText, nodesPath);
       return changedText;
@@ -55,18 +61,18 @@ export async function readUsers(nodesPath: string): Promise<StoredUsers> {
  * Applies `change` to the users, saves them, and returns the new users. The file is locked, so concurrent edits are serialised. If the new
  * users are invalid, throws `CONFIG_INVALID` and writes nothing.
  */
-export async function changeUsers(
+export async function updateUsers(
   nodesPath: string,
   change: (stored: StoredUsers) => ReadonlyMap<string, StoredUser>,
 ): Promise<ReadonlyMap<string, StoredUser>> {
   const { path } = await readUsers(nodesPath);
   let changed: ReadonlyMap<string, StoredUser> = new Map();
   await rewriteFile(path, {
-    model: nodesPath,
-    next: async () => {
+    permissionsFrom: nodesPath,
+    produceText: async () => {
       const stored = await readUsers(nodesPath);
       changed = change(stored);
-      const text = stored.textWith(changed);
+      const text = stored.formatFile(changed);
       const bytes = Buffer.byteLength(text);
       if (bytes <= programLimits.nodesFileBytesMax) return text;
       throw new StoreError(
@@ -79,19 +85,19 @@ export async function changeUsers(
 }
 
 async function readUsersFile(path: string): Promise<StoredUsers> {
-  const isThere = await stat(path).then(
+  const exists = await stat(path).then(
     () => true,
     (error: NodeJS.ErrnoException) => error.code !== 'ENOENT',
   );
-  const text = isThere ? await readJsonText(path, '') : undefined;
+  const text = exists ? await readJsonText(path, '') : undefined;
   const raw = text === undefined ? {} : parseJson(text, path);
-  if (isThere) refuseUnlessValid(raw, path);
+  if (exists) validateUsers(raw, path);
   return {
     path,
     users: usersByName(raw as Record<string, StoredUser>),
-    textWith: (changed) => {
-      refuseUnlessValid(Object.fromEntries(changed), path);
-      return `${usersText(text, changed, '\n')}${text === undefined ? '\n' : ''}`;
+    formatFile: (changed) => {
+      validateUsers(Object.fromEntries(changed), path);
+      return `${formatUsers(text, changed, '\n')}${text === undefined ? '\n' : ''}`;
     },
   };
 }
@@ -101,27 +107,33 @@ function usersByName(users: Readonly<Record<string, StoredUser>>): ReadonlyMap<s
   return new Map(Object.entries(users).map(([name, user]) => [name.normalize('NFC'), user]));
 }
 
-function refuseUnlessValid(raw: unknown, path: string): void {
+function validateUsers(raw: unknown, path: string): void {
   const checked = checkUsers(raw);
   if (checked.ok) return;
   throw new StoreError('CONFIG_INVALID', checked.problems.map((problem) => `${path}: ${problem}`).join('\n'));
 }
 
 /**
- * Formats `users` as a JSON object. `written` is the existing text of that object, if any; only the changed users are edited in it. Without
- * existing text, each user is written on one line. `gap` is the white space before the "users" field in the file.
+ * Formats `users` as a JSON object. `existingText` is the existing text of that object, if any; only the changed users are edited in it. Without
+ * existing text, each user is written on one line. `whitespace` is the white space before the "users" field in the file.
  */
-function usersText(written: string | undefined, users: ReadonlyMap<string, StoredUser>, gap: string): string {
-  if (written === undefined) {
-    const indent = gap.includes('\n') ? '  ' : '';
-    const lines = [...users].map(([name, user]) => `${gap}${indent}${JSON.stringify(name)}: ${lineOf(user)}`);
-    return `{${lines.join(',')}${gap}}`;
+function formatUsers(
+  existingText: string | undefined,
+  users: ReadonlyMap<string, StoredUser>,
+  whitespace: string,
+): string {
+  if (existingText === undefined) {
+    const indent = whitespace.includes('\n') ? '  ' : '';
+    const lines = [...users].map(
+      ([name, user]) => `${whitespace}${indent}${JSON.stringify(name)}: ${formatInlineJson(user)}`,
+    );
+    return `{${lines.join(',')}${whitespace}}`;
   }
   const spellings = new Map(
-    Object.keys(parseJson(written, '') as object).map((name) => [name.normalize('NFC'), name]),
+    Object.keys(parseJson(existingText, '') as object).map((name) => [name.normalize('NFC'), name]),
   );
   return withValue(
-    written,
+    existingText,
     Object.fromEntries([...users].map(([name, user]) => [spellings.get(name) ?? name, user])),
   );
 }

@@ -6,7 +6,12 @@ import fc from 'fast-check';
 import { placementFingerprint } from '../core/ring/placement.ts';
 import { placementFor } from '../../test/support/core/placement-for.ts';
 import { formatAddress } from '../program/address.ts';
-import { addressesOf, clientAddressOf, nodeConfigOf, type ClusterSettings } from './cluster-settings.ts';
+import {
+  formatAddresses,
+  clientAddressOf,
+  createNodeConfig,
+  type ClusterSettings,
+} from './cluster-settings.ts';
 import { parseNodesFile } from './nodes-file.ts';
 
 interface Entry {
@@ -63,7 +68,7 @@ test('each worker of a node is a member with its own address and the shared one'
       ['n3-3', '127.0.0.1:10202', '127.0.0.1:9003', 'n3'],
     ],
   );
-  assert.deepEqual(nodes.map(addressesOf).slice(1, 3), [
+  assert.deepEqual(nodes.map(formatAddresses).slice(1, 3), [
     '127.0.0.1:10001 and 127.0.0.1:9001',
     '127.0.0.1:9002',
   ]);
@@ -93,7 +98,7 @@ test('copies of a key are on different machines if there are enough of them', ()
         const machineOf = new Map(settings.nodes.map((node) => [node.id, node.worker?.node ?? node.id]));
         const [first] = settings.nodes;
         assert.ok(first !== undefined);
-        const placement = placementFor(nodeConfigOf(settings, first.id));
+        const placement = placementFor(createNodeConfig(settings, first.id));
         const ownedBy = new Map<string, number>();
         for (let partition = 0; partition < placement.partitions; partition++) {
           const owners = placement.replicaIds(partition);
@@ -125,7 +130,7 @@ test('every node computes the same members, whatever their order in the file', (
     const settings = settingsOf(nodes);
     const [first] = settings.nodes;
     assert.ok(first !== undefined);
-    return placementFingerprint(placementFor(nodeConfigOf(settings, first.id)));
+    return placementFingerprint(placementFor(createNodeConfig(settings, first.id)));
   };
   assert.equal(fingerprintOf(entries), fingerprintOf(entries.toReversed()));
   assert.notEqual(fingerprintOf(entries), fingerprintOf(machines([2, 3, 1, 1])));

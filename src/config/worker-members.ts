@@ -26,7 +26,7 @@ export interface NodeEntry {
 }
 
 /** Expands node entries into members, one per worker, in file order. Throws `CONFIG_INVALID` if the worker settings are invalid. */
-export function membersOf(entries: readonly NodeEntry[]): ClusterNode[] {
+export function expandWorkers(entries: readonly NodeEntry[]): ClusterNode[] {
   // The default of one zone per machine applies only to clusters with workers. In other clusters, it would move existing keys.
   const machinesAreZones = entries.some(hasWorkers);
   return entries.flatMap((entry) => {
@@ -36,7 +36,7 @@ export function membersOf(entries: readonly NodeEntry[]): ClusterNode[] {
       const { id, addr, peerAddr } = entry;
       return [{ id, address: addr, peerAddress: peerAddr, zone, weight, worker: undefined }];
     }
-    return Array.from({ length: workersOf(entry) }, (_, index): ClusterNode => {
+    return Array.from({ length: workerCount(entry) }, (_, index): ClusterNode => {
       const number = index + 1;
       return {
         id: workerId(entry.id, number),
@@ -52,10 +52,10 @@ export function membersOf(entries: readonly NodeEntry[]): ClusterNode[] {
 
 /** Whether a node runs more than one worker process. */
 export function hasWorkers(entry: NodeEntry): boolean {
-  return workersOf(entry) > 1;
+  return workerCount(entry) > 1;
 }
 
-export function workersOf(entry: NodeEntry): number {
+export function workerCount(entry: NodeEntry): number {
   return entry.workers ?? 1;
 }
 
@@ -63,7 +63,7 @@ export function workersOf(entry: NodeEntry): number {
 export function workerProblems(entry: NodeEntry): string[] {
   if (!hasWorkers(entry)) return [];
   const problems: string[] = [];
-  const workers = workersOf(entry);
+  const workers = workerCount(entry);
   if (!isNodeId(`${entry.id}-${workers}`)) {
     problems.push(
       `id is too long: the id of the last worker, ${entry.id}-${workers}, would exceed 64 characters`,

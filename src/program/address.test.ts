@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 
-import { formatAddress, localAddressOf, parseAddress, parseListenAddress } from './address.ts';
+import { formatAddress, toLocalAddress, parseAddress, parseListenAddress } from './address.ts';
 
 const accepted: readonly (readonly [text: string, formatted: string])[] = [
   ['127.0.0.1:9001', '127.0.0.1:9001'],
@@ -52,7 +52,7 @@ test('an address that nobody could connect to is refused with the allowed form',
   for (const text of refused) {
     const parsed = parseAddress(text);
     assert.ok(!parsed.ok, JSON.stringify(text));
-    assert.match(parsed.allowed, /host:port|connect to/);
+    assert.match(parsed.expected, /host:port|connect to/);
   }
 });
 
@@ -69,8 +69,8 @@ test('an address to bind may name all interfaces and any free port', () => {
 });
 
 test('a node that binds all interfaces is reached over the loopback', () => {
-  assert.equal(localAddressOf({ host: '', port: 1 }).host, '127.0.0.1');
-  assert.equal(localAddressOf({ host: '0.0.0.0', port: 1 }).host, '127.0.0.1');
-  assert.equal(localAddressOf({ host: '::', port: 1 }).host, '::1');
-  assert.equal(localAddressOf({ host: '10.0.0.1', port: 1 }).host, '10.0.0.1');
+  assert.equal(toLocalAddress({ host: '', port: 1 }).host, '127.0.0.1');
+  assert.equal(toLocalAddress({ host: '0.0.0.0', port: 1 }).host, '127.0.0.1');
+  assert.equal(toLocalAddress({ host: '::', port: 1 }).host, '::1');
+  assert.equal(toLocalAddress({ host: '10.0.0.1', port: 1 }).host, '10.0.0.1');
 });

@@ -26,10 +26,10 @@ export interface AddressTls {
 
 export type ParsedAddress =
   | { readonly ok: true; readonly address: Address }
-  /** `allowed` describes the valid form, and follows "must be" in an error message. */
-  | { readonly ok: false; readonly allowed: string };
+  /** `expected` describes the valid form, and follows "must be" in an error message. */
+  | { readonly ok: false; readonly expected: string };
 
-export const addressForm = 'host:port, e.g. 127.0.0.1:9001, [::1]:9001 or n1.example.org:9001';
+export const addressSyntax = 'host:port, e.g. 127.0.0.1:9001, [::1]:9001 or n1.example.org:9001';
 
 /** Parses an address to connect to. Rejects wildcard hosts such as `0.0.0.0`, and ports outside 1 to 65535. */
 export function parseAddress(text: string): ParsedAddress {
@@ -37,50 +37,50 @@ export function parseAddress(text: string): ParsedAddress {
   if (!parsed.ok) return parsed;
   const { host, port } = parsed.address;
   if (host === '' || host === '0.0.0.0' || host === '::') {
-    return refused('an address that other nodes can connect to (--listen sets the address to bind)');
+    return invalid('an address that other nodes can connect to (--listen sets the address to bind)');
   }
-  if (port === 0) return refused(`${addressForm}, with a port from 1 to 65535`);
+  if (port === 0) return invalid(`${addressSyntax}, with a port from 1 to 65535`);
   return parsed;
 }
 
 /** Parses an address to bind. `:9001` and `0.0.0.0:9001` mean all interfaces, and port 0 means any free port. */
 export function parseListenAddress(text: string): ParsedAddress {
   const match = /^(\[[^\]]*\]|[^:[\]]*):([0-9]{1,5})$/.exec(text);
-  if (match === null) return refused(addressForm);
+  if (match === null) return invalid(addressSyntax);
   const [, hostText = '', portText = ''] = match;
   const port = Number(portText);
-  if (port > 65_535) return refused(`${addressForm}, with a port up to 65535`);
+  if (port > 65_535) return invalid(`${addressSyntax}, with a port up to 65535`);
   if (hostText === '') return { ok: true, address: { host: '', port } };
   // Reject characters that `URL` would treat as delimiters of a path, query or user name, silently dropping part of the host.
-  if (/[/?#@\\\s%]/.test(hostText)) return refused(addressForm);
+  if (/[/?#@\\\s%]/.test(hostText)) return invalid(addressSyntax);
   const host = canonicalHost(hostText);
-  if (host === undefined) return refused(addressForm);
+  if (host === undefined) return invalid(addressSyntax);
   return { ok: true, address: { host, port } };
 }
 
 /** Formats an address as `host:port`, with brackets around an IPv6 host. */
 export function formatAddress(address: Address): string {
-  return `${bracketed(address.host)}:${address.port}`;
+  return `${bracketIpv6(address.host)}:${address.port}`;
 }
 
 /** The URL of an address, such as `http://127.0.0.1:9001`. */
-export function urlOf(address: Address): string {
+export function formatUrl(address: Address): string {
   return `${address.tls === undefined ? 'http' : 'https'}://${formatAddress(address)}`;
 }
 
 /** The address that a node binds, with the TLS settings that a client on the same machine needs. */
-export function boundAddressOf(listen: Address, { host, tls }: Address): Address {
+export function toBoundAddress(listen: Address, { host, tls }: Address): Address {
   return tls === undefined ? listen : { ...listen, tls: { ...tls, name: host } };
 }
 
 /** The address at which a local client can reach a node that binds `listen`. A wildcard host becomes the loopback address. */
-export function localAddressOf(listen: Address): Address {
+export function toLocalAddress(listen: Address): Address {
   if (listen.host === '' || listen.host === '0.0.0.0') return { ...listen, host: '127.0.0.1' };
   if (listen.host === '::') return { ...listen, host: '::1' };
   return listen;
 }
 
-function bracketed(host: string): string {
+function bracketIpv6(host: string): string {
   return host.includes(':') ? `[${host}]` : host;
 }
 
@@ -91,6 +91,6 @@ function canonicalHost(hostText: string): string | undefined {
   return hostname === '' ? undefined : hostname.replace(/^\[|\]$/g, '');
 }
 
-function refused(allowed: string): ParsedAddress {
-  return { ok: false, allowed };
+function invalid(expected: string): ParsedAddress {
+  return { ok: false, expected };
 }

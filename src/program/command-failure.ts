@@ -10,7 +10,7 @@ export const exitCodes = {
   failed: 1,
   usage: 2,
   /** A worker exits with this code to tell its node's main process that it is no longer a cluster member. */
-  workerGone: 3,
+  workerRemoved: 3,
 } as const;
 
 /** Fails a command with exit code 1 and a message for its user. */
@@ -30,10 +30,14 @@ export class UsageFailure extends Error {
 }
 
 /** Permanent errors: they recur until an operator fixes the cause. */
-const lasting: ReadonlySet<ErrorCode> = new Set(['CONFIG_INVALID', 'FORMAT_UNSUPPORTED', 'LOG_CORRUPT']);
+const permanentCodes: ReadonlySet<ErrorCode> = new Set([
+  'CONFIG_INVALID',
+  'FORMAT_UNSUPPORTED',
+  'LOG_CORRUPT',
+]);
 
-export function exitCodeOf(error: unknown): number {
+export function toExitCode(error: unknown): number {
   if (error instanceof UsageFailure) return exitCodes.usage;
   if (!(error instanceof StoreError) || error.retryable) return exitCodes.failed;
-  return lasting.has(error.code) ? exitCodes.usage : exitCodes.failed;
+  return permanentCodes.has(error.code) ? exitCodes.usage : exitCodes.failed;
 }

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { childEnvironment } from './compile-cache.ts';
-import { allocatorEnvironment } from './program-process.ts';
+import { allocatorEnvironment } from './process-flags.ts';
 
 for (const name of ['MALLOC_MMAP_THRESHOLD_', 'MALLOC_ARENA_MAX', 'GLIBC_TUNABLES'] as const) {
   test(`processes of this program have ${name} for the allocator, unless the caller sets it`, () => {

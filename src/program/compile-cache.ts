@@ -9,8 +9,8 @@
 import nodeModule from 'node:module';
 import { extname, join } from 'node:path';
 
-import { loginVariable } from './api-client/login.ts';
-import { allocatorEnvironment } from './program-process.ts';
+import { credentialsVariable } from './api-client/credentials.ts';
+import { allocatorEnvironment } from './process-flags.ts';
 
 const isCheckout = extname(import.meta.filename) === '.ts';
 const cacheDirectory = join(import.meta.dirname, '..', '..', 'node_modules', '.cache', 'mini-dynamo');
@@ -19,7 +19,7 @@ const cacheDirectory = join(import.meta.dirname, '..', '..', 'node_modules', '.c
 export function childEnvironment(): NodeJS.ProcessEnv {
   const compileCache = isCheckout ? { NODE_COMPILE_CACHE: cacheDirectory } : {};
   // A node must not inherit the credentials of the command that starts it.
-  const { [loginVariable]: _, ...environment } = process.env;
+  const { [credentialsVariable]: _, ...environment } = process.env;
   return { ...allocatorEnvironment, ...compileCache, ...environment };
 }
 

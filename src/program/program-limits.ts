@@ -20,15 +20,15 @@ export const programLimits = {
   /** The interval at which a node checks whether it should log a readiness change or failed requests; a check costs 50 µs. */
   serviceCheckMs: 1_000,
   /** How long a node must stay ready before its recovery is logged. Also the grace period at startup before "not ready" is logged. */
-  serviceSteadyMs: 10_000,
+  serviceStableMs: 10_000,
   /** Minimum interval between log lines that report the number of failed requests. */
-  failureLineMs: 60_000,
+  failureLogIntervalMs: 60_000,
   /** Maximum size of a reply that a command accepts from a node: the maximum value size plus a margin. */
   clientReplyBytesMax: 80 * mebibyte,
   /** Maximum length of a line in an import file. It is enough for a key and the largest value with every character escaped. */
   importLineBytesMax: 129 * mebibyte,
   /** Maximum number of lines that may fail before an import stops. Each failed line is reported. */
-  importFaultsMax: 20,
+  importErrorsMax: 20,
   /** A `node.log` larger than this is rotated when its node starts; the previously rotated file is deleted. */
   nodeLogBytesMax: 16 * mebibyte,
   /** Maximum log output to buffer for a slow reader; further lines are dropped and counted. */

@@ -11,67 +11,70 @@ import { setTimeout as sleep } from 'node:timers/promises';
 
 import { errnoOf } from '../platform/disk/disk-error.ts';
 import { CommandFailure } from './command-failure.ts';
-import { reasonOf } from './system-error.ts';
+import { describeCause } from './system-error.ts';
 
 /**
  * How long to wait for the lock. A rewrite takes milliseconds, so a `.new` file that exists for this long must have been left by a power
  * loss or a killed command.
  */
 const waitMsMax = 10_000;
-const lookAgainMs = 50;
+const lockPollMs = 50;
 
 /**
- * Replaces the text of a file with the result of `next`. That function runs under the lock, so it can safely read the file. A missing file
- * is created with the permissions of the file at `model`. On failure, throws `CommandFailure` and leaves the file unchanged.
+ * Replaces the text of a file with the result of `produceText`. That function runs under the lock, so it can safely read the file. A missing file
+ * is created with the permissions of the file at `permissionsFrom`. On failure, throws `CommandFailure` and leaves the file unchanged.
  */
 export async function rewriteFile(
   path: string,
-  { model, next }: { readonly model: string; readonly next: () => Promise<string> },
+  {
+    permissionsFrom,
+    produceText,
+  }: { readonly permissionsFrom: string; readonly produceText: () => Promise<string> },
 ): Promise<void> {
-  const real = await realpath(path).catch(() => path);
-  const copy = `${real}.new`;
-  await attempt(path, () => makeAlone(copy));
+  const realPath = await realpath(path).catch(() => path);
+  const copyPath = `${realPath}.new`;
+  await wrapWriteError(path, () => createExclusively(copyPath));
   try {
-    const bytes = Buffer.from(await next());
-    await attempt(path, async () => {
-      await overwrite(copy, bytes);
-      await makeIfMissing(real, model);
-      await overwriteOrPutBack(real, bytes);
+    const bytes = Buffer.from(await produceText());
+    await wrapWriteError(path, async () => {
+      await overwrite(copyPath, bytes);
+      await createIfMissing(realPath, permissionsFrom);
+      await overwriteOrRestore(realPath, bytes);
     });
   } finally {
-    await rm(copy, { force: true });
+    await rm(copyPath, { force: true });
   }
 }
 
-async function attempt(path: string, write: () => Promise<void>): Promise<void> {
+async function wrapWriteError(path: string, write: () => Promise<void>): Promise<void> {
   try {
     await write();
   } catch (error) {
-    throw new CommandFailure(`${path} cannot be written: ${reasonOf(error)}`, { cause: error });
+    throw new CommandFailure(`${path} cannot be written: ${describeCause(error)}`, { cause: error });
   }
 }
 
-async function makeAlone(copy: string): Promise<void> {
-  for (let waitedMs = 0; ; waitedMs += lookAgainMs) {
+async function createExclusively(copyPath: string): Promise<void> {
+  for (let waitedMs = 0; ; waitedMs += lockPollMs) {
     try {
-      const file = await open(copy, 'wx', 0o600);
+      const file = await open(copyPath, 'wx', 0o600);
       return await file.close();
     } catch (error) {
       if (errnoOf(error) !== 'EEXIST') throw error;
       if (waitedMs >= waitMsMax) {
         throw new Error(
-          `${copy} was left by an interrupted edit; compare it with the original, then delete it`,
+          `${copyPath} was left by an interrupted edit; compare it with the original, then delete it`,
           {
             cause: error,
           },
         );
       }
-      await sleep(lookAgainMs);
+      await sleep(lockPollMs);
     }
   }
 }
 
-async function makeIfMissing(path: string, model: string): Promise<void> {
+async function createIfMissing(path: string, permissionsFrom: string): Promise<void> {
   try {
     const file = await open(path, 'wx', 0o600);
     await file.close();
@@ -79,14 +82,14 @@ async function makeIfMissing(path: string, model: string): Promise<void> {
     if (errnoOf(error) === 'EEXIST') return;
     throw error;
   }
-  const { mode, uid, gid } = await stat(model);
+  const { mode, uid, gid } = await stat(permissionsFrom);
   await chmod(path, mode);
   // Only root can change the owner of a file.
   if (process.getuid?.() === 0) await chown(path, uid, gid);
 }
 
 /** Overwrites a file, and restores its old contents if the write fails midway, for example on a full disk. */
-async function overwriteOrPutBack(path: string, bytes: Buffer): Promise<void> {
+async function overwriteOrRestore(path: string, bytes: Buffer): Promise<void> {
   const before = await readFile(path);
   try {
     await overwrite(path, bytes);
@@ -101,8 +104,8 @@ async function overwrite(path: string, bytes: Buffer): Promise<void> {
   try {
     const { size } = await file.stat();
     // Pad with newlines to the old length. A node that reads the file before the truncation then still sees valid JSON.
-    const rest = Buffer.alloc(Math.max(0, size - bytes.length), '\n');
-    await file.writeFile(Buffer.concat([bytes, rest]));
+    const padding = Buffer.alloc(Math.max(0, size - bytes.length), '\n');
+    await file.writeFile(Buffer.concat([bytes, padding]));
     await file.truncate(bytes.length);
     await file.sync();
   } finally {

@@ -6,7 +6,7 @@ import { Writable } from 'node:stream';
 import { CommandFailure } from './command-failure.ts';
 
 /** Resolves to the line that the user types. Rejects with `CommandFailure` on Ctrl+C or Ctrl+D. */
-export async function askSecretly(question: string): Promise<string> {
+export async function promptSecret(question: string): Promise<string> {
   process.stderr.write(question);
   // Readline echoes input to its output stream, so give it a stream that discards everything.
   const output = new Writable({ write: (_chunk, _encoding, done) => done() });

@@ -7,7 +7,7 @@
 
 import { totalmem } from 'node:os';
 
-import { allocatorEnvironment } from './program-process.ts';
+import { allocatorEnvironment } from './process-flags.ts';
 
 const mebibyte = 2 ** 20;
 const semiSpaceMebibytesMin = 2;

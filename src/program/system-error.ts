@@ -36,8 +36,8 @@ export function describeError(error: unknown): string {
   if (error instanceof CommandFailure || error instanceof UsageFailure || error instanceof StoreError) {
     return error.message;
   }
-  const refused = describeSystemError(error);
-  if (refused !== undefined) return refused;
+  const description = describeSystemError(error);
+  if (description !== undefined) return description;
   // An unexpected error is a bug, so print its stack trace for the bug report.
   return isError(error) ? (error.stack ?? error.message) : errorMessageOf(error);
 }
@@ -47,13 +47,13 @@ function describeSystemError(error: unknown): string | undefined {
   if (!isError(error) || !('syscall' in error) || !('code' in error)) return undefined;
   const action = actions[String(error.syscall)] ?? String(error.syscall);
   const path = 'path' in error ? ` ${String(error.path)}` : '';
-  return `cannot ${action}${path}: ${reasonOf(error)}`;
+  return `cannot ${action}${path}: ${describeCause(error)}`;
 }
 
 /** The reason for a system call error, without the operation or path. For other errors, returns the error message. */
-export function reasonOf(error: unknown): string {
+export function describeCause(error: unknown): string {
   if (!isError(error) || !('syscall' in error) || !('code' in error)) return errorMessageOf(error);
   const code = String(error.code);
-  const known = [...getSystemErrorMap().values()].find(([name]) => name === code)?.[1];
-  return `${reasons[code] ?? known ?? error.message} (${code})`;
+  const systemMessage = [...getSystemErrorMap().values()].find(([name]) => name === code)?.[1];
+  return `${reasons[code] ?? systemMessage ?? error.message} (${code})`;
 }

@@ -4,30 +4,30 @@
  */
 
 /** Whether a progress line is on screen. It is erased before the next line is written. */
-let isPassing = false;
+let isProgressVisible = false;
 
 /** Writes a line to standard output. */
-export function say(line: string): void {
-  endPassing();
+export function printLine(line: string): void {
+  clearProgress();
   process.stdout.write(`${line}\n`);
 }
 
 /** Writes a diagnostic line, such as a warning, to standard error. */
-export function remark(line: string): void {
-  endPassing();
+export function printDiagnostic(line: string): void {
+  clearProgress();
   process.stderr.write(`${line}\n`);
 }
 
 /** Writes a progress line. In a terminal it replaces the previous one. */
-export function remarkInPassing(line: string): void {
-  if (!process.stderr.isTTY) return remark(line);
+export function printProgress(line: string): void {
+  if (!process.stderr.isTTY) return printDiagnostic(line);
   process.stderr.write(`\r\u001b[K${line.slice(0, process.stderr.columns - 1)}`);
-  isPassing = true;
+  isProgressVisible = true;
 }
 
-function endPassing(): void {
-  if (isPassing) process.stderr.write('\r\u001b[K');
-  isPassing = false;
+function clearProgress(): void {
+  if (isProgressVisible) process.stderr.write('\r\u001b[K');
+  isProgressVisible = false;
 }
 
 /** Writes raw bytes to standard output. Resolves when the write completes or fails. */
@@ -40,18 +40,18 @@ let hasReader = true;
 /**
  * False once standard output has failed with EPIPE, for example because `head` has exited. Commands that run indefinitely should then exit.
  */
-export function isRead(): boolean {
+export function isStdoutOpen(): boolean {
   return hasReader;
 }
 
 /**
  * Prevents write errors on standard output and standard error from crashing the process: a node must keep serving, and a command must
- * finish its work. `onFault` is called for errors on standard output, such as a full disk, but not for EPIPE.
+ * finish its work. `onError` is called for errors on standard output, such as a full disk, but not for EPIPE.
  */
-export function outliveOutput(onFault: (error: Error) => void): void {
+export function handleOutputErrors(onError: (error: Error) => void): void {
   process.stdout.on('error', (error: NodeJS.ErrnoException) => {
     if (error.code === 'EPIPE') hasReader = false;
-    else onFault(error);
+    else onError(error);
   });
   process.stderr.on('error', () => undefined);
 }

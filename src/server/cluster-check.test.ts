@@ -10,7 +10,7 @@ import { test } from 'node:test';
 import { createInitialRecord } from '../core/ring/cluster-record.ts';
 import { FileDisk } from '../platform/disk/file-disk.ts';
 import { ClusterFile } from '../storage/node-files/cluster-file.ts';
-import { memberOfNode } from '../config/record-nodes.ts';
+import { toClusterMember } from '../config/record-nodes.ts';
 import { checkCluster } from './cluster-check.ts';
 import { serveSettings, type ServeSettings } from './serve-settings.ts';
 
@@ -34,7 +34,7 @@ test('n may change only until the membership first changes', async (t) => {
   const disk = new FileDisk({ root: folder });
   await checkCluster(disk, await settingsFor(2));
   const { nodes } = await settingsFor(3, 4);
-  const record = createInitialRecord(nodes.map(memberOfNode), { partitions: 16, replicas: 3 });
+  const record = createInitialRecord(nodes.map(toClusterMember), { partitions: 16, replicas: 3 });
   await (await ClusterFile.open(disk)).update(() => ({ vouched: new Set(), record }));
   await checkCluster(disk, await settingsFor(3));
   for (const n of [2, 4]) {
@@ -63,7 +63,10 @@ test('a removed node starts again only if a majority still counts it as a member
   const free = { listen: () => assert.fail(), peerListen: () => assert.fail(), cores: 1 };
   const options = { id: 'n1', config, dataDir: folder, logFormat: 'text', logLevel: 'info' } as const;
   const settings = await serveSettings(options, free);
-  const { founding } = createInitialRecord(settings.nodes.map(memberOfNode), { partitions: 16, replicas: 3 });
+  const { founding } = createInitialRecord(settings.nodes.map(toClusterMember), {
+    partitions: 16,
+    replicas: 3,
+  });
   const disk = new FileDisk({ root: folder });
   const alone = { founding, epoch: 1_025, partitions_per_node: { n3: 16 } };
   rings.n3 = alone;

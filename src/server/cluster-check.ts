@@ -15,13 +15,13 @@ import type { Disk } from '../ports/disk.ts';
 import { FormerMemberError } from '../replica/node-process.ts';
 import { ClusterFile, clusterIdOf } from '../storage/node-files/cluster-file.ts';
 import { nodeStatePath } from '../storage/node-files/node-state.ts';
-import { pageOf } from '../program/api-client/typed-request.ts';
-import type { AnswerTo } from '../program/api-client/routes.ts';
-import { memberOfNode, nodesOfRecord } from '../config/record-nodes.ts';
+import { callRouteOrUndefined } from '../program/api-client/typed-request.ts';
+import type { RouteReply } from '../program/api-client/routes.ts';
+import { toClusterMember, toClusterNodes } from '../config/record-nodes.ts';
 import { joinedFileName } from './joined-node.ts';
 import type { ServeSettings } from './serve-settings.ts';
 
-type Ring = AnswerTo<'GET /debug/ring'>;
+type Ring = RouteReply<'GET /debug/ring'>;
 
 /** Throws `CONFIG_INVALID` if the node was removed or has the wrong `n`. The caller must hold the lock on the data directory. */
 export async function checkCluster(disk: Disk, settings: ServeSettings): Promise<void> {
@@ -34,10 +34,10 @@ export async function checkCluster(disk: Disk, settings: ServeSettings): Promise
   const record =
     file.state?.record ??
     joined ??
-    createInitialRecord(nodes.map(memberOfNode), { partitions, replicas: quorum.n });
-  const others = nodesOfRecord(record.members, settings).filter(({ id }) => id !== config.id);
+    createInitialRecord(nodes.map(toClusterMember), { partitions, replicas: quorum.n });
+  const others = toClusterNodes(record.members, settings).filter(({ id }) => id !== config.id);
   const rings = await Promise.all(
-    others.map(({ address }) => pageOf(address, 'GET /debug/ring').catch(() => undefined)),
+    others.map(({ address }) => callRouteOrUndefined(address, 'GET /debug/ring').catch(() => undefined)),
   );
   const isUsed = (await disk.list('')).some(({ name }) => name === nodeStatePath);
   const clusterId = clusterIdOf(file.state) ?? joined?.id ?? (isUsed ? null : idOfMajority(rings));

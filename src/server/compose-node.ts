@@ -18,7 +18,7 @@ import { convertClassicLevel } from './classic-level/conversion.ts';
 import { openLogStore } from '../storage/log-store.ts';
 import { segmentBytesForDisk } from '../storage/log/segment.ts';
 import { refuseNewerFormats } from '../storage/recovery/format-check.ts';
-import { boundAddressOf, type Address } from '../program/address.ts';
+import { toBoundAddress, type Address } from '../program/address.ts';
 import { packageVersion } from '../program/version.ts';
 import { processBefore, removePidFile, writePidFile } from './pid-file.ts';
 import { refuseTaken } from './bind-error.ts';
@@ -26,7 +26,7 @@ import { NodePorts } from './node-ports.ts';
 import { checkCluster } from './cluster-check.ts';
 import type { ServeSettings } from './serve-settings.ts';
 import { ServiceLog } from './service-log.ts';
-import { placeOfNode } from '../config/record-nodes.ts';
+import { toMemberAddresses } from '../config/record-nodes.ts';
 
 export interface RunningNode {
   /** The current node instance. Throws `NOT_READY` during an in-process restart. */
@@ -100,7 +100,7 @@ export async function composeNode(settings: ServeSettings, options: ComposeOptio
       }
       await copies.removeAll();
       await tellOfCrash(dataDirectory, observer);
-      await writePidFile(dataDirectory, boundAddressOf(settings.listen, settings.node.address));
+      await writePidFile(dataDirectory, toBoundAddress(settings.listen, settings.node.address));
       opened.add(() => removePidFile(dataDirectory));
     },
     convertData: () => convertClassicLevel(storeOptions),
@@ -111,7 +111,7 @@ export async function composeNode(settings: ServeSettings, options: ComposeOptio
     createPorts: (life) => ports.of(life),
     addressesOf: (id) => {
       const node = settings.nodes.find((each) => each.id === id);
-      return node && placeOfNode(node);
+      return node && toMemberAddresses(node);
     },
   });
   const serviceLog = new ServiceLog({ node: () => running.node, clock, observer });

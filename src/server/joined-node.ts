@@ -23,14 +23,14 @@ import { nodeStatePath } from '../storage/node-files/node-state.ts';
 import { writeAtomically } from '../storage/node-files/atomic-write.ts';
 import { storageLimits } from '../storage/storage-limits.ts';
 import { CommandFailure } from '../program/command-failure.ts';
-import { tryToAsk } from '../program/api-client/typed-request.ts';
-import { routes, type AnswerTo } from '../program/api-client/routes.ts';
+import { tryCallRoute } from '../program/api-client/typed-request.ts';
+import { routes, type RouteReply } from '../program/api-client/routes.ts';
 import { formatAddress, type Address } from '../program/address.ts';
 import type { PeerTlsSettings } from '../config/cluster-settings.ts';
 import type { ClusterNode } from '../config/cluster-node.ts';
-import { memberOfNode } from '../config/record-nodes.ts';
+import { toClusterMember } from '../config/record-nodes.ts';
 import { parseJson, readJsonText } from '../program/json/json-file.ts';
-import { reasonOf } from '../program/system-error.ts';
+import { describeCause } from '../program/system-error.ts';
 
 export const joinedFileName = 'joined.json';
 
@@ -92,19 +92,19 @@ export async function joinCluster(
   const { through, zone, dataDirectory, certificate, hasNodesFile } = options;
   await refuseMissing(certificate);
   const members = workers.map((worker) => {
-    const { disk: _, ...member } = memberOfNode(worker);
+    const { disk: _, ...member } = toClusterMember(worker);
     return { ...member, zone };
   });
   const name = workers[0]?.id ?? '';
   const clusterId = await clusterIdOfFolder(dataDirectory);
-  const said = await tryToAsk(through, 'POST /cluster/members', {
+  const said = await tryCallRoute(through, 'POST /cluster/members', {
     headers: {
       [supportedLevelHeader]: String(latestLevel),
       ...(clusterId && { [clusterIdHeader]: clusterId }),
     },
     body: { members, has_certificate: certificate !== undefined, has_nodes_file: hasNodesFile },
   });
-  if (said.kind !== 'told') {
+  if (said.kind !== 'ok') {
     const member = formatAddress(through);
     throw new CommandFailure(
       said.kind === 'refused'
@@ -112,7 +112,7 @@ export async function joinCluster(
         : `${name} can't join, because ${member} does not respond: ${said.message}`,
     );
   }
-  const joined = joinedIn(said.answer, join(dataDirectory, joinedFileName));
+  const joined = joinedIn(said.value, join(dataDirectory, joinedFileName));
   await keepJoined(dataDirectory, joined);
   return joined;
 }
@@ -127,14 +127,18 @@ async function clusterIdOfFolder(dataDirectory: string): Promise<string | undefi
 async function refuseMissing(certificate: PeerTlsSettings | undefined): Promise<void> {
   for (const path of certificate === undefined ? [] : [certificate.ca, certificate.cert, certificate.key]) {
     await access(path).catch((cause: unknown) => {
-      throw new StoreError('CONFIG_INVALID', `${path} must exist before the node joins: ${reasonOf(cause)}`, {
-        cause,
-      });
+      throw new StoreError(
+        'CONFIG_INVALID',
+        `${path} must exist before the node joins: ${describeCause(cause)}`,
+        {
+          cause,
+        },
+      );
     });
   }
 }
 
-function joinedIn(answer: AnswerTo<'POST /cluster/members'>, path: string): JoinedNode {
+function joinedIn(answer: RouteReply<'POST /cluster/members'>, path: string): JoinedNode {
   const { settings, record, needs_nodes_file: needsNodesFile } = answer;
   return { settings, record: parseClusterRecord(JSON.stringify(record)), needsNodesFile, path };
 }

@@ -54,11 +54,11 @@ import { logDirectory } from '../storage/log/segment-name.ts';
 import { snapshotDirectory } from '../storage/recovery/checkpoint-file.ts';
 import { requestNode } from '../program/api-client/node-client.ts';
 import { startOf } from './start-command.ts';
-import { formatAddress, urlOf, type Address } from '../program/address.ts';
+import { formatAddress, formatUrl, type Address } from '../program/address.ts';
 import { packageVersion } from '../program/version.ts';
-import { clientAddressOf, startedNodes, workersOfNode } from '../config/cluster-settings.ts';
+import { clientAddressOf, listMainNodes, listWorkers } from '../config/cluster-settings.ts';
 import type { ClusterNode } from '../config/cluster-node.ts';
-import { nodesNow } from '../config/record-nodes.ts';
+import { createNodesGetter } from '../config/record-nodes.ts';
 import type { ServeSettings } from './serve-settings.ts';
 import { peerNames } from './peer-names.ts';
 import { UsersWatch } from './users-watch.ts';
@@ -171,7 +171,7 @@ export class NodePorts {
 
   #follow(record: () => ClusterRecord): void {
     this.#record = record;
-    this.#nodes = nodesNow(record, this.#options.settings);
+    this.#nodes = createNodesGetter(record, this.#options.settings);
   }
 
   async #openToClients(life: {
@@ -371,8 +371,8 @@ function joinTermsOf({ shared, peerTls, users, tls }: ServeSettings): JoinConfig
 
 /** Lists each node with its client address and worker ids, for the Redis frontend. */
 function redisMembers(nodes: readonly ClusterNode[]): RedisFrontendConfig['members'] {
-  return startedNodes({ nodes }).map((member) => ({
-    ids: workersOfNode({ nodes }, member).map(({ id }) => id),
+  return listMainNodes({ nodes }).map((member) => ({
+    ids: listWorkers({ nodes }, member).map(({ id }) => id),
     ...clientAddressOf(member),
   }));
 }
@@ -391,7 +391,7 @@ function otherMembers(nodes: () => readonly ClusterNode[], dataDirectory: string
   return {
     urlOf: (id) => {
       const address = addressOf(id);
-      return address === undefined ? undefined : urlOf(address);
+      return address === undefined ? undefined : formatUrl(address);
     },
     startCommandFor: (id) => startOf(id, { nodes: nodes(), dataDirectory }),
     fetchJson: pageOf,

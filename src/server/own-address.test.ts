@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
 
-import { boundAddressOf } from '../program/address.ts';
+import { toBoundAddress } from '../program/address.ts';
 import { addressOfNodeIn } from './own-address.ts';
 import { pidFileName, removePidFile, workersPidFileName, writePidFile } from './pid-file.ts';
 
@@ -17,7 +17,7 @@ test('a node is found by its data folder alone, where its own machine reaches it
   assert.deepEqual(addressOfNodeIn(folder), { host: '10.0.0.1', port: 9001 });
 
   const addr = { host: 'n1.example', port: 9001, tls: { ca: '/etc/ca.crt' } };
-  await writePidFile(folder, boundAddressOf({ host: '0.0.0.0', port: 9002 }, addr));
+  await writePidFile(folder, toBoundAddress({ host: '0.0.0.0', port: 9002 }, addr));
   const byTls = { host: '127.0.0.1', port: 9002, tls: { ca: '/etc/ca.crt', name: 'n1.example' } };
   assert.deepEqual(addressOfNodeIn(folder), byTls);
 

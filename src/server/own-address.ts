@@ -8,7 +8,7 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 
-import { localAddressOf, parseListenAddress, type Address, type AddressTls } from '../program/address.ts';
+import { toLocalAddress, parseListenAddress, type Address, type AddressTls } from '../program/address.ts';
 import { errnoOf } from '../platform/disk/disk-error.ts';
 
 /** Returns the address of the node that runs in `folder`, or undefined if no pid file there has an address. */
@@ -16,7 +16,7 @@ export function addressOfNodeIn(folder: string): Address | undefined {
   for (const name of ['workers.pid', 'node.pid']) {
     const written = contentOf(join(folder, name));
     const listen = parseListenAddress(written?.address ?? '');
-    if (listen.ok) return localAddressOf({ ...listen.address, ...(written?.tls && { tls: written.tls }) });
+    if (listen.ok) return toLocalAddress({ ...listen.address, ...(written?.tls && { tls: written.tls }) });
   }
   return undefined;
 }

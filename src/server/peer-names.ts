@@ -4,7 +4,7 @@ import type { NodeId } from '../core/config.ts';
 import type { ClusterRecord } from '../core/ring/cluster-record.ts';
 import { createNameLookup, type NodeNames } from '../platform/tls/peer-certificate.ts';
 import type { ClusterNode } from '../config/cluster-node.ts';
-import { nodesOfRecord, type FileNodes } from '../config/record-nodes.ts';
+import { toClusterNodes, type FileNodes } from '../config/record-nodes.ts';
 
 /**
  * Returns a function that lists the accepted certificate names for a peer id. Former members are included: a removed member may reconnect
@@ -15,8 +15,8 @@ export function peerNames(
   record: Pick<ClusterRecord, 'members' | 'removed'> | undefined,
   file: FileNodes,
 ): (id: NodeId) => readonly string[] {
-  const members = record === undefined ? file.nodes : nodesOfRecord(record.members, file);
-  const former = [...nodesOfRecord(record?.removed ?? [], file), ...file.nodes];
+  const members = record === undefined ? file.nodes : toClusterNodes(record.members, file);
+  const former = [...toClusterNodes(record?.removed ?? [], file), ...file.nodes];
   return createNameLookup(members.map(named), former.map(named));
 }
 

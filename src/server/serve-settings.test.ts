@@ -10,8 +10,8 @@ import { after, before, test } from 'node:test';
 import type { NodeId } from '../core/config.ts';
 import { createInitialRecord } from '../core/ring/cluster-record.ts';
 import { keepJoined } from './joined-node.ts';
-import { memberOfNode } from '../config/record-nodes.ts';
-import { membersOf } from '../config/worker-members.ts';
+import { toClusterMember } from '../config/record-nodes.ts';
+import { expandWorkers } from '../config/worker-members.ts';
 import { serveSettings, type ServeOptions } from './serve-settings.ts';
 
 const logging = { logFormat: 'text', logLevel: 'info' } as const;
@@ -101,8 +101,8 @@ test('a joined node contacts a member again only if its address has changed', as
     host: '127.0.0.1',
     port,
   });
-  const nodes = membersOf([{ id: 'n3' as NodeId, addr: here(9003), peerAddr: here(9103) }]);
-  const record = createInitialRecord(nodes.map(memberOfNode), { partitions: 4, replicas: 1 });
+  const nodes = expandWorkers([{ id: 'n3' as NodeId, addr: here(9003), peerAddr: here(9103) }]);
+  const record = createInitialRecord(nodes.map(toClusterMember), { partitions: 4, replicas: 1 });
   const dataDir = join(folder, 'joined');
   await keepJoined(dataDir, { settings: { n: 1, r: 1, w: 1 }, record, needsNodesFile: false });
   const { port } = member.address() as AddressInfo;

@@ -11,31 +11,31 @@ import { isNodeId, type Durability, type NodeConfig, type NodeId } from '../core
 import type { ClusterRecord } from '../core/ring/cluster-record.ts';
 import { programLimits } from '../program/program-limits.ts';
 import { isLoopbackName } from '../frontends/http/access/cross-origin-guard.ts';
-import { firstAnswering } from '../program/api-client/node-choice.ts';
-import { formatAddress, localAddressOf, parseAddress, type Address } from '../program/address.ts';
+import { chooseNode } from '../program/api-client/choose-node.ts';
+import { formatAddress, toLocalAddress, parseAddress, type Address } from '../program/address.ts';
 import {
   clientAddressOf,
-  connectingWith,
-  engineRemarks,
-  nodeConfigOf,
-  nodeOf,
-  ofNode,
-  peerTlsFor,
-  startedNodes,
-  workersOfNode,
+  resolveClientTls,
+  engineWarnings,
+  createNodeConfig,
+  findNode,
+  resolveTlsPaths,
+  resolvePeerTls,
+  listMainNodes,
+  listWorkers,
   type ClusterSettings,
   type Engine,
 } from '../config/cluster-settings.ts';
-import type { ClusterNode, WorkerPlace } from '../config/cluster-node.ts';
+import type { ClusterNode, WorkerIdentity } from '../config/cluster-node.ts';
 import { UsageFailure } from '../program/command-failure.ts';
 import type { LogFormat } from './log-observer.ts';
 import type { LogLevel } from '../ports/observer.ts';
-import { defaultConfigPath, defaultDataRoot, nodesFilePath } from '../config/nodes-file-choice.ts';
+import { defaultConfigPath, defaultDataRoot, nodesFilePath } from '../config/default-nodes-file.ts';
 import { parseSharedSettings, readNodesFile, singleNodeSettings } from '../config/nodes-file.ts';
-import { nodesOfRecord, noFile } from '../config/record-nodes.ts';
+import { toClusterNodes, emptyFileNodes } from '../config/record-nodes.ts';
 import { hasData, joinCluster, joinedOnDisk, readJoined, type JoinedNode } from './joined-node.ts';
 import { workerDirectory } from './worker-folders.ts';
-import { membersOf, workerProblems } from '../config/worker-members.ts';
+import { expandWorkers, workerProblems } from '../config/worker-members.ts';
 
 export interface ServeOptions {
   readonly id?: string;
@@ -138,9 +138,9 @@ export async function serveSettings(options: ServeOptions, free: FreeAddresses):
       ? (file ?? (await readNodesFile(nodesFilePath(defaultConfigPath), options.id)))
       : await settingsOfJoined(joined, checkedId(options.id ?? ''), file);
   const id = options.id ?? onlyId(settings);
-  const node = nodeOf(settings, id);
+  const node = findNode(settings, id);
   refuseWorkerAlone(node, options);
-  const workers = workersOfNode(settings, node).length;
+  const workers = listWorkers(settings, node).length;
   if (asked !== undefined && asked !== workers) {
     const given = options.workers === 'auto' ? `auto (${asked} on this machine)` : asked;
     if (joined !== undefined)
@@ -154,7 +154,7 @@ export async function serveSettings(options: ServeOptions, free: FreeAddresses):
   }
   const own = merged(settings, options, workerOf(settings, node, options.worker));
   const members =
-    joined === undefined ? settings.nodes : nodesOfRecord(joined.record.members, file ?? noFile);
+    joined === undefined ? settings.nodes : toClusterNodes(joined.record.members, file ?? emptyFileNodes);
   return {
     ...own,
     warnings: [...own.warnings, ...loopbackRemarks(own.node, members)],
@@ -194,9 +194,9 @@ async function joinedNode(
   const joining =
     listed === undefined
       ? joiningNodes(options, checkedId(id), workers)
-      : workersOfNode(file ?? { nodes: [] }, listed);
+      : listWorkers(file ?? { nodes: [] }, listed);
   const zone = options.zone ?? (listed?.zone === '' ? undefined : listed?.zone);
-  const certificate = peerTlsFor({ id: checkedId(id), worker: undefined }, file?.peerTls, options);
+  const certificate = resolvePeerTls({ id: checkedId(id), worker: undefined }, file?.peerTls, options);
   return await joinCluster(joining, {
     through: await memberToAsk(through, id, file),
     zone,
@@ -215,11 +215,11 @@ async function memberToAsk(given: Address, id: string, file: ClusterSettings | u
   const { tls } = file;
   const isEncrypted = tls !== undefined && (tls.mode === 'required' || given.tls !== undefined);
   const through = isEncrypted
-    ? { ...given, tls: connectingWith(tls, { id: checkedId(id), worker: undefined }) }
+    ? { ...given, tls: resolveClientTls(tls, { id: checkedId(id), worker: undefined }) }
     : given;
-  if ((await firstAnswering([through])).kind === 'found') return through;
-  const others = startedNodes(file).filter((node) => node.id !== id);
-  const probed = await firstAnswering(others.map(clientAddressOf));
+  if ((await chooseNode([through])).kind === 'found') return through;
+  const others = listMainNodes(file).filter((node) => node.id !== id);
+  const probed = await chooseNode(others.map(clientAddressOf));
   return probed.kind === 'found' ? probed.address : through;
 }
 
@@ -270,7 +270,7 @@ function joiningNodes(options: ServeOptions, id: NodeId, workers: number): reado
   const entry = { id, addr: address, peerAddr, zone, weight, workers };
   const [problem] = workerProblems(entry);
   if (problem !== undefined) throw new UsageFailure(`--peer-listen: ${problem}.`);
-  return membersOf([entry]);
+  return expandWorkers([entry]);
 }
 
 /** The settings of a node that has joined. Shared settings come from its nodes file, if it has one. */
@@ -279,9 +279,9 @@ async function settingsOfJoined(
   id: NodeId,
   file: ClusterSettings | undefined,
 ): Promise<ClusterSettings> {
-  const own = nodesOfRecord(
+  const own = toClusterNodes(
     record.members.filter((member) => (member.node ?? member.id) === id),
-    file ?? noFile,
+    file ?? emptyFileNodes,
   );
   if (file === undefined && needsNodesFile) {
     throw new UsageFailure(
@@ -306,19 +306,19 @@ async function standalone(
     id: checkedId(standaloneId),
     addr: listen,
     workers,
-    ...(workers > 1 && { peerAddr: peerListen && localAddressOf(peerListen) }),
+    ...(workers > 1 && { peerAddr: peerListen && toLocalAddress(peerListen) }),
   };
   const [problem] = workerProblems(entry);
   if (problem !== undefined) throw new UsageFailure(`--peer-listen: ${problem}.`);
   const settings = singleNodeSettings(entry);
   const dataDir = options.dataDir ?? join(standaloneDataRoot, standaloneId);
   const given = { ...options, listen, dataDir, ...(peerListen && { peerListen }) };
-  return merged(settings, given, workerOf(settings, nodeOf(settings, standaloneId), options.worker));
+  return merged(settings, given, workerOf(settings, findNode(settings, standaloneId), options.worker));
 }
 
 /** Finds a worker of the node by its number. For a single-process node, worker 1 is the node itself. */
 function workerOf(settings: ClusterSettings, node: ClusterNode, number = 1): ClusterNode {
-  const workers = workersOfNode(settings, node);
+  const workers = listWorkers(settings, node);
   const worker = workers[number - 1];
   if (worker !== undefined) return worker;
   throw new UsageFailure(
@@ -348,7 +348,7 @@ function merged(settings: ClusterSettings, options: ServeOptions, node: ClusterN
   return {
     ...common,
     config: {
-      ...nodeConfigOf(settings, node.id),
+      ...createNodeConfig(settings, node.id),
       ...(options.antiEntropy === false && { antiEntropy: false }),
     },
     node,
@@ -357,15 +357,15 @@ function merged(settings: ClusterSettings, options: ServeOptions, node: ClusterN
     ...listening,
     sentinel: sentinelSettings(options, settings, listening),
     rewritesAddresses: options.addressRewrite ?? true,
-    workers: workersOfNode(settings, node).length,
+    workers: listWorkers(settings, node).length,
     dataDirectory: workerDirectory(root, worker?.number ?? 1),
     durability: options.durability ?? settings.durability,
-    peerTls: peerTlsFor(node, settings.peerTls, options),
-    tls: settings.tls && ofNode(settings.tls, node),
+    peerTls: resolvePeerTls(node, settings.peerTls, options),
+    tls: settings.tls && resolveTlsPaths(settings.tls, node),
     nodesFile: path,
     warnings: [
       ...settings.warnings,
-      ...engineRemarks(options.engine).map((remark) => `--engine: ${remark}`),
+      ...engineWarnings(options.engine).map((remark) => `--engine: ${remark}`),
       ...openDoorRemarks(listening, settings),
     ],
     standalone: path === undefined,
@@ -381,7 +381,7 @@ function sentinelSettings(
   if (listen === false) return undefined;
   const overlaps = (other: Address | undefined): boolean =>
     other?.port === listen.port &&
-    (other.host === listen.host || [other, listen].some((each) => localAddressOf(each).host !== each.host));
+    (other.host === listen.host || [other, listen].some((each) => toLocalAddress(each).host !== each.host));
   if (listen.port === 0 || Object.values(listening).some(overlaps)) {
     throw new UsageFailure(
       `--sentinel-listen needs a fixed port of its own, such as 26379, not ${listen.port}.`,
@@ -442,7 +442,7 @@ function listenAlone(options: ServeOptions, node: ClusterNode): Listening {
 function listenAsWorker(
   { listen, peerListen }: ServeOptions,
   node: ClusterNode,
-  worker: WorkerPlace,
+  worker: WorkerIdentity,
 ): Listening {
   if (listen?.port === 0) {
     throw new UsageFailure(
@@ -465,7 +465,7 @@ function listenAsWorker(
 }
 
 function onlyId(settings: ClusterSettings): string {
-  const nodes = startedNodes(settings);
+  const nodes = listMainNodes(settings);
   const [only, ...others] = nodes;
   if (only !== undefined && others.length === 0) return only.id;
   const ids = nodes.map((node) => node.id).join(', ');

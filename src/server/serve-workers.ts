@@ -9,7 +9,7 @@ import { StoreError } from '../core/errors.ts';
 import { createDeferred } from '../core/async/deferred.ts';
 import { SystemClock } from '../platform/system-clock.ts';
 import type { Observer } from '../ports/observer.ts';
-import { boundAddressOf, formatAddress, localAddressOf, type Address } from '../program/address.ts';
+import { toBoundAddress, formatAddress, toLocalAddress, type Address } from '../program/address.ts';
 import { clientAddressOf } from '../config/cluster-settings.ts';
 import { workerCountVariable } from '../frontends/memory/process-memory.ts';
 import { refuseTaken } from './bind-error.ts';
@@ -50,7 +50,7 @@ export async function serveWorkers(
   await refuseTaken(sharedListen);
   await refuseWorkers(settings);
   await makeWorkerFolders(folders);
-  const address = boundAddressOf(sharedListen, clientAddressOf(settings.node));
+  const address = toBoundAddress(sharedListen, clientAddressOf(settings.node));
   await writePidFile(dataDirectory, address, workersPidFileName);
 
   const supervisor = new WorkerSupervisor({
@@ -75,7 +75,7 @@ export async function serveWorkers(
         pids: supervisor.pids.join(','),
       },
     );
-    announce(localAddressOf(sharedListen));
+    announce(toLocalAddress(sharedListen));
     await Promise.race([asked, supervisor.ended]);
   }
   const ends = await supervisor.stop();
@@ -85,7 +85,7 @@ export async function serveWorkers(
     const message = `Worker ${started.worker} ${end} during startup, so all workers were stopped.`;
     throw started.end.code === exitCodes.usage ? new UsageFailure(message) : new CommandFailure(message);
   }
-  if (started.kind === 'stopped' && ends.some(({ code }) => code === exitCodes.workerGone)) {
+  if (started.kind === 'stopped' && ends.some(({ code }) => code === exitCodes.workerRemoved)) {
     throw new UsageFailure(`${settings.config.id} is no longer a member of the cluster, so it cannot start.`);
   }
   return exitCodeOfEnds(ends, observer);
@@ -115,7 +115,7 @@ function stopWhenAsked(supervisor: WorkerSupervisor, observer: Observer): Promis
 }
 
 function exitCodeOfEnds(ends: readonly WorkerEnd[], observer: Observer): number {
-  const isClean = ends.every(({ code }) => code === exitCodes.ok || code === exitCodes.workerGone);
+  const isClean = ends.every(({ code }) => code === exitCodes.ok || code === exitCodes.workerRemoved);
   if (isClean) observer.log('info', 'workers.stopped', 'all workers stopped cleanly');
   return isClean ? exitCodes.ok : exitCodes.failed;
 }

@@ -78,7 +78,7 @@ export class ServiceLog {
       this.#readySinceMs = undefined;
       // Do not warn right after startup: members that start together need a moment to connect to each other.
       const isStarting =
-        this.#isReady === undefined && nowMs - this.#startedMs < programLimits.serviceSteadyMs;
+        this.#isReady === undefined && nowMs - this.#startedMs < programLimits.serviceStableMs;
       if (this.#isReady === false || isStarting) return;
       this.#isReady = false;
       this.#notReadySinceMs = nowMs;
@@ -89,7 +89,7 @@ export class ServiceLog {
     this.#readySinceMs ??= nowMs;
     if (this.#isReady === true) return;
     const steadyMs = nowMs - this.#readySinceMs;
-    if (this.#isReady === false && steadyMs < programLimits.serviceSteadyMs) return;
+    if (this.#isReady === false && steadyMs < programLimits.serviceStableMs) return;
     const missed = formatDuration(this.#readySinceMs - this.#notReadySinceMs);
     const again = `read and write quorums have been available again for ${formatDuration(steadyMs)}, after an outage of ${missed}`;
     const isFirst = this.#isReady === undefined;
@@ -99,7 +99,7 @@ export class ServiceLog {
 
   #lookAtFailures(counters: ReturnType<StatusApi['counters']>, state: string, nowMs: number): void {
     const sinceLineMs = nowMs - (this.#failingToldMs ?? -Infinity);
-    if (sinceLineMs < programLimits.failureLineMs) return;
+    if (sinceLineMs < programLimits.failureLogIntervalMs) return;
     const fresh = this.#failuresToTell(counters);
     const total = Object.values(fresh).reduce((sum, count) => sum + count, 0);
     if (total > 0) {

@@ -26,15 +26,15 @@ import { loadNodeState } from '../storage/node-files/node-state.ts';
 import { writeAtomically } from '../storage/node-files/atomic-write.ts';
 import {
   formatAddress,
-  localAddressOf,
+  toLocalAddress,
   parseAddress,
   parseListenAddress,
-  urlOf,
+  formatUrl,
 } from '../program/address.ts';
 import type { Address, ParsedAddress } from '../program/address.ts';
-import { loginVariable } from '../program/api-client/login.ts';
-import { firstAnswering } from '../program/api-client/node-choice.ts';
-import { quorumFor, type ClusterSettings } from '../config/cluster-settings.ts';
+import { credentialsVariable } from '../program/api-client/credentials.ts';
+import { chooseNode } from '../program/api-client/choose-node.ts';
+import { defaultQuorumFor, type ClusterSettings } from '../config/cluster-settings.ts';
 import { parseNodesFile, readNodesFile } from '../config/nodes-file.ts';
 import { runningProcess } from './pid-file.ts';
 import { waitUntil } from '../program/wait-until.ts';
@@ -89,7 +89,9 @@ export async function startNode(options: NodeOptions): Promise<ApplicationNode> 
       : checked('listen', options.listen, parseListenAddress(options.listen));
   const dataDirectory = resolve(options.data);
   // If the previous run of the application was killed, its node exits a moment later. Wait for it to exit.
-  await waitUntil(async () => (await runningProcess(dataDirectory)) === undefined, { boundMs: formerWaitMs });
+  await waitUntil(async () => (await runningProcess(dataDirectory)) === undefined, {
+    timeoutMs: formerWaitMs,
+  });
   const settings = await writeNodesFile(dataDirectory, founders, options.settings ?? {});
   const commandLine = [
     ...['serve', '--worker', '1', '--data-dir', dataDirectory, '--listen', formatAddress(listen)],
@@ -97,12 +99,12 @@ export async function startNode(options: NodeOptions): Promise<ApplicationNode> 
     ...(await placeInCluster(dataDirectory, founders, own)),
   ];
 
-  const login = process.env[loginVariable];
+  const login = process.env[credentialsVariable];
   const supervisor = new WorkerSupervisor({
     workers: 1,
     launch: (_, events) =>
       launchWorker(commandLine, events, {
-        env: login === undefined ? {} : { [loginVariable]: login },
+        env: login === undefined ? {} : { [credentialsVariable]: login },
         detached: true,
         onLine: log,
       }),
@@ -123,8 +125,10 @@ export async function startNode(options: NodeOptions): Promise<ApplicationNode> 
 
   const tls = settings.nodes[0]?.address.tls;
   const withTls = (address: Address): Address => (tls === undefined ? address : { ...address, tls });
-  const url = urlOf(withTls(localAddressOf(listen)));
-  const others = founders.filter((founder) => !isSame(founder, own)).map((other) => urlOf(withTls(other)));
+  const url = formatUrl(withTls(toLocalAddress(listen)));
+  const others = founders
+    .filter((founder) => !isSame(founder, own))
+    .map((other) => formatUrl(withTls(other)));
   const stop = async (): Promise<void> => {
     const bound = setTimeout(() => supervisor.kill(), stopBoundMs);
     await supervisor.stop();
@@ -154,7 +158,7 @@ async function placeInCluster(
         `${formatAddress(own)}. Set join[${former}] to ${formatAddress(own)} on all instances`,
     );
   }
-  const probed = await firstAnswering(founders);
+  const probed = await chooseNode(founders);
   const through = probed.kind === 'found' ? probed.address : (founders[0] ?? own);
   const id =
     state?.nodeId ??
@@ -186,7 +190,7 @@ async function writeNodesFile(
     }
   }
   const nodes = founders.map((founder, index) => ({ id: idOfFounder(index), addr: formatAddress(founder) }));
-  const text = JSON.stringify({ nodes, ...quorumFor(nodes.length), ...settings }, undefined, 2);
+  const text = JSON.stringify({ nodes, ...defaultQuorumFor(nodes.length), ...settings }, undefined, 2);
   const checkedSettings = parseNodesFile(text, path);
   await disk.makeDirectory('');
   await writeAtomically(disk, nodesFileName, (file) => file.write([Buffer.from(`${text}\n`)], 0));
@@ -224,7 +228,7 @@ function isSame(one: Address, other: Address): boolean {
 
 function checked(name: string, text: string, parsed: ParsedAddress): Address {
   if (parsed.ok) return parsed.address;
-  throw invalid(`${name} is ${JSON.stringify(text)}, but must be ${parsed.allowed}`);
+  throw invalid(`${name} is ${JSON.stringify(text)}, but must be ${parsed.expected}`);
 }
 
 function invalid(message: string): StoreError {

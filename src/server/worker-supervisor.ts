@@ -150,7 +150,7 @@ export class WorkerSupervisor {
     slot.process = undefined;
     slot.lastEnd = end;
     if (this.#isStopping) return this.#endWhenAllHave();
-    if (end.code === exitCodes.workerGone) {
+    if (end.code === exitCodes.workerRemoved) {
       slot.isGone = true;
       if (this.#slots.every(({ isGone }) => isGone)) void this.stop();
       else this.#tellIfServing();

@@ -28,7 +28,7 @@ import {
   waitUntilGrouped,
   waitUntilReady,
 } from '../server/local-cluster/bring-up.ts';
-import { nodeOf, quorumFor } from '../config/cluster-settings.ts';
+import { findNode, defaultQuorumFor } from '../config/cluster-settings.ts';
 import type { ClusterNode } from '../config/cluster-node.ts';
 import { killNode, stopNode } from '../server/local-cluster/stop-process.ts';
 import { freePorts, freePortsFrom } from '../server/local-cluster/free-ports.ts';
@@ -191,7 +191,7 @@ export class TestCluster implements AsyncDisposable {
         const hints = await Promise.all(running.map((node) => new KeyClient(node.address).hintCount()));
         return hints.every((count) => count === 0);
       },
-      { boundMs: waitMs },
+      { timeoutMs: waitMs },
     );
     if (amiss.length > 0 || !isInSync) {
       throw new Error(
@@ -218,7 +218,7 @@ export class TestCluster implements AsyncDisposable {
   }
 
   #nodeNamed(name: string): ClusterNode {
-    return nodeOf(this.#localOf(name).settings, name);
+    return findNode(this.#localOf(name).settings, name);
   }
 
   async #processesOf(name: string): ReturnType<typeof processesOf> {
@@ -263,7 +263,7 @@ async function writeConfigs(
         addr: `127.0.0.1:${node.port}`,
         peerAddr: `127.0.0.1:${peerPortOf(node)}`,
       })),
-      ...quorumFor(count),
+      ...defaultQuorumFor(count),
       ...settings,
     };
     const config = configs[index] ?? '';

@@ -12,7 +12,7 @@ import { join } from 'node:path';
 
 import type { NodeId } from '../core/config.ts';
 import { bringUp, defaultStartWaitMs, waitUntilConnected } from '../server/local-cluster/bring-up.ts';
-import { nodeOf, startedNodes } from '../config/cluster-settings.ts';
+import { findNode, listMainNodes } from '../config/cluster-settings.ts';
 import type { ClusterNode } from '../config/cluster-node.ts';
 import { CommandFailure } from '../program/command-failure.ts';
 import { killNode, stopNode, type EndOutcome } from '../server/local-cluster/stop-process.ts';
@@ -82,7 +82,7 @@ export class ThrowawayCluster {
   }
 
   node(id: string): ClusterNode {
-    return nodeOf(this.local.settings, id);
+    return findNode(this.local.settings, id);
   }
 
   client(id: string): KeyClient {
@@ -95,7 +95,7 @@ export class ThrowawayCluster {
 
   /** Starts the given nodes (default: all), and waits until they respond. */
   async start(...ids: readonly string[]): Promise<void> {
-    const nodes = ids.length === 0 ? startedNodes(this.local.settings) : ids.map((id) => this.node(id));
+    const nodes = ids.length === 0 ? listMainNodes(this.local.settings) : ids.map((id) => this.node(id));
     await bringUp(this.local, nodes, defaultStartWaitMs);
   }
 

@@ -11,7 +11,11 @@ import { kindByContentType } from '../frontends/values/collection-codec.ts';
 import { clusterSettingsSchema, keysSchema } from '../frontends/http/openapi/response-schemas.ts';
 import { keyPath } from '../program/api-client/node-client.ts';
 import { CommandFailure } from '../program/command-failure.ts';
-import { describeRefusal, foreignReply, parseReply } from '../program/api-client/reply-fields.ts';
+import {
+  formatErrorReply,
+  unrecognizedReplyMessage,
+  parseReply,
+} from '../program/api-client/reply-fields.ts';
 import type { LongTask } from './long-task.ts';
 import { forEachAtOnce, KeyRefused, type Answer, type RetryingClient } from './retrying-client.ts';
 import { UnexpiredParts, type ExportedPart } from './unexpired-parts.ts';
@@ -107,9 +111,9 @@ type Page = z.infer<typeof keysSchema>;
 async function keysFrom(client: RetryingClient, prefix: string, cursor: string): Promise<Page> {
   const path = `/keys?cursor=${cursor}&prefix=${encodeURIComponent(prefix)}`;
   const reply = await client.send({ method: 'GET', path });
-  if (reply.status !== 200) throw new CommandFailure(describeRefusal(reply.status, reply.body));
+  if (reply.status !== 200) throw new CommandFailure(formatErrorReply(reply.status, reply.body));
   const page = parseReply(reply.body, keysSchema);
-  if (page === undefined) throw new CommandFailure(foreignReply);
+  if (page === undefined) throw new CommandFailure(unrecognizedReplyMessage);
   return page;
 }
 
@@ -134,7 +138,7 @@ async function writeKey(
       // The key was modified or deleted after the previous part was read.
       if (first > 0 && read.status !== 206) break;
       if (read.status !== 200 && read.status !== 206)
-        throw new KeyRefused(describeRefusal(read.status, read.body));
+        throw new KeyRefused(formatErrorReply(read.status, read.body));
       const [, last, size] = itemsRange.exec(read.headers['content-range'] ?? '') ?? [];
       const isLast = last === undefined || Number(last) + 1 === Number(size);
       for (const part of parts.take({ ...partOf(key, read), first, isLast }, timeOf(read))) await write(part);

@@ -1,8 +1,8 @@
 /** A long-running task that shows its progress. Ctrl+C stops it at a point from which it can be resumed. */
 
 import { CommandFailure } from '../program/command-failure.ts';
-import { remarkInPassing } from '../program/terminal.ts';
-import { printedCommand } from '../program/printed-command.ts';
+import { printProgress } from '../program/terminal.ts';
+import { formatCommandLine } from '../program/command-line.ts';
 
 const showEveryMs = 2_000;
 const showInTerminalEveryMs = 200;
@@ -32,7 +32,7 @@ export class LongTask {
     if (performance.now() - this.#shownAtMs < everyMs) return;
     this.#shownAtMs = performance.now();
     const line = text();
-    if (line !== this.#shown) remarkInPassing(line);
+    if (line !== this.#shown) printProgress(line);
     this.#shown = line;
   }
 }
@@ -59,7 +59,7 @@ export function commandFrom(place: string, words: readonly string[] = process.ar
     const before = words[at - 1] ?? '';
     return !notRepeated.test(word) && !(notRepeated.test(before) && !before.includes('='));
   });
-  return `Resume with: ${printedCommand(...kept, '--from', place)}`;
+  return `Resume with: ${formatCommandLine(...kept, '--from', place)}`;
 }
 
 /** Throws `CommandFailure` if the task has not finished. The message includes the command that resumes the task. */

@@ -7,14 +7,14 @@ import type { Agent } from 'node:http';
 import { setTimeout as sleep } from 'node:timers/promises';
 
 import {
-  keepAliveAgent,
+  createKeepAliveAgent,
   requestNode,
   type NodeReply,
   type NodeRequest,
 } from '../program/api-client/node-client.ts';
 import { formatAddress, type Address } from '../program/address.ts';
 import { CommandFailure } from '../program/command-failure.ts';
-import { checkLogin, describeRefusal } from '../program/api-client/reply-fields.ts';
+import { throwIfAuthFailed, formatErrorReply } from '../program/api-client/reply-fields.ts';
 
 const requestTimeoutMs = 30_000;
 const pauseMsMin = 100;
@@ -44,7 +44,7 @@ export class RetryingClient implements Disposable {
   constructor(address: Address, giveUpAfterMs = giveUpAfterMsDefault) {
     this.#address = address;
     this.#giveUpAfterMs = giveUpAfterMs;
-    this.#agent = keepAliveAgent(address, connectionsMax);
+    this.#agent = createKeepAliveAgent(address, connectionsMax);
   }
 
   /**
@@ -60,7 +60,7 @@ export class RetryingClient implements Disposable {
         agent: this.#agent,
       });
       // A 403 is not an authentication failure: the user may still have permission for other requests.
-      if (reply.kind === 'answered' && reply.status !== 403) checkLogin(this.#address, reply);
+      if (reply.kind === 'answered' && reply.status !== 403) throwIfAuthFailed(this.#address, reply);
       if (reply.kind === 'answered' && (reply.status < 500 || permanentStatuses.has(reply.status)))
         return reply;
       if (performance.now() + pauseMs > endMs) {
@@ -84,7 +84,7 @@ export class RetryingClient implements Disposable {
   #describe(reply: NodeReply): string {
     const where = formatAddress(this.#address);
     if (reply.kind !== 'answered') return `${where} is not responding: ${reply.message}`;
-    return `${where}: ${describeRefusal(reply.status, reply.body)}`;
+    return `${where}: ${formatErrorReply(reply.status, reply.body)}`;
   }
 }
 

@@ -8,7 +8,7 @@ import { decodeCollection } from '../frontends/values/collection-codec.ts';
 import { splitIntoChunks, type CollectionChunk } from '../frontends/values/collection-chunks.ts';
 import { keyPath } from '../program/api-client/node-client.ts';
 import { CommandFailure } from '../program/command-failure.ts';
-import { describeRefusal } from '../program/api-client/reply-fields.ts';
+import { formatErrorReply } from '../program/api-client/reply-fields.ts';
 import { programLimits } from '../program/program-limits.ts';
 import { KeyRefused, type Answer, type RetryingClient } from './retrying-client.ts';
 
@@ -180,7 +180,7 @@ async function writeWhole(client: RetryingClient, write: KeyVersion): Promise<Wr
 }
 
 function refusalOf({ status, body }: Answer): KeyRefused {
-  const reason = describeRefusal(status, body);
+  const reason = formatErrorReply(status, body);
   return status === 413 ? new ValueTooLong(reason) : new KeyRefused(reason);
 }
 
@@ -198,6 +198,6 @@ async function isMissing(client: RetryingClient, key: Uint8Array): Promise<boole
 
 /** Throws `CommandFailure` if many keys have been rejected and they outnumber the other keys. The cause then probably affects all keys. */
 export function checkRefusals(what: string, refused: number, others: number): void {
-  if (refused < programLimits.importFaultsMax || refused <= others) return;
+  if (refused < programLimits.importErrorsMax || refused <= others) return;
   throw new CommandFailure(`${refused} ${what}; the rest were not attempted.`);
 }

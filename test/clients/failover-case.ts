@@ -172,7 +172,7 @@ class Site {
       const hasReplicas = views.every((view) => view.match(/master-link-status,ok/g)?.length === 2);
       return hasReplicas && hosts().every((host) => host !== undefined && host === hosts()[0]);
     };
-    if (await waitUntil(isSettled, { boundMs, everyMs: 500 })) return hosts()[0] ?? '';
+    if (await waitUntil(isSettled, { timeoutMs: boundMs, intervalMs: 500 })) return hosts()[0] ?? '';
     const logs = [...this.#programs.values()].flat().map(({ log }) => log);
     throw new Error(`the sentinels don't agree:\n${[...views, ...logs].join('\n')}`);
   }
@@ -261,7 +261,7 @@ async function play(given: Case, folder: string): Promise<readonly Outcome[]> {
     const isDone = ({ failure, program }: Observed): boolean => failure !== undefined || program.hasExited;
     await waitUntil(
       () => Promise.resolve(all.every((each) => isDone(each) || each.problemSince(sinceMs) === undefined)),
-      { boundMs: withinMs },
+      { timeoutMs: withinMs },
     );
     for (const each of all) {
       const problem = each.problemSince(sinceMs);
@@ -319,7 +319,7 @@ async function outcomeOf(
   const { name, key = name, subscribes } = application;
   const acknowledged = writes.map(({ beganMs }) => String(beganMs));
   let members: unknown;
-  if (!(await waitUntil(async () => Array.isArray((members = await membersOf(key))), { boundMs })))
+  if (!(await waitUntil(async () => Array.isArray((members = await membersOf(key))), { timeoutMs: boundMs })))
     throw new Error(String(members));
   const stored = new Set(members as string[]);
   const longestGapMs = (times: readonly number[]): number => {

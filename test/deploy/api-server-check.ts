@@ -18,7 +18,7 @@ import { promisify } from 'node:util';
 
 import { requestNode } from '../../src/program/api-client/node-client.ts';
 import { freePorts } from '../../src/server/local-cluster/free-ports.ts';
-import { createAuthority, issueCertificate } from '../../src/cli/init/authority.ts';
+import { createAuthority, issueCertificate } from '../../src/cli/init/certificate-authority.ts';
 import { blocksOf, eventually } from '../e2e/runbooks/manual.ts';
 import { chartFolder, everything, manifestOf, manifestsIn, render } from './chart.ts';
 

@@ -11,7 +11,7 @@ import { after, afterEach, before, test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 
 import { withoutPosix } from '../support/skips.ts';
-import { hasStatus, statusText } from '../../src/program/api-client/key-client.ts';
+import { hasStatus, formatStatus } from '../../src/program/api-client/key-client.ts';
 import { runningProcess } from '../../src/server/pid-file.ts';
 import { ThrowawayCluster } from '../../src/testing/throwaway-cluster.ts';
 import { eachInParallel, missingAt, numbered } from './load.ts';
@@ -47,7 +47,7 @@ test(
       round += 1;
       await eachInParallel(numbered(`paused-${round}`, 50), concurrency, async (key) => {
         const reply = await cluster.client(round % 2 === 0 ? 'n1' : 'n2').put(key, key);
-        assert.ok(hasStatus(reply, 204), `${key}: ${statusText(reply)}`);
+        assert.ok(hasStatus(reply, 204), `${key}: ${formatStatus(reply)}`);
         acknowledged.add(key);
       });
       if (process.platform === 'linux')
@@ -66,7 +66,7 @@ test(
     await cluster.connected();
     await eachInParallel([...acknowledged], concurrency, async (key) => {
       const reply = await cluster.client('n1').get(key);
-      assert.ok(hasStatus(reply, 200), `${key}: ${statusText(reply)}`);
+      assert.ok(hasStatus(reply, 200), `${key}: ${formatStatus(reply)}`);
       assert.equal(reply.body.toString(), key);
     });
   },
@@ -80,7 +80,7 @@ test('a paused node catches up automatically when it resumes', { skip: withoutPo
   const keys = numbered('resumed', 200);
   await eachInParallel(keys, concurrency, async (key) => {
     const reply = await cluster.client('n1').put(key, key);
-    assert.ok(hasStatus(reply, 204), `${key}: ${statusText(reply)}`);
+    assert.ok(hasStatus(reply, 204), `${key}: ${formatStatus(reply)}`);
   });
   resume();
   assert.equal(await missingAt(cluster.client('n2'), keys), 0, `of ${keys.length} writes n2 lacks some`);

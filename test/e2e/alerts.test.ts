@@ -67,5 +67,5 @@ test('Prometheus alerts on a member that is down', { skip }, async (context) => 
       .map(({ labels }) => `${labels['alertname']} ${labels['instance']}`);
     return ['n1', 'n3'].every((id) => firing.includes(`MiniDynamoMemberDown ${id}`));
   };
-  assert.ok(await waitUntil(tell, { boundMs }), `only these fire: ${firing.join(', ')}`);
+  assert.ok(await waitUntil(tell, { timeoutMs: boundMs }), `only these fire: ${firing.join(', ')}`);
 });

@@ -10,8 +10,8 @@ import { gzipSync } from 'node:zlib';
 
 import { Hash } from '../../src/frontends/values/collections/hash.ts';
 import { formatAddress } from '../../src/program/address.ts';
-import { ask, nodeAt } from '../../src/program/api-client/typed-request.ts';
-import { hasStatus, statusText } from '../../src/program/api-client/key-client.ts';
+import { callRoute, toInspectedNode } from '../../src/program/api-client/typed-request.ts';
+import { hasStatus, formatStatus } from '../../src/program/api-client/key-client.ts';
 import { requestNode } from '../../src/program/api-client/node-client.ts';
 import { freePorts } from '../../src/server/local-cluster/free-ports.ts';
 import { ThrowawayCluster } from '../../src/testing/throwaway-cluster.ts';
@@ -56,12 +56,12 @@ async function succeed(...call: Parameters<typeof command>): Promise<CommandResu
 
 async function put(cluster: ThrowawayCluster, key: string, value: string): Promise<void> {
   const reply = await cluster.client(cluster.ids[0] ?? '').put(key, value);
-  assert.ok(hasStatus(reply, 204), statusText(reply));
+  assert.ok(hasStatus(reply, 204), formatStatus(reply));
 }
 
 async function valueIn(cluster: ThrowawayCluster, key: string): Promise<string | undefined> {
   const reply = await cluster.client(cluster.ids.at(-1) ?? '').get(key);
-  assert.ok(reply.kind === 'answered' && [200, 404].includes(reply.status), statusText(reply));
+  assert.ok(reply.kind === 'answered' && [200, 404].includes(reply.status), formatStatus(reply));
   return reply.status === 200 ? reply.body.toString() : undefined;
 }
 
@@ -232,8 +232,8 @@ test('a backup is repeated while a node is busy with another one, and --keep rem
     (await readdir(folder)).filter((name) => name !== 'latest');
   await succeed(other, 'backup', folder, '--keep', '1');
   const [old = ''] = await backups();
-  const busy = nodeAt(other.node('other1').address);
-  await ask(busy, 'POST /debug/backup', { query: { moment: 'common' } });
+  const busy = toInspectedNode(other.node('other1').address);
+  await callRoute(busy, 'POST /debug/backup', { query: { moment: 'common' } });
   assert.equal((await command(other, 'backup', folder, '--keep', '1', '--retries', '0')).code, 1);
   assert.deepEqual(await backups(), [old]);
   const { child, result } = startCommand([
@@ -246,7 +246,7 @@ test('a backup is repeated while a node is busy with another one, and --keep rem
   ]);
   // Its first line reports the failed attempt.
   await once(child.stderr ?? child, 'readable');
-  await ask(busy, 'POST /debug/backup/moment', { body: { to: 'finish' } });
+  await callRoute(busy, 'POST /debug/backup/moment', { body: { to: 'finish' } });
   const { code, stdout, stderr } = await result;
   assert.equal(code, 0, stderr);
   assert.match(stderr, /Trying again in 1 s \(retry 1 of 4\)/);

@@ -156,10 +156,12 @@ describe('nodes that speak TLS with clients and with each other', () => {
     };
     const old = await open();
     await install('expired');
-    assert.ok(await waitUntil(() => logged('tls.not-reloaded'), { boundMs, everyMs: 500 }));
+    assert.ok(await waitUntil(() => logged('tls.not-reloaded'), { timeoutMs: boundMs, intervalMs: 500 }));
     assert.equal(await shownName(), 'node');
     await install('renewed');
-    assert.ok(await waitUntil(async () => (await shownName()) === 'renewed', { boundMs, everyMs: 500 }));
+    assert.ok(
+      await waitUntil(async () => (await shownName()) === 'renewed', { timeoutMs: boundMs, intervalMs: 500 }),
+    );
     old.write('GET /health HTTP/1.1\r\nHost: a\r\n\r\n');
     const [answer]: Buffer[] = await once(old, 'data');
     assert.match(String(answer), /^HTTP\/1\.1 200 /);

@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 
 import { formatAddress } from '../../src/program/address.ts';
-import { pageOf } from '../../src/program/api-client/typed-request.ts';
+import { callRouteOrUndefined } from '../../src/program/api-client/typed-request.ts';
 import { hasStatus } from '../../src/program/api-client/key-client.ts';
 import { freePorts } from '../../src/server/local-cluster/free-ports.ts';
 import { joinCluster } from '../../src/server/joined-node.ts';
@@ -25,11 +25,11 @@ async function idOf({ nodes }: ThrowawayCluster): Promise<string> {
   let ids: readonly (string | null | undefined)[] = [];
   const areEqual = async (): Promise<boolean> => {
     ids = await Promise.all(
-      nodes.map(async ({ address }) => (await pageOf(address, 'GET /cluster'))?.cluster_id),
+      nodes.map(async ({ address }) => (await callRouteOrUndefined(address, 'GET /cluster'))?.cluster_id),
     );
     return ids.every((id) => typeof id === 'string' && id === ids[0]);
   };
-  assert.ok(await waitUntil(areEqual, { boundMs }), ids.join(', '));
+  assert.ok(await waitUntil(areEqual, { timeoutMs: boundMs }), ids.join(', '));
   return String(ids[0]);
 }
 
@@ -38,7 +38,10 @@ async function restore(cluster: ThrowawayCluster, ...words: readonly string[]): 
 }
 
 async function untilValue(cluster: ThrowawayCluster, id: string, key: string): Promise<void> {
-  assert.ok(await waitUntil(async () => hasStatus(await cluster.client(id).get(key), 200), { boundMs }), key);
+  assert.ok(
+    await waitUntil(async () => hasStatus(await cluster.client(id).get(key), 200), { timeoutMs: boundMs }),
+    key,
+  );
 }
 
 test('a restored cluster gets a new id, and a single restored node adopts that of its cluster', async (t) => {
@@ -90,11 +93,11 @@ test('a restored region is refused by the other one until it is added again', as
     (await readFile(join(us.dataDirectory('u1'), 'node.log'), 'utf8')).includes(
       `knows region eu as cluster ${id}, but e1 has ${restoredId}`,
     );
-  assert.ok(await waitUntil(isRefused, { boundMs }));
+  assert.ok(await waitUntil(isRefused, { timeoutMs: boundMs }));
 
   await meet(eu, us);
   const isStored = async (): Promise<boolean> => hasStatus(await eu.client('e1').put('later', '1'), 204);
-  assert.ok(await waitUntil(isStored, { boundMs }));
+  assert.ok(await waitUntil(isStored, { timeoutMs: boundMs }));
   await untilValue(us, 'u1', 'later');
 });
 
@@ -116,7 +119,7 @@ test('a member that announces its new address to another cluster is not admitted
   const { code, stderr } = await runCommand(['serve', ...words], { cwd: dataDirectory });
   assert.equal(code, 1);
   assert.match(stderr, new RegExp(`belongs to cluster ${shopId}, but this is cluster ${stagingId}`));
-  assert.equal((await pageOf(staging.node('n1').address, 'GET /cluster'))?.members.length, 1);
+  assert.equal((await callRouteOrUndefined(staging.node('n1').address, 'GET /cluster'))?.members.length, 1);
 });
 
 for (const release of releases.filter(({ level }) => level === levelFor.clusterIds - 1)) {
@@ -137,7 +140,7 @@ for (const release of releases.filter(({ level }) => level === levelFor.clusterI
     for (const stream of [child.stdout, child.stderr]) stream?.on('data', (chunk) => (log += String(chunk)));
     const isTold = (): Promise<boolean> =>
       Promise.resolve(['n1', 'n3'].every((peer) => log.includes(`VERSION_UNSUPPORTED: ${peer} `)));
-    assert.ok(await waitUntil(isTold, { boundMs }), log);
+    assert.ok(await waitUntil(isTold, { timeoutMs: boundMs }), log);
     child.kill('SIGTERM');
     assert.equal((await result).code, 0);
     assert.ok(!(await readdir(data)).includes('known-peers.json'));

@@ -3,14 +3,14 @@
 import assert from 'node:assert/strict';
 
 import { clusterSchema, type ClusterPage } from '../../src/frontends/http/openapi/response-schemas.ts';
-import { hasStatus, statusText, type KeyClient } from '../../src/program/api-client/key-client.ts';
+import { hasStatus, formatStatus, type KeyClient } from '../../src/program/api-client/key-client.ts';
 import { latestLevel } from '../../src/core/ring/cluster-level.ts';
 import { parseClusterRecord } from '../../src/core/ring/cluster-record-json.ts';
 import { murmurHash, partitionOf } from '../../src/core/ring/token.ts';
 
 export async function clusterPage(client: KeyClient): Promise<ClusterPage> {
   const reply = await client.request('GET', '/cluster');
-  assert.ok(hasStatus(reply, 200), statusText(reply));
+  assert.ok(hasStatus(reply, 200), formatStatus(reply));
   return clusterSchema.parse(JSON.parse(reply.body.toString()));
 }
 
@@ -49,7 +49,7 @@ async function keysOn(node: KeyClient): Promise<ReadonlySet<string>> {
   for (let next: string | null | undefined; next !== null;) {
     const body = Buffer.from(JSON.stringify(next === undefined ? {} : { after: next }));
     const reply = await node.request('POST', '/internal/keys', body);
-    assert.ok(hasStatus(reply, 200), statusText(reply));
+    assert.ok(hasStatus(reply, 200), formatStatus(reply));
     const page = JSON.parse(reply.body.toString()) as { keys: object; next: string | null };
     for (const key of Object.keys(page.keys)) keys.add(key);
     next = page.next;

@@ -42,7 +42,7 @@ describe('what an operation costs three nodes', { skip }, () => {
     nodes = cluster.ids.map((id) => new CountedNode(cluster, id));
     const answers = async (id: string): Promise<boolean> =>
       (await cluster.client(id).get('any')).kind === 'answered';
-    for (const id of cluster.ids) await waitUntil(() => answers(id), { boundMs });
+    for (const id of cluster.ids) await waitUntil(() => answers(id), { timeoutMs: boundMs });
     await cluster.connected();
     idle = await idleRate(nodes);
   });

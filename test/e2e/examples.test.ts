@@ -201,7 +201,7 @@ test('the sum of all accounts stays when a node dies', async () => {
   // Groups begin soon after the first start.
   const hasGroups = (): Promise<boolean> =>
     transfer('ada', 'bob', 1).then(...([() => true, () => false] as const));
-  assert.ok(await waitUntil(hasGroups, { boundMs }));
+  assert.ok(await waitUntil(hasGroups, { timeoutMs: boundMs }));
   const transfers = Array.from({ length: 20 }, (_, index) => {
     const moved = index % 2 === 0 ? transfer('ada', 'bob', 5) : transfer('bob', 'cy', 5);
     return moved.catch(() => 0);
@@ -250,7 +250,7 @@ test('every mail of the queue is sent, also when a worker and a node die', async
   const { open, addMail, work, redis } = await load<Example>('mail-queue.mjs');
   // The nodes agree on the compatibility level soon after their start.
   const isOpen = (): Promise<boolean> => open().then(...([() => true, () => false] as const));
-  assert.ok(await waitUntil(isOpen, { boundMs }));
+  assert.ok(await waitUntil(isOpen, { timeoutMs: boundMs }));
   const [sent, end, death] = [new Set<number>(), new AbortController(), new AbortController()];
   const dying = work('dying', () => new Promise(() => death.abort()), death.signal);
   const working = [1, 2].map((name) => work(`worker ${name}`, ({ to }) => sent.add(to), end.signal));
@@ -258,12 +258,12 @@ test('every mail of the queue is sent, also when a worker and a node die', async
     for (let to = 0; to < 40; to++) {
       // When a node dies, it may be unknown whether the mail was enqueued. A duplicate does no harm here.
       const isAdded = (): Promise<boolean> => addMail({ to }).then(...([() => true, () => false] as const));
-      assert.ok(await waitUntil(isAdded, { boundMs }), `mail ${to} can't be added`);
+      assert.ok(await waitUntil(isAdded, { timeoutMs: boundMs }), `mail ${to} can't be added`);
       if (to === 20) await cluster.kill('n1');
     }
     const isEmpty = async (): Promise<boolean> =>
       sent.size === 40 && (await redis.xlen('mails').catch(() => -1)) === 0;
-    assert.ok(await waitUntil(isEmpty, { boundMs }), `${sent.size} are sent`);
+    assert.ok(await waitUntil(isEmpty, { timeoutMs: boundMs }), `${sent.size} are sent`);
   } finally {
     death.abort();
     end.abort();

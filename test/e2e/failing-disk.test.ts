@@ -15,8 +15,8 @@ import { test, type TestContext } from 'node:test';
 import { promisify } from 'node:util';
 
 import { unsupported, withoutLinux, withoutProgram } from '../support/skips.ts';
-import { hasStatus, statusText, type KeyClient } from '../../src/program/api-client/key-client.ts';
-import { healthOf } from '../../src/program/api-client/health-check.ts';
+import { hasStatus, formatStatus, type KeyClient } from '../../src/program/api-client/key-client.ts';
+import { checkHealth } from '../../src/program/api-client/health-check.ts';
 import { ThrowawayCluster } from '../../src/testing/throwaway-cluster.ts';
 import { waitUntil } from '../../src/program/wait-until.ts';
 import { boundMs } from './wait-bound.ts';
@@ -42,17 +42,17 @@ test('a full disk refuses writes, serves reads, says so, and recovers when there
   assert.ok(acknowledged.size > 50, `only ${acknowledged.size} writes fitted`);
   assert.match(refusal, /^507 .*"code":"DISK_FULL"/);
   for (const [key, value] of acknowledged) await expectRead(client, key, value);
-  const health = await healthOf(cluster.node('n1').address);
-  assert.ok(health.kind === 'no', 'the node calls itself healthy with a full disk');
+  const health = await checkHealth(cluster.node('n1').address);
+  assert.ok(health.kind === 'failed', 'the node calls itself healthy with a full disk');
   assert.match(health.message, /DISK_FULL/);
 
   await rm(ballast);
   const recovered = await waitUntil(async () => hasStatus(await client.put('after', 'space'), 204), {
-    boundMs,
+    timeoutMs: boundMs,
   });
   assert.ok(recovered, 'there is space, but writes are still refused');
-  const well = await waitUntil(async () => (await healthOf(cluster.node('n1').address)).kind === 'yes', {
-    boundMs,
+  const well = await waitUntil(async () => (await checkHealth(cluster.node('n1').address)).kind === 'ok', {
+    timeoutMs: boundMs,
   });
   assert.ok(well, 'there is space, but the node still calls itself unwell');
 
@@ -79,7 +79,7 @@ test('a node that was killed on a disk without a free byte starts, says that it 
     await writeFile(join(disk, `other-${life}`), Buffer.alloc(8 * 1024 * kibibyte)).catch(() => undefined);
     node = await serveNode(cluster, 'n1');
     for (const [key, value] of acknowledged) await expectRead(client, key, value);
-    assert.match(statusText(await client.put('more', 'x'.repeat(100 * kibibyte))), /^507 /);
+    assert.match(formatStatus(await client.put('more', 'x'.repeat(100 * kibibyte))), /^507 /);
   }
 });
 
@@ -103,24 +103,30 @@ test('with one full disk of three, quorums are met by the others and a write to 
       assert.equal(held.kind, 'value', 'a write was acknowledged as held by a node without space');
       return false;
     }
-    refusal = statusText(all);
-    const health = await healthOf(cluster.node('n3').address);
-    return health.kind === 'no' && health.message.includes('DISK_FULL');
+    refusal = formatStatus(all);
+    const health = await checkHealth(cluster.node('n3').address);
+    return health.kind === 'failed' && health.message.includes('DISK_FULL');
   };
-  assert.ok(await waitUntil(isFull, { boundMs, everyMs: 0 }), 'n3 never said that its disk is full');
+  assert.ok(
+    await waitUntil(isFull, { timeoutMs: boundMs, intervalMs: 0 }),
+    'n3 never said that its disk is full',
+  );
   assert.match(refusal, /^50[37] .*"outcome":"unknown"/);
   const acknowledged = 'by-the-others';
   const quorum = await cluster.client('n1').put(acknowledged, value);
-  assert.ok(hasStatus(quorum, 204), statusText(quorum));
+  assert.ok(hasStatus(quorum, 204), formatStatus(quorum));
   // It still coordinates writes, and so it is ready.
   const [through, ready] = [
     await cluster.client('n3').put('through-n3', value),
     await cluster.client('n3').request('GET', '/ready'),
   ];
-  assert.ok(hasStatus(through, 204) && hasStatus(ready, 200), `${statusText(through)}\n${statusText(ready)}`);
+  assert.ok(
+    hasStatus(through, 204) && hasStatus(ready, 200),
+    `${formatStatus(through)}\n${formatStatus(ready)}`,
+  );
   // Uses another value than the refused one, which the other two nodes may still be writing.
   const read = await cluster.client('n3').get(acknowledged);
-  assert.ok(hasStatus(read, 200), `the node without space does not serve reads: ${statusText(read)}`);
+  assert.ok(hasStatus(read, 200), `the node without space does not serve reads: ${formatStatus(read)}`);
 });
 
 test('a node whose log lies on a full disk starts, serves and stops as any other', async (context) => {
@@ -134,7 +140,9 @@ test('a node whose log lies on a full disk starts, serves and stops as any other
   closeSync(full);
   const ended = once(child, 'exit');
   const client = cluster.client('n1');
-  const stored = await waitUntil(async () => hasStatus(await client.put('a', 'kept'), 204), { boundMs });
+  const stored = await waitUntil(async () => hasStatus(await client.put('a', 'kept'), 204), {
+    timeoutMs: boundMs,
+  });
   assert.ok(stored, `the node does not serve (exit code ${child.exitCode})`);
   child.kill('SIGTERM');
   assert.deepEqual(await ended, [0, null]);
@@ -170,14 +178,14 @@ async function writeUntilRefused(
   for (let index = 0; ; index++) {
     const value = `${index}:${'x'.repeat(100 * kibibyte)}`;
     const reply = await client.put(`key-${index}`, value);
-    if (!hasStatus(reply, 204)) return { acknowledged, refusal: statusText(reply) };
+    if (!hasStatus(reply, 204)) return { acknowledged, refusal: formatStatus(reply) };
     acknowledged.set(`key-${index}`, value);
   }
 }
 
 async function expectRead(client: KeyClient, key: string, value: string): Promise<void> {
   const reply = await client.get(key);
-  assert.ok(hasStatus(reply, 200), `${key}: ${statusText(reply)}`);
+  assert.ok(hasStatus(reply, 200), `${key}: ${formatStatus(reply)}`);
   assert.ok(reply.body.toString() === value, `${key} has another value`);
 }
 
@@ -216,8 +224,8 @@ async function failSyncs(context: TestContext, pid: number): Promise<boolean> {
   strace.stderr.setEncoding('utf8').on('data', (text: string) => (said += text));
   const failed = once(strace, 'error').then(([error]) => firstLine(error));
   const ended = once(strace, 'exit').then(() => firstLine(said));
-  const attached = waitUntil(() => Promise.resolve(said.includes('attached')), { boundMs }).then((yes) =>
-    yes ? undefined : 'it does not attach',
+  const attached = waitUntil(() => Promise.resolve(said.includes('attached')), { timeoutMs: boundMs }).then(
+    (yes) => (yes ? undefined : 'it does not attach'),
   );
   const problem = await Promise.race([failed, ended, attached]);
   if (problem === undefined) return true;

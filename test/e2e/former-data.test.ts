@@ -8,7 +8,7 @@ import { gunzipSync } from 'node:zlib';
 
 import { Redis } from 'ioredis';
 
-import { pageOf } from '../../src/program/api-client/typed-request.ts';
+import { callRouteOrUndefined } from '../../src/program/api-client/typed-request.ts';
 import { ThrowawayCluster } from '../../src/testing/throwaway-cluster.ts';
 import { waitUntil } from '../../src/program/wait-until.ts';
 import { latestLevel } from '../../src/core/ring/cluster-level.ts';
@@ -51,10 +51,12 @@ async function withFormerData(
     const { host, port } = cluster.node('n1').address;
     const redis = new Redis({ host, port });
     const hasRisen = async (): Promise<boolean> => {
-      const pages = await Promise.all(cluster.nodes.map(({ address }) => pageOf(address, 'GET /cluster')));
+      const pages = await Promise.all(
+        cluster.nodes.map(({ address }) => callRouteOrUndefined(address, 'GET /cluster')),
+      );
       return pages.every((page) => page?.level === latestLevel && page.cluster_id !== null);
     };
-    assert.ok(await waitUntil(hasRisen, { boundMs }));
+    assert.ok(await waitUntil(hasRisen, { timeoutMs: boundMs }));
     try {
       await look(redis, cluster);
     } finally {
@@ -133,7 +135,9 @@ test('three nodes open the data of commit 4a021705, deliver its hints, and get a
       };
       assert.deepEqual(await redis.mget(Object.keys(values)), Object.values(values));
       for (const key of ['later', 'session']) assert.equal(await redis.pexpiretime(key), 4_102_444_800_000);
-      assert.ok(await waitUntil(async () => (await cluster.client('n1').hintCount()) === 0, { boundMs }));
+      assert.ok(
+        await waitUntil(async () => (await cluster.client('n1').hintCount()) === 0, { timeoutMs: boundMs }),
+      );
       const held = await cluster
         .client('n3')
         .request('POST', '/internal/get', Buffer.from('{"key":"hinted"}'));
@@ -180,9 +184,11 @@ test('three nodes open the data of commit c19ced35, with its field expiries, hin
       ]);
     }
     const stored = await readFile(join(import.meta.dirname, '../fixtures/level-5/n1/cluster.json'), 'utf8');
-    const page = await pageOf(cluster.node('n3').address, 'GET /cluster');
+    const page = await callRouteOrUndefined(cluster.node('n3').address, 'GET /cluster');
     assert.ok(stored.includes(`"id":"${page?.cluster_id}"`));
-    assert.ok(await waitUntil(async () => (await cluster.client('n1').hintCount()) === 0, { boundMs }));
+    assert.ok(
+      await waitUntil(async () => (await cluster.client('n1').hintCount()) === 0, { timeoutMs: boundMs }),
+    );
     const changed = await redis
       .multi()
       .incr('from')

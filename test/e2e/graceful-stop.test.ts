@@ -7,7 +7,7 @@ import { text } from 'node:stream/consumers';
 import { after, before, test } from 'node:test';
 
 import { withoutPosix } from '../support/skips.ts';
-import { hasStatus, statusText } from '../../src/program/api-client/key-client.ts';
+import { hasStatus, formatStatus } from '../../src/program/api-client/key-client.ts';
 import { replyFields } from '../../src/program/api-client/reply-fields.ts';
 import { ThrowawayCluster } from '../../src/testing/throwaway-cluster.ts';
 import { waitUntil } from '../../src/program/wait-until.ts';
@@ -40,7 +40,7 @@ test(
     n1.child.kill('SIGTERM');
     const refusing = await waitUntil(
       async () => (await cluster.client('n1').get('any')).kind === 'unreachable',
-      { boundMs },
+      { timeoutMs: boundMs },
     );
     assert.ok(refusing, 'the node still takes connections after SIGTERM');
     const answers = await Promise.all(writes.map((write) => write.finish()));
@@ -52,7 +52,7 @@ test(
 
     for (const key of keys) {
       const reply = await cluster.client('n2').get(key);
-      assert.ok(hasStatus(reply, 200), `${key}: ${statusText(reply)}`);
+      assert.ok(hasStatus(reply, 200), `${key}: ${formatStatus(reply)}`);
       assert.equal(reply.body.toString(), key);
     }
   },
@@ -90,7 +90,9 @@ test('a second signal stops the process at once', { skip: withoutPosix }, async 
   const n1 = await serveNode(cluster, 'n1');
   const write = await halfSentPut('never-finished');
   n1.child.kill('SIGTERM');
-  await waitUntil(async () => (await cluster.client('n1').get('any')).kind === 'unreachable', { boundMs });
+  await waitUntil(async () => (await cluster.client('n1').get('any')).kind === 'unreachable', {
+    timeoutMs: boundMs,
+  });
   const started = performance.now();
   n1.child.kill('SIGTERM');
   const { code } = await n1.ended;
@@ -101,7 +103,7 @@ test('a second signal stops the process at once', { skip: withoutPosix }, async 
 
 async function snapshotBytesOf(id: string): Promise<number> {
   const reply = await cluster.client(id).request('GET', '/debug/persist');
-  assert.ok(hasStatus(reply, 200), statusText(reply));
+  assert.ok(hasStatus(reply, 200), formatStatus(reply));
   return Number(replyFields(reply.body).get('snapshot_bytes'));
 }
 

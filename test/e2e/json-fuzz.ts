@@ -141,9 +141,9 @@ export async function withSmallHeap(work: (url: string) => Promise<void>): Promi
       () => false,
     );
   try {
-    assert.ok(await waitUntil(isReady, { boundMs }));
+    assert.ok(await waitUntil(isReady, { timeoutMs: boundMs }));
     await work(url);
-    assert.ok(await waitUntil(isReady, { boundMs }));
+    assert.ok(await waitUntil(isReady, { timeoutMs: boundMs }));
   } catch (cause) {
     child.kill('SIGKILL');
     const { stdout, stderr } = await result;

@@ -10,7 +10,7 @@ import { Agent } from 'node:http';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
 
-import { KeyClient, hasStatus, statusText } from '../../src/program/api-client/key-client.ts';
+import { KeyClient, hasStatus, formatStatus } from '../../src/program/api-client/key-client.ts';
 import { ThrowawayCluster } from '../../src/testing/throwaway-cluster.ts';
 import { waitUntil } from '../../src/program/wait-until.ts';
 
@@ -62,7 +62,7 @@ async function oneRound(round: number): Promise<ReadonlyMap<string, string>> {
   const acknowledged = new Map<string, string>();
   const written = writeUntilDead(round, acknowledged);
   const hasLoad = (): Promise<boolean> => Promise.resolve(acknowledged.size > acknowledgedMin);
-  await waitUntil(hasLoad, { boundMs: loadWithinMs });
+  await waitUntil(hasLoad, { timeoutMs: loadWithinMs });
   await sleep(Math.random() * killAfterMsMax);
   const killedAfterMs = Math.round(performance.now() - startedAt);
   await cluster.kill(...cluster.ids);
@@ -113,7 +113,7 @@ async function readBack(expected: ReadonlyMap<string, string>): Promise<void> {
     for (const [key, value] of entries) {
       const reply = await client.get(key);
       if (hasStatus(reply, 200) && reply.body.toString() === value) continue;
-      lost.push(`${key}: ${hasStatus(reply, 200) ? 'another value' : statusText(reply)}`);
+      lost.push(`${key}: ${hasStatus(reply, 200) ? 'another value' : formatStatus(reply)}`);
     }
   }
   await Promise.all(Array.from({ length: connections }, (_, reader) => read(reader)));

@@ -7,7 +7,7 @@ import { after, before, test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 
 import { withoutPosix } from '../support/skips.ts';
-import { hasStatus, statusText } from '../../src/program/api-client/key-client.ts';
+import { hasStatus, formatStatus } from '../../src/program/api-client/key-client.ts';
 import { formatAddress } from '../../src/program/address.ts';
 import { runningProcess } from '../../src/server/pid-file.ts';
 import { ThrowawayCluster } from '../../src/testing/throwaway-cluster.ts';
@@ -194,7 +194,7 @@ async function writeUntil(isOver: () => boolean, client: number): Promise<number
     await atSomeNode(nodes, async (id) => hasStatus(await cluster.client(id).put(key, value), 204));
     await atSomeNode(nodes.toReversed(), async (id) => {
       const reply = await cluster.client(id).get(key);
-      assert.doesNotMatch(statusText(reply), /^404/, `${key} is denied by ${id}`);
+      assert.doesNotMatch(formatStatus(reply), /^404/, `${key} is denied by ${id}`);
       if (!hasStatus(reply, 200)) return false;
       assert.equal(reply.body.toString(), value);
       return true;

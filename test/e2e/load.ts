@@ -43,7 +43,7 @@ export async function missingAt(
       });
       return missing.size === 0;
     },
-    { boundMs: arriveWithinMs },
+    { timeoutMs: arriveWithinMs },
   );
   return missing.size;
 }

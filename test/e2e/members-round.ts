@@ -14,7 +14,7 @@ import { Agent } from 'node:http';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
 
-import { hasStatus, KeyClient, statusText } from '../../src/program/api-client/key-client.ts';
+import { hasStatus, KeyClient, formatStatus } from '../../src/program/api-client/key-client.ts';
 import { ThrowawayCluster } from '../../src/testing/throwaway-cluster.ts';
 import { waitUntil } from '../../src/program/wait-until.ts';
 import { clusterPage, misplacedKeys } from './copies-on-owners.ts';
@@ -65,7 +65,7 @@ async function atSomeNode(
       status === undefined ? hasStatus(reply, 204) || hasStatus(reply, 200) : hasStatus(reply, status);
     if (isRight) return reply;
     assert.ok(status !== 404 || !hasStatus(reply, 200), 'a deleted key is back');
-    assert.ok(tries < triesMax, `no node answers as it should: ${statusText(reply)}`);
+    assert.ok(tries < triesMax, `no node answers as it should: ${formatStatus(reply)}`);
     retries++;
     if (tries >= clients.length) await sleep(pauseMs);
   }
@@ -129,7 +129,7 @@ async function fillForAWhile(victim: string): Promise<void> {
   const [client] = [...nodes].flatMap(([name, node]) => (name === victim ? [] : [node]));
   assert.ok(client !== undefined);
   const isChanging = async (): Promise<boolean> => (await clusterPage(client)).changing;
-  assert.ok(await waitUntil(isChanging, { boundMs: 60_000, everyMs: 10 }));
+  assert.ok(await waitUntil(isChanging, { timeoutMs: 60_000, intervalMs: 10 }));
   [latencies, retries] = [[], 0];
   await sleep(fillingMs);
   assert.ok(await isChanging(), 'the change was over before a node could be killed: use more keys');
@@ -171,7 +171,7 @@ try {
       ({ misplaced } = await misplacedKeys(nodes));
       return misplaced.length === 0;
     },
-    { boundMs: 60_000, everyMs: 1_000 },
+    { timeoutMs: 60_000, intervalMs: 1_000 },
   );
   assert.deepEqual(misplaced.slice(0, 3), []);
   await eachInParallel([...keys.entries()], connections, async ([index, key]) => {

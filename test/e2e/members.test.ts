@@ -13,7 +13,7 @@ import { after, before, test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 
 import { withoutPosix } from '../support/skips.ts';
-import { hasStatus, KeyClient, statusText } from '../../src/program/api-client/key-client.ts';
+import { hasStatus, KeyClient, formatStatus } from '../../src/program/api-client/key-client.ts';
 import { runningProcess } from '../../src/server/pid-file.ts';
 import { ThrowawayCluster } from '../../src/testing/throwaway-cluster.ts';
 import { waitUntil } from '../../src/program/wait-until.ts';
@@ -118,7 +118,7 @@ class Writer {
 /** The ports of the nodes that this one names to the console and to Redis clients. */
 async function namedBy(id: string): Promise<readonly (readonly number[])[]> {
   const page = await clientOf(id).request('GET', '/debug/cluster');
-  assert.ok(hasStatus(page, 200), statusText(page));
+  assert.ok(hasStatus(page, 200), formatStatus(page));
   const redis = connect(cluster.node(id).address.port, '127.0.0.1');
   redis.end('CLUSTER NODES\r\n');
   const portsIn = (said: string, pattern: RegExp): readonly number[] =>
@@ -141,7 +141,7 @@ async function assertOnOwners(keys?: readonly string[]): Promise<void> {
       wrong = `${misplaced.length} of ${of} keys, such as ${misplaced[0] ?? ''}`;
       return misplaced.length === 0;
     },
-    { boundMs, everyMs: 300 },
+    { timeoutMs: boundMs, intervalMs: 300 },
   );
   assert.ok(isRight, wrong);
 }
@@ -150,7 +150,7 @@ async function assertOnOwners(keys?: readonly string[]): Promise<void> {
 async function hasBegun({ child }: RunningCommand): Promise<void> {
   const isChanging = async (): Promise<boolean> =>
     child.exitCode !== null || (await clusterPage(clientOf('n2'))).changing;
-  assert.ok(await waitUntil(isChanging, { boundMs, everyMs: 10 }));
+  assert.ok(await waitUntil(isChanging, { timeoutMs: boundMs, intervalMs: 10 }));
 }
 
 test(
@@ -214,7 +214,9 @@ test(
     const { code, stderr } = await interrupted.result;
     assert.equal(code, 1);
     assert.match(stderr, /^If the change has started, it continues in the background.*: .* members /m);
-    assert.ok(await waitUntil(async () => !(await clusterPage(clientOf('n2'))).changing, { boundMs }));
+    assert.ok(
+      await waitUntil(async () => !(await clusterPage(clientOf('n2'))).changing, { timeoutMs: boundMs }),
+    );
     await cluster.lookAgain();
     assert.deepEqual(cluster.ids, ['n2', 'n4', 'n5']);
 
@@ -223,10 +225,10 @@ test(
     assert.ok(writers.every(({ acknowledged }) => acknowledged > 30));
     await everywhere(kept, async (node, key) => {
       const reply = await node.get(key);
-      assert.ok(hasStatus(reply, 200) && reply.body.toString() === key, `${key}: ${statusText(reply)}`);
+      assert.ok(hasStatus(reply, 200) && reply.body.toString() === key, `${key}: ${formatStatus(reply)}`);
     });
     await everywhere(deleted, async (node, key) => {
-      assert.equal(statusText(await node.get(key)).slice(0, 3), '404', key);
+      assert.equal(formatStatus(await node.get(key)).slice(0, 3), '404', key);
     });
     for (const writer of writers) {
       await eachInParallel([...writer.allowed.keys()], 16, (key) => writer.check(key, 0));
@@ -261,7 +263,7 @@ test('up brings back those that joined, and nobody who has left', { skip: withou
     await succeeds('start', id);
     const isReady = async (): Promise<boolean> =>
       new RegExp(`^${id} .* ready$`, 'm').test(await succeeds('ps'));
-    assert.ok(await waitUntil(isReady, { boundMs }), `${id} finds the others`);
+    assert.ok(await waitUntil(isReady, { timeoutMs: boundMs }), `${id} finds the others`);
   }
   const again = await runCommand(['start', 'n1', ...location()]);
   assert.equal(again.code, 2);

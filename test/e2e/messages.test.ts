@@ -37,7 +37,7 @@ describe('two nodes, of which one dies', () => {
         await client.publish(channel, String(++count));
         return isEnough();
       },
-      { boundMs },
+      { timeoutMs: boundMs },
     );
     client.disconnect();
     assert.ok(hasHeard, `${channel} is silent`);
@@ -137,7 +137,7 @@ describe('two nodes, of which one dies', () => {
     const subscription = await db.subscribe('both', ({ text }) => heard.push(`http ${text}`));
     assert.equal(await db.publish('both', 'a'), 3);
     assert.equal(await other.publish('both', 'b'), 3);
-    assert.ok(await waitUntil(() => Promise.resolve(heard.length === 6), { boundMs }));
+    assert.ok(await waitUntil(() => Promise.resolve(heard.length === 6), { timeoutMs: boundMs }));
     for (const [listener, first] of [
       ['http', 'http a'],
       ['ioredis', 'ioredis both a'],
@@ -168,16 +168,22 @@ describe('two nodes, of which one dies', () => {
     const isHeard = async (text: string): Promise<boolean> => {
       servers[0]?.emit('news', text);
       return await waitUntil(() => Promise.resolve(chats.every(({ heard }) => heard.includes(text))), {
-        boundMs: 1_000,
+        timeoutMs: 1_000,
       });
     };
-    assert.ok(await waitUntil(areJoined, { boundMs }), 'the servers do not find each other');
+    assert.ok(await waitUntil(areJoined, { timeoutMs: boundMs }), 'the servers do not find each other');
     assert.ok(await isHeard('to all'));
     await cluster.kill('n2');
     try {
       let attempt = 0;
-      assert.ok(await waitUntil(() => isHeard(`again ${++attempt}`), { boundMs }), 'nobody hears the other');
-      assert.ok(await waitUntil(areJoined, { boundMs }), 'the servers do not find each other again');
+      assert.ok(
+        await waitUntil(() => isHeard(`again ${++attempt}`), { timeoutMs: boundMs }),
+        'nobody hears the other',
+      );
+      assert.ok(
+        await waitUntil(areJoined, { timeoutMs: boundMs }),
+        'the servers do not find each other again',
+      );
     } finally {
       await cluster.start('n2');
       await cluster.connected();

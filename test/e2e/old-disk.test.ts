@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { after, before, test } from 'node:test';
 
 import { freePorts } from '../../src/server/local-cluster/free-ports.ts';
-import { hasStatus, statusText } from '../../src/program/api-client/key-client.ts';
+import { hasStatus, formatStatus } from '../../src/program/api-client/key-client.ts';
 import { ThrowawayCluster } from '../../src/testing/throwaway-cluster.ts';
 import { waitUntil } from '../../src/program/wait-until.ts';
 import { boundMs } from './wait-bound.ts';
@@ -23,19 +23,19 @@ after(() => cluster.remove());
 
 async function put(id: string, key: string): Promise<void> {
   const reply = await cluster.client(id).put(key, `value of ${key}`);
-  assert.ok(hasStatus(reply, 204), statusText(reply));
+  assert.ok(hasStatus(reply, 204), formatStatus(reply));
 }
 
 async function incarnationOf(id: string): Promise<number> {
   const reply = await cluster.client(id).request('GET', '/debug/peers');
-  assert.ok(hasStatus(reply, 200), statusText(reply));
+  assert.ok(hasStatus(reply, 200), formatStatus(reply));
   const { incarnation }: { incarnation?: unknown } = JSON.parse(reply.body.toString());
   return Number(incarnation);
 }
 
 async function logEntriesOf(id: string): Promise<number> {
   const reply = await cluster.client(id).request('GET', '/debug/persist');
-  assert.ok(hasStatus(reply, 200), statusText(reply));
+  assert.ok(hasStatus(reply, 200), formatStatus(reply));
   const { wal_ops: entries }: { wal_ops?: unknown } = JSON.parse(reply.body.toString());
   return Number(entries);
 }
@@ -51,13 +51,13 @@ async function heardEntries(id: string, of: string): Promise<number> {
 async function serveUntilNoticed(incarnation: number): Promise<string> {
   const { child, ended } = await serveNode(cluster, 'n3');
   const noticed = await waitUntil(async () => (await incarnationOf('n3').catch(() => 0)) === incarnation, {
-    boundMs,
+    timeoutMs: boundMs,
   });
   await cluster.connected();
   if (noticed) {
     await put('n3', `written as ${incarnation}`);
     const read = await cluster.client('n1').get(`written as ${incarnation}`);
-    assert.ok(hasStatus(read, 200), statusText(read));
+    assert.ok(hasStatus(read, 200), formatStatus(read));
   }
   child.kill('SIGTERM');
   const { code, stderr } = await ended;
@@ -120,7 +120,7 @@ test("a copy made during the node's last run is detected by its shorter log", as
   await put('n3', 'after the copy');
   const written = await logEntriesOf('n3');
   const isHeard = async (): Promise<boolean> => (await heardEntries('n1', 'n3')) >= written;
-  assert.ok(await waitUntil(isHeard, { boundMs }));
+  assert.ok(await waitUntil(isHeard, { timeoutMs: boundMs }));
   await cluster.kill('n3');
   await rm(folder, { recursive: true });
   await cp(copy, folder, { recursive: true });

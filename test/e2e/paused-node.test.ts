@@ -91,7 +91,7 @@ for (const isEncrypted of [false, true]) {
           const reply = await other.put(key, 'new');
           return reply.kind === 'answered' && reply.status === 204;
         };
-        assert.ok(await waitUntil(isWritten, { boundMs }), key);
+        assert.ok(await waitUntil(isWritten, { timeoutMs: boundMs }), key);
       }
       goOn();
       await cluster.connected();

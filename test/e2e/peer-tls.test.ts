@@ -5,7 +5,7 @@ import { readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
 
-import { hasStatus, statusText } from '../../src/program/api-client/key-client.ts';
+import { hasStatus, formatStatus } from '../../src/program/api-client/key-client.ts';
 import { logPathOf } from '../../src/server/local-cluster/node-log.ts';
 import { ThrowawayCluster } from '../../src/testing/throwaway-cluster.ts';
 import { waitUntil } from '../../src/program/wait-until.ts';
@@ -41,7 +41,7 @@ after(() => cluster.remove());
 async function putAll(id: string, keys: readonly string[]): Promise<void> {
   await eachInParallel(keys, 16, async (key) => {
     const reply = await cluster.client(id).put(key, `value of ${key}`);
-    assert.ok(hasStatus(reply, 204), statusText(reply));
+    assert.ok(hasStatus(reply, 204), formatStatus(reply));
   });
 }
 
@@ -60,7 +60,7 @@ test('a write on one node is read on another, and all peer traffic uses TLS', as
   assert.ok(hasStatus(await cluster.client('n2').put('large', large), 204));
   for (const id of cluster.ids) await holdsAll(id, [...keys, 'large']);
   const reply = await cluster.client('n3').get('large');
-  assert.ok(hasStatus(reply, 200) && reply.body.equals(large), statusText(reply));
+  assert.ok(hasStatus(reply, 200) && reply.body.equals(large), formatStatus(reply));
 
   const { stdout } = await runCommand(['status', '--config', cluster.local.configPath]);
   assert.equal(stdout.match(/^n\d .* 256 +TLS /gm)?.length, 3, stdout);
@@ -87,7 +87,7 @@ async function servesWhatIsAsked(id: string, missing: string): Promise<void> {
       text = hasStatus(reply, 200) ? reply.body.toString() : '';
       return text.includes(`\nmini_dynamo_hint_age_seconds{target="${missing}"} `);
     },
-    { boundMs },
+    { timeoutMs: boundMs },
   );
   assert.ok(keepsHints, text);
   const queries = deployedQueries().join('\n');
@@ -127,7 +127,7 @@ test('a node without TLS is refused, and both ends say why', async () => {
     async () =>
       /peer\.refused .*TLS_REQUIRED: n3 requires TLS between peers/.test(await logOf('n3')) &&
       /peer\.unreachable .*the other end does not speak TLS/.test(await logOf('n1')),
-    { boundMs },
+    { timeoutMs: boundMs },
   );
   assert.deepEqual(await cluster.client('n2').peersUp(), []);
   const metrics = await cluster.client('n3').request('GET', '/metrics');

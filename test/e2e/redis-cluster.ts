@@ -65,7 +65,7 @@ export async function countThroughDeath(
   const hasGoneOn = (): Promise<boolean> => {
     const reached = works.map(({ acknowledged }) => acknowledged + 10);
     return waitUntil(async () => works.every((work, index) => work.acknowledged >= (reached[index] ?? 0)), {
-      boundMs,
+      timeoutMs: boundMs,
     });
   };
   let isOver = false;

@@ -11,7 +11,7 @@ import { createClient } from '@redis/client';
 import { Redis } from 'ioredis';
 
 import { withoutProgram } from '../support/skips.ts';
-import { hasStatus, statusText } from '../../src/program/api-client/key-client.ts';
+import { hasStatus, formatStatus } from '../../src/program/api-client/key-client.ts';
 import { ThrowawayCluster } from '../../src/testing/throwaway-cluster.ts';
 import { waitUntil } from '../../src/program/wait-until.ts';
 import { numbered } from './load.ts';
@@ -112,7 +112,7 @@ describe('three nodes, asked by Redis clients', () => {
         }
         return [...found].toSorted().join() === expected.join();
       },
-      { boundMs },
+      { timeoutMs: boundMs },
     );
     assert.ok(complete, 'the scan lacks a key, or has one too many');
   });
@@ -207,11 +207,11 @@ describe('three nodes, asked by Redis clients', () => {
     assert.equal(await redis.get('both/1'), 'by http');
     await redis.set('both/1', 'by redis');
     const reply = await http.get('both/1');
-    assert.ok(hasStatus(reply, 200), statusText(reply));
+    assert.ok(hasStatus(reply, 200), formatStatus(reply));
     assert.equal(reply.body.toString(), 'by redis');
     await redis.set('both/empty', '');
     const empty = await http.get('both/empty');
-    assert.ok(hasStatus(empty, 200) && empty.body.length === 0, statusText(empty));
+    assert.ok(hasStatus(empty, 200) && empty.body.length === 0, formatStatus(empty));
     const longest = 'k'.repeat(4_096);
     await redis.set(longest, 'x');
     assert.ok(hasStatus(await http.get(longest), 200));
@@ -230,7 +230,7 @@ describe('three nodes, asked by Redis clients', () => {
     assert.equal(await redis.expire('both/typed', 100), 1);
     assert.equal((await fetch(url)).headers.get('content-type'), 'application/json');
     assert.equal(await redis.pexpire('both/typed', 10), 1);
-    assert.ok(await waitUntil(async () => (await fetch(url)).status === 404, { boundMs }));
+    assert.ok(await waitUntil(async () => (await fetch(url)).status === 404, { timeoutMs: boundMs }));
     assert.equal(await redis.get('both/typed'), null);
     assert.equal(await redis.del('both/1'), 1);
     assert.ok(hasStatus(await http.get('both/1'), 404));
@@ -254,7 +254,7 @@ describe('three nodes, asked by Redis clients', () => {
         const listed = new Set((await tool('redis-cli', port, ['--scan', '--pattern', 'cli*'])).split('\n'));
         return numbered('cli', 500).every((key) => listed.has(key));
       },
-      { boundMs },
+      { timeoutMs: boundMs },
     );
     assert.ok(complete, 'redis-cli --scan lacks a key');
     assert.match(await tool('redis-cli', port, ['client', 'list']), /addr=127\.0\.0\.1/);
@@ -289,7 +289,7 @@ describe('three nodes, asked by Redis clients', () => {
     await cluster.start('n2', 'n3');
     const answered = await waitUntil(
       async () => ['before', 'after'].includes((await client.get('majority').catch(() => '')) ?? ''),
-      { boundMs },
+      { timeoutMs: boundMs },
     );
     assert.ok(answered, 'the key cannot be read although all nodes are up again');
   });

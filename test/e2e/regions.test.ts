@@ -20,7 +20,7 @@ after(() => Promise.all([eu.remove(), us.remove()]));
 async function put(key: string, value: string): Promise<void> {
   assert.match(await asks(eu, 'put', key, value), /^stored/);
   const hasCome = async (): Promise<boolean> => (await asks(us, 'get', key)) === value;
-  assert.ok(await waitUntil(hasCome, { boundMs }), `${key} does not arrive`);
+  assert.ok(await waitUntil(hasCome, { timeoutMs: boundMs }), `${key} does not arrive`);
 }
 
 test('a region follows another one, also after both were killed, and takes over', async () => {

@@ -74,7 +74,7 @@ class Shop {
       Promise.resolve(
         isLogged() || this.#nodes.some(({ exitCode, signalCode }) => (exitCode ?? signalCode) !== null),
       );
-    await waitUntil(isOver, { boundMs });
+    await waitUntil(isOver, { timeoutMs: boundMs });
     assert.ok(isLogged(), `${event} in:\n${this.read(`${id}/log`)}`);
   }
 }
@@ -147,7 +147,7 @@ test(
         output = stdout + stderr;
         return /^a +ok\nb +ok$/m.test(output);
       };
-      assert.ok(await waitUntil(seesBoth, { boundMs }), output);
+      assert.ok(await waitUntil(seesBoth, { timeoutMs: boundMs }), output);
     }
   },
 );

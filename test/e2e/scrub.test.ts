@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';
 
-import { hasStatus, statusText } from '../../src/program/api-client/key-client.ts';
+import { hasStatus, formatStatus } from '../../src/program/api-client/key-client.ts';
 import { ThrowawayCluster } from '../../src/testing/throwaway-cluster.ts';
 import { damageValue } from './damage-value.ts';
 import { runCommand, type CommandResult } from './run-command.ts';
@@ -29,7 +29,7 @@ async function succeeds(...words: readonly string[]): Promise<string> {
 test('a scrub finds a changed byte on the disk of one node, and the other replicas will repair it', async () => {
   for (let number = 0; number < 20; number++) {
     const reply = await cluster.client('n1').put(`key ${number}`, `the value ${number}.`, '?w=3');
-    assert.ok(hasStatus(reply, 204), statusText(reply));
+    assert.ok(hasStatus(reply, 204), formatStatus(reply));
   }
   assert.match(
     await succeeds('scrub', 'n3'),
@@ -79,7 +79,7 @@ test('repair and compact work on a healthy cluster and say so', async () => {
 test('a replica that is down is named by why, repair and status', async () => {
   await cluster.kill('n2');
   const reply = await cluster.client('n1').put('while n2 is away', 'x');
-  assert.ok(hasStatus(reply, 204), statusText(reply));
+  assert.ok(hasStatus(reply, 204), formatStatus(reply));
   const why = await succeeds('why', 'while n2 is away');
   assert.match(why, /^hint: n1 keeps value for n2 /m);
   assert.match(why, /^n2 is down \(.*\); a hint is pending\.$/m);

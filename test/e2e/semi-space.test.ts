@@ -45,7 +45,7 @@ describe('the semi-spaces of a node with 512 MiB', { skip: withoutPosix }, () =>
 
   /** Checks that the node in this folder has the heap limit that V8 reports for semi-spaces of that size. Returns its pid. */
   async function assertSemiSpace(dataDirectory: string, mebibytes: number): Promise<number> {
-    await waitUntil(async () => (await runningProcess(dataDirectory)) !== undefined, { boundMs });
+    await waitUntil(async () => (await runningProcess(dataDirectory)) !== undefined, { timeoutMs: boundMs });
     const running = await runningProcess(dataDirectory);
     assert.ok(running !== undefined, `no node runs in ${dataDirectory}`);
     const flags = [`--max-semi-space-size=${mebibytes}`, '--print', 'String(process.pid)'];

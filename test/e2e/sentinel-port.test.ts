@@ -20,7 +20,7 @@ import { boundMs } from './wait-bound.ts';
 const host = '127.0.0.1';
 
 async function until(condition: () => boolean | Promise<boolean>): Promise<void> {
-  assert.ok(await waitUntil(() => Promise.resolve(condition()), { boundMs }), String(condition));
+  assert.ok(await waitUntil(() => Promise.resolve(condition()), { timeoutMs: boundMs }), String(condition));
 }
 
 test(

@@ -37,7 +37,7 @@ export async function serveNode(
         (await cluster.client(id).get('any')).kind === 'answered'
       );
     },
-    { boundMs },
+    { timeoutMs: boundMs },
   );
   if (!answers || child.exitCode !== null || child.signalCode !== null) {
     child.kill('SIGKILL');

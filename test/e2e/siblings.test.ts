@@ -98,7 +98,9 @@ test('writes through two nodes stay as siblings until a write that has seen both
   const log = logPathOf(cluster.dataDirectory('n1'));
   const reason =
     /SETTINGS_DIFFER: n3 keeps siblings for keys under "cart\/", but n1 for keys under "cart\/", "profile\/" \(Redis: newest\)/;
-  const isTold = await waitUntil(async () => reason.test(await readFile(log, 'utf8')), { boundMs });
+  const isTold = await waitUntil(async () => reason.test(await readFile(log, 'utf8')), {
+    timeoutMs: boundMs,
+  });
   assert.ok(isTold);
 
   // A command changes the list while clients continue, and then that node is admitted and adopts the list.
@@ -112,7 +114,7 @@ test('writes through two nodes stay as siblings until a write that has seen both
     const { code, stdout } = await run('get', 'notes/1', '--node', 'n3');
     return code === 1 && stdout.includes('a') && stdout.includes('b');
   };
-  assert.ok(await waitUntil(isIn, { boundMs }), 'n3 shows both values');
+  assert.ok(await waitUntil(isIn, { timeoutMs: boundMs }), 'n3 shows both values');
   assert.match((await run('members')).stdout, /^Keys under cart\/, notes\/ keep siblings/m);
   assert.equal((await run('settings', '--siblings', '')).stdout.trim(), `No keys keep siblings, ${agreed}`);
   const size = /^Keys under page: are limited to 500 MB in total/m;

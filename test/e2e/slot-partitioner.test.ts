@@ -49,7 +49,7 @@ function assertData(cluster: ThrowawayCluster): Promise<void> {
   return withRedis(cluster, async (redis) => {
     // Restored nodes answer once they have compared their data.
     const readAll = (): Promise<unknown> => Promise.all([redis.mget(keys), redis.hgetall('large')]);
-    assert.ok(await waitUntil(() => readAll().then(Boolean, () => false), { boundMs }));
+    assert.ok(await waitUntil(() => readAll().then(Boolean, () => false), { timeoutMs: boundMs }));
     assert.deepEqual(await readAll(), [keys.map(() => '1'), largeHash]);
   });
 }
@@ -60,7 +60,7 @@ test('a cluster-mode client sends each key to its first replica, and lists each 
   for (const key of keys) assert.equal(await client.incr(key), 1);
   await client.hset('large', largeHash);
   for (const key of keys) {
-    const [first = ''] = (await slots.client('n2').placementOf(key)).owners;
+    const [first = ''] = (await slots.client('n2').fetchPlacement(key)).owners;
     assert.deepEqual(
       client.slots[slotOf(Buffer.from(key))],
       [`127.0.0.1:${slots.node(first).address.port}`],

@@ -41,7 +41,7 @@ class Instance {
 
   async untilReady(): Promise<void> {
     const isReady = async (): Promise<boolean> => (await this.ask('GET', 'ready')) !== undefined;
-    assert.ok(await waitUntil(isReady, { boundMs }), `${this.data} is not ready`);
+    assert.ok(await waitUntil(isReady, { timeoutMs: boundMs }), `${this.data} is not ready`);
   }
 
   /** Stops the application; resolves to its exit code once it and its node have exited. */
@@ -51,7 +51,10 @@ class Instance {
     child.kill(signal);
     await once(child, 'exit');
     const isGone = async (): Promise<boolean> => (await runningProcess(this.data)) === undefined;
-    assert.ok(await waitUntil(isGone, { boundMs }), `the node of ${this.data} outlives its application`);
+    assert.ok(
+      await waitUntil(isGone, { timeoutMs: boundMs }),
+      `the node of ${this.data} outlives its application`,
+    );
     return child.exitCode;
   }
 
@@ -102,7 +105,7 @@ test(
         }
         return acknowledged.length > before;
       };
-      assert.ok(await waitUntil(writeOnce, { boundMs }), 'no instance takes a write');
+      assert.ok(await waitUntil(writeOnce, { timeoutMs: boundMs }), 'no instance takes a write');
     }
 
     await write(instances);

@@ -196,5 +196,5 @@ test('nothing is left of a cluster whose test run was killed', async () => {
     const answers = await Promise.allSettled(urls.map((url) => fetch(`${url}/health`)));
     return answers.every(({ status }) => status === 'rejected') && !existsSync(folder);
   };
-  assert.ok(await waitUntil(isGone, { boundMs }), `${folder} or its nodes are still there`);
+  assert.ok(await waitUntil(isGone, { timeoutMs: boundMs }), `${folder} or its nodes are still there`);
 });

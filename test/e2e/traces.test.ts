@@ -62,7 +62,7 @@ before(async () => {
   cluster = await ThrowawayCluster.create({ nodes: 3 });
   await cluster.start();
   await cluster.connected();
-  assert.ok(await waitUntil(() => hasRisen(cluster.client('n1')), { boundMs }));
+  assert.ok(await waitUntil(() => hasRisen(cluster.client('n1')), { timeoutMs: boundMs }));
   redis = new RawRedisClient(cluster.node('n1').address.port);
 });
 
@@ -83,7 +83,7 @@ function attributeOf(
 async function traceOf({ traceId }: Pick<CollectedSpan, 'traceId'>, count: number): Promise<CollectedSpan[]> {
   const ofTrace = (): CollectedSpan[] =>
     spans.filter((span) => span.traceId === traceId && !span.name.startsWith('claim'));
-  await waitUntil(() => Promise.resolve(ofTrace().length >= count), { boundMs });
+  await waitUntil(() => Promise.resolve(ofTrace().length >= count), { timeoutMs: boundMs });
   return ofTrace();
 }
 
@@ -113,7 +113,7 @@ async function spanOfRedis(...commands: readonly (readonly string[])[]): Promise
 }
 
 async function spanWhere(isIt: (span: CollectedSpan) => boolean): Promise<CollectedSpan> {
-  await waitUntil(() => Promise.resolve(spans.some(isIt)), { boundMs });
+  await waitUntil(() => Promise.resolve(spans.some(isIt)), { timeoutMs: boundMs });
   const span = spans.find(isIt);
   assert.ok(span !== undefined);
   return span;
@@ -193,7 +193,7 @@ test('Redis commands that come together have a trace each', async () => {
     const words = [name, 'requests'];
     await spanOfRedis(words, words);
     const roots = (): CollectedSpan[] => spans.filter((span) => span.name === name);
-    assert.ok(await waitUntil(() => Promise.resolve(roots().length === 2), { boundMs }));
+    assert.ok(await waitUntil(() => Promise.resolve(roots().length === 2), { timeoutMs: boundMs }));
     // At least one round to two peers. The messages of batched updates appear in the trace of one of them.
     const asking = name === 'GET' ? roots() : roots().slice(0, 1);
     for (const root of asking) assert.ok((await traceOf(root, 3)).length >= 3);

@@ -8,7 +8,7 @@ import { rm } from 'node:fs/promises';
 import { test, type TestContext } from 'node:test';
 
 import { formatAddress } from '../../src/program/address.ts';
-import { hasStatus, statusText } from '../../src/program/api-client/key-client.ts';
+import { hasStatus, formatStatus } from '../../src/program/api-client/key-client.ts';
 import { ThrowawayCluster } from '../../src/testing/throwaway-cluster.ts';
 import { waitUntil } from '../../src/program/wait-until.ts';
 import { firstLevel, levelFor } from '../../src/core/ring/cluster-level.ts';
@@ -50,7 +50,7 @@ async function upgradeFrom(release: Release, t: TestContext): Promise<void> {
   const node = cluster.client('n2');
   const isAt = (level: number) => async (): Promise<boolean> => (await clusterPage(node)).level === level;
   // A release of compatibility level 1 does not report its level.
-  if (release.level > firstLevel) assert.ok(await waitUntil(isAt(release.level), { boundMs }));
+  if (release.level > firstLevel) assert.ok(await waitUntil(isAt(release.level), { timeoutMs: boundMs }));
   const ports = cluster.nodes.map(({ address }) => address.port);
   const clients = await BusyClients.start(ports, { hasTransactions });
   t.after(() => clients.close());
@@ -61,12 +61,12 @@ async function upgradeFrom(release: Release, t: TestContext): Promise<void> {
   await run(mainPath, 'start', 'n4', '--join');
   const { version } = await clusterPage(node);
   const reply = await node.request('POST', '/cluster/apply', Buffer.from(JSON.stringify({ version })));
-  assert.ok(hasStatus(reply, 202), statusText(reply));
+  assert.ok(hasStatus(reply, 202), formatStatus(reply));
   const hasJoined = async (): Promise<boolean> => {
     const { changing, members } = await clusterPage(node);
     return !changing && members.every(({ owns }) => owns > 0);
   };
-  assert.ok(await waitUntil(hasJoined, { boundMs }), 'n4 owns nothing');
+  assert.ok(await waitUntil(hasJoined, { timeoutMs: boundMs }), 'n4 owns nothing');
   await cluster.lookAgain();
 
   await run(mainPath, 'restart', 'n2', '--rolling');
@@ -83,7 +83,7 @@ async function upgradeFrom(release: Release, t: TestContext): Promise<void> {
   }
   await run(mainPath, 'restart', 'n1', 'n3', '--rolling');
   assert.ok(
-    await waitUntil(() => hasRisen(node), { boundMs }),
+    await waitUntil(() => hasRisen(node), { timeoutMs: boundMs }),
     'all nodes are upgraded, and the level does not rise',
   );
   await run(mainPath, ...change);

@@ -52,7 +52,7 @@ describe('a cluster that gets users while it runs', () => {
 
   async function allKnow(isKnown: (id: string) => Promise<boolean>): Promise<void> {
     const know = async (): Promise<boolean> => (await Promise.all(cluster.ids.map(isKnown))).every(Boolean);
-    assert.ok(await waitUntil(know, { boundMs }));
+    assert.ok(await waitUntil(know, { timeoutMs: boundMs }));
   }
 
   const isOpen = async (id: string): Promise<boolean> =>
@@ -159,7 +159,9 @@ describe('a cluster that gets users while it runs', () => {
       await page.locator('.health', { hasText: 'All 3 nodes are up' }).waitFor();
       await page.locator('#key').fill('cart/1');
       await page.locator('#key').press('Enter');
-      await waitUntil(async () => (await page.locator('#value').inputValue()) === 'apples', { boundMs });
+      await waitUntil(async () => (await page.locator('#value').inputValue()) === 'apples', {
+        timeoutMs: boundMs,
+      });
       assert.equal(await page.locator('#value').inputValue(), 'apples');
 
       const other = { httpCredentials: { username: 'alice', password: 'secret' } };

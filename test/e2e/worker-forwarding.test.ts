@@ -84,7 +84,7 @@ async function checkForwarded(check: (names: readonly string[]) => Promise<unkno
     await check(Array.from({ length: 24 }, (_, at) => `shop:${round}:${at}`));
     return (await countForwarded()) > earlier;
   };
-  assert.ok(await waitUntil(wasForwarded, { boundMs }), 'no update was forwarded');
+  assert.ok(await waitUntil(wasForwarded, { timeoutMs: boundMs }), 'no update was forwarded');
 }
 
 test('a pipeline of commands, scripts and pushes keeps its order, and runs each once', async () => {

@@ -40,7 +40,7 @@ test('a node of a cluster gets a worker, and copies stay on different machines',
         assert.ok(!replies.some((reply) => hasStatus(reply, 404)), 'a key was denied');
         return replies.every((reply) => hasStatus(reply, 200));
       },
-      { boundMs },
+      { timeoutMs: boundMs },
     );
   try {
     await onCluster('up');
@@ -51,7 +51,7 @@ test('a node of a cluster gets a worker, and copies stay on different machines',
     assert.ok(await found(addr1), 'a key was missing after a worker was added');
     assert.ok(await found(addr2), 'a key was missing after a worker was added');
     for (const key of keys) {
-      const { owners } = await at(addr2).placementOf(key);
+      const { owners } = await at(addr2).fetchPlacement(key);
       const machines = owners.map((owner) => owner.replace(/-2$/, ''));
       assert.deepEqual(machines.toSorted(), ['n1', 'n2'], `${key} is on ${owners.join(' and ')}`);
     }

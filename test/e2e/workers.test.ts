@@ -10,7 +10,7 @@ import { after, before, test } from 'node:test';
 
 import { withoutPosix } from '../support/skips.ts';
 import { firstOfFreePorts, freePorts } from '../../src/server/local-cluster/free-ports.ts';
-import { hasStatus, KeyClient, statusText } from '../../src/program/api-client/key-client.ts';
+import { hasStatus, KeyClient, formatStatus } from '../../src/program/api-client/key-client.ts';
 import { runningProcess, stillRuns, type RunningProcess } from '../../src/server/pid-file.ts';
 import { waitUntil } from '../../src/program/wait-until.ts';
 import { workerDirectory } from '../../src/server/worker-folders.ts';
@@ -83,7 +83,7 @@ async function bothServe(): Promise<void> {
       }
       return true;
     },
-    { boundMs },
+    { timeoutMs: boundMs },
   );
   assert.ok(ready, 'the workers did not become ready');
 }
@@ -91,7 +91,7 @@ async function bothServe(): Promise<void> {
 async function readAll(): Promise<void> {
   for (const key of keys) {
     const reply = await client().get(key);
-    assert.ok(hasStatus(reply, 200), `${key}: ${statusText(reply)}`);
+    assert.ok(hasStatus(reply, 200), `${key}: ${formatStatus(reply)}`);
     assert.equal(reply.body.toString(), key);
   }
 }
@@ -113,7 +113,7 @@ test(
 
     const victim = await workerProcess(2);
     process.kill(victim.pid, 'SIGKILL');
-    assert.ok(await waitUntil(async () => !(await stillRuns(victim)), { boundMs }));
+    assert.ok(await waitUntil(async () => !(await stillRuns(victim)), { timeoutMs: boundMs }));
     let written = 0;
     const again = numbered('after-the-crash', 20);
     for (const key of again) if (hasStatus(await client().put(key, key), 204)) written++;
@@ -122,7 +122,9 @@ test(
     assert.notEqual((await workerProcess(2)).pid, victim.pid);
     await readAll();
     for (const key of again) {
-      const found = await waitUntil(async () => hasStatus(await client().get(key), 200), { boundMs });
+      const found = await waitUntil(async () => hasStatus(await client().get(key), 200), {
+        timeoutMs: boundMs,
+      });
       assert.ok(found, `${key} was not handed over`);
     }
 
@@ -150,7 +152,7 @@ test(
     // Does not wait for its output to close, since its workers share that.
     await once(child, 'exit');
     const gone = await waitUntil(async () => !(await Promise.all(workers.map(stillRuns))).includes(true), {
-      boundMs,
+      timeoutMs: boundMs,
     });
     assert.ok(gone, 'a worker outlived the process that started it');
 
@@ -197,7 +199,7 @@ test("no worker creates data when one worker's port is taken", { skip: withoutPo
   const taken = createServer().listen(peerPort + 1, '127.0.0.1');
   await once(taken, 'listening');
   const { child, result } = serve('2', 'no-port', '--peer-listen', `127.0.0.1:${peerPort}`);
-  const hasExited = await waitUntil(() => Promise.resolve(child.exitCode !== null), { boundMs });
+  const hasExited = await waitUntil(() => Promise.resolve(child.exitCode !== null), { timeoutMs: boundMs });
   taken.close();
   assert.ok(hasExited, 'it waits for ever');
   const { code, stderr } = await result;
@@ -210,7 +212,7 @@ test('a port that another program uses is not shared', { skip: withoutPosix }, a
   const { child, result } = serve('2');
   await bothServe();
   const other = serve('2', 'other');
-  await waitUntil(() => Promise.resolve(other.child.exitCode !== null), { boundMs });
+  await waitUntil(() => Promise.resolve(other.child.exitCode !== null), { timeoutMs: boundMs });
   other.child.kill('SIGTERM');
   const { code, stderr } = await other.result;
   assert.equal(code, 1, stderr);

@@ -290,10 +290,12 @@ const jobs: readonly Job[] = [
       const [first, second] = chats;
       // The adapter subscribes without waiting.
       const areJoined = async (): Promise<boolean> => (await second?.server.fetchSockets())?.length === 2;
-      assert.ok(await waitUntil(areJoined, { boundMs }));
+      assert.ok(await waitUntil(areJoined, { timeoutMs: boundMs }));
       first?.server.emit('news', 'to all');
       assert.ok(
-        await waitUntil(() => Promise.resolve(chats.every(({ heard }) => heard.length === 1)), { boundMs }),
+        await waitUntil(() => Promise.resolve(chats.every(({ heard }) => heard.length === 1)), {
+          timeoutMs: boundMs,
+        }),
       );
     },
   },
@@ -310,7 +312,7 @@ const jobs: readonly Job[] = [
       const heard: unknown[] = [];
       await there.subscribe('news', (news) => heard.push(news));
       await here.publish('news', { text: 'to all' });
-      assert.ok(await waitUntil(() => Promise.resolve(heard.length > 0), { boundMs }));
+      assert.ok(await waitUntil(() => Promise.resolve(heard.length > 0), { timeoutMs: boundMs }));
       assert.deepEqual(heard, [{ text: 'to all' }]);
     },
   },
@@ -404,7 +406,7 @@ async function untilGrouped(port: number): Promise<void> {
   const client = new Redis({ host, port });
   const isTogether = (): Promise<boolean> =>
     client.rpoplpush('{a}1', '{a}2').then(...([() => true, () => false] as const));
-  assert.ok(await waitUntil(isTogether, { boundMs }));
+  assert.ok(await waitUntil(isTogether, { timeoutMs: boundMs }));
   client.disconnect();
 }
 
@@ -420,7 +422,9 @@ class Done {
   async each(add: (mail: number) => unknown): Promise<void> {
     const mails = Array.from({ length: 10 }, (_, index) => index + 1);
     for (const mail of mails) await add(mail);
-    assert.ok(await waitUntil(() => Promise.resolve(this.#mails.length >= mails.length), { boundMs }));
+    assert.ok(
+      await waitUntil(() => Promise.resolve(this.#mails.length >= mails.length), { timeoutMs: boundMs }),
+    );
     assert.deepEqual(
       this.#mails.toSorted((one, other) => one - other),
       mails,

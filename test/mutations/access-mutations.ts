@@ -126,8 +126,8 @@ export const accessMutations: readonly Mutation[] = [
     guarantee:
       'a file of users stays the same file, so its service may read it and a container sees the change',
     file: 'src/program/rewrite-file.ts',
-    find: 'await overwriteOrPutBack(real, bytes);',
-    replace: "await (await import('node:fs/promises')).rename(copy, real);",
+    find: 'await overwriteOrRestore(realPath, bytes);',
+    replace: "await (await import('node:fs/promises')).rename(copyPath, realPath);",
     tests: ['src/config/users-edit.test.ts'],
   },
   {

@@ -208,7 +208,7 @@ test('nodes that speak TLS take a restarted peer back without refusing its certi
   serve('n0');
   for (let life = 1; life <= 4; life++) {
     const peer = serve('n1');
-    assert.ok(await waitUntil(isReady, { boundMs }), log);
+    assert.ok(await waitUntil(isReady, { timeoutMs: boundMs }), log);
     peer.kill('SIGKILL');
     await once(peer, 'close');
   }

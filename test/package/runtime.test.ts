@@ -14,7 +14,7 @@ import path from 'node:path';
 import { after, before, describe, test } from 'node:test';
 import { unsupported, withoutLinux, withoutPosix, withoutProgram } from '../support/skips.ts';
 import { isSupported, nodeMajorMin, npmCommand, pinnedRuntime, runtimePackages } from '../../bin/runtime.mjs';
-import { quoted } from '../../src/program/printed-command.ts';
+import { shellQuote } from '../../src/program/command-line.ts';
 import manifest from '../../package.json' with { type: 'json' };
 import runtime from '../../runtime/package.json' with { type: 'json' };
 
@@ -106,7 +106,7 @@ for (const { title, argv } of oldNodes) {
         'Ctrl+C comes once, also where the input is no terminal',
         { skip: withoutLinux || withoutProgram('script') },
         async () => {
-          const words = [executable, ...options, command('with'), '--count'].map((word) => quoted(word));
+          const words = [executable, ...options, command('with'), '--count'].map((word) => shellQuote(word));
           const child = spawn('script', ['-qefc', `${words.join(' ')} < /dev/null`, '/dev/null']);
           let output = '';
           child.stdout.setEncoding('utf8').on('data', (text: string) => {

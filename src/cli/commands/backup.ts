@@ -5,18 +5,18 @@ import { basename, resolve } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 
 import { formatAddress, type Address } from '../../program/address.ts';
-import { AnyMember } from '../options/any-member.ts';
-import { readNodesFileOrDefault } from '../../config/nodes-file-choice.ts';
-import { ask } from '../../program/api-client/typed-request.ts';
-import { healthOf, type InspectedNode } from '../../program/api-client/health-check.ts';
+import { ClusterAdminClient } from '../options/cluster-admin-client.ts';
+import { readNodesFileOrDefault } from '../../config/default-nodes-file.ts';
+import { callRoute } from '../../program/api-client/typed-request.ts';
+import { checkHealth, type InspectedNode } from '../../program/api-client/health-check.ts';
 import { requestNode } from '../../program/api-client/node-client.ts';
-import { LoginFailure } from '../../program/api-client/reply-fields.ts';
-import type { AnswerTo } from '../../program/api-client/routes.ts';
+import { AuthFailure } from '../../program/api-client/reply-fields.ts';
+import type { RouteReply } from '../../program/api-client/routes.ts';
 import { CommandFailure } from '../../program/command-failure.ts';
-import { formatBytes, remark, say } from '../../program/terminal.ts';
+import { formatBytes, printDiagnostic, printLine } from '../../program/terminal.ts';
 import { BackupSeries } from '../../tools/backup/backup-series.ts';
 import { LastingFailure, takeBackup } from '../../tools/backup/take-backup.ts';
-import { chooseNode, askingCommand, type ClientOptions } from '../options/client-command.ts';
+import { chooseTarget, clientCommand, type ClientOptions } from '../options/client-command.ts';
 import {
   parseInteger,
   parseNodeAddress,
@@ -31,16 +31,16 @@ interface BackupOptions extends ClientOptions {
 }
 
 /**
- * The backoff between attempts starts at `pauseMsMin`, and doubles up to `pauseMsMax`. The default of four retries is enough to wait out a
+ * The backoff between attempts starts at `backoffMsMin`, and doubles up to `backoffMsMax`. The default of four retries is enough to wait out a
  * node restart.
  */
-const pauseMsMin = 1_000;
-const pauseMsMax = 60_000;
+const backoffMsMin = 1_000;
+const backoffMsMax = 60_000;
 const retriesDefault = 4;
-const noteTimeoutMs = 30_000;
+const reportTimeoutMs = 30_000;
 
 export const backupCommand = withExamples(
-  withPrivateFiles(askingCommand('backup'))
+  withPrivateFiles(clientCommand('backup'))
     .description('take an online backup of the whole cluster, or of one node')
     .argument('<folder>', 'a new folder for the backup; with --keep, the parent folder of all backups')
     .option('--all', 'back up every node (the default without --node)')
@@ -63,16 +63,16 @@ export const backupCommand = withExamples(
   ],
 );
 
-async function backup(given: string, options: BackupOptions): Promise<void> {
+async function backup(path: string, options: BackupOptions): Promise<void> {
   const { keep } = options;
-  const series = new BackupSeries(resolve(given), options.all === true ? undefined : options.node);
+  const series = new BackupSeries(resolve(path), options.all === true ? undefined : options.node);
   if (keep !== undefined) {
     for (const removed of await series.removeInterrupted())
-      say(`${removed} was interrupted, and was removed.`);
+      printLine(`${removed} was interrupted, and was removed.`);
   }
-  const folder = keep === undefined ? resolve(given) : series.nextFolder(Date.now());
+  const folder = keep === undefined ? resolve(path) : series.nextFolder(Date.now());
   try {
-    await withRetries(() => attempt(folder, options), options);
+    await withRetries(() => tryBackup(folder, options), options);
   } catch (error) {
     // Remove the folder only if it is empty. If a concurrent backup is using the same folder, `rmdir` fails harmlessly.
     if (keep !== undefined) await rmdir(folder).catch(() => undefined);
@@ -80,10 +80,10 @@ async function backup(given: string, options: BackupOptions): Promise<void> {
   }
   if (keep === undefined) return;
   const { removed, others } = await series.advance(basename(folder), keep);
-  for (const old of removed) say(`${old} was removed.`);
-  for (const other of others) remark(`${other.folder} is kept because ${other.reason}.`);
+  for (const oldBackup of removed) printLine(`${oldBackup} was removed.`);
+  for (const other of others) printDiagnostic(`${other.folder} is kept because ${other.reason}.`);
   if (others.length > 0)
-    remark(
+    printDiagnostic(
       'Delete these when you no longer need them. Give each cluster a folder of its own: "latest" links to the newest backup of any cluster.',
     );
 }
@@ -96,24 +96,24 @@ async function withRetries(
     try {
       return await work();
     } catch (error) {
-      const isLasting = error instanceof LastingFailure || error instanceof LoginFailure;
-      if (!(error instanceof CommandFailure) || isLasting || retry === options.retries) throw error;
-      const pauseMs = Math.min(pauseMsMin * 2 ** retry, pauseMsMax);
-      remark(
-        `${error.message}\nTrying again in ${pauseMs / 1_000} s (retry ${retry + 1} of ${options.retries}).`,
+      const isPermanent = error instanceof LastingFailure || error instanceof AuthFailure;
+      if (!(error instanceof CommandFailure) || isPermanent || retry === options.retries) throw error;
+      const backoffMs = Math.min(backoffMsMin * 2 ** retry, backoffMsMax);
+      printDiagnostic(
+        `${error.message}\nTrying again in ${backoffMs / 1_000} s (retry ${retry + 1} of ${options.retries}).`,
       );
-      await sleep(pauseMs);
+      await sleep(backoffMs);
     }
   }
 }
 
-async function attempt(folder: string, options: BackupOptions): Promise<void> {
-  const address = await chooseNode(options);
-  const asked = { name: options.node ?? formatAddress(address), address };
-  const cluster = await ask(asked, 'GET /debug/cluster');
-  const isOne = options.node !== undefined && options.all !== true;
-  const nodes = isOne ? [asked] : await membersUp(asked, cluster, options);
-  const { nodes: taken, missing } = await takeBackup({
+async function tryBackup(folder: string, options: BackupOptions): Promise<void> {
+  const address = await chooseTarget(options);
+  const seed = { name: options.node ?? formatAddress(address), address };
+  const cluster = await callRoute(seed, 'GET /debug/cluster');
+  const isSingleNode = options.node !== undefined && options.all !== true;
+  const nodes = isSingleNode ? [seed] : await findLiveMembers(seed, cluster, options);
+  const { nodes: backedUp, missing } = await takeBackup({
     folder,
     nodes,
     writeQuorum: cluster.quorum.w,
@@ -121,69 +121,70 @@ async function attempt(folder: string, options: BackupOptions): Promise<void> {
       const bytes = files.reduce((sum, file) => sum + file.bytes, 0);
       const space =
         linked === files.length ? 'hard-linked, no extra space' : `${files.length - linked} files copied`;
-      say(`${id}: ${formatBytes(bytes)} (${space})`);
+      printLine(`${id}: ${formatBytes(bytes)} (${space})`);
     },
   }).catch((error: unknown) => {
-    if (error instanceof CommandFailure && !isOne && options.addr !== undefined) {
+    if (error instanceof CommandFailure && !isSingleNode && options.addr !== undefined) {
       // Suggest a single-node backup, since the other nodes may be unreachable from here, for example inside containers.
-      error.message += `\nTo back up only the node at ${asked.name}, add --node ${cluster.id}.`;
+      error.message += `\nTo back up only the node at ${seed.name}, add --node ${cluster.id}.`;
     }
     throw error;
   });
-  const only = taken.length === 1 ? `${taken[0]?.id} only` : `${taken.length} nodes`;
-  const others = missing.length === 0 ? 'the whole cluster' : `${only} (not included: ${missing.join(', ')})`;
-  say(`${folder} is a backup of ${others}.`);
-  if (missing.length > 0 && isOne) return;
+  const partialScope = backedUp.length === 1 ? `${backedUp[0]?.id} only` : `${backedUp.length} nodes`;
+  const scope =
+    missing.length === 0 ? 'the whole cluster' : `${partialScope} (not included: ${missing.join(', ')})`;
+  printLine(`${folder} is a backup of ${scope}.`);
+  if (missing.length > 0 && isSingleNode) return;
   // Report the completed backup to the nodes. The backup-age alert uses the newest time recorded on any node, so it is harmless if some
   // nodes are unreachable or run an older release.
-  const done = {
+  const doneRequest = {
     method: 'POST',
     path: '/debug/backup/done',
     body: Buffer.from('{}'),
-    timeoutMs: noteTimeoutMs,
+    timeoutMs: reportTimeoutMs,
   };
-  await Promise.all(nodes.map((node) => requestNode(node.address, done)));
+  await Promise.all(nodes.map((node) => requestNode(node.address, doneRequest)));
 }
 
 /**
  * Returns the members that are up. Every acknowledged write is on W nodes, so if fewer than W members are down, the others together have
  * all acknowledged writes. Throws if W or more members are down.
  */
-async function membersUp(
-  asked: InspectedNode,
-  { id: askedId, members, quorum }: AnswerTo<'GET /debug/cluster'>,
+async function findLiveMembers(
+  seed: InspectedNode,
+  { id: seedId, members, quorum }: RouteReply<'GET /debug/cluster'>,
   options: BackupOptions,
 ): Promise<readonly InspectedNode[]> {
-  if (members.length === 1) return [asked];
-  const known = new Map<string, Address>();
+  if (members.length === 1) return [seed];
+  const addresses = new Map<string, Address>();
   if (options.addr === undefined) {
     // Resolve addresses through the nodes file, so that they use its TLS certificates. The certificates also apply to members that joined
     // after the file was written.
     const file = await readNodesFileOrDefault(options.config);
-    const { nodes } = await new AnyMember([asked.address], file).cluster();
-    for (const { id, address } of nodes) known.set(id, address);
+    const { nodes } = await new ClusterAdminClient([seed.address], file).cluster();
+    for (const { id, address } of nodes) addresses.set(id, address);
   }
-  const located = await Promise.all(
+  const candidates = await Promise.all(
     members.map(async ({ id, url, state }) => {
-      const told = url === null ? undefined : parseNodeAddress(url);
-      const address = known.get(id) ?? told ?? (id === askedId ? asked.address : undefined);
+      const advertised = url === null ? undefined : parseNodeAddress(url);
+      const address = addresses.get(id) ?? advertised ?? (id === seedId ? seed.address : undefined);
       // A busy node can miss heartbeats but still serve requests, so probe it before treating it as down.
       const isDown =
-        state === 'down' && (address === undefined || (await healthOf(address)).kind === 'silent');
+        state === 'down' && (address === undefined || (await checkHealth(address)).kind === 'no-reply');
       return { id, address, isDown };
     }),
   );
-  const down = located.filter(({ isDown }) => isDown).map(({ id }) => id);
+  const down = candidates.filter(({ isDown }) => isDown).map(({ id }) => id);
   if (down.length >= quorum.w) {
     throw new CommandFailure(
       `${down.join(' and ')} are down, and may hold the only copies of acknowledged writes. Start them before taking a backup.`,
     );
   }
   if (down.length > 0)
-    remark(
+    printDiagnostic(
       `Skipping nodes that are down: ${down.join(', ')}. The other nodes have every acknowledged write.`,
     );
-  return located
+  return candidates
     .filter(({ isDown }) => !isDown)
     .map(({ id, address }) => {
       if (address !== undefined) return { name: id, address };

@@ -9,9 +9,9 @@ import { Command } from 'commander';
 
 import { CommandFailure } from '../../program/command-failure.ts';
 import { withExamples } from '../options/command-options.ts';
-import { stories, type Story } from '../demo/demo-stories.ts';
-import { Steps } from '../demo/steps.ts';
-import { say } from '../../program/terminal.ts';
+import { scenarios, type DemoScenario } from '../demo/demo-scenarios.ts';
+import { StepRunner } from '../demo/step-runner.ts';
+import { printLine } from '../../program/terminal.ts';
 import { ThrowawayCluster } from '../../testing/throwaway-cluster.ts';
 
 const interruptedExitCode = 130;
@@ -24,30 +24,34 @@ export const demoCommand = withExamples(
 );
 
 async function demo(): Promise<void> {
-  const steps = new Steps();
-  const [usual, withoutHints] = [
-    stories.filter(({ hints }) => hints !== false),
-    stories.filter(({ hints }) => hints === false),
+  const steps = new StepRunner();
+  const [withHints, withoutHints] = [
+    scenarios.filter(({ hints }) => hints !== false),
+    scenarios.filter(({ hints }) => hints === false),
   ];
-  await tellOn(await ThrowawayCluster.create({ nodes: 3 }), usual, steps);
+  await runOnCluster(await ThrowawayCluster.create({ nodes: 3 }), withHints, steps);
   const settings = { hintedHandoff: false };
-  await tellOn(await ThrowawayCluster.create({ nodes: 3, settings }), withoutHints, steps);
-  say(`\nAll ${steps.passed} steps passed.`);
+  await runOnCluster(await ThrowawayCluster.create({ nodes: 3, settings }), withoutHints, steps);
+  printLine(`\nAll ${steps.passed} steps passed.`);
 }
 
-/** Runs scenarios (`Story`) on a cluster, then deletes the cluster. If a step fails, the cluster's folder is kept. */
-async function tellOn(cluster: ThrowawayCluster, told: readonly Story[], steps: Steps): Promise<void> {
+/** Runs scenarios (`DemoScenario`) on a cluster, then deletes the cluster. If a step fails, the cluster's folder is kept. */
+async function runOnCluster(
+  cluster: ThrowawayCluster,
+  selected: readonly DemoScenario[],
+  steps: StepRunner,
+): Promise<void> {
   const interrupt = (): void => {
     void cluster.remove().finally(() => process.exit(interruptedExitCode));
   };
   process.once('SIGINT', interrupt).once('SIGTERM', interrupt);
   const gap = steps.passed === 0 ? '' : '\n';
-  say(`${gap}Starting a temporary three-node cluster in ${cluster.folder}.`);
-  const failed = await tellAll(cluster, told, steps);
-  if (failed !== undefined) {
+  printLine(`${gap}Starting a temporary three-node cluster in ${cluster.folder}.`);
+  const failedTitle = await runScenarios(cluster, selected, steps);
+  if (failedTitle !== undefined) {
     await cluster.kill(...cluster.ids);
     throw new CommandFailure(
-      `The demo failed at "${failed}".\nThe node logs are in ${cluster.local.dataRoot}/<node>/node.log.`,
+      `The demo failed at "${failedTitle}".\nThe node logs are in ${cluster.local.dataRoot}/<node>/node.log.`,
     );
   }
   await cluster.remove();
@@ -55,19 +59,19 @@ async function tellOn(cluster: ThrowawayCluster, told: readonly Story[], steps: 
 }
 
 /** Starts the cluster and runs the scenarios in order. Returns the title of the first failed scenario, or undefined if all pass. */
-async function tellAll(
+async function runScenarios(
   cluster: ThrowawayCluster,
-  told: readonly Story[],
-  steps: Steps,
+  selected: readonly DemoScenario[],
+  steps: StepRunner,
 ): Promise<string | undefined> {
-  const up = await steps.step('three nodes are up and ready', async () => {
+  const isUp = await steps.step('three nodes are up and ready', async () => {
     await cluster.start();
     await cluster.connected();
   });
-  if (!up) return 'Start';
-  for (const story of told) {
-    steps.heading(story.title);
-    if (!(await story.tell(cluster, steps))) return story.title;
+  if (!isUp) return 'Start';
+  for (const scenario of selected) {
+    steps.heading(scenario.title);
+    if (!(await scenario.run(cluster, steps))) return scenario.title;
   }
   return undefined;
 }

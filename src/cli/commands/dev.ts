@@ -7,7 +7,7 @@ import { Command } from 'commander';
 
 import { createDeferred } from '../../core/async/deferred.ts';
 import { nodesMax, TestCluster } from '../../testing/test-cluster.ts';
-import { formatTable, say } from '../../program/terminal.ts';
+import { formatTable, printLine } from '../../program/terminal.ts';
 import { parseInteger, withExamples, withPrivateFiles } from '../options/command-options.ts';
 
 interface DevOptions {
@@ -30,36 +30,36 @@ export const devCommand = withExamples(
 );
 
 async function dev({ nodes, keep }: DevOptions): Promise<void> {
-  const asked = createDeferred<void>();
-  for (const signal of ['SIGINT', 'SIGTERM'] as const) process.once(signal, () => asked.resolve());
+  const stopRequested = createDeferred<void>();
+  for (const signal of ['SIGINT', 'SIGTERM'] as const) process.once(signal, () => stopRequested.resolve());
   const keepIn = keep === undefined ? undefined : resolve(keep);
   if (keepIn !== undefined) await mkdir(keepIn, { recursive: true });
   // Allow `FLUSHALL`, because developers and test suites want to empty the store between runs.
   const settings = { redisFlush: true, groups: ['{}', 'bull:'] };
   // Keep the event loop alive. The nodes are separate processes, so without this timer the command would exit.
-  const awake = setInterval(() => undefined, 60_000);
+  const keepAliveTimer = setInterval(() => undefined, 60_000);
   const cluster = await TestCluster.create({ count: nodes, settings, keepIn, firstPort });
   try {
-    const started = cluster.start(...cluster.nodes).then(() => tell(cluster, keepIn));
-    await Promise.race([started, asked.promise]);
-    await asked.promise;
+    const started = cluster.start(...cluster.nodes).then(() => printUsage(cluster, keepIn));
+    await Promise.race([started, stopRequested.promise]);
+    await stopRequested.promise;
     if (keepIn !== undefined) await cluster.stop(...cluster.nodes);
   } finally {
     await cluster.close();
-    clearInterval(awake);
+    clearInterval(keepAliveTimer);
   }
 }
 
-function tell(cluster: TestCluster, keepIn: string | undefined): void {
+function printUsage(cluster: TestCluster, keepIn: string | undefined): void {
   const [first = '', second = first] = cluster.nodes;
   const rows = cluster.nodes.map((node) => [node, cluster.url(node), cluster.redisUrl(node)]);
-  say(formatTable([['NODE', 'HTTP', 'REDIS'], ...rows]));
-  say('');
-  say('Try:');
-  say(`  curl -X PUT -d hello ${cluster.url(first)}/kv/greeting`);
-  say(`  curl ${cluster.url(second)}/kv/greeting`);
-  say('');
-  say(
+  printLine(formatTable([['NODE', 'HTTP', 'REDIS'], ...rows]));
+  printLine('');
+  printLine('Try:');
+  printLine(`  curl -X PUT -d hello ${cluster.url(first)}/kv/greeting`);
+  printLine(`  curl ${cluster.url(second)}/kv/greeting`);
+  printLine('');
+  printLine(
     `Press Ctrl+C to stop the cluster${keepIn === undefined ? ' and delete its data' : `; its data is kept in ${keepIn}`}.`,
   );
 }

@@ -5,7 +5,7 @@ import { basename, dirname } from 'node:path';
 import { requestNode } from '../../program/api-client/node-client.ts';
 import { replyFields } from '../../program/api-client/reply-fields.ts';
 import type { ClusterNode } from '../../config/cluster-node.ts';
-import { clientAddressOf, nameOf } from '../../config/cluster-settings.ts';
+import { clientAddressOf, formatNode } from '../../config/cluster-settings.ts';
 import { killNode, stopNode, type EndOutcome } from '../../server/local-cluster/stop-process.ts';
 import {
   chosenNodes,
@@ -19,13 +19,13 @@ import {
 import type { RunningProcess } from '../../server/pid-file.ts';
 import { CommandFailure } from '../../program/command-failure.ts';
 import { clusterCommand, waitOption, withExamples } from '../options/command-options.ts';
-import { printedCommand } from '../../program/printed-command.ts';
-import { remark, say } from '../../program/terminal.ts';
+import { formatCommandLine } from '../../program/command-line.ts';
+import { printDiagnostic, printLine } from '../../program/terminal.ts';
 
 /** How long to wait for a clean stop. Draining requests and writing a checkpoint takes seconds, even with millions of keys. */
 const defaultStopWaitMs = 20_000;
 /** The timeout for probing a node. It is generous, so that a slow node on a busy machine is not reported as stopped. */
-const answerTimeoutMs = 5_000;
+const probeTimeoutMs = 5_000;
 
 interface DownOptions extends ClusterLocation {
   readonly wait: number;
@@ -57,7 +57,7 @@ export const killCommand = withExamples(
 async function down(ids: readonly string[], options: DownOptions): Promise<void> {
   const cluster = await openLocalCluster(options);
   const seconds = Math.round(options.wait / 1000);
-  await end(cluster, chosenNodes(cluster, ids), {
+  await stopAll(cluster, chosenNodes(cluster, ids), {
     command: 'down',
     stop: async (node) => await stopNode(await processesOf(cluster, node), options.wait),
     killed: `did not stop within ${seconds} s and was killed; no acknowledged write was lost`,
@@ -67,32 +67,35 @@ async function down(ids: readonly string[], options: DownOptions): Promise<void>
 async function kill(ids: readonly string[], options: ClusterLocation): Promise<void> {
   const cluster = await openLocalCluster(options);
   const nodes = [...new Set(ids)].map((id) => localNodeOf(cluster, id));
-  await end(cluster, nodes, {
+  await stopAll(cluster, nodes, {
     command: 'kill',
-    stop: async (node) => await killNode(await victimsOf(cluster, node)),
+    stop: async (node) => await killNode(await findProcessesToKill(cluster, node)),
     killed: 'killed',
   });
 }
 
 /** Stops nodes concurrently, and prints the outcome for each. */
-async function end(
+async function stopAll(
   cluster: LocalCluster,
   nodes: readonly ClusterNode[],
-  how: {
+  method: {
     readonly command: string;
     readonly stop: (node: ClusterNode) => Promise<EndOutcome>;
     readonly killed: string;
   },
 ): Promise<void> {
-  const outcomes = await Promise.all(nodes.map((node) => how.stop(node)));
-  const told = { 'not-running': 'was not running', ended: 'stopped', killed: how.killed };
+  const outcomes = await Promise.all(nodes.map((node) => method.stop(node)));
+  const messages = { 'not-running': 'was not running', ended: 'stopped', killed: method.killed };
   for (const [index, { id }] of nodes.entries()) {
     const outcome = outcomes[index] ?? 'not-running';
-    if (outcome !== 'still-running') say(`${id} ${told[outcome]}`);
+    if (outcome !== 'still-running') printLine(`${id} ${messages[outcome]}`);
   }
-  const nodesOf = (outcome: EndOutcome): ClusterNode[] => nodes.filter((_, at) => outcomes[at] === outcome);
-  (await whereElse(cluster, nodesOf('not-running'), how.command)).forEach(remark);
-  const remaining = nodesOf('still-running').map(({ id }) => id);
+  const nodesWithOutcome = (outcome: EndOutcome): ClusterNode[] =>
+    nodes.filter((_, index) => outcomes[index] === outcome);
+  (await explainNotRunning(cluster, nodesWithOutcome('not-running'), method.command)).forEach(
+    printDiagnostic,
+  );
+  const remaining = nodesWithOutcome('still-running').map(({ id }) => id);
   if (remaining.length > 0)
     throw new CommandFailure(`${remaining.join(', ')} did not exit even after SIGKILL`);
 }
@@ -100,7 +103,10 @@ async function end(
 /**
  * Returns the processes to kill. Killing worker 1 kills the whole node. Any other worker is killed on its own, and the node restarts it.
  */
-async function victimsOf(cluster: LocalCluster, node: ClusterNode): Promise<readonly RunningProcess[]> {
+async function findProcessesToKill(
+  cluster: LocalCluster,
+  node: ClusterNode,
+): Promise<readonly RunningProcess[]> {
   if (node.worker === undefined || node.worker.number === 1) return processesOf(cluster, node);
   const running = await processOf(cluster, node);
   return running === undefined ? [] : [running];
@@ -110,33 +116,35 @@ async function victimsOf(cluster: LocalCluster, node: ClusterNode): Promise<read
  * Returns the lines to print after "n1 was not running". They say which data folder was searched, and which of the nodes are running from a
  * different folder.
  */
-async function whereElse(
+async function explainNotRunning(
   cluster: LocalCluster,
   nodes: readonly ClusterNode[],
   command: string,
 ): Promise<readonly string[]> {
   if (nodes.length === 0) return [];
-  const found = await Promise.all(nodes.map((node) => elsewhere(cluster, node, command)));
+  const explanations = await Promise.all(
+    nodes.map((node) => describeRunningElsewhere(cluster, node, command)),
+  );
   return [
     `(using the nodes file ${cluster.configPath} and the data folder ${cluster.dataRoot})`,
-    ...found.filter((sentence) => sentence !== undefined),
+    ...explanations.filter((explanation) => explanation !== undefined),
   ];
 }
 
-async function elsewhere(
+async function describeRunningElsewhere(
   cluster: LocalCluster,
   node: ClusterNode,
   command: string,
 ): Promise<string | undefined> {
-  const page = { method: 'GET', path: '/debug/persist', timeoutMs: answerTimeoutMs };
-  const reply = await requestNode(clientAddressOf(node), page);
-  const log = reply.kind === 'answered' ? replyFields(reply.body).get('kv_wal') : undefined;
-  if (typeof log !== 'string') return undefined;
-  const folder = dirname(log);
-  const answers = `${nameOf(node)} is still running, with its data in ${folder}`;
+  const request = { method: 'GET', path: '/debug/persist', timeoutMs: probeTimeoutMs };
+  const reply = await requestNode(clientAddressOf(node), request);
+  const logPath = reply.kind === 'answered' ? replyFields(reply.body).get('kv_wal') : undefined;
+  if (typeof logPath !== 'string') return undefined;
+  const folder = dirname(logPath);
+  const message = `${formatNode(node)} is still running, with its data in ${folder}`;
   // Only `up` and `start` name the data folder after the node. A folder with another name was not set up by those commands, so there is no
   // stop command to suggest.
-  if (basename(folder) !== node.id) return answers;
-  const place = ['--config', cluster.configPath, '--data-dir', dirname(folder)];
-  return `${answers}. To stop it, run: ${printedCommand(command, node.id, ...place)}`;
+  if (basename(folder) !== node.id) return message;
+  const locationArgs = ['--config', cluster.configPath, '--data-dir', dirname(folder)];
+  return `${message}. To stop it, run: ${formatCommandLine(command, node.id, ...locationArgs)}`;
 }

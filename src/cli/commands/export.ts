@@ -9,15 +9,15 @@ import { Option } from 'commander';
 import { errnoOf } from '../../platform/disk/disk-error.ts';
 import { toPropertyName } from '../../frontends/values/json-key.ts';
 import { CommandFailure, UsageFailure } from '../../program/command-failure.ts';
-import { reasonOf } from '../../program/system-error.ts';
-import { isRead, remark } from '../../program/terminal.ts';
+import { describeCause } from '../../program/system-error.ts';
+import { isStdoutOpen, printDiagnostic } from '../../program/terminal.ts';
 import { exportKeys } from '../../tools/export-keys.ts';
 import type { ExportedPart } from '../../tools/unexpired-parts.ts';
 import { lineOf } from '../../tools/json-line.ts';
 import { failUnlessDone, runLongTask, type LongTask } from '../../tools/long-task.ts';
 import { RetryingClient } from '../../tools/retrying-client.ts';
 import { CommandWriter } from '../../tools/redis-migration/commands-of-key.ts';
-import { askingCommand, chooseNode, type ClientOptions } from '../options/client-command.ts';
+import { clientCommand, chooseTarget, type ClientOptions } from '../options/client-command.ts';
 import { withExamples, withPrivateFiles } from '../options/command-options.ts';
 
 interface ExportOptions extends ClientOptions {
@@ -27,7 +27,7 @@ interface ExportOptions extends ClientOptions {
 }
 
 export const exportCommand = withExamples(
-  withPrivateFiles(askingCommand('export'))
+  withPrivateFiles(clientCommand('export'))
     .description('write all keys and values as JSON Lines, to a new file or the standard output')
     .argument('[file]', 'the file to create (default: the standard output)')
     .option('--prefix <text>', 'only keys with this prefix', '')
@@ -53,20 +53,20 @@ async function exportAll(file: string | undefined, options: ExportOptions): Prom
 }
 
 async function run(task: LongTask, file: string | undefined, options: ExportOptions): Promise<void> {
-  using client = new RetryingClient(await chooseNode(options));
+  using client = new RetryingClient(await chooseTarget(options));
   const { prefix, from } = options;
   const output = file === undefined ? process.stdout : await openOutput(file, from !== undefined);
-  let wholeBytes = file === undefined ? 0 : (await stat(file)).size;
+  let writtenBytes = file === undefined ? 0 : (await stat(file)).size;
   const commands = new CommandWriter();
   const write = (part: ExportedPart): Promise<void> => {
     const text = options.format === 'resp' ? commands.commandsOf(part) : lineOf(part);
     return new Promise((resolve, reject) => {
       output.write(text, (error) => {
         if (error) {
-          const reason = reasonOf(output.errored ?? error);
+          const reason = describeCause(output.errored ?? error);
           return reject(new CommandFailure(`Cannot write to ${file ?? 'the standard output'}: ${reason}`));
         }
-        wholeBytes += Buffer.byteLength(text);
+        writtenBytes += Buffer.byteLength(text);
         resolve();
       });
     });
@@ -74,24 +74,24 @@ async function run(task: LongTask, file: string | undefined, options: ExportOpti
   let refused = 0;
   const onRefused = (key: Uint8Array, reason: string): void => {
     refused++;
-    remark(`${JSON.stringify(toPropertyName(key))}: ${reason}`);
+    printDiagnostic(`${JSON.stringify(toPropertyName(key))}: ${reason}`);
   };
   const result = await exportKeys({ client, task, prefix, from, onRefused, write });
   // Stop silently if a downstream program such as `head` has closed the pipe.
-  if (!isRead()) return;
+  if (!isStdoutOpen()) return;
   const { keys, isPartial, wereMoving } = result;
   if (file !== undefined && output.errored === null) {
     output.end();
     await finished(output);
   } else if (file !== undefined) {
     // A full disk may have left a partial line. Remove it, since a resumed export would append its first line to that fragment.
-    await truncate(file, wholeBytes);
+    await truncate(file, writtenBytes);
   }
-  remark(`${keys} keys exported`);
+  printDiagnostic(`${keys} keys exported`);
   if (isPartial)
-    remark('This user lacks permission to read some keys. Only the readable keys were exported.');
+    printDiagnostic('This user lacks permission to read some keys. Only the readable keys were exported.');
   if (wereMoving) {
-    remark(
+    printDiagnostic(
       'Keys were migrating into key groups during the export: some may be missing or duplicated. ' +
         'Export again once "mini-dynamo settings" no longer shows the migration.',
     );
@@ -100,10 +100,10 @@ async function run(task: LongTask, file: string | undefined, options: ExportOpti
   if (refused > 0) throw new CommandFailure(`${refused} keys could not be read, and are not in the export.`);
 }
 
-/** Creates a new file or, if `isOld`, opens the file for appending. Never overwrites existing data. */
-async function openOutput(file: string, isOld: boolean): Promise<Writable> {
+/** Creates a new file or, if `append`, opens the file for appending. Never overwrites existing data. */
+async function openOutput(file: string, append: boolean): Promise<Writable> {
   try {
-    const output = (await open(file, isOld ? 'a' : 'wx')).createWriteStream({ flush: true });
+    const output = (await open(file, append ? 'a' : 'wx')).createWriteStream({ flush: true });
     // Errors are reported through the callback of the failed write.
     return output.on('error', () => undefined);
   } catch (error) {

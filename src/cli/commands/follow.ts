@@ -5,16 +5,16 @@ import { tmpdir } from 'node:os';
 import { InvalidArgumentError } from 'commander';
 
 import { formatAddress, parseAddress, type Address } from '../../program/address.ts';
-import { ownLogin } from '../../program/api-client/login.ts';
+import { getCredentials } from '../../program/api-client/credentials.ts';
 import { CommandFailure, UsageFailure } from '../../program/command-failure.ts';
-import { remark, say } from '../../program/terminal.ts';
+import { printDiagnostic, printLine } from '../../program/terminal.ts';
 import { runLongTask, type LongTask } from '../../tools/long-task.ts';
 import { compareStores } from '../../tools/redis-migration/compare-stores.ts';
 import { DatabaseClients } from '../../tools/redis-migration/database-clients.ts';
 import { follow } from '../../tools/redis-migration/follower.ts';
 import { NodeClients, type NodeOptions } from '../../tools/redis-migration/node-clients.ts';
 import type { RedisServer } from '../../tools/redis-migration/redis-client.ts';
-import { askingCommand, chooseNode, type ClientOptions } from '../options/client-command.ts';
+import { clientCommand, chooseTarget, type ClientOptions } from '../options/client-command.ts';
 import { withExamples, withPrivateFiles } from '../options/command-options.ts';
 
 interface FollowCommandOptions extends ClientOptions {
@@ -32,10 +32,10 @@ interface FollowCommandOptions extends ClientOptions {
 const passwordVariable = 'REDISCLI_AUTH';
 const defaultPort = 6379;
 /** Maximum number of differing keys to print. */
-const namedMax = 1_000;
+const printedKeysMax = 1_000;
 
 export const followCommand = withExamples(
-  withPrivateFiles(askingCommand('follow'))
+  withPrivateFiles(clientCommand('follow'))
     .description('replicate a running Redis or Valkey server into the cluster until Ctrl+C')
     .argument(
       '<server>',
@@ -79,8 +79,10 @@ async function followServer(
     acceptsLoss: options.acceptLoss === true,
   });
   const [firstLost] = lost;
-  const hasAll = isWhole && firstLost === undefined;
-  say(`${copied} keys copied. ${hasAll ? 'The cluster has caught up with the server.' : ''}`.trimEnd());
+  const isCaughtUp = isWhole && firstLost === undefined;
+  printLine(
+    `${copied} keys copied. ${isCaughtUp ? 'The cluster has caught up with the server.' : ''}`.trimEnd(),
+  );
   if (!isWhole)
     throw new CommandFailure(
       'Interrupted before all keys were copied. Run the same command to resume or start over.',
@@ -91,7 +93,7 @@ async function followServer(
       `The server has not responded for ${seconds} s. Writes that it accepted in that time are missing.`,
     );
   }
-  const left = [
+  const problems = [
     ...(firstLost === undefined
       ? []
       : [
@@ -100,40 +102,40 @@ async function followServer(
     ...(refused.size === 0 ? [] : [`${refused.size} keys could not be written.`]),
     ...(extra === 0 ? [] : [`${extra} keys exist in the cluster but not on the server.`]),
   ];
-  if (refused.size > 0) for (const [key, reason] of refused) remark(`${key}: ${reason}`);
-  if (left.length === 0) return;
-  if (options.skip !== true) throw new CommandFailure(left.join(' '));
-  remark(left.join(' '));
+  if (refused.size > 0) for (const [key, reason] of refused) printDiagnostic(`${key}: ${reason}`);
+  if (problems.length === 0) return;
+  if (options.skip !== true) throw new CommandFailure(problems.join(' '));
+  printDiagnostic(problems.join(' '));
 }
 
 function nodeOptions(options: ClientOptions): NodeOptions {
-  return { findNode: async () => ({ address: await chooseNode(options), login: ownLogin() }) };
+  return { findNode: async () => ({ address: await chooseTarget(options), login: getCredentials() }) };
 }
 
 async function check(task: LongTask, source: RedisServer, options: FollowCommandOptions): Promise<void> {
   using server = new DatabaseClients(source);
   using cluster = await NodeClients.open(nodeOptions(options));
-  let named = 0;
+  let printedKeys = 0;
   const onDifference = (key: string, reason: string): void => {
-    if (named++ < namedMax) say(`${key}: ${reason}`);
+    if (printedKeys++ < printedKeysMax) printLine(`${key}: ${reason}`);
   };
   const { equal, different, busy } = await compareStores({ server, cluster, task, onDifference });
-  const changing =
+  const busyNote =
     busy === 0
       ? ''
       : ` ${busy} keys kept changing during the comparison: check again when the server is idle.`;
-  say(`${equal} keys are equal, ${different} differ.${changing}`);
+  printLine(`${equal} keys are equal, ${different} differ.${busyNote}`);
   if (different > 0 && options.skip !== true)
     throw new CommandFailure('The data in the cluster differs from the data on the server.');
 }
 
 function parseServer(text: string): RedisServer {
-  const full = text.includes('://') ? text : `redis://${text}`;
+  const urlText = text.includes('://') ? text : `redis://${text}`;
   // The oldest supported Node version lacks `URL.parse`.
-  const url = URL.canParse(full) ? new URL(full) : undefined;
-  const isKnown = url?.protocol === 'redis:' || url?.protocol === 'rediss:';
+  const url = URL.canParse(urlText) ? new URL(urlText) : undefined;
+  const isRedisUrl = url?.protocol === 'redis:' || url?.protocol === 'rediss:';
   const parsed =
-    url === undefined || !isKnown ? undefined : parseAddress(`${url.hostname}:${url.port || defaultPort}`);
+    url === undefined || !isRedisUrl ? undefined : parseAddress(`${url.hostname}:${url.port || defaultPort}`);
   if (url === undefined || parsed?.ok !== true) {
     throw new InvalidArgumentError('Expected a URL such as redis://old:6379, or rediss://old:6379 for TLS.');
   }

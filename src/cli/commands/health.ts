@@ -5,8 +5,8 @@ import type { Address } from '../../program/address.ts';
 import { addressOfNodeIn } from '../../server/own-address.ts';
 import { CommandFailure } from '../../program/command-failure.ts';
 import { withExamples } from '../options/command-options.ts';
-import { healthOf } from '../../program/api-client/health-check.ts';
-import { formatTable, say } from '../../program/terminal.ts';
+import { checkHealth } from '../../program/api-client/health-check.ts';
+import { formatTable, printLine } from '../../program/terminal.ts';
 
 export const healthCommand = withExamples(
   inspectCommand('health')
@@ -28,27 +28,30 @@ async function health(
   ids: readonly string[],
   options: InspectOptions & { readonly in?: string },
 ): Promise<void> {
-  const nodes = await chooseNodes(ids, { ...options, ...(options.in && { addr: nodeIn(options.in) }) });
-  const answers = await Promise.all(
+  const nodes = await chooseNodes(ids, {
+    ...options,
+    ...(options.in && { addr: requireNodeAddress(options.in) }),
+  });
+  const results = await Promise.all(
     nodes.map(async (node) => ({
       name: node.name,
-      answer: await healthOf(node.address),
+      result: await checkHealth(node.address),
     })),
   );
-  say(
+  printLine(
     formatTable(
-      answers.map(({ name, answer }) => {
-        if (answer.kind === 'yes') return [name, 'ok'];
-        return [name, answer.kind === 'no' ? answer.message : `not responding: ${answer.message}`];
+      results.map(({ name, result }) => {
+        if (result.kind === 'ok') return [name, 'ok'];
+        return [name, result.kind === 'failed' ? result.message : `not responding: ${result.message}`];
       }),
     ),
   );
-  const unwell = answers.filter(({ answer }) => answer.kind !== 'yes');
-  if (unwell.length > 0)
-    throw new CommandFailure(`${unwell.length} of ${answers.length} nodes failed the health check`);
+  const unhealthy = results.filter(({ result }) => result.kind !== 'ok');
+  if (unhealthy.length > 0)
+    throw new CommandFailure(`${unhealthy.length} of ${results.length} nodes failed the health check`);
 }
 
-function nodeIn(folder: string): Address {
+function requireNodeAddress(folder: string): Address {
   const address = addressOfNodeIn(folder);
   if (address === undefined) throw new CommandFailure(`No running node uses the data folder ${folder}.`);
   return address;

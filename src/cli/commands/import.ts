@@ -6,10 +6,10 @@
 import { createReadStream, fstatSync } from 'node:fs';
 import { stat } from 'node:fs/promises';
 
-import { ownLogin } from '../../program/api-client/login.ts';
+import { getCredentials } from '../../program/api-client/credentials.ts';
 import { CommandFailure, UsageFailure } from '../../program/command-failure.ts';
 import { programLimits } from '../../program/program-limits.ts';
-import { remark, say } from '../../program/terminal.ts';
+import { printDiagnostic, printLine } from '../../program/terminal.ts';
 import { entriesOfLines, importKeys, type ImportEntry } from '../../tools/import-keys.ts';
 import { jsonEntries } from '../../tools/json-entries.ts';
 import { failUnlessDone, runLongTask, type LongTask } from '../../tools/long-task.ts';
@@ -20,11 +20,11 @@ import { entriesOfRedis, isOfRedis } from '../../tools/redis-migration/redis-fil
 import { CommandSender } from '../../tools/redis-migration/sent-commands.ts';
 import { countsText, sumOf } from '../../tools/version-writer.ts';
 import { peeked, unzipped, writtenLines, type Chunks } from '../../tools/written-lines.ts';
-import { askingCommand, chooseNode, type ClientOptions } from '../options/client-command.ts';
+import { clientCommand, chooseTarget, type ClientOptions } from '../options/client-command.ts';
 import { parseInteger, withExamples } from '../options/command-options.ts';
 
 /** Maximum number of failed entries to print. */
-const namedMax = 1_000;
+const printedErrorsMax = 1_000;
 
 interface ImportOptions extends ClientOptions {
   readonly overwrite?: boolean;
@@ -33,7 +33,7 @@ interface ImportOptions extends ClientOptions {
 }
 
 export const importCommand = withExamples(
-  askingCommand('import')
+  clientCommand('import')
     .description(
       'import keys from JSON Lines (such as an export), or a Redis RDB or AOF file; gzip is accepted',
     )
@@ -61,33 +61,33 @@ export const importCommand = withExamples(
 );
 
 async function importFile(task: LongTask, file: string | undefined, options: ImportOptions): Promise<void> {
-  const { bytes, chunks } = await inputOf(file);
-  const address = await chooseNode(options);
+  const { bytes, chunks } = await openInput(file);
+  const address = await chooseTarget(options);
   using client = new RetryingClient(address);
-  using sender = new CommandSender({ address, login: ownLogin() });
-  let read = 0;
+  using sender = new CommandSender({ address, login: getCredentials() });
+  let bytesRead = 0;
   const open = async (): Promise<{ readonly start: Buffer; readonly all: Chunks }> => {
-    read = 0;
+    bytesRead = 0;
     const source = async function* (): AsyncGenerator<Buffer> {
       for await (const chunk of chunks()) {
-        read += chunk.length;
+        bytesRead += chunk.length;
         yield chunk;
       }
     };
     return await peeked(await unzipped(source()));
   };
-  const share = (): number => (bytes === 0 ? 0 : read / bytes);
+  const progress = (): number => (bytes === 0 ? 0 : bytesRead / bytes);
   const first = await open();
-  const areForeign = isOfRedis(first.start);
+  const isRedisFormat = isOfRedis(first.start);
   let entries: AsyncIterable<ImportEntry>;
-  if (areForeign) {
+  if (isRedisFormat) {
     const expiries = new HeldExpiries();
     if (file !== undefined) {
       // Validate the whole file first, so that corruption is detected before anything is written.
       let keys = 0;
       for await (const _ of entriesOfRedis(first.all, { sender, expiries })) {
         keys++;
-        task.progress(share(), () => `${keys} keys checked`);
+        task.progress(progress(), () => `${keys} keys checked`);
         if (task.isInterrupted) throw new CommandFailure('Interrupted. Nothing was written.');
       }
     }
@@ -97,32 +97,32 @@ async function importFile(task: LongTask, file: string | undefined, options: Imp
     const bytesMax = programLimits.importLineBytesMax;
     entries = entriesOfLines(jsonEntries(writtenLines(first.all, bytesMax), bytesMax));
   }
-  const faults: string[] = [];
+  const errors: string[] = [];
   const result = await importKeys({
     client,
     task,
     from: options.from,
     overwrites: options.overwrite === true,
     skips: options.skip === true,
-    areForeign,
+    areForeign: isRedisFormat,
     entries,
-    share,
-    onFault: (name, reason) => void (faults.length < namedMax && faults.push(`${name}: ${reason}`)),
+    share: progress,
+    onFault: (name, reason) => void (errors.length < printedErrorsMax && errors.push(`${name}: ${reason}`)),
   });
   const { counts } = result;
-  say(countsText(counts));
-  for (const fault of faults) remark(fault);
-  if (counts.refused > faults.length) remark(`… and ${counts.refused - faults.length} others`);
+  printLine(countsText(counts));
+  for (const error of errors) printDiagnostic(error);
+  if (counts.refused > errors.length) printDiagnostic(`… and ${counts.refused - errors.length} others`);
   failUnlessDone(result);
   // An incremental AOF is empty if the server has had no writes since its last AOF rewrite.
-  const mayBeEmpty = areForeign || options.from > 1 || file?.endsWith('.incr.aof') === true;
+  const mayBeEmpty = isRedisFormat || options.from > 1 || file?.endsWith('.incr.aof') === true;
   // Empty input causes a warning, not an error, since exporting an empty cluster produces an empty file.
-  if (!mayBeEmpty && sumOf(counts) === 0) remark('The input is empty.');
+  if (!mayBeEmpty && sumOf(counts) === 0) printDiagnostic('The input is empty.');
   if (counts.refused === 0) return;
   const text =
     counts.refused === 1 ? '1 entry was not imported.' : `${counts.refused} entries were not imported.`;
   if (options.skip !== true) throw new CommandFailure(text);
-  remark(text);
+  printDiagnostic(text);
 }
 
 interface Input {
@@ -132,7 +132,7 @@ interface Input {
   readonly chunks: () => Chunks;
 }
 
-async function inputOf(file: string | undefined): Promise<Input> {
+async function openInput(file: string | undefined): Promise<Input> {
   if (file === undefined) {
     if (process.stdin.isTTY)
       throw new UsageFailure('Specify a file to import, or pipe data to the standard input.');
@@ -140,9 +140,9 @@ async function inputOf(file: string | undefined): Promise<Input> {
     return { bytes: 0, chunks: () => process.stdin };
   }
   const paths = (await stat(file)).isDirectory() ? await appendOnlyFiles(file) : [file];
-  const facts = await Promise.all(paths.map((path) => stat(path)));
+  const stats = await Promise.all(paths.map((path) => stat(path)));
   return {
-    bytes: facts.reduce((sum, { size }) => sum + size, 0),
+    bytes: stats.reduce((sum, { size }) => sum + size, 0),
     async *chunks() {
       for (const path of paths) yield* createReadStream(path, { highWaterMark: 1024 * 1024 });
     },

@@ -5,13 +5,13 @@ import { basename, join, resolve } from 'node:path';
 
 import { Command, Option } from 'commander';
 
-import { loginVariable } from '../../program/api-client/login.ts';
+import { credentialsVariable } from '../../program/api-client/credentials.ts';
 import { UsageFailure } from '../../program/command-failure.ts';
 import { addMachines, createCluster, renewCertificates, replaceAuthority } from '../init/cluster-folder.ts';
 import { parseHost, parseMachines, type Machine } from '../init/machines.ts';
 import { withExamples } from '../options/command-options.ts';
-import { printedCommand, quoted } from '../../program/printed-command.ts';
-import { formatTable, remark, say } from '../../program/terminal.ts';
+import { formatCommandLine, shellQuote } from '../../program/command-line.ts';
+import { formatTable, printDiagnostic, printLine } from '../../program/terminal.ts';
 
 interface InitOptions {
   readonly add?: boolean;
@@ -53,7 +53,7 @@ export const initCommand = withExamples(
     .option(
       '--san <host>',
       'an additional host name for the certificates, such as a load balancer; can be repeated',
-      (host: string, before: readonly string[]) => [...before, host],
+      (host: string, previous: readonly string[]) => [...previous, host],
       [],
     )
     .action(init),
@@ -64,46 +64,50 @@ export const initCommand = withExamples(
   ],
 );
 
-async function init(folder: string, words: readonly string[], options: InitOptions): Promise<void> {
+async function init(folder: string, args: readonly string[], options: InitOptions): Promise<void> {
   const hosts = options.san.map(parseHost);
   if (options.newCa === true) {
-    if (words.length > 0)
+    if (args.length > 0)
       throw new UsageFailure('--new-ca applies to the whole cluster, and takes no machines.');
     await replaceAuthority(folder);
-    say(`${join(folder, 'ca.crt')} now has a new CA, followed by the former one unless that has expired.`);
-    say(
+    printLine(
+      `${join(folder, 'ca.crt')} now has a new CA, followed by the former one unless that has expired.`,
+    );
+    printLine(
       'Give this file to all machines and clients before you renew the certificates: docs/operations/runbooks.md#replace-the-ca',
     );
     return;
   }
   if (options.renew === true) {
-    const { machines: renewed, expiresMs } = await renewCertificates(folder, words, hosts);
-    say(
+    const { machines: renewed, expiresMs } = await renewCertificates(folder, args, hosts);
+    printLine(
       `The new certificates are valid until ${new Date(expiresMs).toISOString().slice(0, 10)}. Install them with these commands; no restart is needed:\n`,
     );
-    for (const machine of renewed) sayInstall(folder, machine, []);
+    for (const machine of renewed) printInstallCommands(folder, machine, []);
     if (expiresMs < Date.now() + shortValidityMs)
-      remark('The CA expires on that day. Replace it before: docs/operations/runbooks.md#replace-the-ca');
+      printDiagnostic(
+        'The CA expires on that day. Replace it before: docs/operations/runbooks.md#replace-the-ca',
+      );
     return;
   }
-  if (folder.includes('=') || words.length === 0) {
-    const example = `${printedCommand('init')} shop store-1=10.0.0.1 store-2=10.0.0.2 store-3=10.0.0.3`;
+  if (folder.includes('=') || args.length === 0) {
+    const example = `${formatCommandLine('init')} shop store-1=10.0.0.1 store-2=10.0.0.2 store-3=10.0.0.3`;
     throw new UsageFailure(`Specify a folder followed by the machines, for example: ${example}`);
   }
-  const machines = parseMachines(words);
+  const machines = parseMachines(args);
   for (const {
     name,
     address: { host },
   } of machines) {
     // A short form such as 10.0.0 is valid, but more likely a slip.
-    if (isIPv4(host) && !words.some((word) => word.includes(host)))
-      remark(`The address of ${name} is read as ${host}.`);
+    if (isIPv4(host) && !args.some((arg) => arg.includes(host)))
+      printDiagnostic(`The address of ${name} is read as ${host}.`);
   }
   if (options.add === true) await add(folder, machines, hosts);
-  else await found(folder, machines, { hosts, name: options.name });
+  else await initCluster(folder, machines, { hosts, name: options.name });
 }
 
-async function found(
+async function initCluster(
   folder: string,
   machines: readonly Machine[],
   { hosts, name }: { readonly hosts: readonly string[]; readonly name: string | undefined },
@@ -115,42 +119,50 @@ async function found(
     );
   }
   await createCluster(folder, { clusterName, machines, hosts });
-  say(`${folder} now contains a folder for each machine of the cluster ${clusterName}, and these secrets:\n`);
+  printLine(
+    `${folder} now contains a folder for each machine of the cluster ${clusterName}, and these secrets:\n`,
+  );
   const secrets = [
     ['ca.key', 'signs certificates: keep it safe, and off the machines'],
     ['admin.env', 'the credentials of the "admin" user, for CLI commands'],
     ['app.token', 'the password of the "app" user, who may read, write, publish and subscribe'],
     ['monitor.token', 'the token for Prometheus'],
   ];
-  say(formatTable(secrets.map(([file = '', purpose = '']) => [`  ${file}`, purpose])));
-  sayInstallations(folder, machines);
-  const put = printedCommand('put', 'greeting', 'hello', '--config', join(folder, 'nodes.json'));
-  say(
-    `\nThen write the first key:\n\n  ${loginVariable}="app:$(cat ${quoted(join(folder, 'app.token'))})" ${put}`,
+  printLine(formatTable(secrets.map(([file = '', purpose = '']) => [`  ${file}`, purpose])));
+  printInstallInstructions(folder, machines);
+  const put = formatCommandLine('put', 'greeting', 'hello', '--config', join(folder, 'nodes.json'));
+  printLine(
+    `\nThen write the first key:\n\n  ${credentialsVariable}="app:$(cat ${shellQuote(join(folder, 'app.token'))})" ${put}`,
   );
   if (machines.length < 3)
-    remark('With fewer than three machines, requests fail whenever a machine is down.');
+    printDiagnostic('With fewer than three machines, requests fail whenever a machine is down.');
 }
 
 async function add(folder: string, machines: readonly Machine[], hosts: readonly string[]): Promise<void> {
   await addMachines(folder, machines, hosts);
-  say(`${folder} now contains a folder for ${machines.map(({ name }) => name).join(', ')}.`);
-  sayInstallations(folder, machines);
+  printLine(`${folder} now contains a folder for ${machines.map(({ name }) => name).join(', ')}.`);
+  printInstallInstructions(folder, machines);
   const config = ['--config', join(folder, 'nodes.json')];
-  say(
+  printLine(
     '\nA new machine owns no data after it joins. Plan a rebalance, or have the new machine replace an old one:\n',
   );
-  say(`  export "$(cat ${quoted(join(folder, 'admin.env'))})"`);
-  say(`  ${printedCommand('plan', ...config)}`);
+  printLine(`  export "$(cat ${shellQuote(join(folder, 'admin.env'))})"`);
+  printLine(`  ${formatCommandLine('plan', ...config)}`);
 }
 
-function sayInstallations(folder: string, machines: readonly Machine[]): void {
-  say(`\nEach machine needs Node 20.16 or newer. Save the package as ${packageFile}, then run:\n`);
-  for (const machine of machines) sayInstall(folder, machine, [packageFile]);
+function printInstallInstructions(folder: string, machines: readonly Machine[]): void {
+  printLine(`\nEach machine needs Node 20.16 or newer. Save the package as ${packageFile}, then run:\n`);
+  for (const machine of machines) printInstallCommands(folder, machine, [packageFile]);
 }
 
-function sayInstall(folder: string, { name, address: { host } }: Machine, packages: readonly string[]): void {
+function printInstallCommands(
+  folder: string,
+  { name, address: { host } }: Machine,
+  packages: readonly string[],
+): void {
   const target = `root@${host.includes(':') ? `[${host}]` : host}:`;
-  say(`  ${['scp', '-r', join(folder, name), ...packages, target].map((word) => quoted(word)).join(' ')}`);
-  say(`  ${['ssh', `root@${host}`, 'sh', `${name}/install.sh`, ...packages].join(' ')}`);
+  printLine(
+    `  ${['scp', '-r', join(folder, name), ...packages, target].map((arg) => shellQuote(arg)).join(' ')}`,
+  );
+  printLine(`  ${['ssh', `root@${host}`, 'sh', `${name}/install.sh`, ...packages].join(' ')}`);
 }

@@ -9,10 +9,15 @@ import { buffer } from 'node:stream/consumers';
 
 import { keyPath } from '../../program/api-client/node-client.ts';
 import { CommandFailure, UsageFailure } from '../../program/command-failure.ts';
-import { clientCommand, sameCluster, sendKeyRequest, type ClientOptions } from '../options/client-command.ts';
+import {
+  keyCommand,
+  formatClusterCommand,
+  sendKeyRequest,
+  type ClientOptions,
+} from '../options/client-command.ts';
 import { parseHeaderText, parseInteger, withExamples } from '../options/command-options.ts';
-import { reasonOf } from '../../program/system-error.ts';
-import { say, writeBytes } from '../../program/terminal.ts';
+import { describeCause } from '../../program/system-error.ts';
+import { printLine, writeBytes } from '../../program/terminal.ts';
 
 interface PutOptions extends ClientOptions {
   readonly file?: string;
@@ -21,7 +26,7 @@ interface PutOptions extends ClientOptions {
 }
 
 export const putCommand = withExamples(
-  clientCommand('put')
+  keyCommand('put')
     .description('store a value under a key')
     .argument('<key>', 'the key, as UTF-8')
     .argument('[value]', 'the value (default: read from --file or standard input)')
@@ -53,7 +58,7 @@ export const putCommand = withExamples(
 async function put(key: string, value: string | undefined, options: PutOptions): Promise<void> {
   // A value given as an argument is text. A file or pipe may contain any bytes, so it gets no default content type.
   const { contentType = value === undefined ? undefined : 'text/plain; charset=utf-8', context } = options;
-  const body = await valueOf(value, options.file);
+  const body = await readValue(value, options.file);
   const reply = await sendKeyRequest(options, {
     method: 'PUT',
     path: keyPath(Buffer.from(key)),
@@ -63,15 +68,15 @@ async function put(key: string, value: string | undefined, options: PutOptions):
       ...(context === undefined ? {} : { 'x-causal-context': context }),
     },
   });
-  say(`stored ${body.length} bytes, version ${reply.header('etag') ?? 'unknown'}`);
+  printLine(`stored ${body.length} bytes, version ${reply.header('etag') ?? 'unknown'}`);
 }
 
-async function valueOf(value: string | undefined, file: string | undefined): Promise<Uint8Array> {
+async function readValue(value: string | undefined, file: string | undefined): Promise<Uint8Array> {
   if (value !== undefined && file !== undefined) throw new UsageFailure('Give a value or --file, not both.');
   if (value !== undefined) return Buffer.from(value);
   if (file !== undefined) {
     return readFile(file).catch((error: unknown) => {
-      throw new CommandFailure(`${file} cannot be read: ${reasonOf(error)}`, { cause: error });
+      throw new CommandFailure(`${file} cannot be read: ${describeCause(error)}`, { cause: error });
     });
   }
   if (process.stdin.isTTY)
@@ -83,7 +88,7 @@ async function valueOf(value: string | undefined, file: string | undefined): Pro
 }
 
 export const getCommand = withExamples(
-  clientCommand('get')
+  keyCommand('get')
     .description('print the value of a key; exit code 1 if the key does not exist')
     .argument('<key>', 'the key, as UTF-8')
     .option('--r <count>', 'read quorum: replicas that must reply', parseInteger(1, 256))
@@ -100,7 +105,7 @@ async function get(key: string, options: ClientOptions): Promise<void> {
   await writeBytes(reply.body);
   if (reply.status === 300) {
     const context = reply.header('x-causal-context') ?? '';
-    const replace = sameCluster(options, 'put', key, '…', '--context', context);
+    const replace = formatClusterCommand(options, 'put', key, '…', '--context', context);
     throw new CommandFailure(
       `${key} has several values, all shown here. To replace them with one value: ${replace}`,
     );
@@ -108,7 +113,7 @@ async function get(key: string, options: ClientOptions): Promise<void> {
 }
 
 export const deleteCommand = withExamples(
-  clientCommand('delete')
+  keyCommand('delete')
     .description('delete the value under a key; succeeds even if the key does not exist')
     .argument('<key>', 'the key, as UTF-8')
     .option('--w <count>', 'write quorum: replicas that must acknowledge the delete', parseInteger(1, 256))
@@ -123,5 +128,5 @@ export const deleteCommand = withExamples(
 
 async function remove(key: string, options: ClientOptions): Promise<void> {
   const reply = await sendKeyRequest(options, { method: 'DELETE', path: keyPath(Buffer.from(key)) });
-  say(`deleted, version ${reply.header('etag') ?? 'unknown'}`);
+  printLine(`deleted, version ${reply.header('etag') ?? 'unknown'}`);
 }

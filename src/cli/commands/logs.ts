@@ -8,9 +8,9 @@ import {
   type ClusterLocation,
 } from '../../server/local-cluster/local-cluster.ts';
 import { lastLines, logPathOf, newLines, sizeOf } from '../../server/local-cluster/node-log.ts';
-import { isRead, remark, say } from '../../program/terminal.ts';
+import { isStdoutOpen, printDiagnostic, printLine } from '../../program/terminal.ts';
 
-const followEveryMs = 250;
+const pollIntervalMs = 250;
 
 interface LogsOptions extends ClusterLocation {
   readonly lines: number;
@@ -39,16 +39,16 @@ async function logs(ids: readonly string[], options: LogsOptions): Promise<void>
   }));
   for (const file of files) {
     file.offset = await sizeOf(file.path);
-    if (file.offset === 0) remark(`${file.prefix}no log yet at ${file.path}`);
+    if (file.offset === 0) printDiagnostic(`${file.prefix}no log yet at ${file.path}`);
     for (const line of await lastLines(file.path, { count: options.lines, since: 0, until: file.offset }))
-      say(`${file.prefix}${line}`);
+      printLine(`${file.prefix}${line}`);
   }
-  while (options.follow === true && isRead()) {
-    await new Promise((resolve) => setTimeout(resolve, followEveryMs));
+  while (options.follow === true && isStdoutOpen()) {
+    await new Promise((resolve) => setTimeout(resolve, pollIntervalMs));
     for (const file of files) {
       const { lines, offset } = await newLines(file.path, file.offset);
       file.offset = offset;
-      for (const line of lines) say(`${file.prefix}${line}`);
+      for (const line of lines) printLine(`${file.prefix}${line}`);
     }
   }
 }

@@ -12,22 +12,22 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import type { PlanPage } from '../../frontends/http/openapi/response-schemas.ts';
 import {
   isEmptyPlan,
-  clusterIdText,
-  levelText,
-  membersTable,
-  planSentence,
-  planTable,
+  formatClusterId,
+  formatLevel,
+  formatMembersTable,
+  formatPlanSummary,
+  formatPlanTable,
   planWarnings,
-  progressText,
-  removedTexts,
+  formatProgress,
+  formatRemovedMembers,
 } from '../output/members-text.ts';
-import { agreedSettingsText } from '../output/settings-text.ts';
-import type { AnyMember } from '../options/any-member.ts';
+import { formatClusterWideSettings } from '../output/settings-text.ts';
+import type { ClusterAdminClient } from '../options/cluster-admin-client.ts';
 import { CommandFailure, exitCodes, UsageFailure } from '../../program/command-failure.ts';
-import { sameCluster } from '../options/client-command.ts';
+import { formatClusterCommand } from '../options/client-command.ts';
 import { parseInteger, parseWeight, withExamples } from '../options/command-options.ts';
-import { findMember, inspectCommand, type InspectOptions } from '../options/inspect-command.ts';
-import { remark, say } from '../../program/terminal.ts';
+import { createAdminClient, inspectCommand, type InspectOptions } from '../options/inspect-command.ts';
+import { printDiagnostic, printLine } from '../../program/terminal.ts';
 
 export const membersCommand = withExamples(
   inspectCommand('members')
@@ -37,31 +37,31 @@ export const membersCommand = withExamples(
 );
 
 async function members(options: InspectOptions): Promise<void> {
-  const { page } = await (await findMember(options)).cluster();
-  say(membersTable(page));
-  say(levelText(page));
-  const identity = clusterIdText(page);
-  if (identity !== undefined) say(identity);
-  const agreed = agreedSettingsText(page);
-  if (agreed !== '') say(agreed);
-  removedTexts(page).forEach((text) => say(text));
-  const progress = progressText(page);
-  if (progress !== '') say(`A membership change is in progress: ${progress}.`);
+  const { page } = await (await createAdminClient(options)).cluster();
+  printLine(formatMembersTable(page));
+  printLine(formatLevel(page));
+  const identity = formatClusterId(page);
+  if (identity !== undefined) printLine(identity);
+  const settingsSummary = formatClusterWideSettings(page);
+  if (settingsSummary !== '') printLine(settingsSummary);
+  formatRemovedMembers(page).forEach((text) => printLine(text));
+  const progress = formatProgress(page);
+  if (progress !== '') printLine(`A membership change is in progress: ${progress}.`);
   else if (page.members.some(({ wish }) => wish !== null)) {
-    say(`A membership change is planned. To review it: ${sameCluster(options, 'plan')}`);
+    printLine(`A membership change is planned. To review it: ${formatClusterCommand(options, 'plan')}`);
   }
 }
 
 export const planCommand = withExamples(
   inspectCommand('plan')
     .description('show the planned membership change and the data that it would move; changes nothing')
-    .action(async (options: InspectOptions) => showPlan(await findMember(options), options)),
+    .action(async (options: InspectOptions) => showPlan(await createAdminClient(options), options)),
   [['plan', '']],
 );
 
-const lookMs = 500;
+const pollIntervalMs = 500;
 /** Interval between progress lines. A rebalance can take hours, and a line per poll would flood the terminal. */
-const tellMs = 5_000;
+const progressIntervalMs = 5_000;
 
 interface ApplyOptions extends InspectOptions {
   readonly acceptLoss?: boolean;
@@ -82,44 +82,44 @@ export const applyCommand = withExamples(
 );
 
 async function apply(version: number, options: ApplyOptions): Promise<void> {
-  const member = await findMember(options);
-  const plan = await member.ask('GET /cluster/plan');
+  const member = await createAdminClient(options);
+  const plan = await member.request('GET /cluster/plan');
   // If `version` is outdated, print nothing: the cluster rejects the request below.
-  if (plan.version === version && !plan.changing) say(`${planSentence(plan)}.`);
+  if (plan.version === version && !plan.changing) printLine(`${formatPlanSummary(plan)}.`);
   const startedMs = performance.now();
   process.once('SIGINT', () => {
-    remark(
-      `\nIf the change has started, it continues in the background. To see its progress: ${sameCluster(options, 'members')}`,
+    printDiagnostic(
+      `\nIf the change has started, it continues in the background. To see its progress: ${formatClusterCommand(options, 'members')}`,
     );
     process.exit(exitCodes.failed);
   });
   const body = { version, accept_loss: options.acceptLoss === true };
-  await member.ask('POST /cluster/apply', body);
-  await follow(member, plan);
+  await member.request('POST /cluster/apply', body);
+  await waitForRebalance(member, plan);
   for (const node of new Set(
     plan.members.flatMap(({ node: id, wish }) => (wish?.go === 'leave' ? [id] : [])),
   )) {
-    say(`${node} has left: its process exits automatically, and its data is no longer needed.`);
+    printLine(`${node} has left: its process exits automatically, and its data is no longer needed.`);
   }
-  say(`Done after ${Math.round((performance.now() - startedMs) / 1000)} s.`);
+  printLine(`Done after ${Math.round((performance.now() - startedMs) / 1000)} s.`);
 }
 
-async function follow(member: AnyMember, plan: PlanPage): Promise<void> {
-  let [told, toldMs] = ['', Number.NEGATIVE_INFINITY];
+async function waitForRebalance(member: ClusterAdminClient, plan: PlanPage): Promise<void> {
+  let [lastProgress, lastPrintedMs] = ['', Number.NEGATIVE_INFINITY];
   for (;;) {
     const { page } = await member.cluster();
-    const progress = progressText(page);
+    const progress = formatProgress(page);
     if (progress === '') {
       const owned = new Map(page.members.map(({ id, owns }) => [id, owns]));
       if (plan.members.every(({ id, will_own: willOwn }) => (owned.get(id) ?? 0) === willOwn)) return;
       throw new CommandFailure('The membership change was cancelled, or superseded by another change.');
     }
     const nowMs = performance.now();
-    if (progress !== told && nowMs - toldMs >= tellMs) {
-      remark(progress);
-      [told, toldMs] = [progress, nowMs];
+    if (progress !== lastProgress && nowMs - lastPrintedMs >= progressIntervalMs) {
+      printDiagnostic(progress);
+      [lastProgress, lastPrintedMs] = [progress, nowMs];
     }
-    await sleep(lookMs);
+    await sleep(pollIntervalMs);
   }
 }
 
@@ -128,7 +128,7 @@ export const leaveCommand = withExamples(
     .description('plan to decommission nodes: they hand over their data, then leave the cluster')
     .argument('<ids...>', 'the nodes to decommission; they must be up')
     .action((ids: readonly string[], options: InspectOptions) =>
-      wishFor(
+      planChanges(
         ids.map((id) => ({ id, go: 'leave' })),
         options,
       ),
@@ -163,7 +163,7 @@ export const removeCommand = withExamples(
 async function remove(ids: readonly string[], options: RemoveOptions): Promise<void> {
   if (options.withoutMajority !== true) {
     if (options.acceptLoss !== true) {
-      return await wishFor(
+      return await planChanges(
         ids.map((id) => ({ id, go: 'remove' })),
         options,
       );
@@ -172,12 +172,12 @@ async function remove(ids: readonly string[], options: RemoveOptions): Promise<v
       'Give --accept-loss to "apply" instead. "remove" only plans the change, unless --without-majority is set.',
     );
   }
-  const member = await findMember(options);
+  const member = await createAdminClient(options);
   const body = { members: ids, accept_loss: options.acceptLoss === true };
-  await member.ask('POST /cluster/give-up', body);
+  await member.request('POST /cluster/give-up', body);
   const { page } = await member.cluster();
-  say(`${ids.join(', ')}: removed. The remaining members now own all partitions:`);
-  say(membersTable(page));
+  printLine(`${ids.join(', ')}: removed. The remaining members now own all partitions:`);
+  printLine(formatMembersTable(page));
 }
 
 export const replaceCommand = withExamples(
@@ -186,7 +186,7 @@ export const replaceCommand = withExamples(
     .argument('<old>', 'the node to replace')
     .argument('<new>', 'a node that has joined and owns nothing yet')
     .action((id: string, successor: string, options: InspectOptions) =>
-      wishFor([{ id, replaced_by: successor }], options),
+      planChanges([{ id, replaced_by: successor }], options),
     ),
   [['replace n3 n5', '']],
 );
@@ -211,8 +211,8 @@ export const setCommand = withExamples(
 
 async function set(id: string, { weight, zone, ...options }: SetOptions): Promise<void> {
   if (weight === undefined && zone === undefined) throw new UsageFailure('Give --weight, --zone or both.');
-  const wish = { id, ...(weight === undefined ? {} : { weight }), ...(zone === undefined ? {} : { zone }) };
-  await wishFor([wish], options);
+  const change = { id, ...(weight === undefined ? {} : { weight }), ...(zone === undefined ? {} : { zone }) };
+  await planChanges([change], options);
 }
 
 export const cancelCommand = withExamples(
@@ -223,9 +223,9 @@ export const cancelCommand = withExamples(
 );
 
 async function cancel(options: InspectOptions): Promise<void> {
-  const member = await findMember(options);
-  await member.ask('POST /cluster/cancel');
-  say('Cancelled. Partitions keep their previous owners, and new members stay in the cluster.');
+  const member = await createAdminClient(options);
+  await member.request('POST /cluster/cancel');
+  printLine('Cancelled. Partitions keep their previous owners, and new members stay in the cluster.');
 }
 
 export const upgradeCommand = withExamples(
@@ -238,34 +238,38 @@ export const upgradeCommand = withExamples(
 );
 
 async function upgrade(options: InspectOptions): Promise<void> {
-  const member = await findMember(options);
-  const { level } = await member.ask('POST /cluster/upgrade');
-  say(`The cluster has compatibility level ${level}. Every member must run a version that supports it.`);
+  const member = await createAdminClient(options);
+  const { level } = await member.request('POST /cluster/upgrade');
+  printLine(
+    `The cluster has compatibility level ${level}. Every member must run a version that supports it.`,
+  );
 }
 
 /** Shows which data the plan would move, and the command that applies it. */
-async function showPlan(member: AnyMember, options: InspectOptions): Promise<void> {
-  const plan = await member.ask('GET /cluster/plan');
+async function showPlan(member: ClusterAdminClient, options: InspectOptions): Promise<void> {
+  const plan = await member.request('GET /cluster/plan');
   if (plan.changing) {
-    say(`A membership change is in progress. To monitor it: ${sameCluster(options, 'members')}`);
+    printLine(
+      `A membership change is in progress. To monitor it: ${formatClusterCommand(options, 'members')}`,
+    );
     return;
   }
   const isLeaving = ({ wish, owns }: PlanPage['members'][number]): boolean =>
     wish?.go === 'leave' && owns === 0;
   for (const { id } of plan.members.filter(isLeaving))
-    say(`${id} owns no partitions, so it leaves immediately.`);
+    printLine(`${id} owns no partitions, so it leaves immediately.`);
   const members = plan.members.filter((row) => !isLeaving(row));
   if (isEmptyPlan({ ...plan, members })) {
-    if (members.length === plan.members.length) say('No change is planned.');
+    if (members.length === plan.members.length) printLine('No change is planned.');
     return;
   }
-  say(`${planSentence(plan)}. Nothing has changed yet.`);
-  say(planTable(plan));
-  planWarnings(plan).forEach(remark);
-  say(`To apply it: ${sameCluster(options, 'apply', String(plan.version))}`);
+  printLine(`${formatPlanSummary(plan)}. Nothing has changed yet.`);
+  printLine(formatPlanTable(plan));
+  planWarnings(plan).forEach(printDiagnostic);
+  printLine(`To apply it: ${formatClusterCommand(options, 'apply', String(plan.version))}`);
 }
 
-interface Wish {
+interface PlannedChange {
   readonly id: string;
   readonly go?: 'leave' | 'remove';
   readonly replaced_by?: string;
@@ -274,8 +278,8 @@ interface Wish {
 }
 
 /** Adds the requested changes (`wishes`) to the plan, and shows the plan. */
-async function wishFor(wishes: readonly Wish[], options: InspectOptions): Promise<void> {
-  const member = await findMember(options);
-  await member.ask('POST /cluster/wishes', { wishes });
+async function planChanges(wishes: readonly PlannedChange[], options: InspectOptions): Promise<void> {
+  const member = await createAdminClient(options);
+  await member.request('POST /cluster/wishes', { wishes });
   await showPlan(member, options);
 }

@@ -5,7 +5,7 @@ import { test } from 'node:test';
 
 import { CommanderError, type Command } from 'commander';
 
-import { exitCodeOf, exitCodes } from '../../program/command-failure.ts';
+import { toExitCode, exitCodes } from '../../program/command-failure.ts';
 import { createProgram } from './program.ts';
 
 function helpOf(command: Command): string {
@@ -65,7 +65,7 @@ for (const [name, words, message] of wrongCalls) {
       command.configureOutput({ writeErr: () => undefined });
     await assert.rejects(program.parseAsync(words, { from: 'user' }), (error: Error) => {
       assert.match(error.message, message);
-      return error instanceof CommanderError || exitCodeOf(error) === exitCodes.usage;
+      return error instanceof CommanderError || toExitCode(error) === exitCodes.usage;
     });
   });
 }

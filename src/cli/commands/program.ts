@@ -4,13 +4,13 @@ import { Command } from 'commander';
 
 import { packageVersion } from '../../program/version.ts';
 
-type Load = () => Promise<Command>;
+type CommandLoader = () => Promise<Command>;
 
 /** Printed after every usage error. */
 const helpHint = '(--help lists the allowed options and arguments)';
 
 /** The command loaders, by help heading and command name. Modules are imported on demand, so that `mini-dynamo health` starts quickly. */
-const groups: Readonly<Record<string, Readonly<Record<string, Load>>>> = {
+const groups: Readonly<Record<string, Readonly<Record<string, CommandLoader>>>> = {
   'A cluster on this machine:': {
     dev: async () => (await import('./dev.ts')).devCommand,
     up: async () => (await import('./up.ts')).upCommand,
@@ -34,9 +34,9 @@ const groups: Readonly<Record<string, Readonly<Record<string, Load>>>> = {
     demo: async () => (await import('./demo.ts')).demoCommand,
   },
   'Maintenance:': {
-    repair: async () => (await import('./upkeep.ts')).repairCommand,
-    scrub: async () => (await import('./upkeep.ts')).scrubCommand,
-    compact: async () => (await import('./upkeep.ts')).compactCommand,
+    repair: async () => (await import('./maintenance.ts')).repairCommand,
+    scrub: async () => (await import('./maintenance.ts')).scrubCommand,
+    compact: async () => (await import('./maintenance.ts')).compactCommand,
     user: async () => (await import('./user.ts')).userCommand,
   },
   'Backup and migration:': {
@@ -69,10 +69,10 @@ const groups: Readonly<Record<string, Readonly<Record<string, Load>>>> = {
 };
 
 /**
- * Creates the root command. If `asked` names a subcommand, only that subcommand is loaded; otherwise all are. The root command throws
+ * Creates the root command. If `commandName` names a subcommand, only that subcommand is loaded; otherwise all are. The root command throws
  * `CommanderError` instead of exiting.
  */
-export async function createProgram(asked?: string): Promise<Command> {
+export async function createProgram(commandName?: string): Promise<Command> {
   const root = new Command('mini-dynamo')
     .description('A leaderless, always-writable, replicated key-value store.')
     .version(packageVersion(), '-v, --version')
@@ -88,12 +88,12 @@ export async function createProgram(asked?: string): Promise<Command> {
         '  $ mini-dynamo get greeting',
     );
   // `regions` and its subcommands have options with the same names. Positional parsing assigns each option to the command that it follows.
-  if (asked === 'regions') root.enablePositionalOptions();
+  if (commandName === 'regions') root.enablePositionalOptions();
   const all = Object.entries(groups).flatMap(([heading, commands]) =>
     Object.entries(commands).map(([name, load]) => ({ heading, name, load })),
   );
-  const only = all.filter(({ name }) => name === asked);
-  for (const { heading, load } of only.length > 0 ? only : all) {
+  const matching = all.filter(({ name }) => name === commandName);
+  for (const { heading, load } of matching.length > 0 ? matching : all) {
     root.addCommand((await load()).helpGroup(heading));
   }
   for (const command of [root, ...root.commands, ...root.commands.flatMap((group) => group.commands)]) {

@@ -3,21 +3,21 @@
 import { levelFor } from '../../core/ring/cluster-level.ts';
 import type { Address } from '../../program/address.ts';
 import { formatAddress } from '../../program/address.ts';
-import { pageOf } from '../../program/api-client/typed-request.ts';
-import { regionsTable } from '../output/regions-text.ts';
-import { AnyMember } from '../options/any-member.ts';
+import { callRouteOrUndefined } from '../../program/api-client/typed-request.ts';
+import { formatRegionsTable } from '../output/regions-text.ts';
+import { ClusterAdminClient } from '../options/cluster-admin-client.ts';
 import { waitUntil } from '../../program/wait-until.ts';
 import { UsageFailure } from '../../program/command-failure.ts';
-import { sameCluster } from '../options/client-command.ts';
+import { formatClusterCommand } from '../options/client-command.ts';
 import { parseNodeAddress, withExamples } from '../options/command-options.ts';
-import { findMember, inspectCommand, type InspectOptions } from '../options/inspect-command.ts';
-import { say } from '../../program/terminal.ts';
+import { createAdminClient, inspectCommand, type InspectOptions } from '../options/inspect-command.ts';
+import { printLine } from '../../program/terminal.ts';
 
 /**
  * Maximum wait for a newly started cluster to become ready. Its nodes need a few seconds to connect and to migrate existing keys into key
  * groups. After the timeout the command proceeds anyway, and the cluster reports why it is not ready.
  */
-const settleMsMax = 30_000;
+const stableWaitMsMax = 30_000;
 
 export const regionsCommand = withExamples(
   inspectCommand('regions')
@@ -53,10 +53,12 @@ export const regionsCommand = withExamples(
 );
 
 async function show(options: InspectOptions): Promise<void> {
-  const member = await findMember(options);
+  const member = await createAdminClient(options);
   const { nodes } = await member.cluster();
-  const pages = await Promise.all(nodes.map(({ address }) => pageOf(address, 'GET /cluster/regions')));
-  say(regionsTable(pages.filter((page) => page !== undefined)));
+  const pages = await Promise.all(
+    nodes.map(({ address }) => callRouteOrUndefined(address, 'GET /cluster/regions')),
+  );
+  printLine(formatRegionsTable(pages.filter((page) => page !== undefined)));
 }
 
 interface AddOptions extends InspectOptions {
@@ -64,23 +66,26 @@ interface AddOptions extends InspectOptions {
 }
 
 async function add(name: string, address: Address, { here, ...options }: AddOptions): Promise<void> {
-  const member = await findMember(options);
-  const there = new AnyMember([address], { nodes: [], tls: undefined });
-  await waitUntil(async () => (await isSettled(member)) && (await isSettled(there)), {
-    boundMs: settleMsMax,
-    everyMs: 200,
+  const member = await createAdminClient(options);
+  const remoteMember = new ClusterAdminClient([address], { nodes: [], tls: undefined });
+  await waitUntil(async () => (await isStable(member)) && (await isStable(remoteMember)), {
+    timeoutMs: stableWaitMsMax,
+    intervalMs: 200,
   });
   // Fetch these pages after the wait, because a cluster's description of itself (`offer`) can change until the cluster is ready.
-  const [ours, theirs] = [await member.ask('GET /cluster/regions'), await there.ask('GET /cluster/regions')];
-  const home = here ?? ours.here;
+  const [localRegions, remoteRegions] = [
+    await member.request('GET /cluster/regions'),
+    await remoteMember.request('GET /cluster/regions'),
+  ];
+  const home = here ?? localRegions.here;
   if (home === null) throw new UsageFailure('The local region has no name yet: set one with --here <name>.');
-  const other = { name: home, ...ours.offer };
+  const other = { name: home, ...localRegions.offer };
   // Configure the new, empty region first. It then stops accepting writes, and waits for the local region.
-  await there.ask('POST /cluster/regions', { here: name, home, is_empty: true, other });
-  const follower = { name, ...theirs.offer };
-  await member.ask('POST /cluster/regions', { here: home, home, is_empty: false, other: follower });
-  say(
-    `${name} (${formatAddress(address)}) follows ${home}, and the initial sync has started. To monitor it: ${sameCluster(options, 'regions')}`,
+  await remoteMember.request('POST /cluster/regions', { here: name, home, is_empty: true, other });
+  const follower = { name, ...remoteRegions.offer };
+  await member.request('POST /cluster/regions', { here: home, home, is_empty: false, other: follower });
+  printLine(
+    `${name} (${formatAddress(address)}) follows ${home}, and the initial sync has started. To monitor it: ${formatClusterCommand(options, 'regions')}`,
   );
 }
 
@@ -88,11 +93,11 @@ async function add(name: string, address: Address, { here, ...options }: AddOpti
  * Whether the cluster is stable: it has an id, all its nodes are up and have fetched their partitions, and no rebalance or key migration is
  * running.
  */
-async function isSettled(member: AnyMember): Promise<boolean> {
+async function isStable(member: ClusterAdminClient): Promise<boolean> {
   const { page } = await member.cluster();
-  const areWhole = page.members.every(({ up, to_fetch: toFetch }) => up && toFetch === 0);
+  const areMembersReady = page.members.every(({ up, to_fetch: toFetch }) => up && toFetch === 0);
   const awaitsId = page.cluster_id === null && page.level >= levelFor.clusterIds;
-  return areWhole && !awaitsId && !page.changing && page.groups_taking_in.length === 0;
+  return areMembersReady && !awaitsId && !page.changing && page.groups_taking_in.length === 0;
 }
 
 interface RemoveOptions extends InspectOptions {
@@ -100,9 +105,9 @@ interface RemoveOptions extends InspectOptions {
 }
 
 async function remove(name: string, { acceptLoss, ...options }: RemoveOptions): Promise<void> {
-  const member = await findMember(options);
-  await member.ask('POST /cluster/regions/remove', { name, accept_loss: acceptLoss === true });
-  say(
+  const member = await createAdminClient(options);
+  await member.request('POST /cluster/regions/remove', { name, accept_loss: acceptLoss === true });
+  printLine(
     `This cluster continues without ${name}, and accepts all writes. The nodes of ${name} exit when they learn of the removal.`,
   );
 }

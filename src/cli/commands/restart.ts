@@ -15,16 +15,16 @@ import {
   type LocalCluster,
 } from '../../server/local-cluster/local-cluster.ts';
 import { waitUntil } from '../../program/wait-until.ts';
-import { spareAnswer, type SpareAnswer } from '../../program/api-client/spare-check.ts';
+import { fetchSafeToStop, type SafeToStopReply } from '../../program/api-client/safe-to-stop.ts';
 import { CommandFailure } from '../../program/command-failure.ts';
-import { printedCommand } from '../../program/printed-command.ts';
-import { remark, say } from '../../program/terminal.ts';
+import { formatCommandLine } from '../../program/command-line.ts';
+import { printDiagnostic, printLine } from '../../program/terminal.ts';
 import { clusterCommand, secondsOption, withExamples } from '../options/command-options.ts';
 
 /** Time allowed for a clean stop, which drains requests and writes a checkpoint. After this time the node is killed; no data is lost. */
 const stopWaitMs = 20_000;
 const defaultTimeoutMs = 300_000;
-const lookMs = 500;
+const pollIntervalMs = 500;
 
 interface RestartOptions extends ClusterLocation {
   readonly rolling?: boolean;
@@ -52,8 +52,8 @@ export const restartCommand = withExamples(
 
 async function restart(ids: readonly string[], options: RestartOptions): Promise<void> {
   const cluster = await openLocalCluster(options);
-  cluster.settings.warnings.forEach(remark);
-  if (cluster.difference !== undefined) remark(cluster.difference);
+  cluster.settings.warnings.forEach(printDiagnostic);
+  if (cluster.difference !== undefined) printDiagnostic(cluster.difference);
   const nodes = chosenNodes(cluster, ids);
   if (options.rolling === true) return await new RollingRestart(cluster, options.timeout).run(nodes);
   await Promise.all(nodes.map((node) => stop(cluster, node)));
@@ -67,7 +67,7 @@ async function stop(cluster: LocalCluster, node: ClusterNode): Promise<void> {
 
 async function start(cluster: LocalCluster, nodes: readonly ClusterNode[], timeoutMs: number): Promise<void> {
   const { started } = await bringUp(cluster, nodes, timeoutMs);
-  for (const { node, pid } of started) say(`${node.id} restarted, pid ${pid}`);
+  for (const { node, pid } of started) printLine(`${node.id} restarted, pid ${pid}`);
 }
 
 class RollingRestart {
@@ -86,64 +86,67 @@ class RollingRestart {
     const onSignal = (): void => this.#interrupt();
     // The handlers run only once, so repeating the signal terminates this process immediately.
     process.once('SIGINT', onSignal).once('SIGTERM', onSignal);
-    const left = await this.#downFirst(nodes);
+    const remaining = await this.#sortDownFirst(nodes);
     try {
-      for (let node = left[0]; node !== undefined; node = left[0]) {
-        await this.#waitUntilSpared(node);
+      for (let node = remaining[0]; node !== undefined; node = remaining[0]) {
+        await this.#waitUntilSafeToStop(node);
         this.#restarting = node;
         await stop(this.#cluster, node);
         await start(this.#cluster, [node], this.#timeoutMs);
-        left.shift();
+        remaining.shift();
         await waitUntilReady([node], this.#timeoutMs);
         this.#restarting = undefined;
       }
     } catch (error) {
-      if (!(error instanceof CommandFailure) || left.length === 0) throw error;
-      const ids = left.map(({ id }) => id);
-      const rest = printedCommand('restart', '--rolling', ...ids, ...this.#cluster.options);
-      throw new CommandFailure(`${error.message}\nTo restart the remaining nodes: ${rest}`);
+      if (!(error instanceof CommandFailure) || remaining.length === 0) throw error;
+      const ids = remaining.map(({ id }) => id);
+      const resumeCommand = formatCommandLine('restart', '--rolling', ...ids, ...this.#cluster.options);
+      throw new CommandFailure(`${error.message}\nTo restart the remaining nodes: ${resumeCommand}`);
     } finally {
       process.off('SIGINT', onSignal).off('SIGTERM', onSignal);
     }
   }
 
   /** Sorts the nodes that are down to the front, because no running node can be stopped safely until they are back up. */
-  async #downFirst(nodes: readonly ClusterNode[]): Promise<ClusterNode[]> {
+  async #sortDownFirst(nodes: readonly ClusterNode[]): Promise<ClusterNode[]> {
     const running = await Promise.all(nodes.map((node) => mainProcessOf(this.#cluster, node)));
     const isDown = (_: ClusterNode, index: number): boolean => running[index] === undefined;
     return [...nodes.filter(isDown), ...nodes.filter((node, index) => !isDown(node, index))];
   }
 
-  async #waitUntilSpared(node: ClusterNode): Promise<void> {
-    if (this.#isInterrupted) throw interrupted();
+  async #waitUntilSafeToStop(node: ClusterNode): Promise<void> {
+    if (this.#isInterrupted) throw interruptedError();
     if ((await mainProcessOf(this.#cluster, node)) === undefined) return;
-    let told = '';
-    let answer: SpareAnswer | undefined;
-    const isOver = await waitUntil(
+    let lastReasons = '';
+    let reply: SafeToStopReply | undefined;
+    const isDecided = await waitUntil(
       async () => {
         if (this.#isInterrupted) return true;
-        answer = await this.#ask(node);
-        const reasons = answer?.waiting_for.join('; ') ?? `${node.id} does not answer`;
-        if (reasons !== '' && reasons !== told) remark(`waiting to restart ${node.id}: ${reasons}`);
-        told = reasons;
-        return answer?.spare === true || answer?.possible === false;
+        reply = await this.#checkSafeToStop(node);
+        const reasons = reply?.waiting_for.join('; ') ?? `${node.id} does not answer`;
+        if (reasons !== '' && reasons !== lastReasons)
+          printDiagnostic(`waiting to restart ${node.id}: ${reasons}`);
+        lastReasons = reasons;
+        return reply?.spare === true || reply?.possible === false;
       },
-      { boundMs: this.#timeoutMs, everyMs: lookMs },
+      { timeoutMs: this.#timeoutMs, intervalMs: pollIntervalMs },
     );
-    if (this.#isInterrupted) throw interrupted();
-    if (answer?.possible === false) {
-      throw new CommandFailure(`${node.id} cannot be restarted without causing requests to fail: ${told}.`);
-    }
-    if (!isOver) {
+    if (this.#isInterrupted) throw interruptedError();
+    if (reply?.possible === false) {
       throw new CommandFailure(
-        `Timed out after ${Math.round(this.#timeoutMs / 1000)} s waiting to restart ${node.id}: ${told}.`,
+        `${node.id} cannot be restarted without causing requests to fail: ${lastReasons}.`,
+      );
+    }
+    if (!isDecided) {
+      throw new CommandFailure(
+        `Timed out after ${Math.round(this.#timeoutMs / 1000)} s waiting to restart ${node.id}: ${lastReasons}.`,
       );
     }
   }
 
-  async #ask(node: ClusterNode): Promise<SpareAnswer | undefined> {
-    const answer = await spareAnswer(node.address);
-    if (answer !== 'unknown') return answer;
+  async #checkSafeToStop(node: ClusterNode): Promise<SafeToStopReply | undefined> {
+    const reply = await fetchSafeToStop(node.address);
+    if (reply !== 'unknown') return reply;
     throw new CommandFailure(
       `${node.id} runs an earlier version that cannot connect to this version. ` +
         'To upgrade, run "mini-dynamo down" and then "mini-dynamo up".',
@@ -154,13 +157,13 @@ class RollingRestart {
     this.#isInterrupted = true;
     if (this.#restarting === undefined) return;
     const { id } = this.#restarting;
-    const start = printedCommand('start', id, ...this.#cluster.options);
-    remark(
+    const start = formatCommandLine('start', id, ...this.#cluster.options);
+    printDiagnostic(
       `\nFinishing the restart of ${id} before exiting. To exit now, press Ctrl+C again, and later run: ${start}`,
     );
   }
 }
 
-function interrupted(): CommandFailure {
+function interruptedError(): CommandFailure {
   return new CommandFailure('Interrupted; no node is left stopped.');
 }

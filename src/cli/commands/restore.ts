@@ -6,11 +6,11 @@
 import { resolve } from 'node:path';
 
 import { createInitialRecord } from '../../core/ring/cluster-record.ts';
-import { nodeConfigOf, type ClusterSettings } from '../../config/cluster-settings.ts';
+import { createNodeConfig, type ClusterSettings } from '../../config/cluster-settings.ts';
 import { dataDirectoryOf, openLocalCluster } from '../../server/local-cluster/local-cluster.ts';
-import { defaultDataRoot } from '../../config/nodes-file-choice.ts';
+import { defaultDataRoot } from '../../config/default-nodes-file.ts';
 import { CommandFailure, UsageFailure } from '../../program/command-failure.ts';
-import { remark, say } from '../../program/terminal.ts';
+import { printDiagnostic, printLine } from '../../program/terminal.ts';
 import {
   findPartitioner,
   lackOf,
@@ -23,7 +23,7 @@ import { mergeBackup } from '../../tools/backup/merge-backup.ts';
 import { RetryingClient } from '../../tools/retrying-client.ts';
 import { restoreFolders, type FolderToFill } from '../../tools/backup/restore-folders.ts';
 import { countsText } from '../../tools/version-writer.ts';
-import { chooseNode, askingCommand, type ClientOptions } from '../options/client-command.ts';
+import { chooseTarget, clientCommand, type ClientOptions } from '../options/client-command.ts';
 import { parseInteger, withExamples, withPrivateFiles } from '../options/command-options.ts';
 
 interface RestoreOptions extends ClientOptions {
@@ -38,7 +38,7 @@ interface RestoreOptions extends ClientOptions {
 }
 
 export const restoreCommand = withExamples(
-  withPrivateFiles(askingCommand('restore'))
+  withPrivateFiles(clientCommand('restore'))
     .description('restore a backup into the data directories of stopped nodes, or into a running cluster')
     .argument('<folder>', 'the backup')
     .argument('[ids...]', 'only these stopped nodes')
@@ -95,29 +95,29 @@ async function restore(backup: string, ids: readonly string[], options: RestoreO
   if (options.wholeCluster === true && options.to === undefined)
     throw new UsageFailure('--whole-cluster requires --to.');
   if (isMerge) await runLongTask((task) => merge(task, { folder, manifest, options }));
-  else await runLongTask((task) => fill(task, { folder, manifest, ids, options }));
+  else await runLongTask((task) => restoreOffline(task, { folder, manifest, ids, options }));
 }
 
 async function merge(
   task: LongTask,
   { folder, manifest, options }: { folder: string; manifest: BackupManifest; options: RestoreOptions },
 ): Promise<void> {
-  const lack = lackOf(manifest);
-  if (lack !== undefined && manifest.isComplete === false && options.partial !== true) {
-    throw new CommandFailure(`${lack} Add --partial to restore it anyway.`);
+  const warning = lackOf(manifest);
+  if (warning !== undefined && manifest.isComplete === false && options.partial !== true) {
+    throw new CommandFailure(`${warning} Add --partial to restore it anyway.`);
   }
-  if (lack !== undefined) remark(lack);
-  using client = new RetryingClient(await chooseNode(options));
+  if (warning !== undefined) printDiagnostic(warning);
+  using client = new RetryingClient(await chooseTarget(options));
   const { from, overwrite: overwrites = false } = options;
   const result = await mergeBackup({ folder, manifest, client, task, from, overwrites });
   const { counts, refused } = result;
-  say(countsText(counts));
-  refused.lines.forEach(remark);
+  printLine(countsText(counts));
+  refused.lines.forEach(printDiagnostic);
   failUnlessDone(result);
   if (refused.count > 0) throw new CommandFailure(`${refused.count} keys were not written.`);
 }
 
-async function fill(
+async function restoreOffline(
   task: LongTask,
   options: {
     readonly folder: string;
@@ -127,35 +127,35 @@ async function fill(
   },
 ): Promise<void> {
   const { folder, manifest } = options;
-  const targets = await foldersOf(manifest, options.ids, options.options);
+  const targets = await resolveTargets(manifest, options.ids, options.options);
   const replaces = options.options.replace === true;
   const { wholeCluster: isWholeCluster = false, to } = options.options;
-  const setAside = await restoreFolders({ folder, manifest, targets, replaces, isWholeCluster, task });
+  const movedFolders = await restoreFolders({ folder, manifest, targets, replaces, isWholeCluster, task });
   for (const { node, startsEmpty, dataDirectory } of targets) {
-    const what = startsEmpty
+    const outcome = startsEmpty
       ? 'is not in the backup: it starts empty, and is rebuilt from the other nodes'
       : 'restored to';
-    say(`${node.id}: ${what}${startsEmpty ? '' : ` ${dataDirectory}`}`);
+    printLine(`${node.id}: ${outcome}${startsEmpty ? '' : ` ${dataDirectory}`}`);
   }
-  for (const former of setAside)
-    remark(`The previous data was moved to ${former}; delete it when you no longer need it.`);
+  for (const movedFolder of movedFolders)
+    printDiagnostic(`The previous data was moved to ${movedFolder}; delete it when you no longer need it.`);
   if (to !== undefined && !isWholeCluster && manifest.record.members.length > 1) {
-    remark(
+    printDiagnostic(
       'This node will fetch the membership from the other nodes. If you are restoring all nodes, rerun this command with --whole-cluster.',
     );
   }
 }
 
-async function foldersOf(
+async function resolveTargets(
   manifest: BackupManifest,
   ids: readonly string[],
   options: RestoreOptions,
 ): Promise<readonly FolderToFill[]> {
   const targetFor = (id: string, dataDirectory: string): FolderToFill => {
-    const node = manifest.nodes.find((one) => one.id === id);
+    const node = manifest.nodes.find((candidate) => candidate.id === id);
     if (node !== undefined) return { node, dataDirectory, startsEmpty: false };
     throw new CommandFailure(
-      `The backup has ${manifest.nodes.map((one) => one.id).join(', ')}, but not ${id}. ` +
+      `The backup has ${manifest.nodes.map((candidate) => candidate.id).join(', ')}, but not ${id}. ` +
         'Start that node with an empty data directory: it is rebuilt from the other nodes.',
     );
   };
@@ -167,8 +167,8 @@ async function foldersOf(
       );
     }
     if (options.wholeCluster === true) {
-      refuseIncomplete(manifest, options);
-      const missing = missingIn(manifest).find((one) => one === id);
+      requireComplete(manifest, options);
+      const missing = missingIn(manifest).find((candidate) => candidate === id);
       const dataDirectory = resolve(options.to);
       if (missing !== undefined)
         return [{ node: { id: missing, files: [] }, dataDirectory, startsEmpty: true }];
@@ -177,44 +177,46 @@ async function foldersOf(
   }
   const cluster = await openLocalCluster(options);
   const { nodes } = cluster.settings;
-  const problem = misfitOf(manifest, cluster.settings);
+  const problem = findMismatch(manifest, cluster.settings);
   if (problem !== undefined) {
     throw new CommandFailure(
       `${problem} Start the cluster, and use --merge, which works with any set of nodes. To also overwrite newer values, add --overwrite.`,
     );
   }
-  const chosen =
+  const selected =
     ids.length === 0 ? nodes : nodes.filter(({ id, worker }) => ids.includes(worker?.node ?? id));
   for (const id of ids) {
     if (!nodes.some((node) => (node.worker?.node ?? node.id) === id))
       throw new UsageFailure(`There is no node ${id}.`);
   }
   const missing = new Set(missingIn(manifest));
-  if (ids.length === 0) refuseIncomplete(manifest, options);
-  return chosen.map((node) => {
+  if (ids.length === 0) requireComplete(manifest, options);
+  return selected.map((node) => {
     const dataDirectory = dataDirectoryOf(cluster, node);
     if (ids.length > 0 || !missing.has(node.id)) return targetFor(node.id, dataDirectory);
     return { node: { id: node.id, files: [] }, dataDirectory, startsEmpty: true };
   });
 }
 
-function refuseIncomplete(manifest: BackupManifest, { partial }: RestoreOptions): void {
-  const lack = lackOf(manifest);
-  if (lack === undefined || manifest.isComplete === true || partial === true) return;
-  throw new CommandFailure(`${lack} Add --partial to restore it anyway; the missing nodes then start empty.`);
+function requireComplete(manifest: BackupManifest, { partial }: RestoreOptions): void {
+  const warning = lackOf(manifest);
+  if (warning === undefined || manifest.isComplete === true || partial === true) return;
+  throw new CommandFailure(
+    `${warning} Add --partial to restore it anyway; the missing nodes then start empty.`,
+  );
 }
 
 /** Explains why a backup is incompatible with a nodes file; undefined if it is compatible. */
-function misfitOf(manifest: BackupManifest, settings: ClusterSettings): string | undefined {
+function findMismatch(manifest: BackupManifest, settings: ClusterSettings): string | undefined {
   const { record, replicas } = manifest;
-  const membersOf = (members: readonly { readonly id: string }[]): string =>
+  const formatMemberIds = (members: readonly { readonly id: string }[]): string =>
     members
       .map(({ id }) => id)
       .toSorted()
       .join(', ');
-  const [ofBackup, ofFile] = [membersOf(record.members), membersOf(settings.nodes)];
-  if (ofBackup !== ofFile)
-    return `The backup has the nodes ${ofBackup}, but ${settings.path} lists ${ofFile}.`;
+  const [backupMembers, fileMembers] = [formatMemberIds(record.members), formatMemberIds(settings.nodes)];
+  if (backupMembers !== fileMembers)
+    return `The backup has the nodes ${backupMembers}, but ${settings.path} lists ${fileMembers}.`;
   const { partitions, partitioner = 'murmur3', quorum } = settings.config;
   if (findPartitioner(manifest) !== partitioner) {
     return `The backup has the partitioner ${findPartitioner(manifest)}, but ${settings.path} specifies ${partitioner}.`;
@@ -226,11 +228,11 @@ function misfitOf(manifest: BackupManifest, settings: ClusterSettings): string |
     return `The backup has n = ${replicas}, but ${settings.path} has n = ${quorum.n}.`;
   if (!record.followsFile) return undefined;
   const [first] = settings.nodes;
-  const members = first === undefined ? [] : nodeConfigOf(settings, first.id).members;
-  const founded = createInitialRecord(
+  const members = first === undefined ? [] : createNodeConfig(settings, first.id).members;
+  const initial = createInitialRecord(
     members.map((member) => ({ ...member, address: '', clients: '' })),
     { partitions, replicas },
   );
-  if (founded.founding === record.founding) return undefined;
+  if (initial.founding === record.founding) return undefined;
   return `${settings.path} has different zones or weights from the backup, so it assigns keys to different nodes.`;
 }

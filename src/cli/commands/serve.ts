@@ -18,12 +18,17 @@ import { programLimits } from '../../program/program-limits.ts';
 import type { Observer } from '../../ports/observer.ts';
 import {
   formatAddress,
-  localAddressOf,
+  toLocalAddress,
   parseListenAddress,
-  urlOf,
+  formatUrl,
   type Address,
 } from '../../program/address.ts';
-import { durabilityForm, engines, formatDurability, parseDurability } from '../../config/cluster-settings.ts';
+import {
+  durabilitySyntax,
+  engines,
+  formatDurability,
+  parseDurability,
+} from '../../config/cluster-settings.ts';
 import { CommandFailure, exitCodes } from '../../program/command-failure.ts';
 import {
   parseInteger,
@@ -34,13 +39,13 @@ import {
 } from '../options/command-options.ts';
 import { saveCompileCache } from '../../program/compile-cache.ts';
 import type { RunningNode } from '../../server/compose-node.ts';
-import { differenceOf, settingsDifferenceOf } from '../../config/record-nodes.ts';
+import { describeMemberMismatch, describeSettingsMismatch } from '../../config/record-nodes.ts';
 import { firstFreePort, firstOfFreePorts } from '../../server/local-cluster/free-ports.ts';
 import { logPathOf } from '../../server/local-cluster/node-log.ts';
 import { Hangup } from '../../server/hangup.ts';
 import { LogFile } from '../../server/log-file.ts';
 import { createLogObserver, logFormats, logLevels } from '../../server/log-observer.ts';
-import { tuneHeap } from '../../program/program-process.ts';
+import { tuneHeap } from '../../program/process-flags.ts';
 import {
   serveSettings,
   type FreeAddresses,
@@ -48,9 +53,9 @@ import {
   type ServeSettings,
   type WorkerCount,
 } from '../../server/serve-settings.ts';
-import { printedCommand, quoted } from '../../program/printed-command.ts';
+import { formatCommandLine, shellQuote } from '../../program/command-line.ts';
 import { describeError } from '../../program/system-error.ts';
-import { say } from '../../program/terminal.ts';
+import { printLine } from '../../program/terminal.ts';
 import { openWorkerChannel, tellFailure } from '../../server/worker-channel.ts';
 import { checkWorkerFolders } from '../../server/worker-folders.ts';
 
@@ -58,9 +63,9 @@ import { checkWorkerFolders } from '../../server/worker-folders.ts';
  * The shutdown timeout. It must expire before a supervisor kills the node. `mini-dynamo down` kills it after 20 s, and Docker Compose after
  * 30 s.
  */
-const stopBoundMs = 15_000;
+const shutdownTimeoutMs = 15_000;
 /** Time allowed for replying to waiting clients before the process exits after a failed fsync. */
-const lastAnswersMs = 1_000;
+const finalRepliesTimeoutMs = 1_000;
 /** A standalone node listens on the first free port in this range. 9001 is the port used by the original Go demo. */
 const standaloneHost = '127.0.0.1';
 const standalonePortMin = 9001;
@@ -122,7 +127,7 @@ export const serveCommand = withExamples(
       "with --join: this node's share of the data, relative to the other nodes",
       parseWeight,
     )
-    .option('--durability <level>', durabilityForm, parseDurabilityOption)
+    .option('--durability <level>', durabilitySyntax, parseDurabilityOption)
     .addOption(new Option('--engine <name>').choices(engines).hideHelp())
     .option(
       '--workers <count>',
@@ -154,14 +159,14 @@ export const serveCommand = withExamples(
 
 async function serve(options: ServeOptions): Promise<void> {
   try {
-    await serveHere(options);
+    await runServer(options);
   } catch (error) {
     if (options.worker !== undefined) await tellFailure(describeError(error));
     throw error;
   }
 }
 
-async function serveHere(options: ServeOptions): Promise<void> {
+async function runServer(options: ServeOptions): Promise<void> {
   tuneHeap();
   const isWorker = options.worker !== undefined;
   const log = new LogFile(logPathOf(options.dataDir ?? ''));
@@ -174,28 +179,28 @@ async function serveHere(options: ServeOptions): Promise<void> {
     fields,
   });
   const hangup = new Hangup(log, observer);
-  const own = { observer, hangup };
+  const context = { observer, hangup };
   const settings = await serveSettings(options, freeAddresses);
   // Workers share one log, so each line includes the worker's id.
   if (isWorker) fields['node'] = settings.config.id;
-  dieOfSurprises(observer);
-  if (isWorker && settings.workers > 1) return await serveAsWorker(settings, own);
+  exitOnUncaughtErrors(observer);
+  if (isWorker && settings.workers > 1) return await serveAsWorker(settings, context);
   for (const warning of settings.warnings) observer.log('warn', 'config.suspicious', warning);
   if (settings.workers > 1) {
     const { serveWorkers } = await import('../../server/serve-workers.ts');
-    process.exit(await serveWorkers(settings, own, (address) => whatToTry(settings, address)));
+    process.exit(await serveWorkers(settings, context, (address) => printFirstSteps(settings, address)));
   }
   const { dataDirectory, config } = settings;
   await checkWorkerFolders({ dataDirectory, workers: 1, hasCopies: config.quorum.n > 1 });
   // If a node with only one worker is started with `--worker`, it is embedded in an application (`start-node.ts`).
-  if (isWorker) return await serveAsWorker(settings, own);
-  await untilStopped(settings, own, askedBySignal());
+  if (isWorker) return await serveAsWorker(settings, context);
+  await runUntilStopped(settings, context, listenForSignals());
   // Exit explicitly, so that leftover handles such as keep-alive timers cannot delay the exit.
   process.exit(exitCodes.ok);
 }
 
 /** The logger and the SIGHUP handler of this process. */
-interface OwnProcess {
+interface ProcessContext {
   readonly observer: Observer;
   readonly hangup: Hangup;
 }
@@ -204,39 +209,39 @@ interface OwnProcess {
  * Runs this process as a worker. If the worker is removed from the cluster, it exits with a code that tells its parent not to restart it.
  * The node's other workers keep running, since they may still be handing over their data.
  */
-async function serveAsWorker(settings: ServeSettings, own: OwnProcess): Promise<void> {
+async function serveAsWorker(settings: ServeSettings, context: ProcessContext): Promise<void> {
   try {
-    if ((await untilStopped(settings, own, askedAsWorker(settings, own))) === 'gone') {
-      process.exit(exitCodes.workerGone);
+    if ((await runUntilStopped(settings, context, listenAsWorker(settings, context))) === 'removed') {
+      process.exit(exitCodes.workerRemoved);
     }
   } catch (error) {
     const { FormerMemberError } = await import('../../replica/node-process.ts');
     if (!(error instanceof FormerMemberError)) throw error;
-    own.observer.log('error', 'node.refused', error.message);
+    context.observer.log('error', 'node.refused', error.message);
     await tellFailure(error.message);
-    process.exit(exitCodes.workerGone);
+    process.exit(exitCodes.workerRemoved);
   }
   process.exit(exitCodes.ok);
 }
 
-/** The source of stop requests. `asked` resolves to the reason for stopping. Call `serving` once the node accepts requests. */
-interface Asking {
-  readonly asked: Promise<string>;
-  serving(): void;
+/** The source of stop requests. `stopRequested` resolves to the reason for stopping. Call `markServing` once the node accepts requests. */
+interface StopSource {
+  readonly stopRequested: Promise<string>;
+  markServing(): void;
 }
 
-function askedBySignal(): Asking {
-  const asked = createDeferred<string>();
+function listenForSignals(): StopSource {
+  const stopRequested = createDeferred<string>();
   let isServing = false;
   for (const signal of ['SIGINT', 'SIGTERM'] as const) {
     process.on(signal, () => {
       // During startup there is nothing to drain, so exit immediately. Later, only a second signal forces an immediate exit.
       if (!isServing) process.exit(exitCodes.ok);
       process.once(signal, () => process.exit(exitCodes.failed));
-      asked.resolve(signal);
+      stopRequested.resolve(signal);
     });
   }
-  return { asked: asked.promise, serving: () => void (isServing = true) };
+  return { stopRequested: stopRequested.promise, markServing: () => void (isServing = true) };
 }
 
 /**
@@ -245,27 +250,28 @@ function askedBySignal(): Asking {
  * An embedded node ignores signals, and runs until the application stops it or exits. A service manager signals the application and the
  * node at the same time, but the application may still need the node while it shuts down.
  */
-function askedAsWorker({ workers }: ServeSettings, { observer, hangup }: OwnProcess): Asking {
-  const isInside = workers === 1;
-  const asked = createDeferred<string>();
+function listenAsWorker({ workers }: ServeSettings, { observer, hangup }: ProcessContext): StopSource {
+  const isEmbedded = workers === 1;
+  const stopRequested = createDeferred<string>();
   let isServing = false;
-  const ask = (by: string): void => {
+  const requestStop = (reason: string): void => {
     if (!isServing) process.exit(exitCodes.ok);
-    asked.resolve(by);
+    stopRequested.resolve(reason);
   };
   const channel = openWorkerChannel({
-    onStop: () => ask('asked to stop'),
+    onStop: () => requestStop('asked to stop'),
     onReload: () => hangup.handle(),
     onOrphaned: () => {
-      if (isInside) return ask('the application has exited');
+      if (isEmbedded) return requestStop('the application has exited');
       observer.log('error', 'worker.orphaned', "this worker's parent process has exited; exiting");
       process.exit(exitCodes.failed);
     },
   });
-  for (const signal of ['SIGINT', 'SIGTERM'] as const) process.on(signal, () => isInside || ask(signal));
+  for (const signal of ['SIGINT', 'SIGTERM'] as const)
+    process.on(signal, () => isEmbedded || requestStop(signal));
   return {
-    asked: asked.promise,
-    serving: () => {
+    stopRequested: stopRequested.promise,
+    markServing: () => {
       isServing = true;
       channel.serving();
     },
@@ -273,46 +279,46 @@ function askedAsWorker({ workers }: ServeSettings, { observer, hangup }: OwnProc
 }
 
 /** Runs the node; resolves once it has stopped cleanly, on request or because it has left the cluster. */
-async function untilStopped(
+async function runUntilStopped(
   settings: ServeSettings,
-  { observer, hangup }: OwnProcess,
-  asking: Asking,
-): Promise<'asked' | 'gone'> {
-  const life: { running?: RunningNode } = {};
-  const gone = createDeferred<string>();
-  let outcome: 'asked' | 'gone' = 'asked';
+  { observer, hangup }: ProcessContext,
+  stopSource: StopSource,
+): Promise<'requested' | 'removed'> {
+  const nodeRef: { running?: RunningNode } = {};
+  const removed = createDeferred<string>();
+  let outcome: 'requested' | 'removed' = 'requested';
   // Imported lazily: the node's modules take half a second to load, and other commands don't need them.
   const { composeNode } = await import('../../server/compose-node.ts');
   const running = await composeNode(settings, {
     observer,
-    onFatal: (reason) => void endWithFailure(reason, life.running, observer),
+    onFatal: (reason) => void exitOnFatalError(reason, nodeRef.running, observer),
     onGone: (reason) => {
-      outcome = 'gone';
-      gone.resolve(reason);
+      outcome = 'removed';
+      removed.resolve(reason);
     },
   });
-  life.running = running;
+  nodeRef.running = running;
   hangup.onReload(() => running.reload());
-  announce(settings, running, observer);
-  asking.serving();
+  logStartup(settings, running, observer);
+  stopSource.markServing();
   saveCompileCache();
-  const reason = await Promise.race([asking.asked, gone.promise]);
+  const reason = await Promise.race([stopSource.stopRequested, removed.promise]);
   observer.log('info', 'node.stopping', `${reason}: finishing in-flight requests and closing the store`);
-  const bound = setTimeout(() => {
+  const shutdownTimer = setTimeout(() => {
     observer.log(
       'error',
       'node.stop_too_slow',
-      `shutdown did not finish within ${stopBoundMs} ms; exiting immediately`,
+      `shutdown did not finish within ${shutdownTimeoutMs} ms; exiting immediately`,
     );
     process.exit(exitCodes.failed);
-  }, stopBoundMs);
+  }, shutdownTimeoutMs);
   await running.stop();
-  clearTimeout(bound);
+  clearTimeout(shutdownTimer);
   observer.log('info', 'node.stopped', 'stopped cleanly');
   return outcome;
 }
 
-function announce(settings: ServeSettings, running: RunningNode, observer: Observer): void {
+function logStartup(settings: ServeSettings, running: RunningNode, observer: Observer): void {
   const { config, dataDirectory, durability } = settings;
   const { n, r, w } = config.quorum;
   observer.log('info', 'node.started', `${config.id} serves ${formatAddress(running.address)}`, {
@@ -328,49 +334,54 @@ function announce(settings: ServeSettings, running: RunningNode, observer: Obser
   });
   const { record } = running.node.members;
   const { nodesFile: path, listed: nodes } = settings;
-  const difference = nodes && differenceOf({ path, nodes }, record);
+  const difference = nodes && describeMemberMismatch({ path, nodes }, record);
   if (difference !== undefined) observer.log('info', 'members.differ', difference);
-  const otherSettings = settingsDifferenceOf(path, config, record);
-  if (otherSettings !== undefined) observer.log('info', 'settings.differ', otherSettings);
-  if (settings.workers === 1) whatToTry(settings, localAddressOf(running.address));
+  const settingsDiff = describeSettingsMismatch(path, config, record);
+  if (settingsDiff !== undefined) observer.log('info', 'settings.differ', settingsDiff);
+  if (settings.workers === 1) printFirstSteps(settings, toLocalAddress(running.address));
 }
 
 /** Prints first steps for users of a standalone node. */
-function whatToTry({ config, dataDirectory, standalone, workers }: ServeSettings, address: Address): void {
+function printFirstSteps(
+  { config, dataDirectory, standalone, workers }: ServeSettings,
+  address: Address,
+): void {
   if (!standalone) return;
-  const url = urlOf(address);
-  const where = ['--addr', formatAddress(address)];
-  const by = workers === 1 ? 'on its own' : `with ${workers} workers that split the keys between them`;
-  say(`${config.id} serves ${url} ${by}, with its data in ${resolve(dataDirectory)}. Ctrl+C stops it.`);
-  say('');
-  say('Try:');
-  say(`  curl -i -X PUT --data-binary hello ${quoted(`${url}/kv/greeting`)}`);
-  say(`  curl -i ${quoted(`${url}/kv/greeting`)}`);
-  say(`  ${printedCommand('get', 'greeting', ...where)}`);
-  say(`  ${printedCommand('status', ...where)}`);
+  const url = formatUrl(address);
+  const addressArgs = ['--addr', formatAddress(address)];
+  const mode = workers === 1 ? 'on its own' : `with ${workers} workers that split the keys between them`;
+  printLine(
+    `${config.id} serves ${url} ${mode}, with its data in ${resolve(dataDirectory)}. Ctrl+C stops it.`,
+  );
+  printLine('');
+  printLine('Try:');
+  printLine(`  curl -i -X PUT --data-binary hello ${shellQuote(`${url}/kv/greeting`)}`);
+  printLine(`  curl -i ${shellQuote(`${url}/kv/greeting`)}`);
+  printLine(`  ${formatCommandLine('get', 'greeting', ...addressArgs)}`);
+  printLine(`  ${formatCommandLine('status', ...addressArgs)}`);
 }
 
 /** Exits after a fatal storage error, when writes are no longer safe. Clients with pending requests get a reply first. */
-async function endWithFailure(
+async function exitOnFatalError(
   reason: string,
   running: RunningNode | undefined,
   observer: Observer,
 ): Promise<void> {
   observer.log('error', 'node.failed', `${reason}; exiting. Restart the node to recover its data from disk`);
-  setTimeout(() => process.exit(exitCodes.failed), lastAnswersMs);
+  setTimeout(() => process.exit(exitCodes.failed), finalRepliesTimeoutMs);
   await running?.answerLast();
   process.exit(exitCodes.failed);
 }
 
 /** Installs handlers that exit on an uncaught error. Such an error may leave state inconsistent, so only a restart is safe. */
-function dieOfSurprises(observer: Observer): void {
-  const die = (kind: string) => (error: unknown) => {
+function exitOnUncaughtErrors(observer: Observer): void {
+  const exitHandler = (kind: string) => (error: unknown) => {
     const detail = isError(error) ? (error.stack ?? error.message) : errorMessageOf(error);
     observer.log('error', `process.${kind}`, `this is a bug, please report it: ${detail}`);
     process.exit(exitCodes.failed);
   };
-  process.on('uncaughtException', die('uncaught_exception'));
-  process.on('unhandledRejection', die('unhandled_rejection'));
+  process.on('uncaughtException', exitHandler('uncaught_exception'));
+  process.on('unhandledRejection', exitHandler('unhandled_rejection'));
 }
 
 const freeAddresses: FreeAddresses = {
@@ -402,7 +413,7 @@ function parseWorkers(text: string): WorkerCount {
 
 function parseListen(text: string): Address {
   const parsed = parseListenAddress(text);
-  if (!parsed.ok) throw new InvalidArgumentError(`It must be ${parsed.allowed}.`);
+  if (!parsed.ok) throw new InvalidArgumentError(`It must be ${parsed.expected}.`);
   return parsed.address;
 }
 
@@ -417,6 +428,6 @@ function parseMasterNames(text: string): readonly string[] {
 
 function parseDurabilityOption(text: string): Durability {
   const durability = parseDurability(text);
-  if (durability === undefined) throw new InvalidArgumentError(`It must be ${durabilityForm}.`);
+  if (durability === undefined) throw new InvalidArgumentError(`It must be ${durabilitySyntax}.`);
   return durability;
 }

@@ -2,11 +2,11 @@
 
 import { sizeWarnings } from '../../frontends/schemas/caches-schema.ts';
 import { withAmbiguousNumbersQuoted } from '../../program/json/json-file.ts';
-import { cachesText, endedText, settingsText } from '../output/settings-text.ts';
+import { formatCaches, formatRemovedPrefixes, formatSettings } from '../output/settings-text.ts';
 import { UsageFailure } from '../../program/command-failure.ts';
 import { withExamples } from '../options/command-options.ts';
-import { findMember, inspectCommand, type InspectOptions } from '../options/inspect-command.ts';
-import { remark, say } from '../../program/terminal.ts';
+import { createAdminClient, inspectCommand, type InspectOptions } from '../options/inspect-command.ts';
+import { printDiagnostic, printLine } from '../../program/terminal.ts';
 
 interface SettingsOptions extends InspectOptions {
   readonly siblings?: readonly unknown[];
@@ -63,23 +63,24 @@ async function settings({
   acceptLoss,
   ...options
 }: SettingsOptions): Promise<void> {
-  const member = await findMember(options);
-  const before = await member.ask('GET /cluster');
-  const agreed = { siblings, groups, homes };
-  const isChanged = Object.values(agreed).some((value) => value !== undefined);
+  const member = await createAdminClient(options);
+  const before = await member.request('GET /cluster');
+  const changes = { siblings, groups, homes };
+  const isChanged = Object.values(changes).some((value) => value !== undefined);
   if (caches !== undefined) {
-    say(cachesText(await member.ask('POST /cluster/settings', { caches })));
-    for (const warning of [...literalWarnings(Object.keys(caches)), ...sizeWarnings(caches)]) remark(warning);
+    printLine(formatCaches(await member.request('POST /cluster/settings', { caches })));
+    for (const warning of [...literalWarnings(Object.keys(caches)), ...sizeWarnings(caches)])
+      printDiagnostic(warning);
   }
   if (!isChanged && caches === undefined) {
-    const kept = cachesText(await member.ask('GET /debug/persist'));
-    say([settingsText(before), kept].filter((text) => text !== '').join('\n'));
+    const cacheSummary = formatCaches(await member.request('GET /debug/persist'));
+    printLine([formatSettings(before), cacheSummary].filter((text) => text !== '').join('\n'));
   }
   if (!isChanged) return;
-  const now = await member.ask('POST /cluster/settings', { ...agreed, accept_loss: acceptLoss });
-  say(settingsText(now));
-  const ended = endedText(before, now);
-  if (ended !== '') remark(ended);
+  const after = await member.request('POST /cluster/settings', { ...changes, accept_loss: acceptLoss });
+  printLine(formatSettings(after));
+  const removalWarning = formatRemovedPrefixes(before, after);
+  if (removalWarning !== '') printDiagnostic(removalWarning);
 }
 
 /**
@@ -88,9 +89,9 @@ async function settings({
  */
 export function literalWarnings(prefixes: readonly string[]): readonly string[] {
   return prefixes.flatMap((prefix) => {
-    const [odd] = /[*"']|=\s*\d/.exec(prefix) ?? [];
-    if (odd === undefined) return [];
-    return `The cache prefix ${prefix} matches only keys with a literal ${odd} in them. Give plain prefixes, as in cache:=2GB,page:=500MB.`;
+    const [suspicious] = /[*"']|=\s*\d/.exec(prefix) ?? [];
+    if (suspicious === undefined) return [];
+    return `The cache prefix ${prefix} matches only keys with a literal ${suspicious} in them. Give plain prefixes, as in cache:=2GB,page:=500MB.`;
   });
 }
 
@@ -111,7 +112,7 @@ function parseHomes(text: string): Readonly<Record<string, unknown>> {
   );
 }
 
-function parsePairs(text: string, complain: (entry: string) => string): Readonly<Record<string, unknown>> {
+function parsePairs(text: string, formatError: (entry: string) => string): Readonly<Record<string, unknown>> {
   const trimmed = text.trim();
   if (trimmed.startsWith('{')) {
     try {
@@ -122,16 +123,17 @@ function parsePairs(text: string, complain: (entry: string) => string): Readonly
   }
   return Object.fromEntries(
     // Pairs may also be separated by whitespace alone.
-    entriesOf(trimmed.replaceAll(/\s+(?=[^\s=,;]+=)/g, ',')).map((entry) => {
-      const at = entry.lastIndexOf('=');
-      if (at >= 0) return [beginningIn(entry.slice(0, at)), entry.slice(at + 1).trim()];
-      throw new UsageFailure(complain(entry));
+    splitList(trimmed.replaceAll(/\s+(?=[^\s=,;]+=)/g, ',')).map((entry) => {
+      const separatorIndex = entry.lastIndexOf('=');
+      if (separatorIndex >= 0)
+        return [parsePrefix(entry.slice(0, separatorIndex)), entry.slice(separatorIndex + 1).trim()];
+      throw new UsageFailure(formatError(entry));
     }),
   );
 }
 
 /** Splits a list at commas, semicolons and newlines, and trims the entries. A prefix that contains a separator must be given as JSON. */
-function entriesOf(text: string): readonly string[] {
+function splitList(text: string): readonly string[] {
   return text
     .split(/[,;\n]/)
     .map((entry) => entry.trim())
@@ -139,7 +141,7 @@ function entriesOf(text: string): readonly string[] {
 }
 
 /** Extracts the key prefix from a list entry. A trailing `*` is dropped, so `cache:*` means `cache:`. */
-function beginningIn(entry: string): string {
+function parsePrefix(entry: string): string {
   return entry.trim().replace(/\*$/, '');
 }
 
@@ -147,7 +149,7 @@ function beginningIn(entry: string): string {
 function parseList(text: string): readonly unknown[] {
   const trimmed = text.trim();
   if (!trimmed.startsWith('[')) {
-    return entriesOf(trimmed).map(beginningIn);
+    return splitList(trimmed).map(parsePrefix);
   }
   try {
     // The cast is safe: valid JSON that starts with `[` is an array.

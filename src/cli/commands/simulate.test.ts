@@ -11,7 +11,7 @@ import { healthyLink } from '../../sim/network/link-conditions.ts';
 import { inMacrotask } from '../../sim/kernel/drain.ts';
 import { judgeSeed, planOfSeed } from '../../sim/plans/seed-verdict.ts';
 import { noFaults } from '../../sim/plans/fault-kinds.ts';
-import { exitCodeOf, exitCodes } from '../../program/command-failure.ts';
+import { toExitCode, exitCodes } from '../../program/command-failure.ts';
 import { formatScenario, parseScenario } from '../simulate/scenario-file.ts';
 import { createProgram } from './program.ts';
 
@@ -132,7 +132,7 @@ describe('mini-dynamo simulate', () => {
       const program = await createProgram('simulate');
       await assert.rejects(program.parseAsync(['simulate', ...options], { from: 'user' }), (error: Error) => {
         assert.match(error.message, message);
-        return exitCodeOf(error) === exitCodes.usage;
+        return toExitCode(error) === exitCodes.usage;
       });
     }
   });

@@ -54,8 +54,8 @@ export const simulateCommand = withExamples(
     .option('--rare-paths', 'run extra seeds until every rare code path has been reached')
     .action(async (options: SimulateOptions) => {
       if (options.story !== undefined) {
-        const { tellStory } = await import('../simulate/simulate-story.ts');
-        return await tellStory(options.story, options.seed);
+        const { runStory } = await import('../simulate/simulate-story.ts');
+        return await runStory(options.story, options.seed);
       }
       const { simulateSeeds } = await import('../simulate/simulate-run.ts');
       await simulateSeeds(options);

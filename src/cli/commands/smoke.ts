@@ -6,10 +6,10 @@ import { limits } from '../../core/limits.ts';
 import { CommandFailure } from '../../program/command-failure.ts';
 import { withExamples } from '../options/command-options.ts';
 import { chooseNodes, inspectCommand, type InspectOptions } from '../options/inspect-command.ts';
-import { hasStatus, KeyClient, statusText } from '../../program/api-client/key-client.ts';
+import { hasStatus, KeyClient, formatStatus } from '../../program/api-client/key-client.ts';
 import type { NodeReply } from '../../program/api-client/node-client.ts';
-import { expect, Steps } from '../demo/steps.ts';
-import { say } from '../../program/terminal.ts';
+import { expect, StepRunner } from '../demo/step-runner.ts';
+import { printLine } from '../../program/terminal.ts';
 
 export const smokeCommand = withExamples(
   inspectCommand('smoke')
@@ -23,20 +23,20 @@ async function smoke(options: InspectOptions): Promise<void> {
   const [first = new KeyClient({ host: '127.0.0.1', port: 9001 }), second = first] = nodes.map(
     (node) => new KeyClient(node.address),
   );
-  const steps = new Steps();
+  const steps = new StepRunner();
   const prefix = `smoke/${randomBytes(6).toString('hex')}`;
-  await storing(steps, { first, second, prefix });
-  await refusing(steps, { first, prefix });
+  await checkReadsAndWrites(steps, { first, second, prefix });
+  await checkErrors(steps, { first, prefix });
   if (steps.failed > 0)
     throw new CommandFailure(`${steps.failed} of ${steps.failed + steps.passed} steps failed`);
-  say(`All ${steps.passed} steps passed.`);
+  printLine(`All ${steps.passed} steps passed.`);
 }
 
-async function storing(
-  steps: Steps,
-  at: { readonly first: KeyClient; readonly second: KeyClient; readonly prefix: string },
+async function checkReadsAndWrites(
+  steps: StepRunner,
+  target: { readonly first: KeyClient; readonly second: KeyClient; readonly prefix: string },
 ): Promise<void> {
-  const { first, second, prefix } = at;
+  const { first, second, prefix } = target;
   await steps.step('a value stored at one node is read at another', async () => {
     expectStatus(await first.put(`${prefix}/plain`, 'hello'), 204);
     expectBody(await second.get(`${prefix}/plain`), Buffer.from('hello'));
@@ -71,11 +71,11 @@ async function storing(
   });
 }
 
-async function refusing(
-  steps: Steps,
-  at: { readonly first: KeyClient; readonly prefix: string },
+async function checkErrors(
+  steps: StepRunner,
+  target: { readonly first: KeyClient; readonly prefix: string },
 ): Promise<void> {
-  const { first, prefix } = at;
+  const { first, prefix } = target;
   await steps.step('an unknown key is not found (404), and deleting it succeeds (204)', async () => {
     expectStatus(await first.get(`${prefix}/never`), 404);
     expectStatus(await first.delete(`${prefix}/never`), 204);
@@ -94,7 +94,7 @@ async function refusing(
 }
 
 function expectStatus(reply: NodeReply, status: number): void {
-  expect(hasStatus(reply, status), `expected ${status}, got ${statusText(reply)}`);
+  expect(hasStatus(reply, status), `expected ${status}, got ${formatStatus(reply)}`);
 }
 
 function expectBody(reply: NodeReply, body: Uint8Array): void {

@@ -8,10 +8,10 @@ import type { ClusterMember } from '../../core/ring/cluster-record.ts';
 import { isLoopbackName } from '../../frontends/http/access/cross-origin-guard.ts';
 import { parseAddress } from '../../program/address.ts';
 import { bringUp, defaultStartWaitMs, waitUntilConnected } from '../../server/local-cluster/bring-up.ts';
-import { nameOf, nodeOf } from '../../config/cluster-settings.ts';
+import { formatNode, findNode } from '../../config/cluster-settings.ts';
 import type { ClusterNode } from '../../config/cluster-node.ts';
-import { withLogin } from '../../program/api-client/login.ts';
-import { readinessOf } from '../../program/api-client/health-check.ts';
+import { addUserOption } from '../../program/api-client/credentials.ts';
+import { checkReadiness } from '../../program/api-client/health-check.ts';
 import { joinHere, type JoiningOptions } from '../../server/local-cluster/join-here.ts';
 import { clusterCommand, parseWeight, waitOption, withExamples } from '../options/command-options.ts';
 import {
@@ -21,10 +21,10 @@ import {
   type ClusterLocation,
   type LocalCluster,
 } from '../../server/local-cluster/local-cluster.ts';
-import { nodesOfRecord } from '../../config/record-nodes.ts';
+import { toClusterNodes } from '../../config/record-nodes.ts';
 import { UsageFailure } from '../../program/command-failure.ts';
-import { printedCommand } from '../../program/printed-command.ts';
-import { remark, say } from '../../program/terminal.ts';
+import { formatCommandLine } from '../../program/command-line.ts';
+import { printDiagnostic, printLine } from '../../program/terminal.ts';
 import { waitUntil } from '../../program/wait-until.ts';
 
 /** Maximum wait for a started node to become ready. Nodes normally connect to each other within a second. */
@@ -36,7 +36,7 @@ interface StartOptions extends ClusterLocation, JoiningOptions {
 }
 
 export const startCommand = withExamples(
-  withLogin(clusterCommand('start'))
+  addUserOption(clusterCommand('start'))
     .description('start nodes in the background and wait until they respond')
     .argument('<ids...>', 'the nodes to start')
     .option('--join', 'add new nodes to the running cluster, each at the next free port')
@@ -55,58 +55,58 @@ export const startCommand = withExamples(
 );
 
 async function start(ids: readonly string[], options: StartOptions): Promise<void> {
-  const renewed = await renewFolders(ids, options);
+  const createdFolders = await recreateFolders(ids, options);
   const joining = options.join === true ? await joinAll(ids, options) : [];
-  const cluster = withRemoved(await openLocalCluster(options), ids);
-  cluster.settings.warnings.forEach(remark);
-  if (joining.length === 0 && cluster.difference !== undefined) remark(cluster.difference);
-  refuseNewNodes(cluster, ids);
+  const cluster = withRemovedMembers(await openLocalCluster(options), ids);
+  cluster.settings.warnings.forEach(printDiagnostic);
+  if (joining.length === 0 && cluster.difference !== undefined) printDiagnostic(cluster.difference);
+  rejectUnknownNodes(cluster, ids);
   const { started, alreadyRunning } = await bringUp(cluster, chosenNodes(cluster, ids), options.wait).catch(
     async (error: unknown) => {
       // Startup failed, so remove the empty folders that were just created. A leftover folder would mark its node as local, although the
       // node may be running from another data directory.
-      for (const folder of renewed) await rmdir(folder).catch(() => undefined);
+      for (const folder of createdFolders) await rmdir(folder).catch(() => undefined);
       throw error;
     },
   );
   for (const { node, pid } of started) {
-    const next = `. It owns nothing yet. To plan a rebalance: ${printedCommand('plan', ...cluster.options)}`;
-    say(`${nameOf(node)} started, pid ${pid}${joining.includes(node.id) ? next : ''}`);
+    const planHint = `. It owns nothing yet. To plan a rebalance: ${formatCommandLine('plan', ...cluster.options)}`;
+    printLine(`${formatNode(node)} started, pid ${pid}${joining.includes(node.id) ? planHint : ''}`);
   }
-  for (const node of alreadyRunning) say(`${nameOf(node)} is already running`);
-  for (const { node } of started) await remarkUnlessReady(node);
-  if (joining.length > 0) await waitUntilSeen(cluster);
+  for (const node of alreadyRunning) printLine(`${formatNode(node)} is already running`);
+  for (const { node } of started) await warnUnlessReady(node);
+  if (joining.length > 0) await waitForPeers(cluster);
 }
 
 /** Waits until the nodes see each other as up. The user's next command is `apply`, which assigns data only to members that are up. */
-async function waitUntilSeen(cluster: LocalCluster): Promise<void> {
+async function waitForPeers(cluster: LocalCluster): Promise<void> {
   const { nodes } = cluster.settings;
   const processes = await Promise.all(nodes.map((node) => mainProcessOf(cluster, node)));
   const running = nodes.filter((_node, index) => processes[index] !== undefined);
-  (await waitUntilConnected(running, readyWaitMs)).forEach(remark);
+  (await waitUntilConnected(running, readyWaitMs)).forEach(printDiagnostic);
 }
 
 /**
  * Adds the removed members listed in `ids` to the cluster's nodes. The user may start a removed member so that it can hand over its
  * unreplicated records.
  */
-function withRemoved(cluster: LocalCluster, ids: readonly string[]): LocalCluster {
+function withRemovedMembers(cluster: LocalCluster, ids: readonly string[]): LocalCluster {
   const { settings, file, record } = cluster;
-  const isAsked = ({ id, node = id }: ClusterMember): boolean =>
+  const isRequested = ({ id, node = id }: ClusterMember): boolean =>
     ids.includes(node) && !settings.nodes.some((known) => known.id === id);
-  const nodes = nodesOfRecord(record?.removed?.filter(isAsked) ?? [], file);
+  const nodes = toClusterNodes(record?.removed?.filter(isRequested) ?? [], file);
   return { ...cluster, settings: { ...settings, nodes: [...settings.nodes, ...nodes] } };
 }
 
 /** Rejects an id that is neither a member nor in the nodes file, and suggests `--join`. */
-function refuseNewNodes({ settings, file, options }: LocalCluster, ids: readonly string[]): void {
+function rejectUnknownNodes({ settings, file, options }: LocalCluster, ids: readonly string[]): void {
   const known = new Set<string>([...settings.nodes, ...file.nodes].map((node) => node.id));
-  const id = ids.find((each) => !known.has(each));
+  const id = ids.find((candidate) => !known.has(candidate));
   if (id === undefined) return;
   try {
-    nodeOf(settings, id);
+    findNode(settings, id);
   } catch (error) {
-    const join = printedCommand('start', id, '--join', ...options);
+    const join = formatCommandLine('start', id, '--join', ...options);
     throw new UsageFailure(`${errorMessageOf(error)}. To add it as a new node, run: ${join}`);
   }
 }
@@ -115,18 +115,18 @@ function refuseNewNodes({ settings, file, options }: LocalCluster, ids: readonly
  * Recreates the missing data folders of local members, and returns their paths. A member that is not in the nodes file is treated as local
  * only if its folder exists. Once started, such a member fetches the membership and its data from the other members.
  */
-async function renewFolders(ids: readonly string[], options: ClusterLocation): Promise<readonly string[]> {
-  const renewed: string[] = [];
+async function recreateFolders(ids: readonly string[], options: ClusterLocation): Promise<readonly string[]> {
+  const createdFolders: string[] = [];
   const { settings, record, dataRoot } = await openLocalCluster(options);
   for (const { id, address, node = id } of record?.members ?? []) {
     const isMissing = ids.includes(id) && !settings.nodes.some((known) => known.id === id);
-    const place = parseAddress(address);
-    if (!isMissing || !place.ok || !isLoopbackName(place.address.host)) continue;
+    const parsed = parseAddress(address);
+    if (!isMissing || !parsed.ok || !isLoopbackName(parsed.address.host)) continue;
     const folder = join(dataRoot, node);
     await mkdir(folder, { recursive: true });
-    renewed.push(folder);
+    createdFolders.push(folder);
   }
-  return renewed;
+  return createdFolders;
 }
 
 /** Joins the nodes that are not members yet, and returns their ids. They join one at a time, so that each gets a different port. */
@@ -142,15 +142,15 @@ async function joinAll(ids: readonly string[], options: StartOptions): Promise<r
 }
 
 /** Warns if the node is running but cannot reach a quorum. The command does not fail, since the cause is that the node's peers are down. */
-async function remarkUnlessReady(node: ClusterNode): Promise<void> {
+async function warnUnlessReady(node: ClusterNode): Promise<void> {
   let reason = '';
   const ready = await waitUntil(
     async () => {
-      const readiness = await readinessOf(node.address);
-      if (readiness.kind !== 'yes') reason = readiness.message;
-      return readiness.kind === 'yes';
+      const readiness = await checkReadiness(node.address);
+      if (readiness.kind !== 'ok') reason = readiness.message;
+      return readiness.kind === 'ok';
     },
-    { boundMs: readyWaitMs },
+    { timeoutMs: readyWaitMs },
   );
-  if (!ready) remark(`${node.id} is running, but is not ready: ${reason}`);
+  if (!ready) printDiagnostic(`${node.id} is running, but is not ready: ${reason}`);
 }

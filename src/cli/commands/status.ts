@@ -16,17 +16,17 @@ import {
 } from '../../frontends/http/monitoring/status-summary.ts';
 import { requestWarnings } from '../../frontends/http/monitoring/recent-json.ts';
 import { statusAdvice, type MemberState } from '../output/status-advice.ts';
-import { sameCluster } from '../options/client-command.ts';
+import { formatClusterCommand } from '../options/client-command.ts';
 import { chooseNodes, inspectCommand, type InspectOptions } from '../options/inspect-command.ts';
-import { pageOf } from '../../program/api-client/typed-request.ts';
+import { callRouteOrUndefined } from '../../program/api-client/typed-request.ts';
 import {
-  healthOf,
-  readinessOf,
+  checkHealth,
+  checkReadiness,
   type InspectedNode,
-  type NodeAnswer,
+  type ProbeResult,
 } from '../../program/api-client/health-check.ts';
-import { spareAnswer } from '../../program/api-client/spare-check.ts';
-import { formatBytes, formatTable, say } from '../../program/terminal.ts';
+import { fetchSafeToStop } from '../../program/api-client/safe-to-stop.ts';
+import { formatBytes, formatTable, printLine } from '../../program/terminal.ts';
 
 export const statusCommand = withExamples(
   inspectCommand('status')
@@ -56,24 +56,26 @@ const heading = [
 
 async function status(options: InspectOptions): Promise<void> {
   const nodes = await chooseNodes([], options);
-  const rows = await Promise.all(nodes.map(rowOf));
-  say(formatTable([heading, ...rows.map(({ cells }) => cells)]));
-  for (const { remarks } of rows) remarks.forEach(say);
+  const rows = await Promise.all(nodes.map(fetchRow));
+  printLine(formatTable([heading, ...rows.map(({ cells }) => cells)]));
+  for (const { warnings } of rows) warnings.forEach(printLine);
   if (new Set(rows.flatMap(({ clusterId }) => clusterId ?? [])).size > 1) {
     const ids = rows.flatMap(({ cells, clusterId }) =>
       clusterId === undefined ? [] : `${cells[0]} is in ${clusterId}`,
     );
-    say(`these nodes belong to different clusters, and reject each other's connections: ${ids.join(', ')}`);
+    printLine(
+      `these nodes belong to different clusters, and reject each other's connections: ${ids.join(', ')}`,
+    );
   }
-  const reasons = new Set(rows.flatMap(({ awaited }) => awaited));
-  if (reasons.size > 0) say(`no node should be restarted yet: ${[...reasons].join('; ')}`);
-  const command = (...words: readonly string[]): string => sameCluster(options, ...words);
+  const reasons = new Set(rows.flatMap(({ restartBlockers }) => restartBlockers));
+  if (reasons.size > 0) printLine(`no node should be restarted yet: ${[...reasons].join('; ')}`);
+  const command = (...args: readonly string[]): string => formatClusterCommand(options, ...args);
   const advice = statusAdvice(
     rows.map(({ state }) => state),
     command,
     Date.now(),
   );
-  if (advice.length > 0) say(['What to do:', ...advice.map((sentence) => `  - ${sentence}`)].join('\n'));
+  if (advice.length > 0) printLine(['What to do:', ...advice.map((line) => `  - ${line}`)].join('\n'));
   if (rows.every(({ up }) => !up)) throw new CommandFailure('No node answers.');
 }
 
@@ -81,29 +83,29 @@ interface Row {
   readonly up: boolean;
   readonly clusterId: string | undefined;
   readonly cells: readonly string[];
-  readonly remarks: readonly string[];
+  readonly warnings: readonly string[];
   /** The conditions that must be met before the node can be restarted safely. */
-  readonly awaited: readonly string[];
+  readonly restartBlockers: readonly string[];
   readonly state: MemberState;
 }
 
-async function rowOf(node: InspectedNode): Promise<Row> {
+async function fetchRow(node: InspectedNode): Promise<Row> {
   const [health, readiness, persist, hints, ring, peers, ae, floor, load, requests, regions, spare] =
     await Promise.all([
-      healthOf(node.address),
-      readinessOf(node.address),
-      pageOf(node.address, 'GET /debug/persist'),
-      pageOf(node.address, 'GET /debug/hints'),
-      pageOf(node.address, 'GET /debug/ring'),
-      pageOf(node.address, 'GET /debug/peers'),
-      pageOf(node.address, 'GET /debug/ae'),
-      pageOf(node.address, 'GET /debug/floor'),
-      pageOf(node.address, 'GET /debug/load'),
-      pageOf(node.address, 'GET /debug/requests', { query: { of: 'node' } }),
-      pageOf(node.address, 'GET /cluster/regions'),
-      spareAnswer(node.address),
+      checkHealth(node.address),
+      checkReadiness(node.address),
+      callRouteOrUndefined(node.address, 'GET /debug/persist'),
+      callRouteOrUndefined(node.address, 'GET /debug/hints'),
+      callRouteOrUndefined(node.address, 'GET /debug/ring'),
+      callRouteOrUndefined(node.address, 'GET /debug/peers'),
+      callRouteOrUndefined(node.address, 'GET /debug/ae'),
+      callRouteOrUndefined(node.address, 'GET /debug/floor'),
+      callRouteOrUndefined(node.address, 'GET /debug/load'),
+      callRouteOrUndefined(node.address, 'GET /debug/requests', { query: { of: 'node' } }),
+      callRouteOrUndefined(node.address, 'GET /cluster/regions'),
+      fetchSafeToStop(node.address),
     ]);
-  const up = health.kind !== 'silent';
+  const up = health.kind !== 'no-reply';
   const partitions = ring?.partitions_per_node[peers?.id ?? node.name];
   return {
     up,
@@ -112,7 +114,7 @@ async function rowOf(node: InspectedNode): Promise<Row> {
       peers?.id ?? node.name,
       formatAddress(node.address),
       up ? 'yes' : 'no',
-      readiness.kind === 'yes' ? 'yes' : 'no',
+      readiness.kind === 'ok' ? 'yes' : 'no',
       String(persist?.keys ?? emptyCell),
       persist === undefined ? emptyCell : formatBytes(persist.wal_bytes),
       String(hints?.count ?? emptyCell),
@@ -123,27 +125,27 @@ async function rowOf(node: InspectedNode): Promise<Row> {
       authoritativeCell(ae),
       spare === undefined || spare === 'unknown' ? emptyCell : spare.spare ? 'yes' : 'no',
     ],
-    remarks: [
-      ...remarksOf(node, health),
-      ...(up ? remarksOf(node, readiness) : []),
+    warnings: [
+      ...formatWarnings(node, health),
+      ...(up ? formatWarnings(node, readiness) : []),
       ...loadWarnings(peers?.id ?? node.name, load),
       ...certificateWarnings(peers?.id ?? node.name, peers, Date.now()),
       ...repairWarnings(peers?.id ?? node.name, ae, floor),
       ...hintWarnings(peers?.id ?? node.name, hints),
       ...requestWarnings(peers?.id ?? node.name, requests),
     ],
-    awaited: spare === undefined || spare === 'unknown' ? [] : spare.waiting_for,
+    restartBlockers: spare === undefined || spare === 'unknown' ? [] : spare.waiting_for,
     state: {
       id: peers?.id ?? node.name,
       node: node.node ?? peers?.id ?? node.name,
       isUp: up,
-      healthCode: health.kind === 'no' ? health.code : undefined,
-      spare: spare === 'unknown' ? undefined : spare,
+      healthCode: health.kind === 'failed' ? health.code : undefined,
+      safeToStop: spare === 'unknown' ? undefined : spare,
       ...{ ring, peers, ae, floor, hints, load, regions },
     },
   };
 }
 
-function remarksOf(node: InspectedNode, answer: NodeAnswer): readonly string[] {
-  return answer.kind === 'yes' ? [] : [`${node.name}: ${answer.message}`];
+function formatWarnings(node: InspectedNode, result: ProbeResult): readonly string[] {
+  return result.kind === 'ok' ? [] : [`${node.name}: ${result.message}`];
 }

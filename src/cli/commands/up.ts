@@ -7,10 +7,10 @@ import {
   waitUntilGrouped,
   waitUntilReady,
 } from '../../server/local-cluster/bring-up.ts';
-import { urlOf } from '../../program/address.ts';
-import { addressesOf, clientAddressOf, startedNodes } from '../../config/cluster-settings.ts';
-import { withLogin } from '../../program/api-client/login.ts';
-import { LoginFailure } from '../../program/api-client/reply-fields.ts';
+import { formatUrl } from '../../program/address.ts';
+import { formatAddresses, clientAddressOf, listMainNodes } from '../../config/cluster-settings.ts';
+import { addUserOption } from '../../program/api-client/credentials.ts';
+import { AuthFailure } from '../../program/api-client/reply-fields.ts';
 import { clusterCommand, waitOption, withExamples } from '../options/command-options.ts';
 import {
   openLocalCluster,
@@ -18,15 +18,15 @@ import {
   type ClusterLocation,
   type LocalCluster,
 } from '../../server/local-cluster/local-cluster.ts';
-import { printedCommand, quoted } from '../../program/printed-command.ts';
-import { formatTable, remark, say } from '../../program/terminal.ts';
+import { formatCommandLine, shellQuote } from '../../program/command-line.ts';
+import { formatTable, printDiagnostic, printLine } from '../../program/terminal.ts';
 
 interface UpOptions extends ClusterLocation {
   readonly wait: number;
 }
 
 export const upCommand = withExamples(
-  withLogin(clusterCommand('up'))
+  addUserOption(clusterCommand('up'))
     .description(
       'start every node of the cluster in the background and wait until they are ready and see each other',
     )
@@ -40,38 +40,39 @@ export const upCommand = withExamples(
 
 async function up(options: UpOptions): Promise<void> {
   const cluster = await openLocalCluster(options);
-  cluster.settings.warnings.forEach(remark);
-  if (cluster.difference !== undefined) remark(cluster.difference);
-  const nodes = startedNodes(cluster.settings);
+  cluster.settings.warnings.forEach(printDiagnostic);
+  if (cluster.difference !== undefined) printDiagnostic(cluster.difference);
+  const nodes = listMainNodes(cluster.settings);
   const { started, alreadyRunning } = await bringUp(cluster, nodes, options.wait);
   await waitUntilReady(cluster.settings.nodes, options.wait);
   // The read and write quorums are already met, so a missing connection between nodes is only a warning.
-  const amiss = await waitUntilConnected(cluster.settings.nodes, options.wait).catch((error: unknown) => {
-    if (!(error instanceof LoginFailure)) throw error;
-    remark(`Could not check whether the nodes see each other. ${error.message}`);
+  const problems = await waitUntilConnected(cluster.settings.nodes, options.wait).catch((error: unknown) => {
+    if (!(error instanceof AuthFailure)) throw error;
+    printDiagnostic(`Could not check whether the nodes see each other. ${error.message}`);
     return [];
   });
-  amiss.forEach(remark);
-  if (amiss.length > 0) remark(`Read their logs: ${printedCommand('logs', ...cluster.options)}`);
+  problems.forEach(printDiagnostic);
+  if (problems.length > 0)
+    printDiagnostic(`Read their logs: ${formatCommandLine('logs', ...cluster.options)}`);
   const [first] = nodes;
-  if (first !== undefined && amiss.length === 0) await waitUntilGrouped(cluster.settings, first);
-  if (started.length === 0) say(`All ${alreadyRunning.length} nodes are already running.`);
-  say(await runningTable(cluster));
-  whatToTry(cluster).forEach(say);
+  if (first !== undefined && problems.length === 0) await waitUntilGrouped(cluster.settings, first);
+  if (started.length === 0) printLine(`All ${alreadyRunning.length} nodes are already running.`);
+  printLine(await formatNodeTable(cluster));
+  formatFirstSteps(cluster).forEach(printLine);
 }
 
-async function runningTable(cluster: LocalCluster): Promise<string> {
+async function formatNodeTable(cluster: LocalCluster): Promise<string> {
   const rows = await Promise.all(
     cluster.settings.nodes.map(async (node) => {
       const running = await processOf(cluster, node);
-      return [node.id, addressesOf(node), String(running?.pid ?? '-'), 'ready'];
+      return [node.id, formatAddresses(node), String(running?.pid ?? '-'), 'ready'];
     }),
   );
   return formatTable([['NODE', 'ADDRESS', 'PID', 'STATE'], ...rows]);
 }
 
-function whatToTry(cluster: LocalCluster): readonly string[] {
-  const nodes = startedNodes(cluster.settings);
+function formatFirstSteps(cluster: LocalCluster): readonly string[] {
+  const nodes = listMainNodes(cluster.settings);
   const [first, second = first] = nodes;
   if (first === undefined || second === undefined) return [];
   const last = nodes.at(-1) ?? first;
@@ -81,24 +82,24 @@ function whatToTry(cluster: LocalCluster): readonly string[] {
   const { ca } = clientAddressOf(first).tls ?? {};
   const curl = [
     'curl -i',
-    ...(user === undefined ? [] : ['-u', quoted(user.name)]),
-    ...(ca === undefined ? [] : ['--cacert', quoted(ca)]),
+    ...(user === undefined ? [] : ['-u', shellQuote(user.name)]),
+    ...(ca === undefined ? [] : ['--cacert', shellQuote(ca)]),
   ].join(' ');
-  const read = `  ${curl} ${quoted(`${urlOf(clientAddressOf(second))}/kv/greeting`)}`;
+  const read = `  ${curl} ${shellQuote(`${formatUrl(clientAddressOf(second))}/kv/greeting`)}`;
   return [
     '',
     'Try:',
-    `  ${curl} -X PUT --data-binary hello ${quoted(`${urlOf(clientAddressOf(first))}/kv/greeting`)}`,
+    `  ${curl} -X PUT --data-binary hello ${shellQuote(`${formatUrl(clientAddressOf(first))}/kv/greeting`)}`,
     read,
     '',
     'Reads and writes continue without one of the nodes:',
-    `  ${printedCommand('kill', last.id, ...options)}`,
+    `  ${formatCommandLine('kill', last.id, ...options)}`,
     read,
-    `  ${printedCommand('start', last.id, ...options)}`,
+    `  ${formatCommandLine('start', last.id, ...options)}`,
     '',
-    `Watch the cluster in a browser: ${urlOf(clientAddressOf(first))}`,
+    `Watch the cluster in a browser: ${formatUrl(clientAddressOf(first))}`,
     '',
     'Stop all nodes, keeping their data:',
-    `  ${printedCommand('down', ...options)}`,
+    `  ${formatCommandLine('down', ...options)}`,
   ];
 }

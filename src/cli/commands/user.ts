@@ -11,12 +11,12 @@ import { errorMessageOf } from '../../core/errors.ts';
 import { hashPassword, generateToken, hashToken } from '../../frontends/access/password-hash.ts';
 import { defaultUser } from '../../frontends/access/users.ts';
 import { decodeTextFile } from '../../platform/text-file.ts';
-import { defaultConfigPath } from '../../config/nodes-file-choice.ts';
-import { changeUsers, readUsers, type StoredUser, type StoredUsers } from '../../config/users-edit.ts';
+import { defaultConfigPath } from '../../config/default-nodes-file.ts';
+import { updateUsers, readUsers, type StoredUser, type StoredUsers } from '../../config/users-edit.ts';
 import { CommandFailure, UsageFailure } from '../../program/command-failure.ts';
-import { printedCommand } from '../../program/printed-command.ts';
-import { askSecretly } from '../../program/secret-input.ts';
-import { formatTable, remark, say } from '../../program/terminal.ts';
+import { formatCommandLine } from '../../program/command-line.ts';
+import { promptSecret } from '../../program/secret-input.ts';
+import { formatTable, printDiagnostic, printLine } from '../../program/terminal.ts';
 import { withExamples } from '../options/command-options.ts';
 
 interface AddOptions {
@@ -31,7 +31,7 @@ interface AddOptions {
   readonly replace?: boolean;
 }
 
-const several = (value: string, before: readonly string[]): readonly string[] => [...before, value];
+const collect = (value: string, previous: readonly string[]): readonly string[] => [...previous, value];
 
 export const userCommand = withExamples(
   new Command('user')
@@ -40,12 +40,12 @@ export const userCommand = withExamples(
       new Command('add')
         .description('add a user; prompts for the password, or reads it from standard input')
         .argument('<name>', `the user; "${defaultUser}" is the user for Redis AUTH without a user name`)
-        .option('--read <prefix>', 'may read keys with this prefix; can be repeated', several, [])
-        .option('--write <prefix>', 'may read and write keys with this prefix; can be repeated', several, [])
+        .option('--read <prefix>', 'may read keys with this prefix; can be repeated', collect, [])
+        .option('--write <prefix>', 'may read and write keys with this prefix; can be repeated', collect, [])
         .option(
           '--channels <prefix>',
           'may use pub/sub channels with this prefix; can be repeated',
-          several,
+          collect,
           [],
         )
         .option('--monitor', 'may read the metrics of the nodes: /metrics, status')
@@ -78,22 +78,22 @@ export const userCommand = withExamples(
   ],
 );
 
-async function add(given: string, options: AddOptions): Promise<void> {
-  const name = given.normalize('NFC');
+async function add(rawName: string, options: AddOptions): Promise<void> {
+  const name = rawName.normalize('NFC');
   const { read, write, channels, monitor = false, admin = false, into } = options;
   if (read.length + write.length + channels.length === 0 && !monitor && !admin) {
     throw new UsageFailure(
       `Specify the permissions of ${name} with --read, --write, --channels, --monitor or --admin.`,
     );
   }
-  const refuseTwice = ({ users, path }: StoredUsers): void => {
+  const rejectDuplicate = ({ users, path }: StoredUsers): void => {
     if (!users.has(name) || options.replace === true) return;
     throw new CommandFailure(`${path} already has a user ${name}: pass --replace, or choose another name.`);
   };
   const stored = await readUsers(into);
-  refuseTwice(stored);
+  rejectDuplicate(stored);
   const token = options.token === true ? generateToken() : undefined;
-  const secret = await secretOf(name, options, token);
+  const secret = await createSecret(name, options, token);
   const user: StoredUser = {
     ...secret,
     ...(read.length > 0 && { read }),
@@ -102,38 +102,38 @@ async function add(given: string, options: AddOptions): Promise<void> {
     ...(monitor && { monitor }),
     ...(admin && { admin }),
   };
-  const users = await changeUsers(into, (present) => {
-    refuseTwice(present);
-    return new Map(present.users).set(name, user);
+  const users = await updateUsers(into, (current) => {
+    rejectDuplicate(current);
+    return new Map(current.users).set(name, user);
   });
-  if (token !== undefined) say(token);
-  remark(
+  if (token !== undefined) printLine(token);
+  printDiagnostic(
     `${name} was saved to ${stored.path}. Copy the file to the other machines. Nodes reload it within seconds.`,
   );
   if (![...users.values()].some((other) => other.admin === true)) {
-    const place = into === defaultConfigPath ? [] : ['--into', into];
-    const command = printedCommand('user', 'add', 'ops', '--admin', ...place);
-    remark(
+    const fileArgs = into === defaultConfigPath ? [] : ['--into', into];
+    const command = formatCommandLine('user', 'add', 'ops', '--admin', ...fileArgs);
+    printDiagnostic(
       `There is no admin user yet, but maintenance commands and the console require one. To add one: ${command}`,
     );
   }
 }
 
-async function secretOf(
+async function createSecret(
   name: string,
   { password }: AddOptions,
   token: string | undefined,
 ): Promise<Pick<StoredUser, 'password' | 'token'>> {
   if (token !== undefined) return { token: hashToken(token) };
-  if (password) return { password: (await hashPassword(await passwordFor(name))).text };
+  if (password) return { password: (await hashPassword(await readPassword(name))).text };
   if (name === defaultUser) return {};
   throw new UsageFailure(
     `--no-password is allowed only for "${defaultUser}", the user of unauthenticated clients.`,
   );
 }
 
-async function passwordFor(name: string): Promise<string> {
-  const password = process.stdin.isTTY ? await typedTwice(name) : await pipedPassword();
+async function readPassword(name: string): Promise<string> {
+  const password = process.stdin.isTTY ? await promptPasswordTwice(name) : await readPipedPassword();
   if (password === '') throw new UsageFailure('The password is empty.');
   if (/\p{Cc}/u.test(password)) {
     throw new UsageFailure('The password has several lines or control characters; give one line of text.');
@@ -141,13 +141,13 @@ async function passwordFor(name: string): Promise<string> {
   return password;
 }
 
-async function typedTwice(name: string): Promise<string> {
-  const password = await askSecretly(`Password for ${name}: `);
-  if ((await askSecretly('Retype password: ')) === password) return password;
+async function promptPasswordTwice(name: string): Promise<string> {
+  const password = await promptSecret(`Password for ${name}: `);
+  if ((await promptSecret('Retype password: ')) === password) return password;
   throw new CommandFailure('The passwords do not match; nothing was changed.');
 }
 
-async function pipedPassword(): Promise<string> {
+async function readPipedPassword(): Promise<string> {
   if (fstatSync(process.stdin.fd).isDirectory())
     throw new UsageFailure('Cannot read the password: standard input is a directory.');
   const bytes = await buffer(process.stdin);
@@ -158,9 +158,9 @@ async function pipedPassword(): Promise<string> {
   }
 }
 
-async function remove(given: string, { from }: { readonly from: string }): Promise<void> {
-  const name = given.normalize('NFC');
-  await changeUsers(from, ({ users, path }) => {
+async function remove(rawName: string, { from }: { readonly from: string }): Promise<void> {
+  const name = rawName.normalize('NFC');
+  await updateUsers(from, ({ users, path }) => {
     const others = new Map(users);
     if (!others.delete(name)) throw new CommandFailure(`${path} has no user ${name}.`);
     if (others.size > 0) return others;
@@ -169,13 +169,15 @@ async function remove(given: string, { from }: { readonly from: string }): Promi
         `If that is intended, delete "users" from ${from} and restart the nodes.`,
     );
   });
-  remark(`${name} was removed. Copy the changed file to the other machines. Nodes reload it within seconds.`);
+  printDiagnostic(
+    `${name} was removed. Copy the changed file to the other machines. Nodes reload it within seconds.`,
+  );
 }
 
 async function list({ from }: { readonly from: string }): Promise<void> {
   const { users, path } = await readUsers(from);
   if (users.size === 0) {
-    remark(`${path} has no users: anyone who can connect to a node has full access.`);
+    printDiagnostic(`${path} has no users: anyone who can connect to a node has full access.`);
     return;
   }
   const rows = [...users].map(
@@ -184,17 +186,17 @@ async function list({ from }: { readonly from: string }): Promise<void> {
       [...(password === undefined ? [] : ['password']), ...(token === undefined ? [] : ['token'])].join(
         ', ',
       ) || 'none',
-      prefixesCell(admin ? [''] : [...read, ...write]),
-      prefixesCell(admin ? [''] : write),
-      prefixesCell(admin ? [''] : channels),
+      formatPrefixes(admin ? [''] : [...read, ...write]),
+      formatPrefixes(admin ? [''] : write),
+      formatPrefixes(admin ? [''] : channels),
       monitor || admin ? 'yes' : 'no',
       admin ? 'yes' : 'no',
     ],
   );
-  say(formatTable([['USER', 'LOGIN', 'READS', 'WRITES', 'CHANNELS', 'METRICS', 'ADMIN'], ...rows]));
+  printLine(formatTable([['USER', 'LOGIN', 'READS', 'WRITES', 'CHANNELS', 'METRICS', 'ADMIN'], ...rows]));
 }
 
-function prefixesCell(prefixes: readonly string[]): string {
+function formatPrefixes(prefixes: readonly string[]): string {
   if (prefixes.includes('')) return 'all';
   return prefixes.length === 0 ? '-' : prefixes.map((prefix) => `${prefix}*`).join(' ');
 }

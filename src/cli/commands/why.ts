@@ -1,17 +1,17 @@
 /** `mini-dynamo why <key>`: shows which version of a key each replica has, how the replica received it, and any pending hints. */
 
-import { chooseNode, clientCommand, type ClientOptions } from '../options/client-command.ts';
+import { chooseTarget, keyCommand, type ClientOptions } from '../options/client-command.ts';
 import { withExamples } from '../options/command-options.ts';
-import { ask, nodeAt } from '../../program/api-client/typed-request.ts';
-import { say } from '../../program/terminal.ts';
-import { whyText } from '../output/why-text.ts';
+import { callRoute, toInspectedNode } from '../../program/api-client/typed-request.ts';
+import { printLine } from '../../program/terminal.ts';
+import { formatWhy } from '../output/why-text.ts';
 
 interface WhyOptions extends ClientOptions {
   readonly json?: boolean;
 }
 
 export const whyCommand = withExamples(
-  clientCommand('why')
+  keyCommand('why')
     .description("show each replica's version of a key, how the replica received it, and any pending hints")
     .argument('<key>', 'the key, as UTF-8')
     .option('--json', 'print the reply of the node as JSON')
@@ -23,6 +23,8 @@ export const whyCommand = withExamples(
 );
 
 async function why(key: string, options: WhyOptions): Promise<void> {
-  const answer = await ask(nodeAt(await chooseNode(options)), 'GET /debug/why', { query: { key } });
-  say(options.json === true ? JSON.stringify(answer, undefined, 2) : whyText(answer));
+  const reply = await callRoute(toInspectedNode(await chooseTarget(options)), 'GET /debug/why', {
+    query: { key },
+  });
+  printLine(options.json === true ? JSON.stringify(reply, undefined, 2) : formatWhy(reply));
 }

@@ -9,7 +9,7 @@ import { withoutPosix, withoutProgram } from '../../../test/support/skips.ts';
 import { hashToken } from '../../frontends/access/password-hash.ts';
 import { credentialProblems } from '../../platform/tls/peer-certificate.ts';
 import { readNodesFile } from '../../config/nodes-file.ts';
-import { namesIn, splitCertificates } from './authority.ts';
+import { subjectAltNames, splitCertificates } from './certificate-authority.ts';
 import { addMachines, createCluster, renewCertificates, replaceAuthority } from './cluster-folder.ts';
 import { parseMachines } from './machines.ts';
 
@@ -41,7 +41,7 @@ test('each machine gets files that its node accepts, and no key but its own', { 
       key: read(`${name}/${name}.key`),
     };
     assert.deepEqual(credentialProblems(texts, { names: [name], nowMs: Date.now() }), []);
-    assert.deepEqual(namesIn(texts.cert), [name, address.host, 'lb.example.org']);
+    assert.deepEqual(subjectAltNames(texts.cert), [name, address.host, 'lb.example.org']);
     const secret = Object.entries(filesIn(join(folder, name))).filter(([, text]) =>
       text.includes('PRIVATE KEY'),
     );
@@ -100,7 +100,7 @@ test(
       (await readNodesFile(join(folder, 'd/nodes.json'))).nodes.map(({ id }) => id),
       ['a', 'b', 'c', 'd'],
     );
-    assert.deepEqual(namesIn(read('d/d.crt')), ['d', '10.0.0.4', 'lb.example.org']);
+    assert.deepEqual(subjectAltNames(read('d/d.crt')), ['d', '10.0.0.4', 'lb.example.org']);
     assert.ok(new X509Certificate(read('d/d.crt')).verify(new X509Certificate(read('ca.crt')).publicKey));
   },
 );
@@ -111,7 +111,7 @@ test('a renewal makes new keys for the same names, and keeps the former ones', {
   assert.partialDeepStrictEqual(await renewCertificates(folder, ['b'], ['new.example.org']), {
     machines: [three[1]],
   });
-  assert.deepEqual(namesIn(read('b/b.crt')), ['b', 'fd00::2', 'lb.example.org', 'new.example.org']);
+  assert.deepEqual(subjectAltNames(read('b/b.crt')), ['b', 'fd00::2', 'lb.example.org', 'new.example.org']);
   const after = filesIn(folder);
   assert.deepEqual(
     Object.keys(before)
@@ -143,7 +143,7 @@ test('a machine named ca has a certificate of its own beside that of the CA', { 
   await renewCertificates(folder, ['ca'], []);
   const files = filesIn(folder);
   assert.equal(files['ca/ca.crt'], files['ca.crt']);
-  assert.deepEqual(namesIn(files['ca/ca.node.crt'] ?? ''), ['ca', '10.0.0.2']);
+  assert.deepEqual(subjectAltNames(files['ca/ca.node.crt'] ?? ''), ['ca', '10.0.0.2']);
   assert.match(files['ca/nodes.json'] ?? '', /"peerTls": .*"\{id\}\.node\.crt".*"\{id\}\.node\.key"/);
 });
 

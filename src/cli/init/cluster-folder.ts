@@ -16,21 +16,21 @@ import { dirname, join } from 'node:path';
 
 import { generateToken, hashToken } from '../../frontends/access/password-hash.ts';
 import { formatAddress, type Address } from '../../program/address.ts';
-import { loginVariable } from '../../program/api-client/login.ts';
-import { clientAddressOf, quorumFor, startedNodes } from '../../config/cluster-settings.ts';
+import { credentialsVariable } from '../../program/api-client/credentials.ts';
+import { clientAddressOf, defaultQuorumFor, listMainNodes } from '../../config/cluster-settings.ts';
 import { parseNodesFile } from '../../config/nodes-file.ts';
 import { UsageFailure } from '../../program/command-failure.ts';
 import { parseJson, readJsonText } from '../../program/json/json-file.ts';
-import { lineOf, withMember } from '../../program/json/json-member.ts';
-import { reasonOf } from '../../program/system-error.ts';
+import { formatInlineJson, withMember } from '../../program/json/json-member.ts';
+import { describeCause } from '../../program/system-error.ts';
 import {
   createAuthority,
-  expiryMsOf,
+  certificateExpiryMs,
   issueCertificate,
-  namesIn,
+  subjectAltNames,
   splitCertificates,
   type KeyPair,
-} from './authority.ts';
+} from './certificate-authority.ts';
 import type { Machine } from './machines.ts';
 
 /** File contents, keyed by their paths relative to the folder. */
@@ -42,8 +42,8 @@ type SharedFiles = Readonly<Record<'nodes.json' | 'users.json' | 'ca.crt' | 'adm
 const deployFolder = join(import.meta.dirname, '..', '..', '..', 'deploy');
 /** The minimum partition count. The count cannot be changed later, so even the minimum is enough for dozens of machines. */
 const partitionsMin = 256;
-const partitionsOfMachine = 32;
-const usualSentinelPort = 26_379;
+const partitionsPerMachine = 32;
+const defaultSentinelPort = 26_379;
 
 /** Writes the folder of a new cluster. `hosts` are extra subject alternative names for every certificate. */
 export async function createCluster(
@@ -58,7 +58,7 @@ export async function createCluster(
     readonly hosts: readonly string[];
   },
 ): Promise<void> {
-  const nodesText = nodesFileText(clusterName, machines);
+  const nodesText = formatNodesFile(clusterName, machines);
   parseNodesFile(nodesText, 'nodes.json');
   const authority = await createAuthority(clusterName);
   const [admin, app, monitor] = [generateToken(), generateToken(), generateToken()];
@@ -69,9 +69,11 @@ export async function createCluster(
   };
   const shared = {
     'nodes.json': nodesText,
-    'users.json': objectText(Object.entries(users).map(([name, user]) => `"${name}": ${lineOf(user)}`)),
+    'users.json': formatObject(
+      Object.entries(users).map(([name, user]) => `"${name}": ${formatInlineJson(user)}`),
+    ),
     'ca.crt': authority.cert,
-    'admin.env': `${loginVariable}=admin:${admin}\n`,
+    'admin.env': `${credentialsVariable}=admin:${admin}\n`,
   };
   const files = {
     ...shared,
@@ -80,7 +82,10 @@ export async function createCluster(
     'monitor.token': `${monitor}\n`,
   };
   for (const machine of machines)
-    Object.assign(files, await machineFiles(machine, { shared, authority, hosts, all: machines }));
+    Object.assign(
+      files,
+      await createMachineFiles(machine, { shared, authority, hosts, allMachines: machines }),
+    );
   await create(folder, files);
 }
 
@@ -93,31 +98,31 @@ export async function addMachines(
   const authority = await readAuthority(folder);
   const nodesPath = join(folder, 'nodes.json');
   const nodesText = await readJsonText(nodesPath, '');
-  const listed = machinesOfFile(nodesText, nodesPath);
-  const present = await machinesIn(folder);
+  const listed = parseMachinesFromFile(nodesText, nodesPath);
+  const existing = await listMachines(folder);
   const shared = {
     'users.json': await readJsonText(join(folder, 'users.json'), ''),
     'ca.crt': await read(folder, 'ca.crt'),
     'admin.env': await read(folder, 'admin.env'),
   };
-  const common = await commonNames(folder, present);
-  const all = [...listed, ...machines.filter((machine) => !isKnown(machine, listed))];
+  const common = await commonAltNames(folder, existing);
+  const allMachines = [...listed, ...machines.filter((machine) => !isKnown(machine, listed))];
   const files = {};
   for (const machine of machines) {
-    const through = listed.find(({ name }) => name !== machine.name)?.address;
-    if (through === undefined)
+    const joinAddress = listed.find(({ name }) => name !== machine.name)?.address;
+    if (joinAddress === undefined)
       throw new UsageFailure(`${nodesPath} has no other machine through which ${machine.name} could join.`);
     const isListed = isKnown(machine, listed);
-    const ownText = isListed ? nodesText : withMachine(nodesText, machine);
-    parseNodesFile(ownText, nodesPath);
+    const machineNodesText = isListed ? nodesText : withMachine(nodesText, machine);
+    parseNodesFile(machineNodesText, nodesPath);
     const options = {
-      shared: { ...shared, 'nodes.json': ownText },
+      shared: { ...shared, 'nodes.json': machineNodesText },
       authority,
       hosts: [...common, ...hosts],
-      through,
-      all,
+      joinAddress,
+      allMachines,
     };
-    Object.assign(files, await machineFiles(machine, options));
+    Object.assign(files, await createMachineFiles(machine, options));
   }
   await create(folder, files);
 }
@@ -132,24 +137,27 @@ export async function renewCertificates(
   hosts: readonly string[],
 ): Promise<{ readonly machines: readonly Machine[]; readonly expiresMs: number }> {
   const authority = await readAuthority(folder);
-  const present = await machinesIn(folder);
-  const unknown = names.find((name) => !present.includes(name));
-  if (unknown !== undefined || present.length === 0) {
+  const existing = await listMachines(folder);
+  const unknown = names.find((name) => !existing.includes(name));
+  if (unknown !== undefined || existing.length === 0) {
     throw new UsageFailure(
-      `${folder} has no folder for ${unknown ?? 'any machine'}. Machines found: ${present.join(', ') || 'none'}.`,
+      `${folder} has no folder for ${unknown ?? 'any machine'}. Machines found: ${existing.join(', ') || 'none'}.`,
     );
   }
-  const chosen = names.length === 0 ? present : [...new Set(names)];
+  const selected = names.length === 0 ? existing : [...new Set(names)];
   const files: Record<string, string> = {};
   const machines: Machine[] = [];
   let expiresMs = Infinity;
-  for (const name of chosen) {
-    const listed = machinesOfFile(await read(folder, `${name}/nodes.json`), join(folder, name, 'nodes.json'));
+  for (const name of selected) {
+    const listed = parseMachinesFromFile(
+      await read(folder, `${name}/nodes.json`),
+      join(folder, name, 'nodes.json'),
+    );
     machines.push(...listed.filter((machine) => machine.name === name));
-    const former = namesIn(await read(folder, `${pairPathOf(name)}.crt`));
-    const pair = await issueCertificate(authority, name, [...former, ...hosts]);
-    expiresMs = Math.min(expiresMs, expiryMsOf(pair.cert));
-    Object.assign(files, pairFiles(name, pair));
+    const previous = subjectAltNames(await read(folder, `${keyPairPath(name)}.crt`));
+    const pair = await issueCertificate(authority, name, [...previous, ...hosts]);
+    expiresMs = Math.min(expiresMs, certificateExpiryMs(pair.cert));
+    Object.assign(files, keyPairFiles(name, pair));
   }
   await replace(folder, files);
   return { machines, expiresMs };
@@ -160,14 +168,14 @@ export async function renewCertificates(
  * not expired, so that nodes and clients can accept both while the certificates are renewed.
  */
 export async function replaceAuthority(folder: string): Promise<void> {
-  const former = splitCertificates(await read(folder, 'ca.crt')).filter(
-    (cert) => expiryMsOf(cert) > Date.now(),
+  const previous = splitCertificates(await read(folder, 'ca.crt')).filter(
+    (cert) => certificateExpiryMs(cert) > Date.now(),
   );
   const nodesPath = join(folder, 'nodes.json');
   const { config } = parseNodesFile(await readJsonText(nodesPath, ''), nodesPath);
   const { cert, key } = await createAuthority(config.clusterName);
-  const paths = ['ca.crt', ...(await machinesIn(folder)).map((name) => `${name}/ca.crt`)];
-  const trusted = [cert, ...former].join('');
+  const paths = ['ca.crt', ...(await listMachines(folder)).map((name) => `${name}/ca.crt`)];
+  const trusted = [cert, ...previous].join('');
   await replace(folder, { ...Object.fromEntries(paths.map((path) => [path, trusted])), 'ca.key': key });
 }
 
@@ -181,28 +189,28 @@ async function replace(folder: string, files: Files): Promise<void> {
   }
 }
 
-async function machineFiles(
+async function createMachineFiles(
   { name, address }: Machine,
   options: {
     readonly shared: SharedFiles;
     readonly authority: KeyPair;
     readonly hosts: readonly string[];
-    readonly through?: Address;
+    readonly joinAddress?: Address;
     /** All machines of the cluster, this one included. */
-    readonly all: readonly Machine[];
+    readonly allMachines: readonly Machine[];
   },
 ): Promise<Files> {
-  const { shared, authority, hosts, through, all } = options;
-  const isByName = isIP(address.host) === 0;
+  const { shared, authority, hosts, joinAddress, allMachines } = options;
+  const isHostName = isIP(address.host) === 0;
   const sentinel = formatAddress({
     host: address.host,
-    port: chooseSentinelPorts(all).get(name) ?? usualSentinelPort,
+    port: chooseSentinelPorts(allMachines).get(name) ?? defaultSentinelPort,
   });
   const serve = [
     `--id ${name}`,
     // A machine's own host name often resolves to a loopback address, so listen on all interfaces.
-    ...(isByName ? [`--listen :${address.port}`] : []),
-    ...(through === undefined ? [] : [`--join ${formatAddress(through)}`]),
+    ...(isHostName ? [`--listen :${address.port}`] : []),
+    ...(joinAddress === undefined ? [] : [`--join ${formatAddress(joinAddress)}`]),
   ];
   const unit = (await read(deployFolder, 'mini-dynamo.service'))
     .replace(/^# %l .*\n/m, '')
@@ -210,9 +218,9 @@ async function machineFiles(
     .replace(
       /^Environment=.*\n/m,
       '$&# The port for Sentinel clients. It is a variable because earlier releases would refuse the flag.\n' +
-        `Environment=MINI_DYNAMO_SENTINEL_LISTEN=${isByName ? sentinel.slice(address.host.length) : sentinel}\n`,
+        `Environment=MINI_DYNAMO_SENTINEL_LISTEN=${isHostName ? sentinel.slice(address.host.length) : sentinel}\n`,
     );
-  const own = {
+  const machineConfig = {
     ...shared,
     ...(collidesWithAuthority(name) && {
       'nodes.json': shared['nodes.json'].replaceAll(/\{id\}(?=\.(?:crt|key)")/g, '{id}.node'),
@@ -220,37 +228,37 @@ async function machineFiles(
     'mini-dynamo.service': unit,
     'install.sh': (await read(deployFolder, 'install.sh')).replace(
       /^host=$/m,
-      `host=${isByName ? '' : address.host}`,
+      `host=${isHostName ? '' : address.host}`,
     ),
   };
   return {
-    ...Object.fromEntries(Object.entries(own).map(([file, text]) => [`${name}/${file}`, text])),
-    ...pairFiles(name, await issueCertificate(authority, name, [name, address.host, ...hosts])),
+    ...Object.fromEntries(Object.entries(machineConfig).map(([file, text]) => [`${name}/${file}`, text])),
+    ...keyPairFiles(name, await issueCertificate(authority, name, [name, address.host, ...hosts])),
   };
 }
 
 /** Gives each machine the first port from 26379 that no node or other machine on its host has. */
 function chooseSentinelPorts(machines: readonly Machine[]): ReadonlyMap<string, number> {
   // A host name may lead to the same machine as another name or address, which is certain only for loopback.
-  const hostOf = ({ host }: Address): string =>
+  const canonicalHost = ({ host }: Address): string =>
     /^(?:localhost|127\.[\d.]+|::1)$/.test(host) ? 'localhost' : host;
-  const taken = new Set(machines.map(({ address }) => `${hostOf(address)} ${address.port}`));
+  const taken = new Set(machines.map(({ address }) => `${canonicalHost(address)} ${address.port}`));
   return new Map(
     machines.map(({ name, address }) => {
-      let port = usualSentinelPort;
-      while (taken.has(`${hostOf(address)} ${port}`)) port++;
-      taken.add(`${hostOf(address)} ${port}`);
+      let port = defaultSentinelPort;
+      while (taken.has(`${canonicalHost(address)} ${port}`)) port++;
+      taken.add(`${canonicalHost(address)} ${port}`);
       return [name, port];
     }),
   );
 }
 
-function pairFiles(name: string, { cert, key }: KeyPair): Files {
-  return { [`${pairPathOf(name)}.crt`]: cert, [`${pairPathOf(name)}.key`]: key };
+function keyPairFiles(name: string, { cert, key }: KeyPair): Files {
+  return { [`${keyPairPath(name)}.crt`]: cert, [`${keyPairPath(name)}.key`]: key };
 }
 
 /** The path of a machine's certificate and key, without their endings. */
-function pairPathOf(name: string): string {
+function keyPairPath(name: string): string {
   return `${name}/${name}${collidesWithAuthority(name) ? '.node' : ''}`;
 }
 
@@ -259,16 +267,16 @@ function collidesWithAuthority(name: string): boolean {
   return name.toLowerCase() === 'ca';
 }
 
-function nodesFileText(clusterName: string, machines: readonly Machine[]): string {
-  const { n, r, w } = quorumFor(machines.length);
+function formatNodesFile(clusterName: string, machines: readonly Machine[]): string {
+  const { n, r, w } = defaultQuorumFor(machines.length);
   const partitions = Math.max(
     partitionsMin,
-    2 ** Math.ceil(Math.log2(partitionsOfMachine * machines.length)),
+    2 ** Math.ceil(Math.log2(partitionsPerMachine * machines.length)),
   );
-  const tls = lineOf({ ca: 'ca.crt', cert: '{id}.crt', key: '{id}.key' });
-  return objectText([
+  const tls = formatInlineJson({ ca: 'ca.crt', cert: '{id}.crt', key: '{id}.key' });
+  return formatObject([
     `"clusterName": ${JSON.stringify(clusterName)}`,
-    `"nodes": ${listText(machines.map(entryOf))}`,
+    `"nodes": ${formatList(machines.map(toNodeEntry))}`,
     `"partitions": ${partitions}, "partitioner": "redis-slots"`,
     `"n": ${n}, "r": ${r}, "w": ${w}`,
     '"groups": ["{}", "bull:"]',
@@ -278,8 +286,8 @@ function nodesFileText(clusterName: string, machines: readonly Machine[]): strin
   ]);
 }
 
-function machinesOfFile(text: string, path: string): readonly Machine[] {
-  return startedNodes(parseNodesFile(text, path)).map((node) => ({
+function parseMachinesFromFile(text: string, path: string): readonly Machine[] {
+  return listMainNodes(parseNodesFile(text, path)).map((node) => ({
     name: node.id,
     address: clientAddressOf(node),
   }));
@@ -287,19 +295,19 @@ function machinesOfFile(text: string, path: string): readonly Machine[] {
 
 function withMachine(nodesText: string, machine: Machine): string {
   const { nodes } = parseJson(nodesText, '') as { readonly nodes: readonly unknown[] };
-  return withMember(nodesText, 'nodes', listText([...nodes, entryOf(machine)]));
+  return withMember(nodesText, 'nodes', formatList([...nodes, toNodeEntry(machine)]));
 }
 
-function entryOf({ name, address }: Machine): unknown {
+function toNodeEntry({ name, address }: Machine): unknown {
   return { id: name, addr: formatAddress(address) };
 }
 
-function objectText(lines: readonly string[]): string {
+function formatObject(lines: readonly string[]): string {
   return `{\n  ${lines.join(',\n  ')}\n}\n`;
 }
 
-function listText(entries: readonly unknown[]): string {
-  return `[\n    ${entries.map(lineOf).join(',\n    ')}\n  ]`;
+function formatList(entries: readonly unknown[]): string {
+  return `[\n    ${entries.map(formatInlineJson).join(',\n    ')}\n  ]`;
 }
 
 /**
@@ -317,16 +325,16 @@ function isKnown({ name, address }: Machine, listed: readonly Machine[]): boolea
 }
 
 /** The names of the machines that have a folder. */
-async function machinesIn(folder: string): Promise<readonly string[]> {
+async function listMachines(folder: string): Promise<readonly string[]> {
   return (await readdir(folder))
-    .filter((name) => existsSync(join(folder, `${pairPathOf(name)}.crt`)))
+    .filter((name) => existsSync(join(folder, `${keyPairPath(name)}.crt`)))
     .toSorted();
 }
 
 /** The subject alternative names that appear in every machine's certificate, such as a load balancer's host name. */
-async function commonNames(folder: string, machines: readonly string[]): Promise<readonly string[]> {
+async function commonAltNames(folder: string, machines: readonly string[]): Promise<readonly string[]> {
   const names = await Promise.all(
-    machines.map(async (name) => namesIn(await read(folder, `${pairPathOf(name)}.crt`))),
+    machines.map(async (name) => subjectAltNames(await read(folder, `${keyPairPath(name)}.crt`))),
   );
   const [first = [], ...others] = names;
   return others.length === 0 ? [] : first.filter((name) => others.every((list) => list.includes(name)));
@@ -342,20 +350,20 @@ async function readAuthority(folder: string): Promise<KeyPair> {
   }
   const key = await read(folder, 'ca.key');
   const [cert] = splitCertificates(await read(folder, 'ca.crt'))
-    .filter((each) => isKeyOf(each, key))
-    .toSorted((left, right) => expiryMsOf(right) - expiryMsOf(left));
+    .filter((candidate) => matchesKey(candidate, key))
+    .toSorted((left, right) => certificateExpiryMs(right) - certificateExpiryMs(left));
   if (cert === undefined) {
     throw new UsageFailure(
       `${join(folder, 'ca.key')} is not the key of any certificate in ca.crt: restore the key, or ${remedy}.`,
     );
   }
-  if (expiryMsOf(cert) > Date.now()) return { cert, key };
+  if (certificateExpiryMs(cert) > Date.now()) return { cert, key };
   throw new UsageFailure(
     `The CA certificate in ${folder} expired on ${new X509Certificate(cert).validTo}, so any certificate that it signs would be rejected: ${remedy}.`,
   );
 }
 
-function isKeyOf(cert: string, key: string): boolean {
+function matchesKey(cert: string, key: string): boolean {
   try {
     return new X509Certificate(cert).checkPrivateKey(createPrivateKey(key));
   } catch {
@@ -369,22 +377,22 @@ async function read(folder: string, path: string): Promise<string> {
     // Git and editors on Windows may convert line endings to CRLF, and a shell would treat the CR as part of a command.
     return (await readFile(join(folder, path), 'utf8')).replaceAll('\r\n', '\n');
   } catch (error) {
-    throw new UsageFailure(`${join(folder, path)} cannot be read: ${reasonOf(error)}`);
+    throw new UsageFailure(`${join(folder, path)} cannot be read: ${describeCause(error)}`);
   }
 }
 
 /** Writes `files` with owner-only permissions. Throws `UsageFailure` before writing anything if a file or machine folder already exists. */
 async function create(folder: string, files: Files): Promise<void> {
-  const taken = Object.keys(files)
+  const existingPath = Object.keys(files)
     .map((path) => join(folder, path.split('/')[0] ?? ''))
     .find((path) => existsSync(path));
-  if (taken !== undefined) {
+  if (existingPath !== undefined) {
     // The files of a running cluster cannot be made again, but a machine's folder can.
     const advice =
       'ca.key' in files
         ? 'Choose another folder for a new cluster. For the cluster in this folder, use --add to add a machine or --renew to renew certificates.'
         : 'To reinstall that machine, remove its folder first. To renew its certificate, use --renew.';
-    throw new UsageFailure(`${taken} already exists, and init never overwrites files. ${advice}`);
+    throw new UsageFailure(`${existingPath} already exists, and init never overwrites files. ${advice}`);
   }
   for (const [path, text] of Object.entries(files)) {
     await mkdir(dirname(join(folder, path)), { recursive: true, mode: 0o700 });

@@ -17,15 +17,15 @@ export interface Machine {
 }
 
 /** Parses the machine arguments, which may also be comma-separated. Throws `UsageFailure` for an invalid or duplicate machine. */
-export function parseMachines(words: readonly string[]): readonly Machine[] {
-  const machines = words
-    .flatMap((word) => word.split(/[\s,]+/))
-    .filter((word) => word !== '')
+export function parseMachines(args: readonly string[]): readonly Machine[] {
+  const machines = args
+    .flatMap((arg) => arg.split(/[\s,]+/))
+    .filter((arg) => arg !== '')
     .map(parseMachine);
   const names = machines.map(({ name }) => name.toLowerCase());
-  const repeated = machines.find((_, index) => names.indexOf(names[index] ?? '') !== index);
-  if (repeated !== undefined)
-    throw new UsageFailure(`${repeated.name} is named twice: machine names must be unique.`);
+  const duplicate = machines.find((_, index) => names.indexOf(names[index] ?? '') !== index);
+  if (duplicate !== undefined)
+    throw new UsageFailure(`${duplicate.name} is named twice: machine names must be unique.`);
   return machines;
 }
 
@@ -33,42 +33,42 @@ export function parseMachines(words: readonly string[]): readonly Machine[] {
 export function parseHost(text: string): string {
   const parsed = parseAddress(`${isIP(text) === 6 ? `[${text}]` : text}:${defaultPort}`);
   if (parsed.ok && hostPattern.test(parsed.address.host)) {
-    refuseOctal(text, parsed.address.host);
+    rejectOctal(text, parsed.address.host);
     return parsed.address.host;
   }
   throw new UsageFailure(`${JSON.stringify(text)} is not a host name or IP address.`);
 }
 
-function parseMachine(word: string): Machine {
-  const at = word.indexOf('=');
-  const where = word.slice(at + 1);
-  const bracketed = isIP(where) === 6 ? `[${where}]` : where;
+function parseMachine(arg: string): Machine {
+  const separatorIndex = arg.indexOf('=');
+  const addressText = arg.slice(separatorIndex + 1);
+  const bracketed = isIP(addressText) === 6 ? `[${addressText}]` : addressText;
   const parsed = parseAddress(/:\d*$/.test(bracketed) ? bracketed : `${bracketed}:${defaultPort}`);
   if (!parsed.ok || !hostPattern.test(parsed.address.host)) {
-    const allowed = parsed.ok ? 'a host name or an IP address' : parsed.allowed;
+    const allowed = parsed.ok ? 'a host name or an IP address' : parsed.expected;
     throw new UsageFailure(
-      `${word}: the address must be ${allowed}. Specify each machine as name=address, such as store-1=10.0.0.1.`,
+      `${arg}: the address must be ${allowed}. Specify each machine as name=address, such as store-1=10.0.0.1.`,
     );
   }
   const { address } = parsed;
-  refuseOctal(where.replace(/:\d+$/, ''), address.host);
-  if (at < 0 && isIP(address.host) !== 0)
-    throw new UsageFailure(`${word} has no name: write store-1=${word}.`);
-  const name = at < 0 ? (address.host.split('.')[0] ?? '') : word.slice(0, at);
+  rejectOctal(addressText.replace(/:\d+$/, ''), address.host);
+  if (separatorIndex < 0 && isIP(address.host) !== 0)
+    throw new UsageFailure(`${arg} has no name: write store-1=${arg}.`);
+  const name = separatorIndex < 0 ? (address.host.split('.')[0] ?? '') : arg.slice(0, separatorIndex);
   if (!namePattern.test(name)) {
     throw new UsageFailure(
-      `${word}: the name must have 1 to 63 letters, digits, "_" or "-", and begin with a letter or digit.`,
+      `${arg}: the name must have 1 to 63 letters, digits, "_" or "-", and begin with a letter or digit.`,
     );
   }
   return { name, address };
 }
 
 /** Throws `UsageFailure` if a leading zero has made a part of the IPv4 address octal, so that `host` is not what was typed. */
-function refuseOctal(typed: string, host: string): void {
-  const parts = /[\d.]+$/.exec(typed)?.[0].split('.') ?? [];
+function rejectOctal(input: string, host: string): void {
+  const parts = /[\d.]+$/.exec(input)?.[0].split('.') ?? [];
   if (isIP(host) === 4 && parts.some((part) => /^0\d/.test(part) && Number(part) > 7)) {
     throw new UsageFailure(
-      `${typed} would be read as ${host}, because a leading zero means octal. Write it without leading zeros.`,
+      `${input} would be read as ${host}, because a leading zero means octal. Write it without leading zeros.`,
     );
   }
 }

@@ -8,17 +8,17 @@
 import { Command } from 'commander';
 
 import { clientLimits } from '../../frontends/client-limits.ts';
-import { formatAddress, urlOf, type Address } from '../../program/address.ts';
-import { clientAddressOf, nodeOf, startedNodes } from '../../config/cluster-settings.ts';
+import { formatAddress, formatUrl, type Address } from '../../program/address.ts';
+import { clientAddressOf, findNode, listMainNodes } from '../../config/cluster-settings.ts';
 import type { ClusterNode } from '../../config/cluster-node.ts';
 import { CommandFailure } from '../../program/command-failure.ts';
 import { parseInteger, parseNodeAddress } from './command-options.ts';
-import { firstAnswering } from '../../program/api-client/node-choice.ts';
-import { withLogin } from '../../program/api-client/login.ts';
+import { chooseNode } from '../../program/api-client/choose-node.ts';
+import { addUserOption } from '../../program/api-client/credentials.ts';
 import { requestNode, type NodeRequest } from '../../program/api-client/node-client.ts';
-import { defaultConfigPath, readNodesFileOrDefault } from '../../config/nodes-file-choice.ts';
-import { printedCommand } from '../../program/printed-command.ts';
-import { checkLogin, describeRefusal } from '../../program/api-client/reply-fields.ts';
+import { defaultConfigPath, readNodesFileOrDefault } from '../../config/default-nodes-file.ts';
+import { formatCommandLine } from '../../program/command-line.ts';
+import { throwIfAuthFailed, formatErrorReply } from '../../program/api-client/reply-fields.ts';
 
 export interface ClientOptions {
   readonly config: string;
@@ -35,16 +35,16 @@ const defaultTimeoutMs = 10_000;
 const timeoutMarginMs = 2_000;
 
 /** Creates a command that contacts a single node, with the options that select the node. */
-export function askingCommand(name: string): Command {
-  return withLogin(new Command(name))
+export function clientCommand(name: string): Command {
+  return addUserOption(new Command(name))
     .option('-c, --config <file>', 'the nodes file', defaultConfigPath)
     .option('--node <id>', 'contact this node instead of the first node that responds')
     .option('--addr <host:port>', 'contact the node at this address, without a nodes file', parseNodeAddress);
 }
 
 /** Creates a command that operates on one key. It also accepts `--timeout`. */
-export function clientCommand(name: string): Command {
-  return askingCommand(name).option(
+export function keyCommand(name: string): Command {
+  return clientCommand(name).option(
     '--timeout <ms>',
     'request timeout',
     parseInteger(1, clientLimits.requestTimeoutMsMax),
@@ -52,33 +52,34 @@ export function clientCommand(name: string): Command {
 }
 
 /** Returns the address of the node to contact. Throws `CommandFailure` if no node responds. */
-export async function chooseNode(options: ClientOptions): Promise<Address> {
+export async function chooseTarget(options: ClientOptions): Promise<Address> {
   if (options.addr !== undefined) return options.addr;
   const settings = await readNodesFileOrDefault(options.config);
-  const candidates = options.node === undefined ? startedNodes(settings) : [nodeOf(settings, options.node)];
+  const candidates =
+    options.node === undefined ? listMainNodes(settings) : [findNode(settings, options.node)];
   // `--node` may name a single worker, so use that worker's own address. Without `--node`, use the client address that a node's workers
   // share.
   const addressOf = (node: ClusterNode): Address =>
     options.node === undefined ? clientAddressOf(node) : node.address;
-  const probed = await firstAnswering(candidates.map(addressOf));
+  const probed = await chooseNode(candidates.map(addressOf));
   if (probed.kind === 'found') return probed.address;
-  const silent = candidates.map(
-    (node, at) => `  ${node.id} at ${formatAddress(addressOf(node))}: ${probed.messages[at]}`,
+  const failures = candidates.map(
+    (node, index) => `  ${node.id} at ${formatAddress(addressOf(node))}: ${probed.messages[index]}`,
   );
   throw new CommandFailure(
-    [`No node of ${settings.path ?? options.config} answers. Is the cluster up?`, ...silent].join('\n'),
+    [`No node of ${settings.path ?? options.config} answers. Is the cluster up?`, ...failures].join('\n'),
   );
 }
 
 /** Formats a command line to suggest to the user, with the options that select the same cluster. */
-export function sameCluster(
+export function formatClusterCommand(
   { config, dataDir, node, addr }: Pick<ClientOptions, 'config' | 'node' | 'addr'> & { dataDir?: string },
-  ...words: readonly string[]
+  ...args: readonly string[]
 ): string {
-  return printedCommand(
-    ...words,
+  return formatCommandLine(
+    ...args,
     ...(node === undefined ? [] : ['--node', node]),
-    ...(addr === undefined ? [] : ['--addr', addr.tls === undefined ? formatAddress(addr) : urlOf(addr)]),
+    ...(addr === undefined ? [] : ['--addr', addr.tls === undefined ? formatAddress(addr) : formatUrl(addr)]),
     ...(config === defaultConfigPath ? [] : ['--config', config]),
     ...(dataDir === undefined ? [] : ['--data-dir', dataDir]),
   );
@@ -98,24 +99,25 @@ export async function sendKeyRequest(
   options: ClientOptions,
   request: Omit<NodeRequest, 'timeoutMs'>,
 ): Promise<KeyReply> {
-  const address = await chooseNode(options);
-  const query = queryOf(options);
+  const address = await chooseTarget(options);
+  const query = buildQuery(options);
   const reply = await requestNode(address, {
     ...request,
     path: request.path + query,
     headers: { accept: 'application/json', ...request.headers },
     timeoutMs: (options.timeout ?? defaultTimeoutMs) + timeoutMarginMs,
   });
-  checkLogin(address, reply);
-  const where = formatAddress(address);
-  if (reply.kind === 'unreachable') throw new CommandFailure(`${where} cannot be reached: ${reply.message}`);
+  throwIfAuthFailed(address, reply);
+  const addressText = formatAddress(address);
+  if (reply.kind === 'unreachable')
+    throw new CommandFailure(`${addressText} cannot be reached: ${reply.message}`);
   if (reply.kind === 'unanswered') {
     const outcome =
       request.method === 'GET' ? '' : ' The outcome is unknown: the write may still be applied.';
-    throw new CommandFailure(`${where} did not answer: ${reply.message}.${outcome}`);
+    throw new CommandFailure(`${addressText} did not answer: ${reply.message}.${outcome}`);
   }
   if (reply.status >= 400 && !(reply.status === 404 && request.method === 'GET')) {
-    throw new CommandFailure(describeRefusal(reply.status, reply.body));
+    throw new CommandFailure(formatErrorReply(reply.status, reply.body));
   }
   return {
     status: reply.status,
@@ -127,7 +129,7 @@ export async function sendKeyRequest(
   };
 }
 
-function queryOf(options: ClientOptions): string {
+function buildQuery(options: ClientOptions): string {
   const parameters = new URLSearchParams();
   if (options.r !== undefined) parameters.set('r', String(options.r));
   if (options.w !== undefined) parameters.set('w', String(options.w));

@@ -3,9 +3,9 @@
 import { Command, InvalidArgumentError, Option } from 'commander';
 
 import { fractionWarning } from '../../core/text/ambiguous-number.ts';
-import { remark } from '../../program/terminal.ts';
+import { printDiagnostic } from '../../program/terminal.ts';
 import { parseAddress, type Address } from '../../program/address.ts';
-import { defaultConfigPath, defaultDataRoot } from '../../config/nodes-file-choice.ts';
+import { defaultConfigPath, defaultDataRoot } from '../../config/default-nodes-file.ts';
 
 /** A command for the local cluster, with `--config` and `--data-dir`. */
 export function clusterCommand(name: string): Command {
@@ -27,9 +27,9 @@ export function withExamples(
   command: Command,
   examples: readonly (readonly [call: string, effect: string])[],
 ): Command {
-  const width = Math.max(...examples.map(([call]) => call.length));
-  const lines = examples.map(([call, effect]) =>
-    `  $ mini-dynamo ${call.padEnd(width)}   ${effect}`.trimEnd(),
+  const width = Math.max(...examples.map(([usage]) => usage.length));
+  const lines = examples.map(([usage, description]) =>
+    `  $ mini-dynamo ${usage.padEnd(width)}   ${description}`.trimEnd(),
   );
   return command.addHelpText('after', `\nExamples:\n${lines.join('\n')}`);
 }
@@ -50,7 +50,7 @@ function parseSeconds(text: string): number {
   const seconds = Number(text);
   if (!(seconds > 0 && seconds <= 86_400))
     throw new InvalidArgumentError('It must be a number of seconds above 0 and at most 86400.');
-  warnOfFraction(text, 86_400);
+  warnIfAmbiguous(text, 86_400);
   return Math.round(seconds * 1000);
 }
 
@@ -76,20 +76,20 @@ export function parseWeight(text: string): number {
   const value = Number(text);
   if (!(value > 0 && value <= 1000))
     throw new InvalidArgumentError('It must be a number above 0 and at most 1000.');
-  warnOfFraction(text, 1000);
+  warnIfAmbiguous(text, 1000);
   return value;
 }
 
 /** Warns that `2.000` is read as 2, not 2000. Such input is still accepted, because scripts often print numbers with three decimals. */
-function warnOfFraction(text: string, max: number): void {
+function warnIfAmbiguous(text: string, max: number): void {
   const warning = fractionWarning(text, max);
-  if (warning !== undefined) remark(`Warning: ${warning}.`);
+  if (warning !== undefined) printDiagnostic(`Warning: ${warning}.`);
 }
 
 /** Parses the address of a running node. An `https://` prefix selects TLS. */
 export function parseNodeAddress(text: string): Address {
   const [, scheme, address = ''] = /^(https?:\/\/)?(.*?)\/?$/is.exec(text) ?? [];
   const parsed = parseAddress(address);
-  if (!parsed.ok) throw new InvalidArgumentError(`It must be ${parsed.allowed}.`);
+  if (!parsed.ok) throw new InvalidArgumentError(`It must be ${parsed.expected}.`);
   return scheme?.toLowerCase() === 'https://' ? { ...parsed.address, tls: {} } : parsed.address;
 }

@@ -2,15 +2,15 @@
 
 import { Command } from 'commander';
 
-import { withLogin } from '../../program/api-client/login.ts';
+import { addUserOption } from '../../program/api-client/credentials.ts';
 import type { InspectedNode } from '../../program/api-client/health-check.ts';
 import { formatAddress, type Address } from '../../program/address.ts';
-import { nodeOf, type ClusterSettings } from '../../config/cluster-settings.ts';
+import { findNode, type ClusterSettings } from '../../config/cluster-settings.ts';
 import type { ClusterNode } from '../../config/cluster-node.ts';
 import { CommandFailure } from '../../program/command-failure.ts';
 import { parseNodeAddress } from './command-options.ts';
-import type { AnyMember } from './any-member.ts';
-import { defaultConfigPath, readNodesFileOrDefault } from '../../config/nodes-file-choice.ts';
+import type { ClusterAdminClient } from './cluster-admin-client.ts';
+import { defaultConfigPath, readNodesFileOrDefault } from '../../config/default-nodes-file.ts';
 
 export interface InspectOptions {
   readonly config: string;
@@ -19,7 +19,7 @@ export interface InspectOptions {
 }
 
 export function inspectCommand(name: string): Command {
-  return withLogin(new Command(name))
+  return addUserOption(new Command(name))
     .option('-c, --config <file>', 'the nodes file', defaultConfigPath)
     .option(
       '-d, --data-dir <folder>',
@@ -33,23 +33,27 @@ export function inspectCommand(name: string): Command {
 }
 
 /** Returns a client that sends requests to any reachable member. Throws `CONFIG_INVALID` if the nodes file is invalid. */
-export async function findMember({ config, dataDir, addr }: InspectOptions): Promise<AnyMember> {
-  if (addr === undefined) return await memberOf(await readNodesFileOrDefault(config, dataDir));
-  const { AnyMember } = await import('./any-member.ts');
-  return new AnyMember([addr], { nodes: [], tls: undefined });
+export async function createAdminClient({
+  config,
+  dataDir,
+  addr,
+}: InspectOptions): Promise<ClusterAdminClient> {
+  if (addr === undefined) return await createClientFromFile(await readNodesFileOrDefault(config, dataDir));
+  const { ClusterAdminClient } = await import('./cluster-admin-client.ts');
+  return new ClusterAdminClient([addr], { nodes: [], tls: undefined });
 }
 
 /**
  * Creates the client from a nodes file. The client's modules are imported lazily, because they load slowly and `health` does not need them.
  */
-async function memberOf(settings: ClusterSettings): Promise<AnyMember> {
-  const { AnyMember } = await import('./any-member.ts');
-  const { firstAnswering } = await import('../../program/api-client/node-choice.ts');
+async function createClientFromFile(settings: ClusterSettings): Promise<ClusterAdminClient> {
+  const { ClusterAdminClient } = await import('./cluster-admin-client.ts');
+  const { chooseNode } = await import('../../program/api-client/choose-node.ts');
   const addresses = settings.nodes.map(({ address }) => address);
   // Probe first, because every request to a dead machine would wait for the full timeout.
-  const probed = addresses.length > 1 ? await firstAnswering(addresses) : undefined;
+  const probed = addresses.length > 1 ? await chooseNode(addresses) : undefined;
   const first = probed?.kind === 'found' ? [probed.address] : [];
-  return new AnyMember([...new Set([...first, ...addresses])], settings);
+  return new ClusterAdminClient([...new Set([...first, ...addresses])], settings);
 }
 
 /**
@@ -61,15 +65,15 @@ export async function chooseNodes(
 ): Promise<readonly InspectedNode[]> {
   if (options.addr !== undefined) return [{ name: formatAddress(options.addr), address: options.addr }];
   const settings = await readNodesFileOrDefault(options.config, options.dataDir);
-  const present = { ...settings, nodes: await membersNow(settings) };
-  const nodes = ids.length === 0 ? present.nodes : ids.map((id) => nodeOf(present, id));
+  const current = { ...settings, nodes: await fetchCurrentMembers(settings) };
+  const nodes = ids.length === 0 ? current.nodes : ids.map((id) => findNode(current, id));
   return nodes.map(({ id, address, worker }) => ({ name: id, address, node: worker?.node }));
 }
 
 /** The current members, as reported by any node listed in the nodes file. If no node replies, returns the listed nodes. */
-async function membersNow(settings: ClusterSettings): Promise<readonly ClusterNode[]> {
+async function fetchCurrentMembers(settings: ClusterSettings): Promise<readonly ClusterNode[]> {
   try {
-    return (await (await memberOf(settings)).cluster()).nodes;
+    return (await (await createClientFromFile(settings)).cluster()).nodes;
   } catch (error) {
     if (error instanceof CommandFailure) return settings.nodes;
     throw error;

@@ -4,13 +4,13 @@ import { test } from 'node:test';
 import type { ClusterPage, PlanPage } from '../../frontends/http/openapi/response-schemas.ts';
 import {
   isEmptyPlan,
-  levelText,
-  membersTable,
-  planSentence,
-  planTable,
+  formatLevel,
+  formatMembersTable,
+  formatPlanSummary,
+  formatPlanTable,
   planWarnings,
-  progressText,
-  removedTexts,
+  formatProgress,
+  formatRemovedMembers,
 } from './members-text.ts';
 
 type Member = ClusterPage['members'][number];
@@ -73,7 +73,7 @@ const row = (
 
 test('members are shown as they see each other', () => {
   const cutOff = ['n1', 'n2'];
-  const table = membersTable(
+  const table = formatMembersTable(
     page(
       member('n2', { heard_by: ['n3'], up: false }),
       member('n10', { up: false, heard_by: [], silent_ms: 4 * 3_600_000, weight: 2, program: null }),
@@ -96,9 +96,9 @@ test('members are shown as they see each other', () => {
 test('the compatibility level is shown, with the members that block a higher level', () => {
   const members = (...speaks: readonly (number | null)[]): Member[] =>
     speaks.map((level, index) => member(`n${index + 1}`, { speaks: level }));
-  assert.equal(levelText(page(...members(2, 2))), 'The cluster has compatibility level 2.');
+  assert.equal(formatLevel(page(...members(2, 2))), 'The cluster has compatibility level 2.');
   const first = (...speaks: readonly (number | null)[]): string =>
-    levelText({ ...page(...members(...speaks)), level: 1 });
+    formatLevel({ ...page(...members(...speaks)), level: 1 });
   assert.equal(first(2, 1, null), 'The cluster has compatibility level 1. To reach level 2, upgrade n2, n3.');
   assert.match(
     first(2, 2),
@@ -108,9 +108,9 @@ test('the compatibility level is shown, with the members that block a higher lev
 
 test('a plan names the nodes that join and leave, and the data that moves', () => {
   const joins = plan([row('n1', 256, 192), row('n4', 0, 96), row('n4-2', 0, 96)]);
-  assert.equal(planSentence(joins), 'n4 joins: 192 of 768 copies move, about 3.0 GiB');
+  assert.equal(formatPlanSummary(joins), 'n4 joins: 192 of 768 copies move, about 3.0 GiB');
   assert.equal(
-    planTable(joins),
+    formatPlanTable(joins),
     'NODE  OWNS  WILL OWN\nn1     256       192\nn4       0        96\nn4-2     0        96',
   );
   const many = plan(
@@ -124,7 +124,7 @@ test('a plan names the nodes that join and leave, and the data that moves', () =
     { bytes: null },
   );
   assert.equal(
-    planSentence(many),
+    formatPlanSummary(many),
     'n5 replaces n1, n2 leaves, n3 is removed, n4 gets weight 2, n4 moves to zone b: 192 of 768 copies move',
   );
   assert.equal(isEmptyPlan(many), false);
@@ -142,19 +142,19 @@ test('a plan that may lose writes, or make requests wait, says so', () => {
 
 test('progress names the nodes that are still fetching, and the nodes that block them', () => {
   const fetching = member('n4', { gains: 192, to_fetch: 62 });
-  assert.match(progressText(page(member('n1'), fetching)), /n4 has 130 of 192 partitions$/);
-  assert.match(progressText(page({ ...fetching, up: false, heard_by: [] })), /waiting for n4 \(down\)$/);
+  assert.match(formatProgress(page(member('n1'), fetching)), /n4 has 130 of 192 partitions$/);
+  assert.match(formatProgress(page({ ...fetching, up: false, heard_by: [] })), /waiting for n4 \(down\)$/);
   assert.equal(
-    progressText(page(member('n1', { owns: 0, wish: { go: 'leave' } }))),
+    formatProgress(page(member('n1', { owns: 0, wish: { go: 'leave' } }))),
     'n1 is handing over its remaining data',
   );
-  assert.equal(progressText(page(member('n1', { wish: { go: 'leave' } }))), '');
+  assert.equal(formatProgress(page(member('n1', { wish: { go: 'leave' } }))), '');
 });
 
 test('the text for a removed member says what happens if it returns', () => {
   const away = { id: 'n4', node: 'n4', up: false, silent_ms: 70_000, to_hand_over: null };
   const removed = [away, { ...away, id: 'n5', up: true, silent_ms: 5, to_hand_over: 1_200 }];
-  assert.deepEqual(removedTexts({ ...page(), removed }), [
+  assert.deepEqual(formatRemovedMembers({ ...page(), removed }), [
     'n4 was removed. If it comes back, it hands over its unreplicated writes; tombstones are kept until then.',
     'n5 was removed but is running again. It will hand over 1200 records and then exit.',
   ]);

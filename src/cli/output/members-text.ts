@@ -9,7 +9,7 @@ import type { ClusterPage, PlanPage } from '../../frontends/http/openapi/respons
 type Member = ClusterPage['members'][number];
 
 /** Formats a table with one row per member. */
-export function membersTable({ members, changing }: ClusterPage): string {
+export function formatMembersTable({ members, changing }: ClusterPage): string {
   const hasZones = members.some(({ zone }) => zone !== '');
   const rows = members
     .toSorted(byId)
@@ -20,27 +20,27 @@ export function membersTable({ members, changing }: ClusterPage): string {
       ...(hasZones ? [member.zone] : []),
       String(member.weight),
       String(member.owns),
-      stateOf(member, members, changing),
+      formatState(member, members, changing),
     ]);
   const heading = ['NODE', 'ADDRESS', 'VERSION', ...(hasZones ? ['ZONE'] : []), 'WEIGHT', 'OWNS', 'STATE'];
   return formatTable([heading, ...rows], { numbers: ['WEIGHT', 'OWNS'] });
 }
 
 /** Describes the cluster's compatibility level, and what is needed to raise it. */
-export function levelText({ level, members }: ClusterPage): string {
-  const latest = Math.max(level, ...members.map(({ speaks }) => speaks ?? level));
+export function formatLevel({ level, members }: ClusterPage): string {
+  const latest = Math.max(level, ...members.map(({ speaks: maxLevel }) => maxLevel ?? level));
   if (latest === level) return `The cluster has compatibility level ${level}.`;
-  const behind = members.filter(({ speaks }) => (speaks ?? 0) <= level).map(({ id }) => id);
-  return behind.length === 0
+  const outdated = members.filter(({ speaks: maxLevel }) => (maxLevel ?? 0) <= level).map(({ id }) => id);
+  return outdated.length === 0
     ? `The cluster has compatibility level ${level}, and all members support a higher one: run mini-dynamo upgrade to finalize the upgrade.`
-    : `The cluster has compatibility level ${level}. To reach level ${latest}, upgrade ${behind.join(', ')}.`;
+    : `The cluster has compatibility level ${level}. To reach level ${latest}, upgrade ${outdated.join(', ')}.`;
 }
 
 /**
  * Shows the cluster id, or explains why none is assigned yet. Returns undefined if the cluster's compatibility level does not support
  * cluster ids.
  */
-export function clusterIdText({ cluster_id: clusterId, level, members }: ClusterPage): string | undefined {
+export function formatClusterId({ cluster_id: clusterId, level, members }: ClusterPage): string | undefined {
   if (clusterId !== null) return `The cluster id is ${clusterId}.`;
   if (level < levelFor.clusterIds) return undefined;
   const down = members.filter(({ up }) => !up).map(({ id }) => id);
@@ -48,14 +48,16 @@ export function clusterIdText({ cluster_id: clusterId, level, members }: Cluster
 }
 
 /** Compares ids in natural order, so that n10 sorts after n9. */
-function byId(left: { readonly id: string }, right: { readonly id: string }): number {
-  return left.id.localeCompare(right.id, 'en', { numeric: true });
+function byId(remaining: { readonly id: string }, right: { readonly id: string }): number {
+  return remaining.id.localeCompare(right.id, 'en', { numeric: true });
 }
 
-function stateOf(member: Member, members: readonly Member[], changing: boolean): string {
-  const { id, heard_by: heardBy, silent_ms: silentMs, wish, owns, to_fetch: toFetch } = member;
+function formatState(member: Member, members: readonly Member[], changing: boolean): string {
+  const { id, heard_by: seenBy, silent_ms: silentMs, wish, owns, to_fetch: toFetch } = member;
   // Find the live members that receive no heartbeats from this member. Members that are down cannot report, so skip them.
-  const deaf = members.filter((other) => other.id !== id && isAlive(other) && !heardBy.includes(other.id));
+  const unreachableFrom = members.filter(
+    (other) => other.id !== id && isAlive(other) && !seenBy.includes(other.id),
+  );
   const parts: string[] = [];
   if (!isAlive(member)) {
     parts.push(
@@ -63,29 +65,31 @@ function stateOf(member: Member, members: readonly Member[], changing: boolean):
     );
   } else
     parts.push(
-      deaf.length === 0 ? 'up' : `up, but unreachable from ${deaf.map((other) => other.id).join(', ')}`,
+      unreachableFrom.length === 0
+        ? 'up'
+        : `up, but unreachable from ${unreachableFrom.map((other) => other.id).join(', ')}`,
     );
   if (toFetch > 0) parts.push(`fetching ${toFetch} partitions`);
   if (wish?.go === 'leave' && owns === 0 && !changing) parts.push('handing over its remaining data');
-  else if (wish !== null) parts.push(wishText(wish));
+  else if (wish !== null) parts.push(formatPlannedChange(wish));
   return parts.join(', ');
 }
 
 /** Whether any member receives heartbeats from the given member. The member that served the request always reports itself as up. */
-function isAlive({ up, heard_by: heardBy }: Member): boolean {
-  return up || heardBy.length > 0;
+function isAlive({ up, heard_by: seenBy }: Member): boolean {
+  return up || seenBy.length > 0;
 }
 
 /** A sentence for each member that was removed and may come back. */
-export function removedTexts({ removed }: ClusterPage): readonly string[] {
-  return removed.map(({ id, up, to_hand_over: left }) =>
+export function formatRemovedMembers({ removed }: ClusterPage): readonly string[] {
+  return removed.map(({ id, up, to_hand_over: remaining }) =>
     up
-      ? `${id} was removed but is running again. It will hand over ${left ?? 'its'} records and then exit.`
+      ? `${id} was removed but is running again. It will hand over ${remaining ?? 'its'} records and then exit.`
       : `${id} was removed. If it comes back, it hands over its unreplicated writes; tombstones are kept until then.`,
   );
 }
 
-function wishText(wish: NonNullable<Member['wish']>): string {
+function formatPlannedChange(wish: NonNullable<Member['wish']>): string {
   const { go, replaced_by: successor, weight, zone } = wish;
   if (successor !== undefined) return `to be replaced by ${successor}`;
   if (go !== undefined) return go === 'leave' ? 'to leave' : 'to be removed';
@@ -96,11 +100,11 @@ function wishText(wish: NonNullable<Member['wish']>): string {
 }
 
 /** Summarises a plan in one sentence, such as `n4 joins: 192 of 768 copies move, about 1.2 GiB`. */
-export function planSentence(plan: PlanPage): string {
+export function formatPlanSummary(plan: PlanPage): string {
   const { moving, copies, bytes } = plan;
   const size = bytes === null || bytes === 0 ? '' : `, about ${formatBytes(bytes)}`;
-  const what = changesIn(plan);
-  return `${what === '' ? '' : `${what}: `}${moving} of ${copies} copies move${size}`;
+  const changes = formatChanges(plan);
+  return `${changes === '' ? '' : `${changes}: `}${moving} of ${copies} copies move${size}`;
 }
 
 /** Whether the plan is empty, so that applying it would change nothing. */
@@ -108,12 +112,12 @@ export function isEmptyPlan({ moving, members }: PlanPage): boolean {
   return moving === 0 && members.every(({ wish }) => wish === null);
 }
 
-function changesIn({ members }: PlanPage): string {
+function formatChanges({ members }: PlanPage): string {
   const changes = members.flatMap(({ node, wish, owns, will_own: willOwn }) => {
     if (wish === null)
       return owns === 0 && willOwn > 0 && !isSuccessor(node, members) ? [`${node} joins`] : [];
     const { go, replaced_by: successor, weight, zone } = wish;
-    if (successor !== undefined) return [`${nodeOf(successor, members)} replaces ${node}`];
+    if (successor !== undefined) return [`${findNodeId(successor, members)} replaces ${node}`];
     if (go !== undefined) return [go === 'leave' ? `${node} leaves` : `${node} is removed`];
     return [
       ...(weight === undefined ? [] : [`${node} gets weight ${weight}`]),
@@ -125,15 +129,15 @@ function changesIn({ members }: PlanPage): string {
 
 function isSuccessor(node: string, members: PlanPage['members']): boolean {
   return members.some(
-    ({ wish }) => wish?.replaced_by !== undefined && nodeOf(wish.replaced_by, members) === node,
+    ({ wish }) => wish?.replaced_by !== undefined && findNodeId(wish.replaced_by, members) === node,
   );
 }
 
-function nodeOf(id: string, members: PlanPage['members']): string {
+function findNodeId(id: string, members: PlanPage['members']): string {
   return members.find((member) => member.id === id)?.node ?? id;
 }
 
-export function planTable({ members }: PlanPage): string {
+export function formatPlanTable({ members }: PlanPage): string {
   const rows = members
     .toSorted(byId)
     .map(({ id, owns, will_own: willOwn }) => [id, String(owns), String(willOwn)]);
@@ -159,7 +163,7 @@ export function planWarnings({ endangered, crowded }: PlanPage): readonly string
 }
 
 /** Describes the progress of a membership change; empty if none is in progress. */
-export function progressText({ changing, members }: ClusterPage): string {
+export function formatProgress({ changing, members }: ClusterPage): string {
   if (changing) {
     const fetching = members.filter(({ gains }) => gains > 0);
     const done = fetching.map(

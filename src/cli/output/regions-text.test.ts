@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 
-import { regionsTable, type RegionsPage } from './regions-text.ts';
+import { formatRegionsTable, type RegionsPage } from './regions-text.ts';
 
 type Other = RegionsPage['others'][number];
 
@@ -37,12 +37,12 @@ function page(here: string | null, home: string | null, ...others: readonly Othe
 }
 
 const stateOf = (...pages: readonly RegionsPage[]): string | undefined =>
-  regionsTable(pages)
+  formatRegionsTable(pages)
     .split('\n')[2]
     ?.replace(/^\w+ +/, '');
 
 test('a cluster without other regions is shown as the only region', () => {
-  assert.equal(regionsTable([page(null, null)]), 'This cluster is the only region.');
+  assert.equal(formatRegionsTable([page(null, null)]), 'This cluster is the only region.');
 });
 
 test('the lag of a region is the maximum over all nodes', () => {
@@ -52,7 +52,7 @@ test('the lag of a region is the maximum over all nodes', () => {
     page('eu', 'eu', { ...us, lag_ms: null }),
   ];
   assert.equal(
-    regionsTable(pages),
+    formatRegionsTable(pages),
     [
       'REGION  NODES UP  STATE',
       'eu                this region, accepts the writes',

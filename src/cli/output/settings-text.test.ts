@@ -2,7 +2,12 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 
 import type { ClusterSettingsPage } from '../../frontends/http/openapi/response-schemas.ts';
-import { cachesText, agreedSettingsText, endedText, settingsText } from './settings-text.ts';
+import {
+  formatCaches,
+  formatClusterWideSettings,
+  formatRemovedPrefixes,
+  formatSettings,
+} from './settings-text.ts';
 
 const cart = pageOf(['cart/'], []);
 const both = pageOf(['cart/', { prefix: 'profile/', redis: 'newest' }], ['siblings']);
@@ -21,27 +26,30 @@ function pageOf(
 }
 
 test('settings are shown with their source, and members shows only the cluster-wide settings', () => {
-  assert.equal(settingsText(cart), 'Keys under cart/ keep siblings, as set in the nodes files.');
+  assert.equal(formatSettings(cart), 'Keys under cart/ keep siblings, as set in the nodes files.');
   const agreed = 'according to the cluster-wide setting, which overrides the nodes files.';
-  assert.equal(settingsText(both), `Keys under cart/, profile/ (Redis: newest) keep siblings, ${agreed}`);
-  assert.equal(settingsText(none), `No keys keep siblings, ${agreed}`);
-  assert.deepEqual([agreedSettingsText(cart), agreedSettingsText(none)], ['', settingsText(none)]);
+  assert.equal(formatSettings(both), `Keys under cart/, profile/ (Redis: newest) keep siblings, ${agreed}`);
+  assert.equal(formatSettings(none), `No keys keep siblings, ${agreed}`);
+  assert.deepEqual(
+    [formatClusterWideSettings(cart), formatClusterWideSettings(none)],
+    ['', formatSettings(none)],
+  );
 });
 
 test('turning siblings off explains what happens to existing siblings', () => {
-  assert.match(endedText(both, none), /^Keys under cart\/, profile\/ have one value again/);
+  assert.match(formatRemovedPrefixes(both, none), /^Keys under cart\/, profile\/ have one value again/);
   const wider = pageOf(['c'], ['siblings']);
-  assert.match(endedText(both, wider), /^Keys under profile\/ have/);
-  assert.equal(endedText(cart, both), '');
+  assert.match(formatRemovedPrefixes(both, wider), /^Keys under profile\/ have/);
+  assert.equal(formatRemovedPrefixes(cart, both), '');
 });
 
 test('key groups get their own line, and a migration in progress is shown', () => {
   const page = { ...none, settings: { siblings: [], groups: ['{}', 'bull:', ''] } };
-  const [, line, ...others] = settingsText(page).split('\n');
+  const [, line, ...others] = formatSettings(page).split('\n');
   assert.match(line ?? '', /keys that share a \{tag\}; keys under bull:; all other keys\.$/);
   assert.deepEqual(others, []);
   assert.match(
-    settingsText({ ...page, groups_taking_in: ['bull:'] }),
+    formatSettings({ ...page, groups_taking_in: ['bull:'] }),
     /\nExisting keys are migrating into their groups\.$/,
   );
 });
@@ -53,7 +61,7 @@ test('prefixes are shown with their home region', () => {
     { prefix: 'session:', home: 'any', is_open: true },
   ];
   assert.deepEqual(
-    settingsText({ ...none, homes })
+    formatSettings({ ...none, homes })
       .split('\n')
       .slice(1),
     [
@@ -69,9 +77,9 @@ test('each cache is shown with its size and its eviction cutoff', () => {
     { prefix: 'cache:', bytes: 2e9, used_bytes: 1_934_567_890, gone_before_ms: 1_797_764_919_169 },
     { prefix: 'page:', bytes: 500_000, used_bytes: null, gone_before_ms: null },
   ];
-  assert.deepEqual(cachesText({ caches }).split('\n'), [
+  assert.deepEqual(formatCaches({ caches }).split('\n'), [
     'Keys under cache: are limited to 2 GB in total (now 1.93 GB); keys last used before 2026-12-20T11:08:39.169Z were evicted.',
     'Keys under page: are limited to 500 kB in total.',
   ]);
-  assert.equal(cachesText({ caches: [] }), '');
+  assert.equal(formatCaches({ caches: [] }), '');
 });

@@ -60,7 +60,7 @@ test('each cause that blocks the tombstone floor, a restart or writes gets its o
     [{ ae: { ...inSync, foreign: { records: 2, hints: 0, last_error: '' } } }, /mini-dynamo members$/],
     [{ hints: { count: 1, last_error: 'refused' } }, /mini-dynamo health$/],
     [{ regions: { others: [{ name: 'us', problem: 'silent' }] } }, /region us.*mini-dynamo regions$/],
-    [{ spare: { spare: false, possible: false, waiting_for: [] } }, /lower r or w/],
+    [{ safeToStop: { spare: false, possible: false, waiting_for: [] } }, /lower r or w/],
     [{ peers: { id: 'n1', tls, peers: [] } }, /Renew the certificates/],
     [{ load: { queued: 4 } }, /add nodes or workers/],
     [{ floor: { partitions: [{ partition: 1, floor_ms: 0, reason: 'other' }] } }, /Run status again/],

@@ -8,8 +8,8 @@ import {
   certificateWarnings,
   type AntiEntropyPage,
 } from '../../frontends/http/monitoring/status-summary.ts';
-import type { AnswerTo } from '../../program/api-client/routes.ts';
-import type { SpareAnswer } from '../../program/api-client/spare-check.ts';
+import type { RouteReply } from '../../program/api-client/routes.ts';
+import type { SafeToStopReply } from '../../program/api-client/safe-to-stop.ts';
 
 /** The state that one member reported. A field is undefined if the member did not reply to the corresponding request. */
 export interface MemberState {
@@ -19,66 +19,69 @@ export interface MemberState {
   readonly isUp: boolean;
   /** The error code of `/health`; undefined for a healthy member. */
   readonly healthCode?: string | undefined;
-  readonly ring?: Pick<AnswerTo<'GET /debug/ring'>, 'removed'> | undefined;
-  readonly peers?: AnswerTo<'GET /debug/peers'> | undefined;
+  readonly ring?: Pick<RouteReply<'GET /debug/ring'>, 'removed'> | undefined;
+  readonly peers?: RouteReply<'GET /debug/peers'> | undefined;
   readonly ae?: AntiEntropyPage | undefined;
-  readonly floor?: AnswerTo<'GET /debug/floor'> | undefined;
-  readonly hints?: AnswerTo<'GET /debug/hints'> | undefined;
-  readonly load?: Pick<AnswerTo<'GET /debug/load'>, 'queued'> | undefined;
+  readonly floor?: RouteReply<'GET /debug/floor'> | undefined;
+  readonly hints?: RouteReply<'GET /debug/hints'> | undefined;
+  readonly load?: Pick<RouteReply<'GET /debug/load'>, 'queued'> | undefined;
   readonly regions?:
     | { readonly others: readonly { readonly name: string; readonly problem: string }[] }
     | undefined;
-  readonly spare?: SpareAnswer | undefined;
+  readonly safeToStop?: SafeToStopReply | undefined;
 }
 
 /** Formats a `mini-dynamo` command line that addresses the same cluster as this `status` command. */
-type Command = (...words: readonly string[]) => string;
+type CommandFormatter = (...args: readonly string[]) => string;
 
 /** Returns one sentence per suggested action, the most urgent first. */
 export function statusAdvice(
   members: readonly MemberState[],
-  command: Command,
+  command: CommandFormatter,
   nowMs: number,
 ): readonly string[] {
-  const absent = absenceAdvice(members, command);
-  const own = members.flatMap((member) => [...healthAdvice(member), ...upkeepAdvice(member, command, nowMs)]);
+  const unreachable = reachabilityAdvice(members, command);
+  const perMember = members.flatMap((member) => [
+    ...healthAdvice(member),
+    ...maintenanceAdvice(member, command, nowMs),
+  ]);
   // Skip repair advice while members are unreachable, because replicas cannot converge until those members are back.
-  const healing =
-    absent.length > 0
+  const repair =
+    unreachable.length > 0
       ? []
       : members.flatMap((member) => [
           ...blockingKeyAdvice(member, command),
-          ...healingAdvice(member, command),
+          ...repairAdvice(member, command),
         ]);
-  const advice = [...new Set([...absent, ...own, ...healing])];
+  const advice = [...new Set([...unreachable, ...perMember, ...repair])];
   if (advice.length > 0 || !members.some(isBlocked)) return advice;
   return [
     'No persistent cause was found. Run status again in a minute. If the problem persists, see docs/operations/troubleshooting.md#the-tombstone-floor-is-blocked.',
   ];
 }
 
-function isBlocked({ floor, spare }: MemberState): boolean {
-  return spare?.spare === false || floor?.partitions.some(({ reason }) => reason !== '') === true;
+function isBlocked({ floor, safeToStop }: MemberState): boolean {
+  return safeToStop?.spare === false || floor?.partitions.some(({ reason }) => reason !== '') === true;
 }
 
-function absenceAdvice(members: readonly MemberState[], command: Command): readonly string[] {
+function reachabilityAdvice(members: readonly MemberState[], command: CommandFormatter): readonly string[] {
   const removed = new Set(members.flatMap(({ ring }) => ring?.removed ?? []));
-  const unheard = members.flatMap(({ id, peers }) =>
+  const brokenLinks = members.flatMap(({ id, peers }) =>
     (peers?.peers ?? [])
       .filter((peer) => !peer.up && !removed.has(peer.id))
-      .map((peer) => ({ by: id, id: peer.id })),
+      .map((peer) => ({ from: id, id: peer.id })),
   );
-  const isHeard = (id: string): boolean =>
+  const isSeenByPeer = (id: string): boolean =>
     members.some(({ peers }) => peers?.peers.some((peer) => peer.id === id && peer.up) === true);
-  const memberOf = (id: string): MemberState | undefined => members.find((member) => member.id === id);
-  const silent = [...members.filter(({ isUp }) => !isUp), ...unheard].map(({ id }) => id);
-  return [...new Set(silent)].map((id) => {
-    const { isUp = false, node = id } = memberOf(id) ?? {};
-    const deaf = unheard.filter((one) => one.id === id).map(({ by }) => by);
-    if (deaf.length > 0 && (isUp || isHeard(id))) {
-      return `${id} is running, but is unreachable from ${deaf.join(', ')}: check the network and the certificates between them. See their logs for the cause.`;
+  const findMember = (id: string): MemberState | undefined => members.find((member) => member.id === id);
+  const downIds = [...members.filter(({ isUp }) => !isUp), ...brokenLinks].map(({ id }) => id);
+  return [...new Set(downIds)].map((id) => {
+    const { isUp = false, node = id } = findMember(id) ?? {};
+    const unreachableFrom = brokenLinks.filter((entry) => entry.id === id).map(({ from }) => from);
+    if (unreachableFrom.length > 0 && (isUp || isSeenByPeer(id))) {
+      return `${id} is running, but is unreachable from ${unreachableFrom.join(', ')}: check the network and the certificates between them. See their logs for the cause.`;
     }
-    if (isHeard(id))
+    if (isSeenByPeer(id))
       return `Other nodes can reach ${id}, but this command cannot: check the network and the certificates between this machine and ${id}.`;
     if (!members.some((member) => member.isUp))
       return 'Start the nodes, or check the network and the certificates between this machine and the nodes.';
@@ -94,25 +97,25 @@ function healthAdvice({ id, healthCode }: MemberState): readonly string[] {
   return [`See the log of ${id} for the cause of ${healthCode}.`];
 }
 
-function upkeepAdvice(
-  { id, ring, peers, load, regions, spare }: MemberState,
-  command: Command,
+function maintenanceAdvice(
+  { id, ring, peers, load, regions, safeToStop }: MemberState,
+  command: CommandFormatter,
   nowMs: number,
 ): readonly string[] {
   const removed = ring?.removed ?? [];
   // `remove` accepts node ids, so skip a worker (such as `n1-2`) if its node (`n1`) was removed too.
-  const awaited = removed.filter(
-    (one) => !removed.some((other) => one.replace(/-\d+$/, '') === other && other !== one),
+  const removedNodes = removed.filter(
+    (entry) => !removed.some((other) => entry.replace(/-\d+$/, '') === other && other !== entry),
   );
   return [
-    ...awaited.map(
+    ...removedNodes.map(
       (node) =>
         `${node} was removed, and tombstones are kept for a day in case it returns. If its disk is lost, stop waiting: ${command('remove', node)}`,
     ),
     ...(regions?.others ?? []).flatMap(({ name, problem }) =>
       problem === '' ? [] : [`Reconnect region ${name}, or remove it. Details: ${command('regions')}`],
     ),
-    ...(spare?.possible === false
+    ...(safeToStop?.possible === false
       ? [
           'Every restart makes requests fail, because the quorums need all nodes: add nodes, or lower r or w in the nodes file.',
         ]
@@ -126,33 +129,33 @@ function upkeepAdvice(
   ];
 }
 
-function blockingKeyAdvice({ id, floor }: MemberState, command: Command): readonly string[] {
+function blockingKeyAdvice({ id, floor }: MemberState, command: CommandFormatter): readonly string[] {
   const [first] = floor?.blocking_keys ?? [];
   if (first === undefined) return [];
   const { kind, peer, code, key } = first;
-  const [refuser, name] = [kind === 'repair' ? id : peer, formatBlockingKey(first)];
+  const [rejectingNode, name] = [kind === 'repair' ? id : peer, formatBlockingKey(first)];
   if (code.startsWith('DISK_'))
-    return [`Add disk space on ${refuser}, or repair its disk, so that it can store ${name}.`];
+    return [`Add disk space on ${rejectingNode}, or repair its disk, so that it can store ${name}.`];
   if (code.startsWith('CLOCK_'))
     return [
-      `Correct the clocks (NTP). ${refuser} accepts ${name} once its clock reaches the version's timestamp.`,
+      `Correct the clocks (NTP). ${rejectingNode} accepts ${name} once its clock reaches the version's timestamp.`,
     ];
   if (code === 'LIMIT_EXCEEDED' || code === 'VALUE_TOO_LARGE')
-    return [`Give ${refuser} the same valueBytesMax as the other nodes, or shrink or delete ${name}.`];
+    return [`Give ${rejectingNode} the same valueBytesMax as the other nodes, or shrink or delete ${name}.`];
   const details = key === undefined ? '' : ` Its copies: ${command('why', key)}`;
   return [`Make sure that all replicas of ${name} are up, then overwrite or delete it.${details}`];
 }
 
-function healingAdvice({ id, ae, hints }: MemberState, command: Command): readonly string[] {
-  const isBehind = ae !== undefined && (!ae.evidence.complete || ae.owners.some(({ level }) => !level));
+function repairAdvice({ id, ae, hints }: MemberState, command: CommandFormatter): readonly string[] {
+  const isOutOfSync = ae !== undefined && (!ae.evidence.complete || ae.owners.some(({ level }) => !level));
   const automatic =
     ae?.enabled === false
       ? `Anti-entropy is off at ${id}, so repair the replicas`
       : 'Anti-entropy brings the replicas in sync. To repair them';
-  const waiting = (ae?.foreign?.records ?? 0) + (ae?.foreign?.hints ?? 0);
+  const pendingHandoffs = (ae?.foreign?.records ?? 0) + (ae?.foreign?.hints ?? 0);
   return [
-    ...(isBehind ? [`${automatic} now: ${command('repair')}`] : []),
-    ...(waiting > 0
+    ...(isOutOfSync ? [`${automatic} now: ${command('repair')}`] : []),
+    ...(pendingHandoffs > 0
       ? [`Wait until ${id} has handed its records to their new owners. Progress: ${command('members')}`]
       : []),
     ...(hints !== undefined && hints.count > 0 && hints.last_error !== ''

@@ -5,7 +5,7 @@ import type * as z from 'zod';
 
 import { summarizeWhy } from '../../frontends/http/monitoring/why-summary.ts';
 import type { whySchema } from '../../frontends/http/openapi/response-schemas.ts';
-import { whyText } from './why-text.ts';
+import { formatWhy } from './why-text.ts';
 
 type Why = z.infer<typeof whySchema>;
 
@@ -40,7 +40,7 @@ function why(changes: Partial<Why>): Why {
 }
 
 test('a key that is in sync shows each replica with the source of its copy, and no fallback without a copy', () => {
-  assert.deepEqual(whyText(why({})).split('\n'), [
+  assert.deepEqual(formatWhy(why({})).split('\n'), [
     'token 00ff00ff00ff00ff, partition 17, owners n1 n2, fallbacks n3',
     'newest version 1700000000000-0-n1.abc, timestamped by n1 at 2023-11-14T22:13:20.000Z',
     '',
@@ -70,7 +70,7 @@ test('every origin of a copy has its own description', () => {
     ],
   ];
   for (const [held, words] of ways) {
-    assert.match(whyText(why({ nodes: [{ id: 'n1', ...answered, copy: held }] })), words);
+    assert.match(formatWhy(why({ nodes: [{ id: 'n1', ...answered, copy: held }] })), words);
   }
 });
 
@@ -86,14 +86,14 @@ test('an owner without the newest version shows how it will get it', () => {
   };
   const holder = { id: 'n1', ...answered, copy };
   const hinted = why({ level: false, nodes: [holder, down], hints: [hint] });
-  assert.match(whyText(hinted), /^hint: n1 keeps value for n2 \(1700000000000-0-n1\.abc\)$/m);
+  assert.match(formatWhy(hinted), /^hint: n1 keeps value for n2 \(1700000000000-0-n1\.abc\)$/m);
   assert.equal(summarizeWhy(hinted), 'n2 is down (it cannot be reached); a hint is pending.');
   assert.match(summarizeWhy({ ...hinted, hints: [] }), /no hint is stored for it\.$/);
   const behind = { id: 'n2', ...answered, copy: { ...copy, newest: false } };
   const older = why({ level: false, nodes: [holder, behind] });
   assert.equal(summarizeWhy(older), 'n2 has an older version; read repair or anti-entropy will update it.');
   const lacks = why({ level: false, nodes: [holder, { ...behind, copy: null, witness: false }] });
-  assert.match(whyText(lacks), /n2 +owner +nothing \(may have lost writes\)/);
+  assert.match(formatWhy(lacks), /n2 +owner +nothing \(may have lost writes\)/);
   assert.match(summarizeWhy(lacks), /^n2 has no copy; /);
   const corrupt = why({
     level: false,
@@ -129,7 +129,7 @@ test('no repair is announced for a key that is corrupt on every replica', () => 
 
 test('a collection shows its kind and length', () => {
   const collection = { type: 'sorted_set', elements: 12_000, bytes: 2_048 };
-  assert.match(whyText(why({ collection })), /^sorted set of 12000 elements, about 2\.0 KiB$/m);
+  assert.match(formatWhy(why({ collection })), /^sorted set of 12000 elements, about 2\.0 KiB$/m);
 });
 
 test('an expired value is shown as expired', () => {

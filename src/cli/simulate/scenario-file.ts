@@ -18,9 +18,9 @@ import { faultKinds, type FaultKind } from '../../sim/plans/fault-kinds.ts';
 import { frailNodesMax, type SwarmPlan } from '../../sim/plans/swarm-plan.ts';
 import { scenarios } from '../../sim/scenarios/scenario-list.ts';
 import { uniqueValueBytesMin } from '../../sim/clients/unique-value.ts';
-import { problemsOf } from '../../program/json/schema-problems.ts';
+import { formatProblems } from '../../program/json/schema-problems.ts';
 import { parseJson, readJsonText } from '../../program/json/json-file.ts';
-import { printedCommand } from '../../program/printed-command.ts';
+import { formatCommandLine } from '../../program/command-line.ts';
 
 export interface Scenario {
   /** A free-text note on why this scenario was saved. */
@@ -44,7 +44,7 @@ function object<Shape extends z.ZodRawShape>(shape: Shape): z.ZodObject<Shape, z
 
 const perMillion = integer(0, 1_000_000);
 const micros = integer(0, hourMicros);
-const microsAboveNone = integer(1, hourMicros);
+const positiveMicros = integer(1, hourMicros);
 const timeMs = integer(1, hourMs);
 const count = integer(1, 100_000);
 const fault = z.boolean({ error: 'must be true or false' }).default(false);
@@ -125,14 +125,14 @@ const planSchema = object({
     reorderPerMillion: perMillion,
     refusePerMillion: perMillion,
   }),
-  disk: object({ operationMicrosMax: microsAboveNone, syncMicrosMin: micros, syncMicrosMax: micros }),
+  disk: object({ operationMicrosMax: positiveMicros, syncMicrosMin: micros, syncMicrosMax: micros }),
   clockOffsetMsMax: integer(0, hourMs),
   clockDriftPerMillionMax: integer(0, 100_000),
   faults: object(
     Object.fromEntries(faultKinds.map((kind) => [kind, fault])) as Record<FaultKind, typeof fault>,
   ),
   frailNodes: integer(0, nodesMax).default(0),
-  faultPauseMicros: microsAboveNone,
+  faultPauseMicros: positiveMicros,
   upgradedAtMicros: micros.optional(),
   restartMicrosMax: micros,
   segmentBytesMax: integer(1_024, 1 << 30),
@@ -149,7 +149,7 @@ const scenarioSchema = object({
 
 /** Reads and validates a scenario file. Throws `CONFIG_INVALID`, listing every problem found. */
 export async function readScenarioFile(path: string): Promise<Scenario> {
-  const hint = `To generate a scenario as a starting point, run: ${printedCommand('simulate', '--seed', '1', '--print')}`;
+  const hint = `To generate a scenario as a starting point, run: ${formatCommandLine('simulate', '--seed', '1', '--print')}`;
   return parseScenario(await readJsonText(path, hint), path);
 }
 
@@ -158,8 +158,8 @@ export function parseScenario(text: string, path: string): Scenario {
   const raw = parseJson(text, path);
   const result = scenarioSchema.safeParse(raw);
   const problems = result.success
-    ? contradictionsOf(result.data.plan)
-    : problemsOf(raw, result.error, fieldsAt);
+    ? findContradictions(result.data.plan)
+    : formatProblems(raw, result.error, fieldsAt);
   if (problems.length > 0 || !result.success) {
     throw new StoreError('CONFIG_INVALID', problems.map((problem) => `${path}: ${problem}`).join('\n'));
   }
@@ -172,7 +172,7 @@ export function formatScenario(scenario: Scenario): string {
 }
 
 /** Finds fields that contradict each other. */
-function contradictionsOf(plan: SwarmPlan): string[] {
+function findContradictions(plan: SwarmPlan): string[] {
   const { nodes, workers, quorum, workload, conditions, disk, faults, frailNodes, durability } = plan;
   const { n, r, w } = quorum;
   const checks: readonly (readonly [isWrong: boolean, problem: string])[] = [
@@ -213,11 +213,12 @@ function contradictionsOf(plan: SwarmPlan): string[] {
     ],
     [disk.syncMicrosMin > disk.syncMicrosMax, 'plan.disk.syncMicrosMin is above syncMicrosMax'],
   ];
-  return checks.filter(([isWrong]) => isWrong).map(([, problem]) => problem);
+  return checks.filter(([isViolated]) => isViolated).map(([, problem]) => problem);
 }
 
 function fieldsAt(path: readonly PropertyKey[]): string[] {
   let schema: unknown = scenarioSchema;
-  for (const step of path) schema = schema instanceof z.ZodObject ? schema.shape[String(step)] : undefined;
+  for (const segment of path)
+    schema = schema instanceof z.ZodObject ? schema.shape[String(segment)] : undefined;
   return schema instanceof z.ZodObject ? Object.keys(schema.shape) : [];
 }

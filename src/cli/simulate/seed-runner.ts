@@ -35,7 +35,7 @@ export interface SeedReport extends ScenarioReport {
 }
 
 export type SeedMessage =
-  | { readonly kind: 'judged'; readonly report: SeedReport }
+  | { readonly kind: 'report'; readonly report: SeedReport }
   | { readonly kind: 'done' };
 
 /**
@@ -68,30 +68,30 @@ export class SeedRunner {
         worker.off('message', onMessage).off('error', onError).off('exit', onExit);
         resolve();
       };
-      const failed = (message: string, details: Pick<SeedReport, 'isTimedOut'> = {}): void => {
+      const fail = (message: string, details: Pick<SeedReport, 'isTimedOut'> = {}): void => {
         settle();
         this.#worker = undefined;
         void worker.terminate();
-        onReport({ ...endedEarly(current, message), ...details });
+        onReport({ ...createAbortedReport(current, message), ...details });
       };
-      const watch = (): void => {
+      const restartTimer = (): void => {
         clearTimeout(timer);
         timer = setTimeout(() => {
-          failed(`the run did not finish within ${this.#seedTimeoutMs / 1000} s`, { isTimedOut: true });
+          fail(`the run did not finish within ${this.#seedTimeoutMs / 1000} s`, { isTimedOut: true });
         }, this.#seedTimeoutMs);
       };
       const onMessage = (message: SeedMessage): void => {
         if (message.kind === 'done') return settle();
         current = message.report.seed + 1;
-        watch();
+        restartTimer();
         onReport(message.report);
       };
       const onError = (error: unknown): void =>
-        failed(`the run crashed its worker thread: ${errorMessageOf(error)}`);
+        fail(`the run crashed its worker thread: ${errorMessageOf(error)}`);
       const onExit = (code: number): void =>
-        failed(`the worker thread exited during the run with code ${code}`);
+        fail(`the worker thread exited during the run with code ${code}`);
       worker.on('message', onMessage).on('error', onError).on('exit', onExit);
-      watch();
+      restartTimer();
       // oxlint-disable-next-line unicorn/require-post-message-target-origin -- the rule applies to browser windows, not worker threads
       worker.postMessage(task);
     });
@@ -105,7 +105,7 @@ export class SeedRunner {
   }
 }
 
-function endedEarly(seed: number, message: string): SeedReport {
+function createAbortedReport(seed: number, message: string): SeedReport {
   return {
     seed,
     broken: [{ guarantee: 'the-run-ends-well', key: undefined, message }],

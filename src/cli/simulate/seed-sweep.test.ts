@@ -12,12 +12,12 @@ const sweep = (options: Partial<SweepOptions>): Promise<SweepResult> =>
     deadlineMs: Infinity,
     jobs: 1,
     plan: undefined,
-    twiceOneIn: 0,
+    rerunEvery: 0,
     ...options,
   });
 
 /** Judges by a rule instead of running seeds. The thread with the lowest block is the slowest. */
-function ruled(judge: (seed: number) => Partial<SeedReport>): NonNullable<SweepOptions['newRunner']> {
+function ruled(judge: (seed: number) => Partial<SeedReport>): NonNullable<SweepOptions['createRunner']> {
   return () => ({
     run: async (task, onReport) => {
       for (let turn = 0; turn < (task.from === 1 ? 50 : 1); turn++) await Promise.resolve();
@@ -47,7 +47,7 @@ describe('sweeping over seeds', () => {
       workload: { ...workload, clients: 2, operationsPerClient: 10 },
     };
     const small = { from: 5, seeds: 3, plan };
-    const one = await sweep({ ...small, twiceOneIn: 2 });
+    const one = await sweep({ ...small, rerunEvery: 2 });
     const two = await sweep({ ...small, jobs: 2 });
     assert.equal(two.digest, one.digest);
     assert.deepEqual([one.failure, one.totals.seeds, two.totals.seeds], [undefined, 3, 3]);
@@ -59,23 +59,23 @@ describe('sweeping over seeds', () => {
 
   test('the lowest failing seed is reported, and no block begins after a failure', async () => {
     const broken = [{ guarantee: 'p', key: undefined, message: '' }];
-    const newRunner = ruled((seed) => (seed === 5 || seed === 12 ? { broken } : {}));
-    const { failure, totals } = await sweep({ seeds: 10_000, jobs: 2, newRunner });
+    const createRunner = ruled((seed) => (seed === 5 || seed === 12 ? { broken } : {}));
+    const { failure, totals } = await sweep({ seeds: 10_000, jobs: 2, createRunner });
     assert.equal(failure?.seed, 5);
     assert.ok(totals.seeds < 100, `${totals.seeds} seeds`);
   });
 
   test('further seeds follow until every rare path was taken, and change no digest', async () => {
-    const newRunner = ruled((seed) => ({ counts: seed === 9 ? [['rare', 1]] : [] }));
-    const { totals, digest } = await sweep({ newRunner, until: ['rare'] });
+    const createRunner = ruled((seed) => ({ counts: seed === 9 ? [['rare', 1]] : [] }));
+    const { totals, digest } = await sweep({ createRunner, requiredCounters: ['rare'] });
     assert.equal(totals.seeds, 9);
-    assert.equal(digest, (await sweep({ newRunner })).digest);
-    assert.equal((await sweep({ newRunner, until: ['never'] })).totals.seeds, 400);
+    assert.equal(digest, (await sweep({ createRunner })).digest);
+    assert.equal((await sweep({ createRunner, requiredCounters: ['never'] })).totals.seeds, 400);
   });
 
   test('a seed whose two runs differ counts as a violation', async () => {
-    const newRunner = ruled((seed) => ({ secondTraceHash: seed === 3 ? 'b' : 'a' }));
-    const { failure } = await sweep({ newRunner });
+    const createRunner = ruled((seed) => ({ secondTraceHash: seed === 3 ? 'b' : 'a' }));
+    const { failure } = await sweep({ createRunner });
     assert.deepEqual([failure?.seed, failure?.broken[0]?.guarantee], [3, 'one-seed-is-one-history']);
   });
 

@@ -19,14 +19,14 @@ export interface SweepOptions {
   readonly deadlineMs: number;
   readonly jobs: number;
   readonly plan: SwarmPlan | undefined;
-  readonly twiceOneIn: number;
+  readonly rerunEvery: number;
   /**
    * Names of coverage counters that must become nonzero. If one is still zero after `seeds` seeds, more seeds are run, up to 400 in total.
    */
-  readonly until?: readonly string[];
+  readonly requiredCounters?: readonly string[];
   readonly onProgress?: (totals: SweepTotals) => void;
   /** Creates a runner for blocks of seeds. The default runner uses a worker thread. */
-  readonly newRunner?: () => Pick<SeedRunner, 'run' | 'stop'>;
+  readonly createRunner?: () => Pick<SeedRunner, 'run' | 'stop'>;
 }
 
 export interface SweepTotals {
@@ -53,7 +53,7 @@ export interface SweepResult {
  * thread has work.
  */
 const blockSeedsMax = 8;
-const untilSeedsMax = 400;
+const coverageSeedsMax = 400;
 
 /** Runs and checks the seeds. Stops early once the lowest failing seed is known. */
 export async function sweepSeeds(options: SweepOptions): Promise<SweepResult> {
@@ -68,33 +68,37 @@ export async function sweepSeeds(options: SweepOptions): Promise<SweepResult> {
   };
   const hashes = new Map<number, string>();
   const end = options.from + options.seeds;
-  const last = options.from + Math.max(options.seeds, untilSeedsMax);
+  const last = options.from + Math.max(options.seeds, coverageSeedsMax);
   let next = options.from;
   let failure: SeedReport | undefined;
-  const take = (report: SeedReport): void => {
+  const onReport = (report: SeedReport): void => {
     add(totals, report);
     if (report.seed < end) hashes.set(report.seed, report.traceHash);
-    const judged = withRepetition(report);
-    if (judged.broken.length > 0 && report.seed < (failure?.seed ?? Infinity)) failure = judged;
+    const checked = checkDeterminism(report);
+    if (checked.broken.length > 0 && report.seed < (failure?.seed ?? Infinity)) failure = checked;
     options.onProgress?.(totals);
   };
   const blockSeeds = Math.min(blockSeedsMax, Math.ceil(options.seeds / (4 * options.jobs)));
-  const isLacking = (): boolean =>
-    next < last && options.until?.some((name) => totals.sometimes.read(name) === 0) === true;
-  const work = async (runner: Pick<SeedRunner, 'run'>): Promise<void> => {
-    while (failure === undefined && (next < end || isLacking()) && performance.now() < options.deadlineMs) {
+  const needsCoverage = (): boolean =>
+    next < last && options.requiredCounters?.some((name) => totals.sometimes.read(name) === 0) === true;
+  const runBlocks = async (runner: Pick<SeedRunner, 'run'>): Promise<void> => {
+    while (
+      failure === undefined &&
+      (next < end || needsCoverage()) &&
+      performance.now() < options.deadlineMs
+    ) {
       const from = next;
       const count = Math.min(blockSeeds, Math.max(end - from, 1));
       next += count;
-      await runner.run({ from, count, plan: options.plan, twiceOneIn: options.twiceOneIn }, take);
+      await runner.run({ from, count, plan: options.plan, twiceOneIn: options.rerunEvery }, onReport);
     }
   };
   const jobs = Math.min(options.jobs, options.seeds);
-  const newRunner = options.newRunner ?? ((): SeedRunner => new SeedRunner());
-  const runners = Array.from({ length: jobs }, newRunner);
-  await Promise.all(runners.map(work));
+  const createRunner = options.createRunner ?? ((): SeedRunner => new SeedRunner());
+  const runners = Array.from({ length: jobs }, createRunner);
+  await Promise.all(runners.map(runBlocks));
   await Promise.all(runners.map((runner) => runner.stop()));
-  return { totals, failure, digest: digestOf(hashes) };
+  return { totals, failure, digest: computeDigest(hashes) };
 }
 
 function add(totals: SweepTotals, report: SeedReport): void {
@@ -108,7 +112,7 @@ function add(totals: SweepTotals, report: SeedReport): void {
 }
 
 /** Adds a violation if two runs of one seed differ, because one seed must always give the same history. */
-function withRepetition(report: SeedReport): SeedReport {
+function checkDeterminism(report: SeedReport): SeedReport {
   const { traceHash, secondTraceHash, broken } = report;
   if (secondTraceHash === undefined || secondTraceHash === traceHash) return report;
   const message = `two runs produced different traces (${traceHash} and ${secondTraceHash}): the simulation is not deterministic`;
@@ -118,7 +122,7 @@ function withRepetition(report: SeedReport): SeedReport {
   };
 }
 
-function digestOf(hashes: ReadonlyMap<number, string>): string {
+function computeDigest(hashes: ReadonlyMap<number, string>): string {
   const digest = createHash('sha256');
   for (const [seed, hash] of [...hashes].toSorted(([left], [right]) => left - right)) {
     digest.update(`${seed} ${hash}\n`);

@@ -13,17 +13,17 @@ import type { SeedMessage, SeedTask } from './seed-runner.ts';
 
 const port = parentPort;
 if (port === null) throw new Error('seed-worker.ts must run as a worker thread of `mini-dynamo simulate`');
-port.on('message', (task: SeedTask) => void judgeAll(task, (message) => port.postMessage(message)));
+port.on('message', (task: SeedTask) => void runSeeds(task, (message) => port.postMessage(message)));
 
-async function judgeAll(task: SeedTask, post: (message: SeedMessage) => void): Promise<void> {
+async function runSeeds(task: SeedTask, post: (message: SeedMessage) => void): Promise<void> {
   const { plan } = task;
   for (let seed = task.from; seed < task.from + task.count; seed++) {
-    const { sometimes, ...verdict } = await inMacrotask(() => judgeSeed(seed, { plan }));
-    const isTwice = task.twiceOneIn > 0 && seed % task.twiceOneIn === 0 && verdict.broken.length === 0;
-    const second = isTwice ? await inMacrotask(() => judgeSeed(seed, { plan })) : undefined;
+    const { sometimes, ...result } = await inMacrotask(() => judgeSeed(seed, { plan }));
+    const shouldRerun = task.twiceOneIn > 0 && seed % task.twiceOneIn === 0 && result.broken.length === 0;
+    const second = shouldRerun ? await inMacrotask(() => judgeSeed(seed, { plan })) : undefined;
     post({
-      kind: 'judged',
-      report: { ...verdict, counts: sometimes.entries(), secondTraceHash: second?.traceHash },
+      kind: 'report',
+      report: { ...result, counts: sometimes.entries(), secondTraceHash: second?.traceHash },
     });
   }
   post({ kind: 'done' });

@@ -7,11 +7,11 @@ import { inMacrotask } from '../../sim/kernel/drain.ts';
 import { Narrator } from '../../sim/narrator.ts';
 import { judgeSeed } from '../../sim/plans/seed-verdict.ts';
 import type { SwarmPlan } from '../../sim/plans/swarm-plan.ts';
-import { printedCommand } from '../../program/printed-command.ts';
+import { formatCommandLine } from '../../program/command-line.ts';
 import type { SeedReport } from './seed-runner.ts';
 
 /** Number of lines to print from the end of the event log, where the violation occurs. */
-const storyLines = 150;
+const eventLogLines = 150;
 
 /** Formats the seed's first violation, the event log of the affected key, and commands that reproduce the failure. */
 export async function describeFailure(parameters: {
@@ -23,28 +23,28 @@ export async function describeFailure(parameters: {
   const { failure, plan, options } = parameters;
   const { seed, broken, traceHash } = failure;
   const first = broken[0];
-  const key = options.key ?? broken.find((one) => one.key !== undefined)?.key;
+  const key = options.key ?? broken.find((violation) => violation.key !== undefined)?.key;
   const source = options.scenario === undefined ? '' : ` under ${options.scenario}`;
-  const about = first?.key === undefined ? '' : ` for ${first.key}`;
-  const lines = [`\n✘ seed ${seed}${source} breaks ${first?.guarantee}${about}: ${first?.message}`];
+  const keySuffix = first?.key === undefined ? '' : ` for ${first.key}`;
+  const lines = [`\n✘ seed ${seed}${source} breaks ${first?.guarantee}${keySuffix}: ${first?.message}`];
   if (broken.length > 1) lines.push(`  and ${broken.length - 1} more`);
   // Don't rerun a seed that timed out, because it would hang this thread too.
   if (failure.isTimedOut !== true) {
     const narrator = new Narrator(new TextEncoder().encode(key ?? ''));
-    const again = await inMacrotask(() => judgeSeed(seed, { plan, narrator }));
-    lines.push(`\nEvent log of ${key ?? 'the nodes'} (last ${storyLines} lines):`);
-    lines.push(...narrator.lines.slice(-storyLines));
-    if (again.traceHash !== traceHash) {
+    const rerun = await inMacrotask(() => judgeSeed(seed, { plan, narrator }));
+    lines.push(`\nEvent log of ${key ?? 'the nodes'} (last ${eventLogLines} lines):`);
+    lines.push(...narrator.lines.slice(-eventLogLines));
+    if (rerun.traceHash !== traceHash) {
       lines.push('The second run differed: this seed is not deterministic.');
     }
   }
   const scenario = options.scenario === undefined ? [] : ['--scenario', options.scenario];
-  const call = ['simulate', '--seed', String(seed), ...scenario];
+  const args = ['simulate', '--seed', String(seed), ...scenario];
   lines.push(
-    `\nRun it again:     ${printedCommand(...call, ...(key === undefined ? [] : ['--key', key]))}`,
-    `Print scenario:   ${printedCommand(...call, '--print')}`,
-    `Trace all events: ${printedCommand(...call, '--trace', 'run.jsonl')}`,
-    `Make it smaller:  ${printedCommand(...call, '--shrink', 'small.json')}`,
+    `\nRun it again:     ${formatCommandLine(...args, ...(key === undefined ? [] : ['--key', key]))}`,
+    `Print scenario:   ${formatCommandLine(...args, '--print')}`,
+    `Trace all events: ${formatCommandLine(...args, '--trace', 'run.jsonl')}`,
+    `Make it smaller:  ${formatCommandLine(...args, '--shrink', 'small.json')}`,
   );
   return lines.join('\n');
 }

@@ -9,10 +9,10 @@ import { judgeSeed } from '../../sim/plans/seed-verdict.ts';
 import type { SwarmPlan } from '../../sim/plans/swarm-plan.ts';
 import { TraceLog } from '../../sim/kernel/trace-log.ts';
 import { CommandFailure } from '../../program/command-failure.ts';
-import { reasonOf } from '../../program/system-error.ts';
+import { describeCause } from '../../program/system-error.ts';
 
 /** The trace is buffered, and written in chunks of about this many characters. */
-const pieceLength = 1 << 16;
+const chunkLength = 1 << 16;
 
 export interface RecordedSeed {
   readonly seed: number;
@@ -24,26 +24,26 @@ export async function writeTrace(path: string, { seed, plan }: RecordedSeed): Pr
   const file = openForWriting(path);
   try {
     let lines = 0;
-    let piece = '';
+    let chunk = '';
     let failure: unknown;
     const flush = (): void => {
       try {
-        if (failure === undefined) writeSync(file, piece);
+        if (failure === undefined) writeSync(file, chunk);
       } catch (error) {
         // Keep the error, and throw it after the run. An exception thrown here would be attributed to the simulated node that emitted the
         // event.
         failure = error;
       }
-      piece = '';
+      chunk = '';
     };
     const traceLog = new TraceLog((line) => {
       lines += 1;
-      piece += `${line}\n`;
-      if (piece.length >= pieceLength) flush();
+      chunk += `${line}\n`;
+      if (chunk.length >= chunkLength) flush();
     });
     await inMacrotask(() => judgeSeed(seed, { plan, traceLog }));
     flush();
-    if (failure !== undefined) throw notWritten(path, failure);
+    if (failure !== undefined) throw writeFailure(path, failure);
     return lines;
   } finally {
     closeSync(file);
@@ -60,7 +60,7 @@ export async function writeHistory(path: string, { seed, plan }: RecordedSeed): 
     try {
       writeFileSync(file, text);
     } catch (error) {
-      throw notWritten(path, error);
+      throw writeFailure(path, error);
     }
     return history.operations.length;
   } finally {
@@ -72,10 +72,10 @@ function openForWriting(path: string): number {
   try {
     return openSync(path, 'w');
   } catch (error) {
-    throw notWritten(path, error);
+    throw writeFailure(path, error);
   }
 }
 
-function notWritten(path: string, error: unknown): CommandFailure {
-  return new CommandFailure(`${path} cannot be written: ${reasonOf(error)}`, { cause: error });
+function writeFailure(path: string, error: unknown): CommandFailure {
+  return new CommandFailure(`${path} cannot be written: ${describeCause(error)}`, { cause: error });
 }

@@ -16,10 +16,10 @@ import { describeFailure } from './simulate-failure.ts';
 import { shrinkFailure } from './simulate-shrink.ts';
 import { writeHistory, writeTrace } from './simulate-record.ts';
 import { programLimits } from '../../program/program-limits.ts';
-import { remark, say } from '../../program/terminal.ts';
+import { printDiagnostic, printLine } from '../../program/terminal.ts';
 
 /** To check determinism, one seed in twenty is run twice, and both traces must have the same hash. */
-const twiceOneIn = 20;
+const rerunEvery = 20;
 /**
  * With at least this many seeds, the command fails unless every code path in `rarePaths` is reached. A path that is never reached means
  * that the injected faults are too weak.
@@ -27,8 +27,8 @@ const twiceOneIn = 20;
 const seedsForRarePaths = 200;
 const rarePaths = scenarios.flatMap((scenario) => scenario.rarePaths);
 /** The interval between progress lines. It is shorter if standard error is a terminal. */
-const terminalEveryMs = 500;
-const otherwiseEveryMs = 10_000;
+const ttyProgressIntervalMs = 500;
+const logProgressIntervalMs = 10_000;
 
 export interface SimulateOptions {
   readonly seed?: number;
@@ -49,10 +49,10 @@ export interface SimulateOptions {
 
 /** Runs the command; throws `CommandFailure` when a guarantee is violated. */
 export async function simulateSeeds(options: SimulateOptions): Promise<void> {
-  const given = options.scenario === undefined ? undefined : await readScenarioFile(options.scenario);
-  const from = options.seed ?? given?.seed ?? 1;
-  if (options.print === true) return say(formatScenario(scenarioOf(from, given)));
-  const seeds = countOf(options);
+  const loaded = options.scenario === undefined ? undefined : await readScenarioFile(options.scenario);
+  const from = options.seed ?? loaded?.seed ?? 1;
+  if (options.print === true) return printLine(formatScenario(resolveScenario(from, loaded)));
+  const seeds = resolveSeedCount(options);
   if (from + seeds - 1 > seedMax && seeds !== Infinity) {
     throw new UsageFailure(`The last seed would be ${from + seeds - 1}; seeds go up to ${seedMax}.`);
   }
@@ -62,90 +62,92 @@ export async function simulateSeeds(options: SimulateOptions): Promise<void> {
       '--trace and --history require a single seed: select it with --seed or --scenario.',
     );
   }
-  const one = { seed: from, plan: given?.plan };
-  if (trace !== undefined) remark(`wrote ${await writeTrace(trace, one)} events to ${trace}`);
-  if (history !== undefined) remark(`wrote ${await writeHistory(history, one)} operations to ${history}`);
+  const singleRun = { seed: from, plan: loaded?.plan };
+  if (trace !== undefined) printDiagnostic(`wrote ${await writeTrace(trace, singleRun)} events to ${trace}`);
+  if (history !== undefined)
+    printDiagnostic(`wrote ${await writeHistory(history, singleRun)} operations to ${history}`);
   const jobs = options.jobs ?? availableParallelism();
-  const progress = showProgress(seeds);
+  const progress = createProgress(seeds);
   const result = await sweepSeeds({
     from,
     seeds: Math.min(seeds, seedMax - from + 1),
     deadlineMs: performance.now() + (options.minutes ?? Infinity) * 60_000,
     jobs,
-    plan: given?.plan,
-    twiceOneIn: options.twice === true ? 1 : twiceOneIn,
-    until: options.rarePaths === true ? rarePaths : [],
+    plan: loaded?.plan,
+    rerunEvery: options.twice === true ? 1 : rerunEvery,
+    requiredCounters: options.rarePaths === true ? rarePaths : [],
     onProgress: progress.show,
   });
   progress.end(result.totals);
   if (options.counters === true) {
-    for (const [name, count] of result.totals.sometimes.entries()) say(`${count}\t${name}`);
+    for (const [name, count] of result.totals.sometimes.entries()) printLine(`${count}\t${name}`);
   }
   const { failure } = result;
   if (failure !== undefined) {
-    const scenario = scenarioOf(failure.seed, given);
-    remark(await describeFailure({ failure, plan: given?.plan, options }));
+    const scenario = resolveScenario(failure.seed, loaded);
+    printDiagnostic(await describeFailure({ failure, plan: loaded?.plan, options }));
     if (options.shrink !== undefined) await shrinkFailure({ failure, scenario, jobs, file: options.shrink });
     throw new CommandFailure(`seed ${failure.seed} violated a guarantee.`);
   }
-  praise(result, given);
+  reportSuccess(result, loaded);
 }
 
-function scenarioOf(seed: number, given: Scenario | undefined): Scenario {
-  return { ...given, seed, plan: given?.plan ?? planOfSeed(seed) };
+function resolveScenario(seed: number, loaded: Scenario | undefined): Scenario {
+  return { ...loaded, seed, plan: loaded?.plan ?? planOfSeed(seed) };
 }
 
-function countOf(options: SimulateOptions): number {
+function resolveSeedCount(options: SimulateOptions): number {
   if (options.seeds !== undefined) return options.seeds;
   if (options.minutes !== undefined) return Infinity;
   return options.seed === undefined && options.scenario === undefined ? programLimits.simulatedSeeds : 1;
 }
 
-function praise({ totals, digest }: SweepResult, given: Scenario | undefined): void {
+function reportSuccess({ totals, digest }: SweepResult, loaded: Scenario | undefined): void {
   const missed = rarePaths.filter((name) => totals.sometimes.read(name) === 0);
-  if (given === undefined && totals.seeds >= seedsForRarePaths && missed.length > 0) {
+  if (loaded === undefined && totals.seeds >= seedsForRarePaths && missed.length > 0) {
     throw new CommandFailure(
       `✘ the faults are too weak. These rare code paths were never reached: ${missed.join(', ')}`,
     );
   }
-  say(
+  printLine(
     `✔ no guarantee violated in ${totals.seeds} ${totals.seeds === 1 ? 'seed' : 'seeds'}; ` +
       `${totals.repeated} run twice with the same trace; digest of all traces ${digest}`,
   );
 }
 
 /** Creates the progress display. On a terminal, the line is updated in place. `seeds` is the total, or Infinity if unknown. */
-function showProgress(seeds: number): {
+function createProgress(seeds: number): {
   readonly show: (totals: SweepTotals) => void;
   readonly end: (totals: SweepTotals) => void;
 } {
   const { isTTY } = process.stderr;
-  const everyMs = isTTY ? terminalEveryMs : otherwiseEveryMs;
+  const everyMs = isTTY ? ttyProgressIntervalMs : logProgressIntervalMs;
   const startMs = performance.now();
-  let shownMs = startMs;
+  let lastPrintedMs = startMs;
   const write = (totals: SweepTotals, lineEnd: string): void => {
-    shownMs = performance.now();
-    const line = progressLine(totals, seeds, (shownMs - startMs) / 1000);
+    lastPrintedMs = performance.now();
+    const line = formatProgress(totals, seeds, (lastPrintedMs - startMs) / 1000);
     process.stderr.write(isTTY ? `\r${line}${lineEnd}` : `${line}\n`);
   };
   return {
     show: (totals) => {
-      if (performance.now() - shownMs >= everyMs) write(totals, '');
+      if (performance.now() - lastPrintedMs >= everyMs) write(totals, '');
     },
     end: (totals) => write(totals, '\n'),
   };
 }
 
 /** Formats the running totals of all threads, with their rates per second. */
-function progressLine(totals: SweepTotals, seeds: number, seconds: number): string {
-  const whole = (count: number): string => Math.round(count).toLocaleString('en');
-  const rate = (count: number): string => whole(count / seconds);
+function formatProgress(totals: SweepTotals, seeds: number, seconds: number): string {
+  const formatCount = (count: number): string => Math.round(count).toLocaleString('en');
+  const rate = (count: number): string => formatCount(count / seconds);
   const simulated = totals.virtualMicros / 1e6;
-  const done = seeds === Infinity ? whole(totals.seeds) : `${whole(totals.seeds)} of ${whole(seeds)}`;
+  const done =
+    seeds === Infinity ? formatCount(totals.seeds) : `${formatCount(totals.seeds)} of ${formatCount(seeds)}`;
   return (
     `${done} seeds (${(totals.seeds / seconds).toFixed(1)}/s), ` +
-    `${whole(simulated)} s simulated (${rate(simulated)}/s), ${whole(totals.faults)} faults, ` +
-    `${whole(totals.operations)} operations (${rate(totals.operations)}/s), ` +
-    `${whole(totals.acknowledged)} writes acknowledged`
+    `${formatCount(simulated)} s simulated (${rate(simulated)}/s), ${formatCount(totals.faults)} faults, ` +
+    `${formatCount(totals.operations)} operations (${rate(totals.operations)}/s), ` +
+    `${formatCount(totals.acknowledged)} writes acknowledged`
   );
 }

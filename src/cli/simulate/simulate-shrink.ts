@@ -8,9 +8,9 @@ import type { SwarmPlan } from '../../sim/plans/swarm-plan.ts';
 import { formatScenario, type Scenario } from './scenario-file.ts';
 import { SeedRunner, type SeedReport } from './seed-runner.ts';
 import { CommandFailure } from '../../program/command-failure.ts';
-import { printedCommand } from '../../program/printed-command.ts';
-import { reasonOf } from '../../program/system-error.ts';
-import { remark, say } from '../../program/terminal.ts';
+import { formatCommandLine } from '../../program/command-line.ts';
+import { describeCause } from '../../program/system-error.ts';
+import { printDiagnostic, printLine } from '../../program/terminal.ts';
 
 /** A reduced fault plan produces a different execution even with the same seed, so each plan is tried with several seeds. */
 const seedsPerPlan = 8;
@@ -30,37 +30,39 @@ export async function shrinkFailure(options: {
   const { failure, scenario, file } = options;
   const guarantee = failure.broken[0]?.guarantee ?? '';
   const deadlineMs = performance.now() + shrinkMsMax;
-  remark(`\nLooking for a smaller scenario that breaks ${guarantee}, for ${shrinkMsMax / 1000} s at most:`);
+  printDiagnostic(
+    `\nLooking for a smaller scenario that breaks ${guarantee}, for ${shrinkMsMax / 1000} s at most:`,
+  );
   const runners = Array.from({ length: options.jobs }, () => new SeedRunner({ seedTimeoutMs }));
   const shrunk = await shrinkPlan({
     plan: scenario.plan,
     seed: scenario.seed,
-    failingSeed: (plan, firstSeed) => failingSeed({ runners, plan, firstSeed, guarantee, deadlineMs }),
+    failingSeed: (plan, firstSeed) => findFailingSeed({ runners, plan, firstSeed, guarantee, deadlineMs }),
     isOver: () => performance.now() > deadlineMs,
-    onKept: (reduction) => remark(`  ${reduction}`),
+    onKept: (reduction) => printDiagnostic(`  ${reduction}`),
   });
   await Promise.all(runners.map((runner) => runner.stop()));
-  remark(
+  printDiagnostic(
     `${shrunk.kept} of ${shrunk.tried} reductions still fail; the smaller scenario has seed ${shrunk.seed}.`,
   );
   const text = formatScenario({ why: `breaks ${guarantee}`, seed: shrunk.seed, plan: shrunk.plan });
-  if (file === true) say(text);
+  if (file === true) printLine(text);
   else {
     await writeFile(file, `${text}\n`).catch((error: unknown) => {
       // The search may have taken minutes, so print the result rather than lose it.
-      say(text);
-      throw new CommandFailure(`${file} cannot be written: ${reasonOf(error)}`, { cause: error });
+      printLine(text);
+      throw new CommandFailure(`${file} cannot be written: ${describeCause(error)}`, { cause: error });
     });
   }
-  if (file === true) remark('Save it to a file, and run it with --scenario.');
-  else remark(`Run it: ${printedCommand('simulate', '--scenario', file)}`);
+  if (file === true) printDiagnostic('Save it to a file, and run it with --scenario.');
+  else printDiagnostic(`Run it: ${formatCommandLine('simulate', '--scenario', file)}`);
 }
 
 /**
  * Tries `seedsPerPlan` seeds, and returns the lowest seed that makes the plan violate the guarantee. Choosing the lowest makes the result
  * independent of thread scheduling.
  */
-async function failingSeed(options: {
+async function findFailingSeed(options: {
   readonly runners: readonly SeedRunner[];
   readonly plan: SwarmPlan;
   readonly firstSeed: number;
@@ -71,15 +73,15 @@ async function failingSeed(options: {
   const last = Math.min(firstSeed + seedsPerPlan - 1, seedMax);
   let next = firstSeed;
   let found: number | undefined;
-  const take = (report: SeedReport): void => {
-    const isBroken = report.broken.some((one) => one.guarantee === guarantee);
-    if (isBroken && report.seed < (found ?? Infinity)) found = report.seed;
+  const onReport = (report: SeedReport): void => {
+    const isViolated = report.broken.some((violation) => violation.guarantee === guarantee);
+    if (isViolated && report.seed < (found ?? Infinity)) found = report.seed;
   };
-  const work = async (runner: SeedRunner): Promise<void> => {
+  const runSeeds = async (runner: SeedRunner): Promise<void> => {
     while (found === undefined && next <= last && performance.now() < options.deadlineMs) {
-      await runner.run({ from: next++, count: 1, plan, twiceOneIn: 0 }, take);
+      await runner.run({ from: next++, count: 1, plan, twiceOneIn: 0 }, onReport);
     }
   };
-  await Promise.all(runners.map(work));
+  await Promise.all(runners.map(runSeeds));
   return found;
 }

@@ -12,14 +12,14 @@ import { playStory, type PlayedStory } from '../../sim/stories/play-story.ts';
 import { storySeed } from '../../sim/stories/story-script.ts';
 import { CommandFailure, UsageFailure } from '../../program/command-failure.ts';
 import { readJsonText } from '../../program/json/json-file.ts';
-import { say } from '../../program/terminal.ts';
+import { printLine } from '../../program/terminal.ts';
 
 /** Plays a story. `source` is a file path, a playground link, or just the link's fragment (starting with `#`). */
-export async function tellStory(source: string, seed: number | undefined): Promise<void> {
-  const link = withUsage(() => parseRunLink(source));
+export async function runStory(source: string, seed: number | undefined): Promise<void> {
+  const link = withUsageErrors(() => parseRunLink(source));
   const text = link?.steps?.join('\n') ?? (await readStory(source, link));
-  const { text: told, traceHash } = await play(text, seed ?? link?.seed ?? storySeed);
-  say(`${told}\nTrace hash: ${traceHash}`);
+  const { text: output, traceHash } = await play(text, seed ?? link?.seed ?? storySeed);
+  printLine(`${output}\nTrace hash: ${traceHash}`);
   if (seed === undefined && link?.traceHash !== undefined && link.traceHash !== traceHash) {
     throw new CommandFailure(
       `✘ This run differs from the linked run, whose trace hash is ${link.traceHash}.`,
@@ -43,11 +43,11 @@ async function readStory(source: string, link: SharedRun | undefined): Promise<s
 }
 
 async function play(text: string, seed: number): Promise<PlayedStory> {
-  return await inMacrotask(() => withUsage(() => playStory(text, seed)));
+  return await inMacrotask(() => withUsageErrors(() => playStory(text, seed)));
 }
 
 /** Turns a `BAD_REQUEST` into a `UsageFailure`. */
-function withUsage<Result>(body: () => Result): Result {
+function withUsageErrors<Result>(body: () => Result): Result {
   try {
     return body();
   } catch (error) {

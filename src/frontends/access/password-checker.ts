@@ -56,7 +56,7 @@ export class PasswordChecker {
 
   /** Authenticates a client. The result is synchronous for a token or a cached password. */
   login(users: Users, credentials: Credentials, address: string): LoginResult | Promise<LoginResult> {
-    // Normalise the credentials in the same way as the users file does; see `passwordFor` and `usersSchema`.
+    // Normalise the credentials in the same way as the users file does; see `readPassword` and `usersSchema`.
     const name = credentials.name?.replace(lineEnd, '').normalize('NFC');
     const secret = credentials.secret.replace(lineEnd, '');
     const tokenUser = users.findByToken(hashToken(secret));

@@ -8,41 +8,41 @@ import { replyMessage } from './reply-fields.ts';
  * The timeout for a node's reply: half the timeout of a container's health check. A shorter timeout would report a slow node on a busy
  * machine as unhealthy.
  */
-const answerTimeoutMs = 5_000;
+const replyTimeoutMs = 5_000;
 
-export type NodeAnswer =
-  | { readonly kind: 'yes' }
-  | { readonly kind: 'no'; readonly code?: string; readonly message: string }
-  | { readonly kind: 'silent'; readonly message: string };
+export type ProbeResult =
+  | { readonly kind: 'ok' }
+  | { readonly kind: 'failed'; readonly code?: string; readonly message: string }
+  | { readonly kind: 'no-reply'; readonly message: string };
 
-type Bounds = Pick<NodeRequest, 'timeoutMs' | 'signal'>;
+type ProbeOptions = Pick<NodeRequest, 'timeoutMs' | 'signal'>;
 
 /** Whether the node at an address is healthy. */
-export function healthOf(
+export function checkHealth(
   address: Address,
-  bounds: Bounds = { timeoutMs: answerTimeoutMs },
-): Promise<NodeAnswer> {
-  return ask(address, '/health', bounds);
+  options: ProbeOptions = { timeoutMs: replyTimeoutMs },
+): Promise<ProbeResult> {
+  return probe(address, '/health', options);
 }
 
 /** Whether the node at an address can meet the read and the write quorum. */
-export function readinessOf(address: Address): Promise<NodeAnswer> {
-  return ask(address, '/ready', { timeoutMs: answerTimeoutMs });
+export function checkReadiness(address: Address): Promise<ProbeResult> {
+  return probe(address, '/ready', { timeoutMs: replyTimeoutMs });
 }
 
-async function ask(address: Address, path: string, bounds: Bounds): Promise<NodeAnswer> {
+async function probe(address: Address, path: string, options: ProbeOptions): Promise<ProbeResult> {
   const reply = await requestNode(address, {
     method: 'GET',
     path,
     headers: { accept: 'text/plain' },
-    ...bounds,
+    ...options,
   });
-  if (reply.kind !== 'answered') return { kind: 'silent', message: reply.message };
-  if (reply.status === 200) return { kind: 'yes' };
+  if (reply.kind !== 'answered') return { kind: 'no-reply', message: reply.message };
+  if (reply.status === 200) return { kind: 'ok' };
   const message = replyMessage(reply.body) || `status ${reply.status}`;
   // The plain-text error body of `/health` has the form `<code>: <message>`.
   const [, code] = /^([A-Z_]+): /.exec(message) ?? [];
-  return { kind: 'no', message, ...(code && { code }) };
+  return { kind: 'failed', message, ...(code && { code }) };
 }
 
 /** A node that a command inspects. `name` identifies it in messages. */

@@ -7,7 +7,7 @@ import type { Agent } from 'node:http';
 
 import type { Address } from '../address.ts';
 import { keyPath, requestNode, type NodeReply } from './node-client.ts';
-import { ask, nodeAt } from './typed-request.ts';
+import { callRoute, toInspectedNode } from './typed-request.ts';
 
 const requestTimeoutMs = 10_000;
 
@@ -27,15 +27,15 @@ export class KeyClient {
   }
 
   put(key: Uint8Array | string, value: Uint8Array | string, query = ''): Promise<NodeReply> {
-    return this.request('PUT', `${keyPath(bytesOf(key))}${query}`, bytesOf(value));
+    return this.request('PUT', `${keyPath(toBytes(key))}${query}`, toBytes(value));
   }
 
   get(key: Uint8Array | string, query = ''): Promise<NodeReply> {
-    return this.request('GET', `${keyPath(bytesOf(key))}${query}`);
+    return this.request('GET', `${keyPath(toBytes(key))}${query}`);
   }
 
   delete(key: Uint8Array | string): Promise<NodeReply> {
-    return this.request('DELETE', keyPath(bytesOf(key)));
+    return this.request('DELETE', keyPath(toBytes(key)));
   }
 
   request(method: string, path: string, body?: Uint8Array): Promise<NodeReply> {
@@ -51,33 +51,35 @@ export class KeyClient {
 
   /** Reads the node's local copy of a key with `POST /internal/get`, which contacts no other node. */
   async localRecord(key: string): Promise<LocalRecord> {
-    const answer = await ask(nodeAt(this.#address), 'POST /internal/get', { body: { key } });
-    if (!answer.found) return { kind: 'nothing' };
-    if (answer.record.deleted) return { kind: 'tombstone' };
-    return { kind: 'value', value: Buffer.from(answer.record.value, 'base64') };
+    const reply = await callRoute(toInspectedNode(this.#address), 'POST /internal/get', { body: { key } });
+    if (!reply.found) return { kind: 'nothing' };
+    if (reply.record.deleted) return { kind: 'tombstone' };
+    return { kind: 'value', value: Buffer.from(reply.record.value, 'base64') };
   }
 
   /** The number of hints that this node stores for other nodes. */
   async hintCount(): Promise<number> {
-    return (await ask(nodeAt(this.#address), 'GET /debug/hints')).count;
+    return (await callRoute(toInspectedNode(this.#address), 'GET /debug/hints')).count;
   }
 
   async peersUp(): Promise<readonly string[]> {
-    const { peers } = await ask(nodeAt(this.#address), 'GET /debug/peers');
+    const { peers } = await callRoute(toInspectedNode(this.#address), 'GET /debug/peers');
     return peers.filter((peer) => peer.up).map((peer) => peer.id);
   }
 
   /** The preference list of a key: its replicas (`owners`) and its fallback nodes, in order. */
-  async placementOf(
+  async fetchPlacement(
     key: string,
   ): Promise<{ readonly owners: readonly string[]; readonly fallbacks: readonly string[] }> {
-    const { key: place } = await ask(nodeAt(this.#address), 'GET /debug/ring', { query: { key } });
-    return place ?? { owners: [], fallbacks: [] };
+    const { key: placement } = await callRoute(toInspectedNode(this.#address), 'GET /debug/ring', {
+      query: { key },
+    });
+    return placement ?? { owners: [], fallbacks: [] };
   }
 }
 
 /** Formats a reply's status for a message, including the reason if the request failed. */
-export function statusText(reply: NodeReply): string {
+export function formatStatus(reply: NodeReply): string {
   if (reply.kind !== 'answered') return reply.message;
   const body = reply.status >= 400 ? ` ${reply.body.toString('utf8').trim().slice(0, 200)}` : '';
   return `${reply.status}${body}`;
@@ -91,6 +93,6 @@ export function hasStatus(
   return reply.kind === 'answered' && reply.status === status;
 }
 
-function bytesOf(content: Uint8Array | string): Uint8Array {
+function toBytes(content: Uint8Array | string): Uint8Array {
   return typeof content === 'string' ? Buffer.from(content) : content;
 }

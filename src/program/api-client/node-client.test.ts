@@ -7,11 +7,11 @@ import type { Address } from '../address.ts';
 import { exportKeys } from '../../tools/export-keys.ts';
 import { LongTask } from '../../tools/long-task.ts';
 import { RetryingClient } from '../../tools/retrying-client.ts';
-import { ask } from './typed-request.ts';
+import { callRoute } from './typed-request.ts';
 import { runJob } from './node-job.ts';
-import { spareAnswer } from './spare-check.ts';
-import { describeRefusal } from './reply-fields.ts';
-import { healthOf } from './health-check.ts';
+import { fetchSafeToStop } from './safe-to-stop.ts';
+import { formatErrorReply } from './reply-fields.ts';
+import { checkHealth } from './health-check.ts';
 import { keyPath, requestNode } from './node-client.ts';
 
 async function listening(context: TestContext, server: Server): Promise<Address> {
@@ -85,8 +85,8 @@ test('a node that takes the request and falls silent, or hangs up, is unanswered
 test('a health check returns yes, no with the reason, or no reply', async (context) => {
   const well = await httpServer(context, (_, reply) => reply.end('ok'));
   const full = await httpServer(context, (_, reply) => reply.writeHead(507).end('the disk is full\n'));
-  assert.deepEqual(await healthOf(well), { kind: 'yes' });
-  assert.deepEqual(await healthOf(full), { kind: 'no', message: 'the disk is full' });
+  assert.deepEqual(await checkHealth(well), { kind: 'ok' });
+  assert.deepEqual(await checkHealth(full), { kind: 'failed', message: 'the disk is full' });
 });
 
 test('a job is polled until it finishes, even if its node briefly does not reply', async (context) => {
@@ -103,10 +103,10 @@ test('a reply that does not match the schema is refused', async (context) => {
   for (const body of ['<html>hello</html>', '{"state":"fine"}']) {
     const address = await httpServer(context, (_, reply) => reply.end(body));
     const node = { name: 'n1', address };
-    await assert.rejects(ask(node, 'GET /cluster/plan'), {
+    await assert.rejects(callRoute(node, 'GET /cluster/plan'), {
       message: 'n1: the reply is not from a mini-dynamo node of this version',
     });
-    assert.equal(await spareAnswer(address), undefined);
+    assert.equal(await fetchSafeToStop(address), undefined);
     using client = new RetryingClient(address);
     const task = new LongTask();
     const ignored = (): undefined => undefined;
@@ -118,12 +118,12 @@ test('a reply that does not match the schema is refused', async (context) => {
 
 test('a refusal is one sentence, and an unknown outcome is never called a failure', () => {
   assert.equal(
-    describeRefusal(
+    formatErrorReply(
       503,
       Buffer.from('{"code":"QUORUM_NOT_MET","message":"1 of 2 replicas","outcome":"unknown"}'),
     ),
     '1 of 2 replicas (QUORUM_NOT_MET, status 503). The outcome is unknown: the write may still be applied.',
   );
-  assert.equal(describeRefusal(400, Buffer.from('missing key\n')), 'missing key (status 400).');
-  assert.equal(describeRefusal(502, Buffer.alloc(0)), 'no reason given (status 502).');
+  assert.equal(formatErrorReply(400, Buffer.from('missing key\n')), 'missing key (status 400).');
+  assert.equal(formatErrorReply(502, Buffer.alloc(0)), 'no reason given (status 502).');
 });

@@ -14,30 +14,33 @@ import type { ConnectionOptions, PeerCertificate } from 'node:tls';
 
 import { programLimits } from '../program-limits.ts';
 import type { Address } from '../address.ts';
-import { ownAuthorization } from './login.ts';
+import { getAuthorizationHeader } from './credentials.ts';
 
 /**
  * Returns the HTTP or HTTPS request function for an address, and its options. The module is loaded with `getBuiltinModule` because a static
  * `import` would also load Node's WebSocket support, doubling the run time of a health check.
  */
-function clientFor(address: Address): {
+function chooseHttpClient(address: Address): {
   readonly request: typeof httpRequest;
   readonly options: RequestOptions;
 } {
   if (address.tls === undefined)
     return { request: process.getBuiltinModule('node:http').request, options: {} };
-  return { request: process.getBuiltinModule('node:https').request, options: encryptionOf(address) };
+  return { request: process.getBuiltinModule('node:https').request, options: loadTlsOptions(address) };
 }
 
 /** The TLS connection options for an address; empty if it does not use TLS. */
-export function encryptionOf({
+export function loadTlsOptions({
   tls = {},
 }: Address): Pick<ConnectionOptions, 'ca' | 'cert' | 'key' | 'checkServerIdentity'> {
-  const { ca, shown, name } = tls;
+  const { ca, shown: clientCertificate, name } = tls;
   const read = (path: string): Buffer => process.getBuiltinModule('node:fs').readFileSync(path);
   return {
     ...(ca !== undefined && { ca: read(ca) }),
-    ...(shown !== undefined && { cert: read(shown.cert), key: read(shown.key) }),
+    ...(clientCertificate !== undefined && {
+      cert: read(clientCertificate.cert),
+      key: read(clientCertificate.key),
+    }),
     ...(name !== undefined && {
       checkServerIdentity: (_host: string, certificate: PeerCertificate) =>
         process.getBuiltinModule('node:tls').checkServerIdentity(name, certificate),
@@ -60,7 +63,7 @@ export interface NodeRequest {
 }
 
 /** Creates an agent that reuses connections to a node. The caller must destroy it. */
-export function keepAliveAgent({ tls }: Address, connectionsMax = Number.POSITIVE_INFINITY): Agent {
+export function createKeepAliveAgent({ tls }: Address, connectionsMax = Number.POSITIVE_INFINITY): Agent {
   const http = process.getBuiltinModule(tls === undefined ? 'node:http' : 'node:https');
   return new http.Agent({ keepAlive: true, maxSockets: connectionsMax });
 }
@@ -89,12 +92,12 @@ export function keyPath(key: Uint8Array): string {
 
 /** Sends one request; never rejects. */
 export function requestNode(address: Address, options: NodeRequest): Promise<NodeReply> {
-  const { authorization = ownAuthorization() ?? '', ...headers } = options.headers ?? {};
+  const { authorization = getAuthorizationHeader() ?? '', ...headers } = options.headers ?? {};
   return new Promise((resolve) => {
     let connected = false;
-    const { request, options: encryption } = clientFor(address);
+    const { request, options: tlsOptions } = chooseHttpClient(address);
     const outgoing = request({
-      ...encryption,
+      ...tlsOptions,
       host: address.host,
       port: address.port,
       method: options.method,
@@ -121,9 +124,9 @@ export function requestNode(address: Address, options: NodeRequest): Promise<Nod
     }
 
     outgoing.on('socket', (socket) => {
-      const opening = address.tls === undefined ? 'connect' : 'secureConnect';
+      const connectEvent = address.tls === undefined ? 'connect' : 'secureConnect';
       if (!socket.connecting) connected = true;
-      else socket.once(opening, () => (connected = true));
+      else socket.once(connectEvent, () => (connected = true));
     });
     outgoing.on('error', (error) => fail(error.message));
     outgoing.on('response', (incoming) => {

@@ -8,52 +8,52 @@ import { errorMessageOf } from '../../core/errors.ts';
 import { setTimeout as sleep } from 'node:timers/promises';
 
 import { CommandFailure } from '../command-failure.ts';
-import { ask, toldBy, tryToAsk, type Input } from './typed-request.ts';
+import { callRoute, unwrapOutcome, tryCallRoute, type RouteInput } from './typed-request.ts';
 import type { InspectedNode } from './health-check.ts';
-import { reports, type JobName, type Report } from './routes.ts';
+import { reportSchemas, type JobName, type JobReport } from './routes.ts';
 
 const pollMs = 200;
-const giveUpAfterMs = 60_000;
+const silenceTimeoutMs = 60_000;
 
 /** Starts a job and resolves to its report. Throws `CommandFailure` if the job is rejected or fails. */
 export async function runJob<Name extends JobName>(
   node: InspectedNode,
   job: Name,
-  input: Input = {},
-  onProgress: (report: Report<Name>) => void = () => undefined,
-): Promise<Report<Name>> {
-  return await followJob(node, job, await ask(node, `POST /debug/${job}`, input), onProgress);
+  input: RouteInput = {},
+  onProgress: (report: JobReport<Name>) => void = () => undefined,
+): Promise<JobReport<Name>> {
+  return await pollJob(node, job, await callRoute(node, `POST /debug/${job}`, input), onProgress);
 }
 
 /** Polls a running job and resolves to its final report. Throws `CommandFailure` if the job fails. */
-export async function followJob<Name extends JobName>(
+export async function pollJob<Name extends JobName>(
   node: InspectedNode,
   job: Name,
-  begun: { readonly number: number },
-  onProgress: (report: Report<Name>) => void = () => undefined,
-): Promise<Report<Name>> {
-  for (let heardMs = performance.now(); ;) {
-    const said = await tryToAsk(node.address, `GET /debug/${job}`);
+  started: { readonly number: number },
+  onProgress: (report: JobReport<Name>) => void = () => undefined,
+): Promise<JobReport<Name>> {
+  for (let lastReplyMs = performance.now(); ;) {
+    const outcome = await tryCallRoute(node.address, `GET /debug/${job}`);
     // Keep polling: the node may be too busy to answer while the job is still running.
-    if (said.kind === 'unanswered' && performance.now() < heardMs + giveUpAfterMs) {
+    if (outcome.kind === 'unanswered' && performance.now() < lastReplyMs + silenceTimeoutMs) {
       await sleep(pollMs);
       continue;
     }
-    heardMs = performance.now();
-    const told = toldBy(node, said);
-    if (told.number !== begun.number)
+    lastReplyMs = performance.now();
+    const status = unwrapOutcome(node, outcome);
+    if (status.number !== started.number)
       throw new CommandFailure(`${node.name} restarted while the job was running`);
-    if (told.state === 'failed') throw new CommandFailure(`${node.name}: ${told.error}`);
-    if (told.state !== 'running') return reports[job].parse(told);
+    if (status.state === 'failed') throw new CommandFailure(`${node.name}: ${status.error}`);
+    if (status.state !== 'running') return reportSchemas[job].parse(status);
     // Some jobs report only when they finish.
-    const report = reports[job].safeParse(told);
+    const report = reportSchemas[job].safeParse(status);
     if (report.success) onProgress(report.data);
     await sleep(pollMs);
   }
 }
 
 /** Throws one `CommandFailure` with the failures of all nodes, if any node failed. */
-export function failIfAny(results: readonly PromiseSettledResult<unknown>[]): void {
+export function throwIfAnyFailed(results: readonly PromiseSettledResult<unknown>[]): void {
   const reasons = results.flatMap((result) =>
     result.status === 'fulfilled' ? [] : [errorMessageOf(result.reason)],
   );

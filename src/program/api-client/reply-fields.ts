@@ -6,11 +6,11 @@ import type * as z from 'zod';
 
 import { formatAddress, type Address } from '../address.ts';
 import { CommandFailure } from '../command-failure.ts';
-import { loginVariable } from './login.ts';
+import { credentialsVariable } from './credentials.ts';
 import type { NodeReply } from './node-client.ts';
 
 /** The error message for a reply that `parseReply` cannot parse. */
-export const foreignReply = 'the reply is not from a mini-dynamo node of this version';
+export const unrecognizedReplyMessage = 'the reply is not from a mini-dynamo node of this version';
 
 /** Parses a JSON reply and validates it against `schema`. Returns undefined if it is invalid. */
 export function parseReply<Schema extends z.ZodType>(
@@ -44,7 +44,7 @@ export function replyMessage(body: Uint8Array): string {
 }
 
 /** Formats an error reply, JSON or plain text, as a message for the user. */
-export function describeRefusal(status: number, body: Uint8Array): string {
+export function formatErrorReply(status: number, body: Uint8Array): string {
   const fields = replyFields(body);
   const code = fields.get('code');
   const outcome =
@@ -54,11 +54,11 @@ export function describeRefusal(status: number, body: Uint8Array): string {
 }
 
 /** A node refused the credentials of this process. */
-export class LoginFailure extends CommandFailure {}
+export class AuthFailure extends CommandFailure {}
 
-/** Throws `LoginFailure` if the reply is an authentication or authorization error. */
-export function checkLogin(address: Address, reply: NodeReply): void {
+/** Throws `AuthFailure` if the reply is an authentication or authorization error. */
+export function throwIfAuthFailed(address: Address, reply: NodeReply): void {
   if (reply.kind !== 'answered' || ![401, 403, 429].includes(reply.status)) return;
-  const hint = `Give credentials with --user <name:password>, or in ${loginVariable}.`;
-  throw new LoginFailure(`${formatAddress(address)}: ${replyMessage(reply.body)}.\n${hint}`);
+  const hint = `Give credentials with --user <name:password>, or in ${credentialsVariable}.`;
+  throw new AuthFailure(`${formatAddress(address)}: ${replyMessage(reply.body)}.\n${hint}`);
 }

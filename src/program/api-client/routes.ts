@@ -11,7 +11,7 @@ import { checkDiskPath } from '../../ports/disk-path.ts';
 
 const { id, quorum, members } = clusterStatsSchema.shape;
 
-const answers = {
+const replySchemas = {
   ...responseTable,
   // Validate only the fields that commands need, which nodes of earlier releases also report.
   'GET /debug/cluster': z.object({
@@ -21,9 +21,9 @@ const answers = {
   }),
 } as const;
 
-export type RouteName = keyof typeof answers;
-export type AnswerTo<Name extends RouteName> = z.infer<(typeof answers)[Name]>;
-export const routes: { readonly [Name in RouteName]: z.ZodType<AnswerTo<Name>> } = answers;
+export type RouteName = keyof typeof replySchemas;
+export type RouteReply<Name extends RouteName> = z.infer<(typeof replySchemas)[Name]>;
+export const routes: { readonly [Name in RouteName]: z.ZodType<RouteReply<Name>> } = replySchemas;
 
 const jobs = {
   backup: z.object({
@@ -58,5 +58,5 @@ const jobs = {
 } as const;
 
 export type JobName = keyof typeof jobs;
-export type Report<Name extends JobName> = z.infer<(typeof jobs)[Name]>;
-export const reports: { readonly [Name in JobName]: z.ZodType<Report<Name>> } = jobs;
+export type JobReport<Name extends JobName> = z.infer<(typeof jobs)[Name]>;
+export const reportSchemas: { readonly [Name in JobName]: z.ZodType<JobReport<Name>> } = jobs;

@@ -4,15 +4,15 @@ import { formatAddress, type Address } from '../address.ts';
 import { CommandFailure } from '../command-failure.ts';
 import type { InspectedNode } from './health-check.ts';
 import { requestNode, type NodeRequest } from './node-client.ts';
-import { checkLogin, describeRefusal, foreignReply, parseReply } from './reply-fields.ts';
-import { routes, type AnswerTo, type RouteName } from './routes.ts';
+import { throwIfAuthFailed, formatErrorReply, unrecognizedReplyMessage, parseReply } from './reply-fields.ts';
+import { routes, type RouteReply, type RouteName } from './routes.ts';
 
 /** The timeout for GET requests. It is generous, so that a slow node on a busy machine is not reported as unhealthy. */
-const pageTimeoutMs = 5_000;
+const getTimeoutMs = 5_000;
 /** The timeout for POST requests. They may need consensus among the members, which takes several round trips. */
-const changeTimeoutMs = 30_000;
+const postTimeoutMs = 30_000;
 
-export interface Input {
+export interface RouteInput {
   readonly query?: Readonly<Record<string, string>>;
   /** The request body, which is sent as JSON. */
   readonly body?: unknown;
@@ -20,67 +20,69 @@ export interface Input {
   readonly agent?: NodeRequest['agent'];
 }
 
-export type Said<Answer> =
-  | { readonly kind: 'told'; readonly answer: Answer }
+export type RouteOutcome<Body> =
+  | { readonly kind: 'ok'; readonly value: Body }
   | { readonly kind: 'refused'; readonly status: number; readonly message: string }
   | { readonly kind: 'unreachable' | 'unanswered'; readonly message: string };
 
 /**
- * Sends a request and returns its outcome: a reply, an error status, or no reply. Throws `LoginFailure` if the credentials are rejected.
+ * Sends a request and returns its outcome: a reply, an error status, or no reply. Throws `AuthFailure` if the credentials are rejected.
  */
-export async function tryToAsk<Name extends RouteName>(
+export async function tryCallRoute<Name extends RouteName>(
   address: Address,
   route: Name,
-  { query = {}, body = {}, headers, agent }: Input = {},
-): Promise<Said<AnswerTo<Name>>> {
+  { query = {}, body = {}, headers, agent }: RouteInput = {},
+): Promise<RouteOutcome<RouteReply<Name>>> {
   const [method = '', path = ''] = route.split(' ');
-  const isChange = method === 'POST';
+  const isPost = method === 'POST';
   const fields = Object.entries(query).map(([name, value]) => `${name}=${encodeURIComponent(value)}`);
   const reply = await requestNode(address, {
     method,
     path: fields.length === 0 ? path : `${path}?${fields.join('&')}`,
     headers: { accept: 'application/json', ...headers },
-    ...(isChange && { body: Buffer.from(JSON.stringify(body)) }),
+    ...(isPost && { body: Buffer.from(JSON.stringify(body)) }),
     agent,
-    timeoutMs: isChange ? changeTimeoutMs : pageTimeoutMs,
+    timeoutMs: isPost ? postTimeoutMs : getTimeoutMs,
   });
-  checkLogin(address, reply);
+  throwIfAuthFailed(address, reply);
   if (reply.kind !== 'answered') return reply;
   const { status } = reply;
-  if (status >= 300) return { kind: 'refused', status, message: describeRefusal(status, reply.body) };
-  const answer = parseReply(reply.body, routes[route]);
-  return answer === undefined ? { kind: 'refused', status, message: foreignReply } : { kind: 'told', answer };
+  if (status >= 300) return { kind: 'refused', status, message: formatErrorReply(status, reply.body) };
+  const value = parseReply(reply.body, routes[route]);
+  return value === undefined
+    ? { kind: 'refused', status, message: unrecognizedReplyMessage }
+    : { kind: 'ok', value };
 }
 
 /**
- * Like `ask`, but resolves to undefined if the node returns an error or does not reply. Throws `LoginFailure` if the credentials are
+ * Like `callRoute`, but resolves to undefined if the node returns an error or does not reply. Throws `AuthFailure` if the credentials are
  * rejected.
  */
-export async function pageOf<Name extends RouteName>(
+export async function callRouteOrUndefined<Name extends RouteName>(
   address: Address,
   route: Name,
-  input?: Input,
-): Promise<AnswerTo<Name> | undefined> {
-  const said = await tryToAsk(address, route, input);
-  return said.kind === 'told' ? said.answer : undefined;
+  input?: RouteInput,
+): Promise<RouteReply<Name> | undefined> {
+  const outcome = await tryCallRoute(address, route, input);
+  return outcome.kind === 'ok' ? outcome.value : undefined;
 }
 
 /** Sends a request and returns the reply. Throws `CommandFailure` if the node returns an error or does not reply. */
-export async function ask<Name extends RouteName>(
+export async function callRoute<Name extends RouteName>(
   node: InspectedNode,
   route: Name,
-  input?: Input,
-): Promise<AnswerTo<Name>> {
-  return toldBy(node, await tryToAsk(node.address, route, input));
+  input?: RouteInput,
+): Promise<RouteReply<Name>> {
+  return unwrapOutcome(node, await tryCallRoute(node.address, route, input));
 }
 
-export function toldBy<Answer>(node: InspectedNode, said: Said<Answer>): Answer {
-  if (said.kind === 'told') return said.answer;
-  const what = said.kind === 'refused' ? ': ' : ' does not answer: ';
-  throw new CommandFailure(`${node.name}${what}${said.message}`);
+export function unwrapOutcome<Body>(node: InspectedNode, outcome: RouteOutcome<Body>): Body {
+  if (outcome.kind === 'ok') return outcome.value;
+  const separator = outcome.kind === 'refused' ? ': ' : ' does not answer: ';
+  throw new CommandFailure(`${node.name}${separator}${outcome.message}`);
 }
 
 /** An `InspectedNode` that uses its address as its name. */
-export function nodeAt(address: Address): InspectedNode {
+export function toInspectedNode(address: Address): InspectedNode {
   return { name: formatAddress(address), address };
 }

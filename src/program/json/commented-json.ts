@@ -1,11 +1,11 @@
 /** Supports hand-written JSON, which may have comments and trailing commas. */
 
 const comments = /"(?:[^"\\]|\\.)*"|\/\/.*|\/\*[^]*?\*\//g;
-const lastCommas = /"(?:[^"\\]|\\.)*"|(?<![[{,]\s*),(?=\s*[}\]])/g;
+const trailingCommas = /"(?:[^"\\]|\\.)*"|(?<![[{,]\s*),(?=\s*[}\]])/g;
 
 /** Replaces comments and trailing commas with spaces, so that parse errors still report the original position. */
-export function plainJson(text: string): string {
-  return withoutComments(text).replaceAll(lastCommas, blank);
+export function toStrictJson(text: string): string {
+  return withoutComments(text).replaceAll(trailingCommas, blank);
 }
 
 /** Replaces comments with spaces. */
@@ -13,6 +13,6 @@ export function withoutComments(text: string): string {
   return text.replaceAll(comments, blank);
 }
 
-function blank(part: string): string {
-  return part.startsWith('"') ? part : part.replaceAll(/[^\r\n]/g, ' ');
+function blank(token: string): string {
+  return token.startsWith('"') ? token : token.replaceAll(/[^\r\n]/g, ' ');
 }

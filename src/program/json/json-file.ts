@@ -3,11 +3,11 @@
 import { readFile, stat } from 'node:fs/promises';
 
 import { errorMessageOf, StoreError } from '../../core/errors.ts';
-import { plainJson } from './commented-json.ts';
+import { toStrictJson } from './commented-json.ts';
 import { programLimits } from '../program-limits.ts';
 import { decodeTextFile } from '../../platform/text-file.ts';
 import { formatPath } from './schema-problems.ts';
-import { reasonOf } from '../system-error.ts';
+import { describeCause } from '../system-error.ts';
 
 /** Reads a text file. On failure, throws `CONFIG_INVALID` with `hint` as the second line of the message. */
 export async function readJsonText(
@@ -22,7 +22,7 @@ export async function readJsonText(
     }
     return decodeTextFile(await readFile(path));
   } catch (error) {
-    throw new StoreError('CONFIG_INVALID', `${path} cannot be read: ${reasonOf(error)}\n${hint}`, {
+    throw new StoreError('CONFIG_INVALID', `${path} cannot be read: ${describeCause(error)}\n${hint}`, {
       cause: error,
     });
   }
@@ -32,8 +32,8 @@ export async function readJsonText(
  * Parses JSON that may have comments and trailing commas. Throws `CONFIG_INVALID` for syntax errors and duplicate fields. `path` is used
  * only in error messages.
  */
-export function parseJson(written: string, path: string): unknown {
-  const text = plainJson(written);
+export function parseJson(source: string, path: string): unknown {
+  const text = toStrictJson(source);
   try {
     JSON.parse(text);
   } catch (error) {
@@ -41,9 +41,9 @@ export function parseJson(written: string, path: string): unknown {
       cause: error,
     });
   }
-  const repeated = repeatedFields(text);
-  if (repeated.length === 0) return JSON.parse(withAmbiguousNumbersQuoted(text));
-  const problems = repeated.map((field) => `${path}: ${field} is given twice; keep one of them`);
+  const duplicates = findDuplicateFields(text);
+  if (duplicates.length === 0) return JSON.parse(withAmbiguousNumbersQuoted(text));
+  const problems = duplicates.map((field) => `${path}: ${field} is given twice; keep one of them`);
   throw new StoreError('CONFIG_INVALID', problems.join('\n'));
 }
 
@@ -57,33 +57,34 @@ export function withAmbiguousNumbersQuoted(json: string): string {
   );
 }
 
-interface OpenValue {
+interface Container {
   /** The field names seen so far in this object; undefined for an array. */
   readonly fields: Set<string> | undefined;
   /** The current field name or array index. */
-  step: string | number;
-  isNameNext: boolean;
+  pathSegment: string | number;
+  expectsName: boolean;
 }
 
 /** Returns the paths of duplicate fields in valid JSON. `JSON.parse` would silently keep the last value. */
-function repeatedFields(json: string): string[] {
-  const repeated: string[] = [];
-  const open: OpenValue[] = [];
+function findDuplicateFields(json: string): string[] {
+  const duplicates: string[] = [];
+  const stack: Container[] = [];
   for (const [token] of json.matchAll(/"[^"\\]*(?:\\.[^"\\]*)*"|[{}[\],]/g)) {
-    const inner = open.at(-1);
-    if (token === '{') open.push({ fields: new Set(), step: '', isNameNext: true });
-    else if (token === '[') open.push({ fields: undefined, step: 0, isNameNext: false });
-    else if (token === '}' || token === ']') open.pop();
-    else if (inner === undefined) continue;
+    const container = stack.at(-1);
+    if (token === '{') stack.push({ fields: new Set(), pathSegment: '', expectsName: true });
+    else if (token === '[') stack.push({ fields: undefined, pathSegment: 0, expectsName: false });
+    else if (token === '}' || token === ']') stack.pop();
+    else if (container === undefined) continue;
     else if (token === ',') {
-      if (typeof inner.step === 'number') inner.step += 1;
-      inner.isNameNext = inner.fields !== undefined;
-    } else if (inner.isNameNext) {
-      inner.step = String(JSON.parse(token));
-      inner.isNameNext = false;
-      if (inner.fields?.has(inner.step) === true) repeated.push(formatPath(open.map(({ step }) => step)));
-      inner.fields?.add(inner.step);
+      if (typeof container.pathSegment === 'number') container.pathSegment += 1;
+      container.expectsName = container.fields !== undefined;
+    } else if (container.expectsName) {
+      container.pathSegment = String(JSON.parse(token));
+      container.expectsName = false;
+      if (container.fields?.has(container.pathSegment) === true)
+        duplicates.push(formatPath(stack.map(({ pathSegment }) => pathSegment)));
+      container.fields?.add(container.pathSegment);
     }
   }
-  return repeated;
+  return duplicates;
 }

@@ -1,6 +1,6 @@
 /** Edits members of the top-level object in a JSON file, and preserves all other text, including formatting and comments. */
 
-import { plainJson, withoutComments } from './commented-json.ts';
+import { toStrictJson, withoutComments } from './commented-json.ts';
 
 interface Member {
   readonly name: string;
@@ -11,23 +11,26 @@ interface Member {
 
 /** Replaces the member `name` in `json`, or appends it. `json` must be the text of a valid object, and `value` is JSON text too. */
 export function withMember(json: string, name: string, value: string): string {
-  const { members, close } = fieldsOf(plainJson(json));
+  const { members, closeIndex } = scanMembers(toStrictJson(json));
   const member = members.find((candidate) => candidate.name === name);
   if (member !== undefined) return json.slice(0, member.valueStart) + value + json.slice(member.end);
   const last = members.at(-1);
-  const end = last?.end ?? plainJson(json).indexOf('{') + 1;
-  const rest = json.slice(end, close);
+  const end = last?.end ?? toStrictJson(json).indexOf('{') + 1;
+  const rest = json.slice(end, closeIndex);
   // Preserve any trailing comma or comment after the last member.
-  const kept = rest.trimEnd();
-  const comma = last === undefined || withoutComments(kept).includes(',') ? '' : ',';
-  const gap = kept.includes('//') && !gapOf(json).includes('\n') ? '\n' : gapOf(json);
-  const added = `${gap}${JSON.stringify(name)}: ${value}`;
-  return `${json.slice(0, end)}${comma}${kept}${added}${rest.slice(kept.length)}${json.slice(close)}`;
+  const trailer = rest.trimEnd();
+  const comma = last === undefined || withoutComments(trailer).includes(',') ? '' : ',';
+  const whitespace =
+    trailer.includes('//') && !detectMemberWhitespace(json).includes('\n')
+      ? '\n'
+      : detectMemberWhitespace(json);
+  const added = `${whitespace}${JSON.stringify(name)}: ${value}`;
+  return `${json.slice(0, end)}${comma}${trailer}${added}${rest.slice(trailer.length)}${json.slice(closeIndex)}`;
 }
 
 /** Removes the member `name` from the text of an object. Comments around the member are preserved. */
 export function withoutMember(json: string, name: string): string {
-  const { members } = fieldsOf(plainJson(json));
+  const { members } = scanMembers(toStrictJson(json));
   const index = members.findIndex((candidate) => candidate.name === name);
   const member = members[index];
   if (member === undefined) return json;
@@ -50,36 +53,43 @@ export function withoutMember(json: string, name: string): string {
 
 /** The text of a member's value, with its comments; undefined if the object has no such member. */
 export function memberText(json: string, name: string): string | undefined {
-  const member = fieldsOf(plainJson(json)).members.find((candidate) => candidate.name === name);
+  const member = scanMembers(toStrictJson(json)).members.find((candidate) => candidate.name === name);
   return member && json.slice(member.valueStart, member.end);
 }
 
 /** Edits JSON text to represent `value`, changing as few object members as possible. New values are written on a single line. */
 export function withValue(json: string, value: unknown): string {
-  const present: unknown = JSON.parse(plainJson(json));
-  if (JSON.stringify(present) === JSON.stringify(value)) return json;
-  if (!isObject(present) || !isObject(value)) return lineOf(value);
+  const current: unknown = JSON.parse(toStrictJson(json));
+  if (JSON.stringify(current) === JSON.stringify(value)) return json;
+  if (!isObject(current) || !isObject(value)) return formatInlineJson(value);
   let text = json;
-  for (const [name, inner] of Object.entries(value)) {
-    if (Object.hasOwn(present, name) && JSON.stringify(present[name]) === JSON.stringify(inner)) continue;
+  for (const [name, memberValue] of Object.entries(value)) {
+    if (Object.hasOwn(current, name) && JSON.stringify(current[name]) === JSON.stringify(memberValue))
+      continue;
     const before = memberText(text, name);
-    text = withMember(text, name, before === undefined ? lineOf(inner) : withValue(before, inner));
+    text = withMember(
+      text,
+      name,
+      before === undefined ? formatInlineJson(memberValue) : withValue(before, memberValue),
+    );
   }
-  for (const name of Object.keys(present)) if (!Object.hasOwn(value, name)) text = withoutMember(text, name);
+  for (const name of Object.keys(current)) if (!Object.hasOwn(value, name)) text = withoutMember(text, name);
   return text;
 }
 
 /** Formats a value as one line of JSON, with spaces after commas and colons. */
-export function lineOf(value: unknown): string {
-  if (Array.isArray(value)) return `[${value.map(lineOf).join(', ')}]`;
+export function formatInlineJson(value: unknown): string {
+  if (Array.isArray(value)) return `[${value.map(formatInlineJson).join(', ')}]`;
   if (!isObject(value)) return JSON.stringify(value);
-  const members = Object.entries(value).map(([name, inner]) => `${JSON.stringify(name)}: ${lineOf(inner)}`);
+  const members = Object.entries(value).map(
+    ([name, memberValue]) => `${JSON.stringify(name)}: ${formatInlineJson(memberValue)}`,
+  );
   return members.length === 0 ? '{}' : `{ ${members.join(', ')} }`;
 }
 
 /** The whitespace that precedes each member of the object, such as a newline and two spaces. */
-export function gapOf(json: string): string {
-  const [, before = '', blanked = ' '] = /^(\s*\{)(\s*)"/.exec(plainJson(json)) ?? [];
+export function detectMemberWhitespace(json: string): string {
+  const [, before = '', blanked = ' '] = /^(\s*\{)(\s*)"/.exec(toStrictJson(json)) ?? [];
   const lineEnd = /\r?\n(?=[ \t]*$)/.exec(blanked);
   if (lineEnd === null) return blanked.slice(0, 1);
   return /^\r?\n[ \t]*/.exec(json.slice(before.length + lineEnd.index))?.[0] ?? lineEnd[0];
@@ -89,12 +99,12 @@ function isObject(value: unknown): value is Readonly<Record<string, unknown>> {
   return typeof value === 'object' && value !== null && !Array.isArray(value);
 }
 
-function fieldsOf(json: string): { readonly members: readonly Member[]; readonly close: number } {
+function scanMembers(json: string): { readonly members: readonly Member[]; readonly closeIndex: number } {
   const members: Member[] = [];
   let depth = 0;
   let name: { readonly text: string; readonly start: number } | undefined;
   let valueStart = 0;
-  let close = json.length;
+  let closeIndex = json.length;
   for (const { 0: token, index } of json.matchAll(/"[^"\\]*(?:\\.[^"\\]*)*"|[{}[\],:]/g)) {
     if (token === '{' || token === '[') {
       depth++;
@@ -106,10 +116,10 @@ function fieldsOf(json: string): { readonly members: readonly Member[]; readonly
       const end = index - (/\s*$/.exec(json.slice(valueStart, index))?.[0].length ?? 0);
       if (name !== undefined) members.push({ name: name.text, start: name.start, valueStart, end });
       name = undefined;
-      if (token === '}') close = index;
+      if (token === '}') closeIndex = index;
     } else {
       name ??= { text: String(JSON.parse(token)), start: index };
     }
   }
-  return { members, close };
+  return { members, closeIndex };
 }

@@ -8,7 +8,7 @@
 import type * as z from 'zod';
 
 /** Returns one message for each validation error and each unknown field. `fieldsAt` lists the allowed fields of the object at a path. */
-export function problemsOf(
+export function formatProblems(
   raw: unknown,
   error: z.ZodError,
   fieldsAt: (path: readonly PropertyKey[]) => readonly string[],
@@ -23,21 +23,22 @@ export function problemsOf(
     const value = valueAt(raw, issue.path);
     const field = issue.path.length === 0 ? 'the file' : formatPath(issue.path);
     if (value === undefined) return [`${field} is missing; it ${issue.message}`];
-    return [`${field} is ${shownValue(issue.path.at(-1), value)}, but ${issue.message}`];
+    return [`${field} is ${formatValue(issue.path.at(-1), value)}, but ${issue.message}`];
   });
 }
 
 /** Formats a value for an error message. Fields named `password` or `token` are redacted, since the message may end up in a log. */
-function shownValue(name: PropertyKey | undefined, value: unknown): string {
-  const open = (field: string, inner: unknown): unknown => (/^(?:password|token)$/.test(field) ? '…' : inner);
-  return shorten(JSON.stringify(open(String(name), value), open));
+function formatValue(name: PropertyKey | undefined, value: unknown): string {
+  const redact = (field: string, inner: unknown): unknown =>
+    /^(?:password|token)$/.test(field) ? '…' : inner;
+  return shorten(JSON.stringify(redact(String(name), value), redact));
 }
 
 function valueAt(raw: unknown, path: readonly PropertyKey[]): unknown {
   let value: unknown = raw;
-  for (const step of path) {
+  for (const segment of path) {
     if (typeof value !== 'object' || value === null) return undefined;
-    value = Object.getOwnPropertyDescriptor(value, step)?.value;
+    value = Object.getOwnPropertyDescriptor(value, segment)?.value;
   }
   return value;
 }
@@ -45,11 +46,13 @@ function valueAt(raw: unknown, path: readonly PropertyKey[]): unknown {
 /** Formats a field path, such as `nodes[1].addr`. */
 export function formatPath(path: readonly PropertyKey[]): string {
   return path
-    .map((step, index) => (typeof step === 'number' ? `[${step}]` : named(String(step), index)))
+    .map((segment, index) =>
+      typeof segment === 'number' ? `[${segment}]` : formatField(String(segment), index),
+    )
     .join('');
 }
 
-function named(field: string, index: number): string {
+function formatField(field: string, index: number): string {
   if (!/^[A-Za-z0-9_-]+$/.test(field)) return `[${shorten(JSON.stringify(field))}]`;
   return index === 0 ? field : `.${field}`;
 }

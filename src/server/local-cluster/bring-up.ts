@@ -8,18 +8,23 @@
 import { errorMessageOf, StoreError } from '../../core/errors.ts';
 import { initialVersion } from '../../core/ring/cluster-record.ts';
 import { hasData, keepJoined, readJoined } from '../joined-node.ts';
-import { nameOf, nodeConfigOf, workersOfNode, type ClusterSettings } from '../../config/cluster-settings.ts';
+import {
+  formatNode,
+  createNodeConfig,
+  listWorkers,
+  type ClusterSettings,
+} from '../../config/cluster-settings.ts';
 import type { ClusterNode } from '../../config/cluster-node.ts';
 import { CommandFailure } from '../../program/command-failure.ts';
 import { clusterSchema } from '../../frontends/http/openapi/response-schemas.ts';
 import { hasStatus, KeyClient } from '../../program/api-client/key-client.ts';
-import { healthOf, readinessOf } from '../../program/api-client/health-check.ts';
-import { LoginFailure } from '../../program/api-client/reply-fields.ts';
+import { checkHealth, checkReadiness } from '../../program/api-client/health-check.ts';
+import { AuthFailure } from '../../program/api-client/reply-fields.ts';
 import { foreignDataProblem } from '../foreign-data.ts';
 import { launchNode, portProblem, type Launch } from './launch-node.ts';
 import { dataDirectoryOf, mainProcessOf, type LocalCluster } from './local-cluster.ts';
 import { prepareLog } from './node-log.ts';
-import { printedCommand } from '../../program/printed-command.ts';
+import { formatCommandLine } from '../../program/command-line.ts';
 import { waitUntil } from '../../program/wait-until.ts';
 
 export const defaultStartWaitMs = 60_000;
@@ -82,10 +87,10 @@ async function giveRecord(cluster: LocalCluster, node: ClusterNode): Promise<voi
  * started must be compatible with the rest.
  */
 async function refuseForeignData(cluster: LocalCluster, nodes: readonly ClusterNode[]): Promise<void> {
-  const asked = new Set(nodes.flatMap((node) => workersOfNode(cluster.settings, node)));
+  const asked = new Set(nodes.flatMap((node) => listWorkers(cluster.settings, node)));
   const problems: string[] = [];
   for (const node of cluster.settings.nodes) {
-    const { id, ...shared } = nodeConfigOf(cluster.settings, node.id);
+    const { id, ...shared } = createNodeConfig(cluster.settings, node.id);
     // Check the node id stored in a data directory only for the nodes that are about to start.
     const config = asked.has(node) ? { ...shared, id } : shared;
     const problem = await foreignDataProblem(dataDirectoryOf(cluster, node), config);
@@ -104,25 +109,25 @@ export async function waitUntilReady(nodes: readonly ClusterNode[], waitMs: numb
   const ready = await waitUntil(
     async () => {
       const answers = await Promise.all(
-        nodes.map(async (node) => ({ node, answer: await readinessOf(node.address) })),
+        nodes.map(async (node) => ({ node, answer: await checkReadiness(node.address) })),
       );
       waiting = new Map(
         answers.flatMap(({ node, answer }) =>
-          answer.kind === 'yes' ? [] : [[node, answer.message] as const],
+          answer.kind === 'ok' ? [] : [[node, answer.message] as const],
         ),
       );
       return waiting.size === 0;
     },
-    { boundMs: waitMs },
+    { timeoutMs: waitMs },
   );
   if (ready) return;
-  const lines = [...waiting].map(([node, message]) => `${nameOf(node)} is not ready: ${message}`);
+  const lines = [...waiting].map(([node, message]) => `${formatNode(node)} is not ready: ${message}`);
   throw new CommandFailure(`${lines.join('\n')}\nGave up waiting after ${Math.round(waitMs / 1000)} s.`);
 }
 
 /**
  * Waits until every node sees every other node as up. Until then, a write may be stored as a hint although its replica is already running.
- * On timeout, returns a message for each node that still does not see all the others. Throws `LoginFailure`.
+ * On timeout, returns a message for each node that still does not see all the others. Throws `AuthFailure`.
  */
 export async function waitUntilConnected(
   nodes: readonly ClusterNode[],
@@ -136,7 +141,7 @@ export async function waitUntilConnected(
       );
       return amiss.length === 0;
     },
-    { boundMs: waitMs },
+    { timeoutMs: waitMs },
   );
   return amiss;
 }
@@ -157,7 +162,7 @@ export async function waitUntilGrouped(
     if (!hasStatus(reply, 200)) return true;
     return clusterSchema.parse(JSON.parse(reply.body.toString())).settings_agreed.includes('groups');
   };
-  await waitUntil(haveBegun, { boundMs: groupsWaitMs });
+  await waitUntil(haveBegun, { timeoutMs: groupsWaitMs });
 }
 
 /** Returns a message that lists the nodes that `node` does not see as up, or undefined if it sees them all. */
@@ -166,12 +171,12 @@ async function unseenBy(node: ClusterNode, nodes: readonly ClusterNode[]): Promi
   try {
     seen = await new KeyClient(node.address).peersUp();
   } catch (error) {
-    if (error instanceof LoginFailure) throw error;
-    return `${nameOf(node)} did not report which peers are up: ${errorMessageOf(error)}`;
+    if (error instanceof AuthFailure) throw error;
+    return `${formatNode(node)} did not report which peers are up: ${errorMessageOf(error)}`;
   }
   const unseen = nodes.filter(({ id }) => id !== node.id && !seen.includes(id)).map(({ id }) => id);
   if (unseen.length === 0) return undefined;
-  return `${nameOf(node)} does not see ${unseen.join(', ')} yet`;
+  return `${formatNode(node)} does not see ${unseen.join(', ')} yet`;
 }
 
 async function waitForRunning(
@@ -179,10 +184,10 @@ async function waitForRunning(
   node: ClusterNode,
   waitMs: number,
 ): Promise<{ readonly ok: true } | { readonly ok: false; readonly message: string }> {
-  const answers = await waitUntil(async () => (await healthOf(node.address)).kind !== 'silent', {
-    boundMs: waitMs,
+  const answers = await waitUntil(async () => (await checkHealth(node.address)).kind !== 'no-reply', {
+    timeoutMs: waitMs,
   });
   if (answers) return { ok: true };
-  const logs = printedCommand('logs', node.id, ...cluster.options);
-  return { ok: false, message: `${nameOf(node)} is running but not responding. Read its log: ${logs}` };
+  const logs = formatCommandLine('logs', node.id, ...cluster.options);
+  return { ok: false, message: `${formatNode(node)} is running but not responding. Read its log: ${logs}` };
 }

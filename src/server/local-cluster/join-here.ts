@@ -3,11 +3,16 @@
 import { isNodeId, type NodeId } from '../../core/config.ts';
 import { CommandFailure, UsageFailure } from '../../program/command-failure.ts';
 import { hasData, joinCluster } from '../joined-node.ts';
-import { clientAddressOf, peerTlsFor, startedNodes, workersOfNode } from '../../config/cluster-settings.ts';
+import {
+  clientAddressOf,
+  resolvePeerTls,
+  listMainNodes,
+  listWorkers,
+} from '../../config/cluster-settings.ts';
 import type { ClusterNode } from '../../config/cluster-node.ts';
 import { firstFreePort } from './free-ports.ts';
 import { dataDirectoryOf, type LocalCluster } from './local-cluster.ts';
-import { healthOf } from '../../program/api-client/health-check.ts';
+import { checkHealth } from '../../program/api-client/health-check.ts';
 
 const portMax = 65_535;
 
@@ -29,7 +34,7 @@ export async function joinHere(cluster: LocalCluster, id: string, options: Joini
     );
   }
   const zone = options.zone ?? (first.zone === '' ? undefined : first.zone);
-  const certificate = peerTlsFor(first, cluster.settings.peerTls, {});
+  const certificate = resolvePeerTls(first, cluster.settings.peerTls, {});
   await joinCluster(workers, {
     through: await someMember(cluster),
     zone,
@@ -46,7 +51,7 @@ async function newNode(
   { weight = 1 }: JoiningOptions,
 ): Promise<readonly ClusterNode[]> {
   const listed = file.nodes.find((node) => node.id === id);
-  if (listed !== undefined) return workersOfNode(file, listed);
+  if (listed !== undefined) return listWorkers(file, listed);
   const taken = [...file.nodes, ...settings.nodes].flatMap((node) => [
     node.address.port,
     clientAddressOf(node).port,
@@ -60,9 +65,9 @@ async function newNode(
 }
 
 async function someMember({ settings }: LocalCluster): Promise<ClusterNode['address']> {
-  const nodes = startedNodes(settings);
-  const answers = await Promise.all(nodes.map(({ address }) => healthOf(address)));
-  const member = nodes.find((_, index) => answers[index]?.kind !== 'silent');
+  const nodes = listMainNodes(settings);
+  const answers = await Promise.all(nodes.map(({ address }) => checkHealth(address)));
+  const member = nodes.find((_, index) => answers[index]?.kind !== 'no-reply');
   if (member !== undefined) return member.address;
   throw new CommandFailure(
     'No node is responding. A new node can only join a running cluster, so start the other nodes first.',

@@ -9,14 +9,14 @@ import { spawn, type ChildProcess } from 'node:child_process';
 import { closeSync, openSync } from 'node:fs';
 
 import { formatAddress } from '../../program/address.ts';
-import { healthOf } from '../../program/api-client/health-check.ts';
+import { checkHealth } from '../../program/api-client/health-check.ts';
 import { bindErrorOf } from '../bind-error.ts';
-import { nameOf, workersOfNode } from '../../config/cluster-settings.ts';
+import { formatNode, listWorkers } from '../../config/cluster-settings.ts';
 import type { ClusterNode } from '../../config/cluster-node.ts';
 import { childEnvironment } from '../../program/compile-cache.ts';
 import { dataDirectoryOf, mainProcessOf, type LocalCluster } from './local-cluster.ts';
 import { lastLines, logPathOf, sizeOf } from './node-log.ts';
-import { mainPath } from '../../program/program-process.ts';
+import { mainPath } from '../../program/process-flags.ts';
 import { chooseHeapOptions } from '../../program/semi-space.ts';
 import { waitUntil } from '../../program/wait-until.ts';
 
@@ -37,7 +37,7 @@ type LaunchOutcome = { readonly ok: true } | { readonly ok: false; readonly mess
  * system error code, because `startCluster` retries on `EADDRINUSE`.
  */
 export async function portProblem(cluster: LocalCluster, node: ClusterNode): Promise<string | undefined> {
-  const own = workersOfNode(cluster.settings, node).flatMap((worker) => [worker.address, worker.peerAddress]);
+  const own = listWorkers(cluster.settings, node).flatMap((worker) => [worker.address, worker.peerAddress]);
   for (const address of [node.worker?.sharedAddress, ...own]) {
     if (address === undefined) continue;
     const code = await bindErrorOf(address);
@@ -55,9 +55,9 @@ export async function portProblem(cluster: LocalCluster, node: ClusterNode): Pro
 /** Whether the node and all of its workers respond to a health check. */
 async function allAnswer(cluster: LocalCluster, node: ClusterNode): Promise<boolean> {
   const answers = await Promise.all(
-    workersOfNode(cluster.settings, node).map(({ address }) => healthOf(address)),
+    listWorkers(cluster.settings, node).map(({ address }) => checkHealth(address)),
   );
-  return answers.every(({ kind }) => kind !== 'silent');
+  return answers.every(({ kind }) => kind !== 'no-reply');
 }
 
 /** Spawns the process of a stopped node. `logStart` is the log offset at which its output begins, as returned by `prepareLog`. */
@@ -76,7 +76,7 @@ export function launchNode(cluster: LocalCluster, node: ClusterNode, logStart: n
     return {
       ok: false,
       message: [
-        `${nameOf(node)} ${outcome}. Last lines of ${logPath}:`,
+        `${formatNode(node)} ${outcome}. Last lines of ${logPath}:`,
         ...said.map((line) => `  ${line}`),
       ].join('\n'),
     };
@@ -95,7 +95,7 @@ export function launchNode(cluster: LocalCluster, node: ClusterNode, logStart: n
             (await mainProcessOf(cluster, node))?.pid === child.pid && (await allAnswer(cluster, node));
           return answered;
         },
-        { boundMs },
+        { timeoutMs: boundMs },
       );
       if (answered) return { ok: true };
       if (hasExited(child)) return failure(`did not start (${endOf(child)})`);

@@ -13,15 +13,15 @@
 
 import { join, resolve } from 'node:path';
 
-import { nodeOf, startedNodes, workersOfNode, type ClusterSettings } from '../../config/cluster-settings.ts';
+import { findNode, listMainNodes, listWorkers, type ClusterSettings } from '../../config/cluster-settings.ts';
 import type { ClusterNode } from '../../config/cluster-node.ts';
 import { StoreError } from '../../core/errors.ts';
 import type { ClusterRecord } from '../../core/ring/cluster-record.ts';
 import { UsageFailure } from '../../program/command-failure.ts';
-import { printedCommand } from '../../program/printed-command.ts';
-import { localMembers } from '../../config/local-members.ts';
-import { differenceOf, foundingOf } from '../../config/record-nodes.ts';
-import { defaultConfigPath, defaultDataRoot, nodesFilePath } from '../../config/nodes-file-choice.ts';
+import { formatCommandLine } from '../../program/command-line.ts';
+import { readLocalMembers } from '../../config/local-members.ts';
+import { describeMemberMismatch, computeInitialFingerprint } from '../../config/record-nodes.ts';
+import { defaultConfigPath, defaultDataRoot, nodesFilePath } from '../../config/default-nodes-file.ts';
 import { readNodesFile } from '../../config/nodes-file.ts';
 import { pidFileName, runningProcess, workersPidFileName, type RunningProcess } from '../pid-file.ts';
 import { workerDirectory } from '../worker-folders.ts';
@@ -57,12 +57,12 @@ export async function openLocalCluster(location: ClusterLocation): Promise<Local
   const isDefault =
     resolve(location.config) === resolve(defaultConfigPath) && dataRoot === resolve(defaultDataRoot);
   const file = await readNodesFile(path);
-  const { nodes, record } = await localMembers(file, dataRoot, foundingOf(file));
+  const { nodes, record } = await readLocalMembers(file, dataRoot, computeInitialFingerprint(file));
   return {
     settings: { ...file, nodes },
     file,
     record,
-    difference: record && differenceOf(file, record),
+    difference: record && describeMemberMismatch(file, record),
     configPath,
     dataRoot,
     options: isDefault ? [] : ['--config', configPath, '--data-dir', dataRoot],
@@ -80,7 +80,7 @@ export function dataDirectoryOf(cluster: LocalCluster, node: ClusterNode): strin
  * `UsageFailure` for the id of a worker, since workers start and stop only with their node.
  */
 export function chosenNodes(cluster: LocalCluster, ids: readonly string[]): readonly ClusterNode[] {
-  if (ids.length === 0) return startedNodes(cluster.settings);
+  if (ids.length === 0) return listMainNodes(cluster.settings);
   return [...new Set(ids)].map((id) => {
     const node = localNodeOf(cluster, id);
     const { worker } = node;
@@ -94,11 +94,11 @@ export function chosenNodes(cluster: LocalCluster, ids: readonly string[]): read
 /** Finds a member by its id. Throws `CONFIG_INVALID` if the id is unknown or the member has left the cluster. */
 export function localNodeOf({ settings, file, dataRoot, options }: LocalCluster, id: string): ClusterNode {
   const isIn = ({ nodes }: ClusterSettings): boolean => nodes.some((node) => node.id === id);
-  if (isIn(settings) || !isIn(file)) return nodeOf(settings, id);
+  if (isIn(settings) || !isIn(file)) return findNode(settings, id);
   throw new StoreError(
     'CONFIG_INVALID',
     `${id} is no longer a member of the cluster. To add it again, move ${join(dataRoot, id)} away, then run: ` +
-      printedCommand('start', id, '--join', ...options),
+      formatCommandLine('start', id, '--join', ...options),
   );
 }
 
@@ -116,7 +116,7 @@ export async function processesOf(
   node: ClusterNode,
 ): Promise<readonly RunningProcess[]> {
   const main = mainProcessOf(cluster, node);
-  const workers = node.worker === undefined ? [] : workersOfNode(cluster.settings, node);
+  const workers = node.worker === undefined ? [] : listWorkers(cluster.settings, node);
   const found = await Promise.all([main, ...workers.map((worker) => processOf(cluster, worker))]);
   return found.filter((running) => running !== undefined);
 }

@@ -38,7 +38,7 @@ function goneWithin(running: readonly RunningProcess[], boundMs: number): Promis
       const run = await Promise.all(running.map(stillRuns));
       return !run.includes(true);
     },
-    { boundMs },
+    { timeoutMs: boundMs },
   );
 }
 

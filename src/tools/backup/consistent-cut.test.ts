@@ -13,7 +13,7 @@ import {
 import { createDeferred } from '../../core/async/deferred.ts';
 import { SystemClock } from '../../platform/system-clock.ts';
 import { LedgerFreeze } from '../../replica/transactions/ledger-freeze.ts';
-import { ask } from '../../program/api-client/typed-request.ts';
+import { callRoute } from '../../program/api-client/typed-request.ts';
 import { takeBackup } from './take-backup.ts';
 
 /** The node behind a link on which all bytes take this long, in each direction. */
@@ -115,10 +115,12 @@ test('a refused backup does not abort the copy of another backup in progress', a
     },
   });
   const nodes = [busy, await startStoredNode(context, { id: 'n2', folder })];
-  await ask(busy, 'POST /debug/backup', { query: { moment: 'common' } });
+  await callRoute(busy, 'POST /debug/backup', { query: { moment: 'common' } });
   await waiting.promise;
   await assert.rejects(backUp(folder, nodes), /^CommandFailure: n1: .*OVERLOADED/);
-  assert.deepEqual(await ask(busy, 'POST /debug/backup/moment', { body: { to: 'meet' } }), { is: true });
-  await ask(busy, 'POST /debug/backup/moment', { body: { to: 'finish' } });
+  assert.deepEqual(await callRoute(busy, 'POST /debug/backup/moment', { body: { to: 'meet' } }), {
+    is: true,
+  });
+  await callRoute(busy, 'POST /debug/backup/moment', { body: { to: 'finish' } });
   for (const { store } of nodes) await store.close();
 });

@@ -11,23 +11,23 @@ import { setTimeout as sleep } from 'node:timers/promises';
 
 import { clientLimits } from '../../frontends/client-limits.ts';
 import type { CutRequest } from '../../frontends/http/admin/consistent-cut.ts';
-import { toldBy, tryToAsk } from '../../program/api-client/typed-request.ts';
+import { unwrapOutcome, tryCallRoute } from '../../program/api-client/typed-request.ts';
 import type { InspectedNode } from '../../program/api-client/health-check.ts';
-import { keepAliveAgent } from '../../program/api-client/node-client.ts';
+import { createKeepAliveAgent } from '../../program/api-client/node-client.ts';
 import { CommandFailure } from '../../program/command-failure.ts';
 
 const pollMs = 50;
 const triesMax = 8;
 
 export class CommonMoment implements Disposable {
-  readonly #nodes: readonly (InspectedNode & { readonly agent: ReturnType<typeof keepAliveAgent> })[];
+  readonly #nodes: readonly (InspectedNode & { readonly agent: ReturnType<typeof createKeepAliveAgent> })[];
 
   /**
    * Each of `nodes` must have started a copy for this backup. Other nodes are never contacted, since they may be copying for another
    * backup.
    */
   constructor(nodes: readonly InspectedNode[]) {
-    this.#nodes = nodes.map((node) => ({ ...node, agent: keepAliveAgent(node.address) }));
+    this.#nodes = nodes.map((node) => ({ ...node, agent: createKeepAliveAgent(node.address) }));
   }
 
   /**
@@ -40,7 +40,7 @@ export class CommonMoment implements Disposable {
       // compat(0.1.0): a node that replies 404 predates this route. Its cluster has no multi-key transactions, so no common end point is
       // needed.
       if (replies.some(({ said }) => said.kind === 'refused' && said.status === 404)) return true;
-      isMet = replies.map(({ node, said }) => toldBy(node, said).is).every(Boolean);
+      isMet = replies.map(({ node, said }) => unwrapOutcome(node, said).is).every(Boolean);
       if (!isMet && isOver()) return false;
       if (!isMet) await sleep(pollMs);
     }
@@ -75,7 +75,7 @@ export class CommonMoment implements Disposable {
    */
   async #ask(to: CutRequest, holdMs?: number): Promise<boolean> {
     const replies = await this.#send(to, holdMs);
-    return replies.map(({ node, said }) => toldBy(node, said).is).every(Boolean);
+    return replies.map(({ node, said }) => unwrapOutcome(node, said).is).every(Boolean);
   }
 
   #send(to: CutRequest, holdMs?: number) {
@@ -83,7 +83,7 @@ export class CommonMoment implements Disposable {
     return Promise.all(
       this.#nodes.map(async (node) => ({
         node,
-        said: await tryToAsk(node.address, 'POST /debug/backup/moment', {
+        said: await tryCallRoute(node.address, 'POST /debug/backup/moment', {
           body: { to },
           query,
           agent: node.agent,

@@ -13,13 +13,13 @@ import { errnoOf } from '../../platform/disk/disk-error.ts';
 import { syncFolder } from '../../platform/disk/sync-folder.ts';
 import type { ReleaseLock } from '../../ports/disk.ts';
 import { requestNode } from '../../program/api-client/node-client.ts';
-import { ask } from '../../program/api-client/typed-request.ts';
-import { failIfAny, followJob } from '../../program/api-client/node-job.ts';
+import { callRoute } from '../../program/api-client/typed-request.ts';
+import { throwIfAnyFailed, pollJob } from '../../program/api-client/node-job.ts';
 import { CommandFailure } from '../../program/command-failure.ts';
-import { reasonOf } from '../../program/system-error.ts';
-import { describeRefusal } from '../../program/api-client/reply-fields.ts';
+import { describeCause } from '../../program/system-error.ts';
+import { formatErrorReply } from '../../program/api-client/reply-fields.ts';
 import type { InspectedNode } from '../../program/api-client/health-check.ts';
-import type { Report } from '../../program/api-client/routes.ts';
+import type { JobReport } from '../../program/api-client/routes.ts';
 import {
   beginManifest,
   checksumOf,
@@ -102,7 +102,7 @@ async function takeFolder(folder: string): Promise<void> {
 }
 
 interface CopiedNode {
-  readonly copy: Report<'backup'>;
+  readonly copy: JobReport<'backup'>;
   readonly backup: NodeBackup;
 }
 
@@ -115,13 +115,13 @@ async function copyNodes(
 ): Promise<readonly CopiedNode[]> {
   const input = nodes.length > 1 ? { query: { moment: 'common' } } : {};
   const starts = await Promise.allSettled(
-    nodes.map(async (node) => ({ node, job: await ask(node, 'POST /debug/backup', input) })),
+    nodes.map(async (node) => ({ node, job: await callRoute(node, 'POST /debug/backup', input) })),
   );
   const begun = valuesOf(starts);
   let isOver = false;
   const following = Promise.allSettled(
     begun.map(async ({ node, job }) => {
-      const copy = await followJob(node, 'backup', job).finally(() => (isOver = true));
+      const copy = await pollJob(node, 'backup', job).finally(() => (isOver = true));
       return { node, copy };
     }),
   );
@@ -131,7 +131,7 @@ async function copyNodes(
   await Promise.allSettled([moment.finish()]);
   const made = await following;
   try {
-    failIfAny([...starts, ...made, marked]);
+    throwIfAnyFailed([...starts, ...made, marked]);
     if (marked.status === 'fulfilled' && !marked.value) {
       throw new CommandFailure(
         'A node finished its copy before the others, so the backup could contain a partial transaction.',
@@ -140,7 +140,7 @@ async function copyNodes(
     const copied = await Promise.allSettled(
       valuesOf(made).map(({ node, copy }) => takeOver(node, copy, destination)),
     );
-    failIfAny(copied);
+    throwIfAnyFailed(copied);
     return valuesOf(copied);
   } finally {
     await Promise.all(
@@ -163,7 +163,7 @@ function valuesOf<Value>(results: readonly PromiseSettledResult<Value>[]): reado
 /** Links or fetches the files of a node's copy. */
 async function takeOver(
   node: InspectedNode,
-  copy: Report<'backup'>,
+  copy: JobReport<'backup'>,
   { backupFolder, onNode }: Destination,
 ): Promise<CopiedNode> {
   const folder = join(backupFolder, copy.id);
@@ -182,7 +182,7 @@ async function takeOver(
     if (!linked.has(file.path)) {
       await fetchFile(client, { copy: copy.copy, ...file }, to).catch((error: unknown) => {
         const isDestinationFull = ['ENOSPC', 'EDQUOT'].includes(errnoOf(error) ?? '');
-        throw new CommandFailure(`${isDestinationFull ? backupFolder : node.name}: ${reasonOf(error)}`, {
+        throw new CommandFailure(`${isDestinationFull ? backupFolder : node.name}: ${describeCause(error)}`, {
           cause: error,
         });
       });
@@ -238,7 +238,7 @@ async function fetchFile(
   for (let done = 0; done < file.bytes;) {
     const query = new URLSearchParams({ copy: file.copy, path: file.path, from: String(done) });
     const reply = await client.send({ method: 'GET', path: `/debug/backup/file?${query.toString()}` });
-    if (reply.status !== 200) throw new CommandFailure(describeRefusal(reply.status, reply.body));
+    if (reply.status !== 200) throw new CommandFailure(formatErrorReply(reply.status, reply.body));
     if (reply.body.length === 0)
       throw new CommandFailure(`${file.path} is truncated: received ${done} of ${file.bytes} bytes`);
     await target.writeFile(reply.body);

@@ -6,7 +6,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 
 import { CommandFailure } from '../../program/command-failure.ts';
-import { remark } from '../../program/terminal.ts';
+import { printDiagnostic } from '../../program/terminal.ts';
 import { KeyRefused, KeyUnavailable } from '../retrying-client.ts';
 import { copyElements } from './changed-elements.ts';
 import type { DatabaseClients } from './database-clients.ts';
@@ -126,7 +126,7 @@ export class Copier {
   }
 
   refuse(name: string, reason: string): void {
-    if (this.refused.get(name) !== reason) remark(`${shownNameOf(name)}: ${reason}`);
+    if (this.refused.get(name) !== reason) printDiagnostic(`${shownNameOf(name)}: ${reason}`);
     this.refused.set(name, reason);
   }
 

@@ -5,7 +5,7 @@
  */
 
 import { CommandFailure } from '../../program/command-failure.ts';
-import { remark } from '../../program/terminal.ts';
+import { printDiagnostic } from '../../program/terminal.ts';
 import type { KeySource } from './key-source.ts';
 import { keysInCluster } from './names.ts';
 import type { NodeClients } from './node-clients.ts';
@@ -74,7 +74,7 @@ export class ExtraKeys {
     const [first] = found;
     if (first === undefined) return [];
     if (!deletes) {
-      remark(`${found.length} keys exist only in the cluster. Add --delete to remove them.`);
+      printDiagnostic(`${found.length} keys exist only in the cluster. Add --delete to remove them.`);
       return [];
     }
     const left = keyCountOf(await source.sizes());

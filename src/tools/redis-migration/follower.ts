@@ -14,7 +14,7 @@ import { setImmediate as nextTurn, setTimeout as sleep } from 'node:timers/promi
 import { databaseCount } from '../../frontends/redis/databases/database.ts';
 import { formatAddress } from '../../program/address.ts';
 import { CommandFailure } from '../../program/command-failure.ts';
-import { formatBytes, remark } from '../../program/terminal.ts';
+import { formatBytes, printDiagnostic } from '../../program/terminal.ts';
 import { importKeys, type ImportEntry } from '../import-keys.ts';
 import type { LongTask } from '../long-task.ts';
 import { KeyRefused } from '../retrying-client.ts';
@@ -305,11 +305,11 @@ class Follower {
       (key) => !copier.isPending(key) && !refused.includes(nameOfKey(key)),
     );
     if ((await this.#source.missing(lost)).length < lost.length) {
-      remark('The cluster is missing keys that were already copied: starting a full sync.');
+      printDiagnostic('The cluster is missing keys that were already copied: starting a full sync.');
       this.#former = undefined;
       return false;
     }
-    remark('Resuming from the saved position.');
+    printDiagnostic('Resuming from the saved position.');
     for (const name of refused) copier.pending.add(keyOfName(name), this.#place);
     if (hasExtra) copier.doubt(allDatabases, { isChanged: false, since: this.#place });
     this.#beginCopying();
@@ -323,7 +323,7 @@ class Follower {
     if (this.#isLoaded) this.#former = this.#copiedPlace;
     const former = this.#former;
     if (former !== undefined) {
-      remark('The server no longer has all changes since the saved position: starting a full sync.');
+      printDiagnostic('The server no longer has all changes since the saved position: starting a full sync.');
       await this.#checkHistory(former, replication.state);
       await this.#checkKeyCount(former, replication.state);
     }
@@ -346,7 +346,7 @@ class Follower {
     for (const key of extra) copier.pending.add(key, start);
     await this.#load(snapshot);
     if (this.#options.task.isInterrupted) return;
-    remark(`Loaded the snapshot into the cluster (${copier.copied} keys). Now following changes.`);
+    printDiagnostic(`Loaded the snapshot into the cluster (${copier.copied} keys). Now following changes.`);
     this.#beginCopying();
   }
 
@@ -427,7 +427,7 @@ class Follower {
       }
     } catch (error) {
       if (!(error instanceof CommandFailure)) throw error;
-      remark(`${error.message} Falling back to copying each key from the server.`);
+      printDiagnostic(`${error.message} Falling back to copying each key from the server.`);
       this.#copier.doubt(allDatabases, { isChanged: true, since: this.#place });
     }
   }
@@ -533,7 +533,7 @@ class Follower {
       await this.#saved.write(place);
     } catch (error) {
       if (error instanceof KeyRefused) {
-        remark(
+        printDiagnostic(
           `The replication position can't be saved, so a restart will need a full sync: ${error.message}`,
         );
         this.#canSave = false;
@@ -543,7 +543,7 @@ class Follower {
 
   /** Prints an error, unless it is the same as the previous error. */
   #tellTrouble({ message }: Error): void {
-    if (message !== this.#trouble) remark(`${message} Trying again.`);
+    if (message !== this.#trouble) printDiagnostic(`${message} Trying again.`);
     this.#trouble = message;
   }
 

@@ -5,7 +5,7 @@ import { addAbortSignal } from 'node:stream';
 
 import { errorMessageOf } from '../../core/errors.ts';
 import { formatAddress, type Address } from '../../program/address.ts';
-import { encryptionOf } from '../../program/api-client/node-client.ts';
+import { loadTlsOptions } from '../../program/api-client/node-client.ts';
 import { CommandFailure, UsageFailure } from '../../program/command-failure.ts';
 import { PulledBytes } from './pulled-bytes.ts';
 import { bytesOfCommand, RedisError, replyIn, type RedisReply, type Word } from './resp.ts';
@@ -156,7 +156,7 @@ function socketTo(address: Address, name: string): Promise<Socket> {
     const socket =
       tls === undefined
         ? connect({ host, port })
-        : process.getBuiltinModule('node:tls').connect({ host, port, ...named, ...encryptionOf(address) });
+        : process.getBuiltinModule('node:tls').connect({ host, port, ...named, ...loadTlsOptions(address) });
     const fail = (error: Error): void =>
       reject(new ConnectionLost(`${name} cannot be reached: ${error.message}`, { cause: error }));
     socket.once('error', fail).once(tls === undefined ? 'connect' : 'secureConnect', () => {

@@ -14,8 +14,8 @@ import { join } from 'node:path';
 import { waitUntilConnected } from '../../../src/server/local-cluster/bring-up.ts';
 import { childEnvironment } from '../../../src/program/compile-cache.ts';
 import { openLocalCluster, type LocalCluster } from '../../../src/server/local-cluster/local-cluster.ts';
-import { pageOf } from '../../../src/program/api-client/typed-request.ts';
-import { healthOf } from '../../../src/program/api-client/health-check.ts';
+import { callRouteOrUndefined } from '../../../src/program/api-client/typed-request.ts';
+import { checkHealth } from '../../../src/program/api-client/health-check.ts';
 import { ThrowawayCluster } from '../../../src/testing/throwaway-cluster.ts';
 import { waitUntil } from '../../../src/program/wait-until.ts';
 import type { NodeConfig } from '../../../src/core/config.ts';
@@ -103,7 +103,10 @@ export class FaultCluster extends ThrowawayCluster {
     const cluster = new FaultCluster(network, local, options);
     await cluster.start();
     await cluster.connected();
-    if (options.formerMain === undefined && !(await waitUntil(() => cluster.checkUpgraded(), { boundMs }))) {
+    if (
+      options.formerMain === undefined &&
+      !(await waitUntil(() => cluster.checkUpgraded(), { timeoutMs: boundMs }))
+    ) {
       throw new Error(`the new cluster does not reach the latest level\n${cluster.allLogs()}`);
     }
     return cluster;
@@ -122,7 +125,9 @@ export class FaultCluster extends ThrowawayCluster {
 
   /** Checks whether all nodes report the latest compatibility level and a cluster id. */
   async checkUpgraded(): Promise<boolean> {
-    const pages = await Promise.all(this.nodes.map(({ address }) => pageOf(address, 'GET /cluster')));
+    const pages = await Promise.all(
+      this.nodes.map(({ address }) => callRouteOrUndefined(address, 'GET /cluster')),
+    );
     this.#isUpgraded ||= pages.every((page) => page?.level === latestLevel && page.cluster_id !== null);
     return this.#isUpgraded;
   }
@@ -207,7 +212,7 @@ export class FaultCluster extends ThrowawayCluster {
       stdio: 'ignore',
     });
     const absent = once(strace, 'error').then(() => false);
-    const ended = waitUntil(() => Promise.resolve(!this.isRunning(id)), { boundMs: endWithinMs });
+    const ended = waitUntil(() => Promise.resolve(!this.isRunning(id)), { timeoutMs: endWithinMs });
     const hasExited = await Promise.race([absent, ended]);
     strace.kill();
     return hasExited;
@@ -239,8 +244,10 @@ export class FaultCluster extends ThrowawayCluster {
   /** Starts a node. If it fails to start, throws an error that includes the tail of its log. */
   async #start(id: string): Promise<void> {
     this.#processes.set(id, this.#spawn(id));
-    const answers = async (): Promise<boolean> => (await healthOf(this.node(id).address)).kind === 'yes';
-    const isInTime = await waitUntil(async () => !this.isRunning(id) || (await answers()), { boundMs });
+    const answers = async (): Promise<boolean> => (await checkHealth(this.node(id).address)).kind === 'ok';
+    const isInTime = await waitUntil(async () => !this.isRunning(id) || (await answers()), {
+      timeoutMs: boundMs,
+    });
     if (!isInTime || !this.isRunning(id)) throw new Error(`${id} did not start. It said:\n${this.logOf(id)}`);
   }
 

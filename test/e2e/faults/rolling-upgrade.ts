@@ -33,7 +33,7 @@ export async function upgradeUnderFaults(
   };
   await strikeAtRandom(cluster, random, { seconds, onFault, betweenNodeFaults });
   while (left.length > 0) await upgradeNext();
-  const hasRisen = await waitUntil(() => cluster.checkUpgraded(), { boundMs });
+  const hasRisen = await waitUntil(() => cluster.checkUpgraded(), { timeoutMs: boundMs });
   assert.ok(hasRisen, `the level does not rise\n${cluster.allLogs()}`);
   onFault('all nodes have the latest level and a cluster id');
 }

@@ -10,8 +10,8 @@ import type { ReadOperation } from '../../../src/sim/clients/history.ts';
 import { crc32 } from '../../../src/core/bytes/crc32.ts';
 import { encodeRecord, type StoredRecord } from '../../../src/core/record/record.ts';
 import { murmur3 } from '../../../src/core/ring/partitioner.ts';
-import { pageOf } from '../../../src/program/api-client/typed-request.ts';
-import { hasStatus, statusText } from '../../../src/program/api-client/key-client.ts';
+import { callRouteOrUndefined } from '../../../src/program/api-client/typed-request.ts';
+import { hasStatus, formatStatus } from '../../../src/program/api-client/key-client.ts';
 import { requestNode } from '../../../src/program/api-client/node-client.ts';
 import { waitUntil } from '../../../src/program/wait-until.ts';
 import { acknowledgedWritesSurvive } from '../../../src/sim/checkers/acknowledged-writes-survive.ts';
@@ -53,7 +53,7 @@ export async function judge(cluster: FaultCluster, load: RecordedLoad): Promise<
   // Wait one request timeout, so that every write to an unresponsive replica has stored its hint.
   await sleep(timing.requestTimeoutMs);
   const isDrained = async (): Promise<boolean> => (await hintsOf(cluster)).length === 0;
-  await waitUntil(isDrained, { boundMs });
+  await waitUntil(isDrained, { timeoutMs: boundMs });
   const hints = await hintsOf(cluster);
   const faulty = [...history.operations];
   const finalReads = await Promise.all(
@@ -82,11 +82,13 @@ export async function judge(cluster: FaultCluster, load: RecordedLoad): Promise<
 export async function awaitEqualReplicas(cluster: FaultCluster): Promise<readonly Violation[]> {
   let differing: readonly string[] = [];
   const areEqual = async (): Promise<boolean> => {
-    const pages = await Promise.all(cluster.nodes.map(({ address }) => pageOf(address, 'GET /debug/ae')));
+    const pages = await Promise.all(
+      cluster.nodes.map(({ address }) => callRouteOrUndefined(address, 'GET /debug/ae')),
+    );
     differing = cluster.ids.filter((_, index) => pages[index]?.owners.every(({ level }) => level) !== true);
     return differing.length === 0;
   };
-  await waitUntil(areEqual, { boundMs });
+  await waitUntil(areEqual, { timeoutMs: boundMs });
   return brokenBy(
     'replicas-converge',
     differing.map((id) => `${id} still differs from other replicas`),
@@ -101,7 +103,7 @@ async function servedRead(load: RecordedLoad, node: RecordedNode, key: string): 
     read = await load.client.get(node, key);
     return false;
   };
-  await waitUntil(isServed, { boundMs });
+  await waitUntil(isServed, { timeoutMs: boundMs });
   return read;
 }
 
@@ -131,13 +133,13 @@ async function convergedCopies(cluster: FaultCluster, load: RecordedLoad): Promi
       copies = await Promise.all(load.keys.map((key) => copiesOf(cluster, key)));
       return replicasConverge({ copies }).length === 0;
     },
-    { boundMs },
+    { timeoutMs: boundMs },
   );
   return copies;
 }
 
 async function copiesOf(cluster: FaultCluster, key: string): Promise<CopiesOfKey> {
-  const { owners } = await cluster.client('n1').placementOf(key);
+  const { owners } = await cluster.client('n1').fetchPlacement(key);
   const copies = owners.map(async (node) => ({ node, record: await localRecord(cluster, node, key) }));
   return { key, copies: await Promise.all(copies) };
 }
@@ -178,6 +180,6 @@ async function askJson(
     ...(body === undefined ? {} : { body: Buffer.from(JSON.stringify(body)) }),
     timeoutMs: boundMs,
   });
-  if (!hasStatus(reply, 200)) throw new Error(`${method} ${path} at ${id}: ${statusText(reply)}`);
+  if (!hasStatus(reply, 200)) throw new Error(`${method} ${path} at ${id}: ${formatStatus(reply)}`);
   return JSON.parse(reply.body.toString());
 }

@@ -227,7 +227,7 @@ async function tryLibrary(name: string): Promise<void> {
   try {
     await run.play(() => strike(cluster, run));
     const waitMsMax = waitMsMaxOf(name);
-    await waitUntil(() => run.isDone(), { boundMs: 2 * waitMsMax, everyMs: 1_000 });
+    await waitUntil(() => run.isDone(), { timeoutMs: 2 * waitMsMax, intervalMs: 1_000 });
     const problems = ofMessages.has(name)
       ? judgeMessages(run, cluster.nodes)
       : judgeJobs(run, await run.left(), waitMsMax);

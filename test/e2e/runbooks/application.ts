@@ -6,7 +6,7 @@
 import assert from 'node:assert/strict';
 import { setTimeout as sleep } from 'node:timers/promises';
 
-import { keepAliveAgent, requestNode } from '../../../src/program/api-client/node-client.ts';
+import { createKeepAliveAgent, requestNode } from '../../../src/program/api-client/node-client.ts';
 import { clusterSchema, type ClusterPage } from '../../../src/frontends/http/openapi/response-schemas.ts';
 import { boundMs } from '../wait-bound.ts';
 import { admin, type Machines } from './machines.ts';
@@ -18,7 +18,7 @@ export class Application {
   /** The keys whose writes were acknowledged. Each key's value is the key itself. */
   acknowledged: readonly string[] = [];
   readonly #machines: Machines;
-  readonly #agent = keepAliveAgent({ host: '', port: 0, tls: {} });
+  readonly #agent = createKeepAliveAgent({ host: '', port: 0, tls: {} });
   #written = 0;
 
   constructor(machines: Machines) {

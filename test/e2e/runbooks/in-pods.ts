@@ -17,7 +17,7 @@ import {
 import { DockerfileParser } from 'dockerfile-ast';
 import { parse } from 'yaml';
 
-import { quoted } from '../../../src/program/printed-command.ts';
+import { shellQuote } from '../../../src/program/command-line.ts';
 import { manifestOf, render, type Pod } from '../../deploy/chart.ts';
 import { Application } from './application.ts';
 import { admin, Machines } from './machines.ts';
@@ -179,7 +179,7 @@ export class InPods {
       }
     }
     const variables = container.env.map(({ name, value = id, valueFrom: { secretKeyRef: from } = {} }) =>
-      quoted(`${name}=${from === undefined ? value : this.#secret(from.name, from.key)}`),
+      shellQuote(`${name}=${from === undefined ? value : this.#secret(from.name, from.key)}`),
     );
     const user = `setpriv --reuid ${runAsUser} --regid ${runAsGroup} --clear-groups`;
     writeFileSync(
@@ -215,5 +215,5 @@ function commandOf(id: string, { containers: [{ command, args }] }: Pod): string
 }
 
 function inContainer(words: readonly string[]): string {
-  return `sh /run/in-container ${words.map((word) => quoted(word)).join(' ')}`;
+  return `sh /run/in-container ${words.map((word) => shellQuote(word)).join(' ')}`;
 }

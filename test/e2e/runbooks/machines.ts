@@ -11,7 +11,7 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 
-import { quoted } from '../../../src/program/printed-command.ts';
+import { shellQuote } from '../../../src/program/command-line.ts';
 import { FaultNetwork } from '../faults/fault-network.ts';
 import { boundMs } from '../wait-bound.ts';
 
@@ -92,7 +92,7 @@ function rootCommands(root: string, hosts: readonly string[]): readonly string[]
   const own =
     'dev etc/cron.d etc/systemd/system opt/dependencies proc root run tmp usr var/backups var/lib var/log';
   // Earlier releases depend on these.
-  const dependencies = ['commander'].map((name) => quoted(join(repository, 'node_modules', name)));
+  const dependencies = ['commander'].map((name) => shellQuote(join(repository, 'node_modules', name)));
   return [
     `mkdir -p ${root}`,
     `cd ${root}`,
@@ -107,15 +107,15 @@ function rootCommands(root: string, hosts: readonly string[]): readonly string[]
     'mount --rbind /proc proc',
     'mount -t tmpfs -o mode=755 tmpfs usr/local',
     'mkdir usr/local/bin',
-    `install -m 755 ${quoted(join(import.meta.dirname, 'stand-ins'))}/* usr/local/bin`,
+    `install -m 755 ${shellQuote(join(import.meta.dirname, 'stand-ins'))}/* usr/local/bin`,
     'touch usr/local/bin/node var/log/journal',
-    `mount --bind ${quoted(process.execPath)} usr/local/bin/node`,
+    `mount --bind ${shellQuote(process.execPath)} usr/local/bin/node`,
     'mount -o remount,bind,ro usr/local/bin/node',
     `cp -rL ${dependencies.join(' ')} opt/dependencies`,
     'chmod -R a+rX opt',
     'echo root:x:0:0::/root:/bin/sh > etc/passwd',
     'echo root:x:0: > etc/group',
-    `printf '%s\\n' ${hosts.map((line) => quoted(line)).join(' ')} > etc/hosts`,
+    `printf '%s\\n' ${hosts.map((line) => shellQuote(line)).join(' ')} > etc/hosts`,
     "echo 'hosts: files' > etc/nsswitch.conf",
   ];
 }

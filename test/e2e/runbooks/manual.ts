@@ -30,7 +30,7 @@ export async function eventually<Result>(attempt: () => Promise<Result>): Promis
       return false;
     }
   };
-  await waitUntil(succeeds, { boundMs, everyMs: 300 });
+  await waitUntil(succeeds, { timeoutMs: boundMs, intervalMs: 300 });
   if (results.length === 0)
     throw new Error(`never succeeded: ${errorMessageOf(failure)}`, { cause: failure });
   return results[0] as Result;

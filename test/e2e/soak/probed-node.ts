@@ -3,7 +3,7 @@
 import { readdirSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
-import { heapFlags } from '../../../src/program/program-process.ts';
+import { heapFlags } from '../../../src/program/process-flags.ts';
 import type { ThrowawayCluster } from '../../../src/testing/throwaway-cluster.ts';
 import { startCommand, type RunningCommand } from '../run-command.ts';
 import { answerPrefix, type ProcessUsage } from './usage-probe.ts';

@@ -9,7 +9,7 @@ import { setFlagsFromString } from 'node:v8';
  */
 export const heapFlags: readonly string[] = ['--max-semi-space-size=8'];
 
-export const laterHeapFlags: readonly string[] = [
+export const runtimeHeapFlags: readonly string[] = [
   // Lets the heap and its external buffers grow to four times the live data between full collections, trading memory for CPU time. With
   // V8's default, a few 4 MiB values per second trigger several full collections per second on each node.
   '--heap-growing-percent=300',
@@ -20,11 +20,11 @@ export const laterHeapFlags: readonly string[] = [
 ];
 
 /**
- * Applies `laterHeapFlags`. These flags are internal to V8, so some V8 versions may not support them. They are set at run time, where an
+ * Applies `runtimeHeapFlags`. These flags are internal to V8, so some V8 versions may not support them. They are set at run time, where an
  * unknown flag only prints an error. On the command line, it would stop Node from starting.
  */
 export function tuneHeap(): void {
-  for (const flag of laterHeapFlags) setFlagsFromString(flag);
+  for (const flag of runtimeHeapFlags) setFlagsFromString(flag);
 }
 
 /**

@@ -5,52 +5,52 @@
  * condition with a timeout; they never sleep for a fixed time.
  */
 
-import { hasStatus, statusText } from '../../program/api-client/key-client.ts';
-import { expect, type Steps } from './steps.ts';
+import { hasStatus, formatStatus } from '../../program/api-client/key-client.ts';
+import { expect, type StepRunner } from './step-runner.ts';
 import type { ThrowawayCluster } from '../../testing/throwaway-cluster.ts';
 import { waitUntil } from '../../program/wait-until.ts';
 
 /** Maximum wait for hinted handoff or repair, which usually takes seconds. */
-const healBoundMs = 30_000;
+const repairTimeoutMs = 30_000;
 /** The number of writes that n3 misses while it is down. The demo of the original Go implementation uses the same number. */
 const missedWrites = 51;
-const keptKeys = 100;
+const restartKeyCount = 100;
 
-export interface Story {
+export interface DemoScenario {
   readonly title: string;
   /** False if the story needs a cluster with hinted handoff turned off. */
   readonly hints?: false;
   /** Runs the steps. Resolves to false as soon as a step fails. */
-  readonly tell: (cluster: ThrowawayCluster, steps: Steps) => Promise<boolean>;
+  readonly run: (cluster: ThrowawayCluster, steps: StepRunner) => Promise<boolean>;
 }
 
-export const stories: readonly Story[] = [
-  { title: '1. A write while a node is dead reaches that node later', tell: tellHandoff },
-  { title: '2. A deleted key does not come back', tell: tellDelete },
+export const scenarios: readonly DemoScenario[] = [
+  { title: '1. A write while a node is dead reaches that node later', run: runHandoff },
+  { title: '2. A deleted key does not come back', run: runDelete },
   {
     title: `3. A node that missed ${missedWrites} writes catches up without any client reads`,
-    tell: tellCatchUp,
+    run: runCatchUp,
   },
-  { title: '4. A restart keeps the data, after a clean stop and after a power cut', tell: tellRestart },
+  { title: '4. A restart keeps the data, after a clean stop and after a power cut', run: runRestart },
   {
     title: `5. The same ${missedWrites} writes with hints switched off: anti-entropy alone`,
     hints: false,
-    tell: tellCatchUpWithoutHints,
+    run: runCatchUpWithoutHints,
   },
 ];
 
 type Step = readonly [sentence: string, action: () => Promise<void>];
 
-async function inOrder(steps: Steps, list: readonly Step[]): Promise<boolean> {
-  for (const [sentence, action] of list) {
-    if (!(await steps.step(sentence, action))) return false;
+async function runSteps(steps: StepRunner, list: readonly Step[]): Promise<boolean> {
+  for (const [description, action] of list) {
+    if (!(await steps.step(description, action))) return false;
   }
   return true;
 }
 
-function tellHandoff(cluster: ThrowawayCluster, steps: Steps): Promise<boolean> {
+function runHandoff(cluster: ThrowawayCluster, steps: StepRunner): Promise<boolean> {
   const key = 'story-1';
-  return inOrder(steps, [
+  return runSteps(steps, [
     ['no node stores any hints', () => expectHints(cluster, ['n1', 'n2', 'n3'], (count) => count === 0)],
     ['n2 is killed (SIGKILL)', () => cluster.kill('n2')],
     ['a write is still acknowledged', () => putAt(cluster, 'n1', key, 'written without n2')],
@@ -58,7 +58,7 @@ function tellHandoff(cluster: ThrowawayCluster, steps: Steps): Promise<boolean> 
       'another node stores a hint for n2: the hint count rises',
       () => expectHints(cluster, ['n1', 'n3'], (count) => count > 0),
     ],
-    ['n2 is started again', () => started(cluster, 'n2')],
+    ['n2 is started again', () => startAndConnect(cluster, 'n2')],
     [
       'the hint is delivered: the hint count is back at 0',
       () => expectHints(cluster, ['n1', 'n3'], (count) => count === 0),
@@ -70,23 +70,26 @@ function tellHandoff(cluster: ThrowawayCluster, steps: Steps): Promise<boolean> 
   ]);
 }
 
-function tellDelete(cluster: ThrowawayCluster, steps: Steps): Promise<boolean> {
+function runDelete(cluster: ThrowawayCluster, steps: StepRunner): Promise<boolean> {
   const key = 'story-2';
-  return inOrder(steps, [
+  return runSteps(steps, [
     ['a key is written', () => putAt(cluster, 'n1', key, 'old value')],
     ['n2 has it on its own disk', () => expectLocal(cluster, 'n2', key, 'old value')],
     ['n2 is killed (SIGKILL)', () => cluster.kill('n2')],
     ['the key is deleted while n2 is down', () => deleteAt(cluster, 'n1', key)],
     ['n2, which still has the old value, is started again', () => cluster.start('n2')],
-    ['no node ever returns the old value while n2 learns of the delete', () => neverReads(cluster, key)],
+    [
+      'no node ever returns the old value while n2 learns of the delete',
+      () => expectNoStaleReads(cluster, key),
+    ],
     ['n2 has the tombstone on its own disk', () => expectTombstone(cluster, 'n2', key)],
     ['the three nodes reconnect', () => cluster.connected()],
   ]);
 }
 
-function tellCatchUp(cluster: ThrowawayCluster, steps: Steps): Promise<boolean> {
+function runCatchUp(cluster: ThrowawayCluster, steps: StepRunner): Promise<boolean> {
   const keys = Array.from({ length: missedWrites }, (_, index) => `story-3-${index + 1}`);
-  return inOrder(steps, [
+  return runSteps(steps, [
     ['n3 is killed (SIGKILL)', () => cluster.kill('n3')],
     [
       `${missedWrites} keys are written while n3 is down`,
@@ -94,7 +97,7 @@ function tellCatchUp(cluster: ThrowawayCluster, steps: Steps): Promise<boolean> 
         for (const key of keys) await putAt(cluster, 'n1', key, `value of ${key}`);
       },
     ],
-    ['n3 is started again', () => started(cluster, 'n3')],
+    ['n3 is started again', () => startAndConnect(cluster, 'n3')],
     [
       `n3 has all ${missedWrites} on its own disk, although no client read them`,
       async () => {
@@ -105,9 +108,9 @@ function tellCatchUp(cluster: ThrowawayCluster, steps: Steps): Promise<boolean> 
   ]);
 }
 
-function tellCatchUpWithoutHints(cluster: ThrowawayCluster, steps: Steps): Promise<boolean> {
+function runCatchUpWithoutHints(cluster: ThrowawayCluster, steps: StepRunner): Promise<boolean> {
   const keys = Array.from({ length: missedWrites }, (_, index) => `story-5-${index + 1}`);
-  return inOrder(steps, [
+  return runSteps(steps, [
     ['n3 is killed (SIGKILL)', () => cluster.kill('n3')],
     [
       `${missedWrites} keys are written while n3 is down, and one is deleted`,
@@ -117,7 +120,7 @@ function tellCatchUpWithoutHints(cluster: ThrowawayCluster, steps: Steps): Promi
       },
     ],
     ['no node stores a hint', () => expectHints(cluster, ['n1', 'n2'], (count) => count === 0)],
-    ['n3 is started again', () => started(cluster, 'n3')],
+    ['n3 is started again', () => startAndConnect(cluster, 'n3')],
     [
       `n3 has fetched all ${missedWrites} from the others, although no client read them`,
       async () => {
@@ -128,16 +131,16 @@ function tellCatchUpWithoutHints(cluster: ThrowawayCluster, steps: Steps): Promi
   ]);
 }
 
-function tellRestart(cluster: ThrowawayCluster, steps: Steps): Promise<boolean> {
-  const keys = Array.from({ length: keptKeys }, (_, index) => `story-4-${index + 1}`);
+function runRestart(cluster: ThrowawayCluster, steps: StepRunner): Promise<boolean> {
+  const keys = Array.from({ length: restartKeyCount }, (_, index) => `story-4-${index + 1}`);
   const write = async (generation: string): Promise<void> => {
     for (const key of keys) await putAt(cluster, 'n1', key, `${key} ${generation}`);
   };
   const readAll = async (generation: string): Promise<void> => {
     for (const key of keys) await expectRead(cluster, 'n2', key, `${key} ${generation}`);
   };
-  return inOrder(steps, [
-    [`${keptKeys} keys are written`, () => write('first')],
+  return runSteps(steps, [
+    [`${restartKeyCount} keys are written`, () => write('first')],
     [
       'all nodes are stopped cleanly (SIGTERM)',
       async () => {
@@ -148,36 +151,36 @@ function tellRestart(cluster: ThrowawayCluster, steps: Steps): Promise<boolean> 
         );
       },
     ],
-    ['they are started again', () => started(cluster, ...cluster.ids)],
-    [`all ${keptKeys} keys are read back`, () => readAll('first')],
-    [`all ${keptKeys} keys are overwritten`, () => write('second')],
+    ['they are started again', () => startAndConnect(cluster, ...cluster.ids)],
+    [`all ${restartKeyCount} keys are read back`, () => readAll('first')],
+    [`all ${restartKeyCount} keys are overwritten`, () => write('second')],
     [
       'all nodes are killed at once (SIGKILL), right after the last acknowledgement',
       () => cluster.kill(...cluster.ids),
     ],
-    ['they are started again', () => started(cluster, ...cluster.ids)],
-    [`all ${keptKeys} keys are read back with their new values`, () => readAll('second')],
+    ['they are started again', () => startAndConnect(cluster, ...cluster.ids)],
+    [`all ${restartKeyCount} keys are read back with their new values`, () => readAll('second')],
   ]);
 }
 
-async function started(cluster: ThrowawayCluster, ...ids: readonly string[]): Promise<void> {
+async function startAndConnect(cluster: ThrowawayCluster, ...ids: readonly string[]): Promise<void> {
   await cluster.start(...ids);
   await cluster.connected();
 }
 
 async function putAt(cluster: ThrowawayCluster, id: string, key: string, value: string): Promise<void> {
   const reply = await cluster.client(id).put(key, value);
-  expect(hasStatus(reply, 204), `PUT ${key} at ${id} returned ${statusText(reply)}`);
+  expect(hasStatus(reply, 204), `PUT ${key} at ${id} returned ${formatStatus(reply)}`);
 }
 
 async function deleteAt(cluster: ThrowawayCluster, id: string, key: string): Promise<void> {
   const reply = await cluster.client(id).delete(key);
-  expect(hasStatus(reply, 204), `DELETE ${key} at ${id} returned ${statusText(reply)}`);
+  expect(hasStatus(reply, 204), `DELETE ${key} at ${id} returned ${formatStatus(reply)}`);
 }
 
 async function expectRead(cluster: ThrowawayCluster, id: string, key: string, value: string): Promise<void> {
   const reply = await cluster.client(id).get(key);
-  expect(hasStatus(reply, 200), `GET ${key} at ${id} returned ${statusText(reply)}`);
+  expect(hasStatus(reply, 200), `GET ${key} at ${id} returned ${formatStatus(reply)}`);
   expect(
     reply.body.toString() === value,
     `GET ${key} at ${id} returned the wrong value: ${JSON.stringify(reply.body.toString())}`,
@@ -191,68 +194,71 @@ async function expectHints(
   condition: (count: number) => boolean,
 ): Promise<void> {
   let count = 0;
-  const fulfilled = await waitUntil(
+  const isMet = await waitUntil(
     async () => {
       const counts = await Promise.all(ids.map((id) => cluster.client(id).hintCount()));
       count = counts.reduce((sum, each) => sum + each, 0);
       return condition(count);
     },
-    { boundMs: healBoundMs },
+    { timeoutMs: repairTimeoutMs },
   );
-  expect(fulfilled, `the hint count on ${ids.join(' and ')} is still ${count} after ${healBoundMs / 1000} s`);
+  expect(isMet, `the hint count on ${ids.join(' and ')} is still ${count} after ${repairTimeoutMs / 1000} s`);
 }
 
 async function expectLocal(cluster: ThrowawayCluster, id: string, key: string, value: string): Promise<void> {
   const client = cluster.client(id);
-  let seen = 'nothing';
+  let actual = 'nothing';
   const found = await waitUntil(
     async () => {
       const record = await client.localRecord(key);
-      seen = record.kind === 'value' ? record.value.toString() : record.kind;
-      return seen === value;
+      actual = record.kind === 'value' ? record.value.toString() : record.kind;
+      return actual === value;
     },
-    { boundMs: healBoundMs },
+    { timeoutMs: repairTimeoutMs },
   );
   expect(
     found,
-    `expected the value of ${key} on ${id} within ${healBoundMs / 1000} s, but found ${JSON.stringify(seen)}`,
+    `expected the value of ${key} on ${id} within ${repairTimeoutMs / 1000} s, but found ${JSON.stringify(actual)}`,
   );
 }
 
 async function expectTombstone(cluster: ThrowawayCluster, id: string, key: string): Promise<void> {
-  let seen = '';
+  let actual = '';
   const found = await waitUntil(
     async () => {
-      seen = (await cluster.client(id).localRecord(key)).kind;
-      return seen === 'tombstone';
+      actual = (await cluster.client(id).localRecord(key)).kind;
+      return actual === 'tombstone';
     },
-    { boundMs: healBoundMs },
+    { timeoutMs: repairTimeoutMs },
   );
   expect(
     found,
-    `expected a tombstone for ${key} on ${id} within ${healBoundMs / 1000} s, but found: ${seen}`,
+    `expected a tombstone for ${key} on ${id} within ${repairTimeoutMs / 1000} s, but found: ${actual}`,
   );
 }
 
 /** Reads the key from every node repeatedly until n2 has the tombstone. Fails if any read returns the deleted value. */
-async function neverReads(cluster: ThrowawayCluster, key: string): Promise<void> {
+async function expectNoStaleReads(cluster: ThrowawayCluster, key: string): Promise<void> {
   let reads = 0;
-  const answered = new Set<string>();
-  const learned = await waitUntil(
+  const responders = new Set<string>();
+  const hasTombstone = await waitUntil(
     async () => {
       for (const id of cluster.ids) {
         const reply = await cluster.client(id).get(key);
         // A node that has just started replies with 503 until it has connected to its peers.
         if (hasStatus(reply, 503)) continue;
-        answered.add(id);
-        expect(hasStatus(reply, 404), `GET ${key} at ${id} returned ${statusText(reply)}`);
+        responders.add(id);
+        expect(hasStatus(reply, 404), `GET ${key} at ${id} returned ${formatStatus(reply)}`);
         reads += 1;
       }
-      if (answered.size < cluster.ids.length) return false;
+      if (responders.size < cluster.ids.length) return false;
       return (await cluster.client('n2').localRecord(key)).kind === 'tombstone';
     },
-    { boundMs: healBoundMs },
+    { timeoutMs: repairTimeoutMs },
   );
-  expect(answered.size === cluster.ids.length, `only ${[...answered].join(', ')} answered a read of ${key}`);
-  expect(learned, `n2 still has the old value after ${reads} reads and ${healBoundMs / 1000} s`);
+  expect(
+    responders.size === cluster.ids.length,
+    `only ${[...responders].join(', ')} answered a read of ${key}`,
+  );
+  expect(hasTombstone, `n2 still has the old value after ${reads} reads and ${repairTimeoutMs / 1000} s`);
 }

@@ -8,16 +8,16 @@ import { requestNode } from './node-client.ts';
 import { parseReply } from './reply-fields.ts';
 
 /** The timeout for the reply. Before it replies, the node queries all other nodes, which can take as long as its request timeout. */
-const answerTimeoutMs = 5_000;
+const replyTimeoutMs = 5_000;
 
-export type SpareAnswer = z.infer<typeof safeToStopSchema>;
+export type SafeToStopReply = z.infer<typeof safeToStopSchema>;
 
 /**
  * Queries `/spare`. Resolves to undefined if the node does not answer. compat(0.1.0): that release lacks the endpoint, so the result is
  * `unknown`.
  */
-export async function spareAnswer(address: Address): Promise<SpareAnswer | 'unknown' | undefined> {
-  const reply = await requestNode(address, { method: 'GET', path: '/spare', timeoutMs: answerTimeoutMs });
+export async function fetchSafeToStop(address: Address): Promise<SafeToStopReply | 'unknown' | undefined> {
+  const reply = await requestNode(address, { method: 'GET', path: '/spare', timeoutMs: replyTimeoutMs });
   if (reply.kind !== 'answered') return undefined;
   // A node that is not safe to stop answers 503.
   return reply.status === 200 || reply.status === 503 ? parseReply(reply.body, safeToStopSchema) : 'unknown';

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 
 import { withoutPosix } from '../../test/support/skips.ts';
-import { programName, quoted } from './printed-command.ts';
+import { programName, shellQuote } from './command-line.ts';
 
 const words = [
   'n1',
@@ -18,9 +18,9 @@ const words = [
 ];
 
 test('the shell reads a quoted word unchanged', { skip: withoutPosix }, () => {
-  const script = `printf '%s\\n' ${words.map((word) => quoted(word)).join(' ')}`;
+  const script = `printf '%s\\n' ${words.map((word) => shellQuote(word)).join(' ')}`;
   assert.equal(execFileSync('sh', ['-c', script], { encoding: 'utf8' }), `${words.join('\n')}\n`);
-  assert.equal(quoted('C:\\Program Files\\x', 'win32'), '"C:\\Program Files\\x"');
+  assert.equal(shellQuote('C:\\Program Files\\x', 'win32'), '"C:\\Program Files\\x"');
 });
 
 test('the program has a name that works in the same terminal', () => {

@@ -6,14 +6,14 @@
 import { basename, delimiter, dirname, relative } from 'node:path';
 
 /** Builds a command line that invokes this program the same way as the user did. */
-export function printedCommand(...words: readonly string[]): string {
-  return [programName(process.argv[1] ?? '', process.env), ...words.map((word) => quoted(word))].join(' ');
+export function formatCommandLine(...args: readonly string[]): string {
+  return [programName(process.argv[1] ?? '', process.env), ...args.map((arg) => shellQuote(arg))].join(' ');
 }
 
 /** Quotes an argument for the shell, if necessary. */
-export function quoted(word: string, platform = process.platform): string {
-  if (platform === 'win32') return /^[\w./:\\-]+$/.test(word) ? word : `"${word}"`;
-  return /^[\w./:@%+,-]+$/.test(word) ? word : `'${word.replaceAll("'", String.raw`'\''`)}'`;
+export function shellQuote(arg: string, platform = process.platform): string {
+  if (platform === 'win32') return /^[\w./:\\-]+$/.test(arg) ? arg : `"${arg}"`;
+  return /^[\w./:@%+,-]+$/.test(arg) ? arg : `'${arg.replaceAll("'", String.raw`'\''`)}'`;
 }
 
 /** The command that invokes this program. `script` is the path of the running script, which may be a symlink. */
@@ -25,5 +25,5 @@ export function programName(script: string, environment: NodeJS.ProcessEnv): str
   if (basename(script) === name && isOnPath) return name;
   if (script.includes('node_modules')) return `npx ${name}`;
   const path = relative('', script);
-  return `node ${quoted(path.startsWith('..') ? script : path)}`;
+  return `node ${shellQuote(path.startsWith('..') ? script : path)}`;
 }

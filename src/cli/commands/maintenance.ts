@@ -7,15 +7,15 @@
  * - `compact` reclaims the disk space of superseded and purged versions.
  */
 
-import { ask } from '../../program/api-client/typed-request.ts';
+import { callRoute } from '../../program/api-client/typed-request.ts';
 import type { InspectedNode } from '../../program/api-client/health-check.ts';
-import { failIfAny, runJob } from '../../program/api-client/node-job.ts';
+import { throwIfAnyFailed, runJob } from '../../program/api-client/node-job.ts';
 import { waitUntil } from '../../program/wait-until.ts';
 import { CommandFailure, UsageFailure } from '../../program/command-failure.ts';
-import { sameCluster } from '../options/client-command.ts';
+import { formatClusterCommand } from '../options/client-command.ts';
 import { parseInteger, withExamples } from '../options/command-options.ts';
 import { chooseNodes, inspectCommand, type InspectOptions } from '../options/inspect-command.ts';
-import { formatBytes, remark, say } from '../../program/terminal.ts';
+import { formatBytes, printDiagnostic, printLine } from '../../program/terminal.ts';
 
 interface RepairOptions extends InspectOptions {
   readonly partition?: number;
@@ -59,30 +59,30 @@ async function repair(ids: readonly string[], options: RepairOptions): Promise<v
 
 /** Repairs one node and prints its results; returns the failures. */
 async function repairNode(node: InspectedNode, body: unknown): Promise<readonly string[]> {
-  const before = await wireBytes(node);
-  let shown = '';
+  const before = await fetchWireBytes(node);
+  let lastPrinted = '';
   const { peers } = await runJob(node, 'repair', { body }, (report) => {
     const line = report.peers.map(({ id, state, pulled, pushed }) => `${id} ${state} ${pulled}/${pushed}`);
     const text = `${node.name}: ${line.join(', ')} (fetched/sent)`;
-    if (text !== shown) remark(text);
-    shown = text;
+    if (text !== lastPrinted) printDiagnostic(text);
+    lastPrinted = text;
   });
   if (peers.length === 0) {
-    say(`${node.name}: shares none of these partitions with another node`);
+    printLine(`${node.name}: shares none of these partitions with another node`);
     return [];
   }
-  const bytes = (await wireBytes(node)) - before;
+  const bytes = (await fetchWireBytes(node)) - before;
   for (const { id, partitions, state, pulled, pushed } of peers) {
     if (state !== 'done') continue;
-    const found =
+    const summary =
       pulled + pushed === 0
         ? 'nothing differed'
         : `fetched ${pulled} ${pulled === 1 ? 'record' : 'records'}, sent ${pushed}`;
-    say(
-      `${node.name}: compared ${partitions} ${partitions === 1 ? 'partition' : 'partitions'} with ${id}: ${found}`,
+    printLine(
+      `${node.name}: compared ${partitions} ${partitions === 1 ? 'partition' : 'partitions'} with ${id}: ${summary}`,
     );
   }
-  say(`${node.name}: transferred ${formatBytes(bytes)} over the wire`);
+  printLine(`${node.name}: transferred ${formatBytes(bytes)} over the wire`);
   return peers
     .filter(({ state }) => state !== 'done')
     .map(
@@ -91,12 +91,12 @@ async function repairNode(node: InspectedNode, body: unknown): Promise<readonly 
 }
 
 /** The bytes that the node has exchanged with other replicas for anti-entropy since it started. */
-async function wireBytes(node: InspectedNode): Promise<number> {
-  const { owners } = await ask(node, 'GET /debug/ae');
-  return owners.reduce((sum, owner) => sum + owner.sent_bytes + owner.received_bytes, 0);
+async function fetchWireBytes(node: InspectedNode): Promise<number> {
+  const { owners } = await callRoute(node, 'GET /debug/ae');
+  return owners.reduce((sum, replica) => sum + replica.sent_bytes + replica.received_bytes, 0);
 }
 
-const healWaitMs = 30_000;
+const repairWaitMs = 30_000;
 
 export const scrubCommand = withExamples(
   inspectCommand('scrub')
@@ -111,41 +111,43 @@ export const scrubCommand = withExamples(
 
 async function scrub(ids: readonly string[], options: InspectOptions): Promise<void> {
   const nodes = await chooseNodes(ids, options);
-  const status = sameCluster(options, 'status');
-  failIfAny(await Promise.allSettled(nodes.map((node) => scrubNode(node, status))));
+  const status = formatClusterCommand(options, 'status');
+  throwIfAnyFailed(await Promise.allSettled(nodes.map((node) => scrubNode(node, status))));
 }
 
 /** Scrubs one node, and waits until any corrupt records are repaired. `status` is the command line that the error message suggests. */
 async function scrubNode(node: InspectedNode, status: string): Promise<void> {
-  const before = await ask(node, 'GET /debug/ae');
-  let shownBytes = 0;
+  const before = await callRoute(node, 'GET /debug/ae');
+  let reportedBytes = 0;
   const report = await runJob(node, 'scrub', {}, ({ records, bytes }) => {
-    if (bytes < shownBytes + 64 * 1024 * 1024) return;
-    shownBytes = bytes;
-    remark(`${node.name}: verified ${records} records (${formatBytes(bytes)}) so far`);
+    if (bytes < reportedBytes + 64 * 1024 * 1024) return;
+    reportedBytes = bytes;
+    printDiagnostic(`${node.name}: verified ${records} records (${formatBytes(bytes)}) so far`);
   });
   const { records, bytes, corrupt, sum_mismatches: mismatches } = report;
-  say(
+  printLine(
     `${node.name}: ${records} records, ${formatBytes(bytes)} read; ${corrupt} corrupt, ` +
       `${mismatches} partition ${mismatches === 1 ? 'hash' : 'hashes'} wrong`,
   );
   if (corrupt === 0) return;
-  let healed = 0;
-  const isHealed = await waitUntil(
+  let repaired = 0;
+  const isRepaired = await waitUntil(
     async () => {
-      const now = await ask(node, 'GET /debug/ae');
-      healed = now.total_pulled - before.total_pulled;
-      return healed >= corrupt && now.level;
+      const current = await callRoute(node, 'GET /debug/ae');
+      repaired = current.total_pulled - before.total_pulled;
+      return repaired >= corrupt && current.level;
     },
-    { boundMs: healWaitMs },
+    { timeoutMs: repairWaitMs },
   );
-  if (!isHealed) {
+  if (!isRepaired) {
     throw new CommandFailure(
-      `${node.name}: ${corrupt} records are corrupt, and ${healed} were fetched from other replicas within ` +
-        `${healWaitMs / 1_000} s. For details, run ${status} or see /debug/ae`,
+      `${node.name}: ${corrupt} records are corrupt, and ${repaired} were fetched from other replicas within ` +
+        `${repairWaitMs / 1_000} s. For details, run ${status} or see /debug/ae`,
     );
   }
-  say(`${node.name}: repaired; fetched ${healed} ${healed === 1 ? 'record' : 'records'} from other replicas`);
+  printLine(
+    `${node.name}: repaired; fetched ${repaired} ${repaired === 1 ? 'record' : 'records'} from other replicas`,
+  );
 }
 
 export const compactCommand = withExamples(
@@ -161,13 +163,13 @@ export const compactCommand = withExamples(
 
 async function compact(ids: readonly string[], options: InspectOptions): Promise<void> {
   const nodes = await chooseNodes(ids, options);
-  failIfAny(await Promise.allSettled(nodes.map(compactNode)));
+  throwIfAnyFailed(await Promise.allSettled(nodes.map(compactNode)));
 }
 
 async function compactNode(node: InspectedNode): Promise<void> {
-  const before = await ask(node, 'GET /debug/persist');
+  const before = await callRoute(node, 'GET /debug/persist');
   const after = await runJob(node, 'compact');
-  say(
+  printLine(
     `${node.name}: the log size is now ${formatBytes(after.wal_bytes)}, previously ${formatBytes(before.wal_bytes)}`,
   );
 }

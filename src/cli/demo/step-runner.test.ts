@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 
-import { expect, Steps } from './steps.ts';
+import { expect, StepRunner } from './step-runner.ts';
 
 test('each step prints its outcome, and a failed one its reason', async () => {
   const lines: string[] = [];
-  const steps = new Steps((line) => lines.push(line));
+  const steps = new StepRunner((line) => lines.push(line));
   assert.equal(await steps.step('all is well', () => Promise.resolve()), true);
   const failing = async (): Promise<void> => {
     await Promise.resolve();

@@ -29,7 +29,7 @@ export async function readNodesFileOrDefault(config: string, dataRoot?: string):
   const file = await readNodesFile(nodesFilePath(config));
   const root = dataRoot ?? (config === defaultConfigPath ? defaultDataRoot : undefined);
   if (root === undefined) return file;
-  const { localMembers } = await import('./local-members.ts');
-  const { nodes } = await localMembers(file, root);
+  const { readLocalMembers } = await import('./local-members.ts');
+  const { nodes } = await readLocalMembers(file, root);
   return nodes.length === 0 ? file : { ...file, nodes };
 }

@@ -7,53 +7,53 @@
 import { parseClusterRecord } from '../../core/ring/cluster-record-json.ts';
 import { formatAddress, type Address } from '../../program/address.ts';
 import type { ClusterNode } from '../../config/cluster-node.ts';
-import { nodesFromHere, type FileNodes } from '../../config/record-nodes.ts';
+import { toReachableNodes, type FileNodes } from '../../config/record-nodes.ts';
 import { CommandFailure } from '../../program/command-failure.ts';
 import type { ClusterPage } from '../../frontends/http/openapi/response-schemas.ts';
-import { tryToAsk } from '../../program/api-client/typed-request.ts';
-import type { AnswerTo, RouteName } from '../../program/api-client/routes.ts';
+import { tryCallRoute } from '../../program/api-client/typed-request.ts';
+import type { RouteReply, RouteName } from '../../program/api-client/routes.ts';
 
-export class AnyMember {
+export class ClusterAdminClient {
   readonly #file: FileNodes;
   /** The addresses to try, in order. The member that replied most recently is first. */
   #addresses: readonly Address[];
 
-  /** `first` lists the addresses to try until the membership is known. */
-  constructor(first: readonly Address[], file: FileNodes) {
-    this.#addresses = first;
+  /** `seeds` lists the addresses to try until the membership is known. */
+  constructor(seeds: readonly Address[], file: FileNodes) {
+    this.#addresses = seeds;
     this.#file = file;
   }
 
   /** Fetches the members and their state, and remembers their addresses for later failover. */
   async cluster(): Promise<{ readonly page: ClusterPage; readonly nodes: readonly ClusterNode[] }> {
-    const page = await this.ask('GET /cluster');
-    const nodes = nodesFromHere(parseClusterRecord(JSON.stringify(page.record)).members, this.#file);
+    const page = await this.request('GET /cluster');
+    const nodes = toReachableNodes(parseClusterRecord(JSON.stringify(page.record)).members, this.#file);
     const known = new Set(this.#addresses.map(formatAddress));
-    const further = nodes
+    const discovered = nodes
       .map(({ address }) => address)
       .filter((address) => !known.has(formatAddress(address)));
-    this.#addresses = [...this.#addresses, ...further];
+    this.#addresses = [...this.#addresses, ...discovered];
     return { page, nodes };
   }
 
   /** Sends a request and returns the reply. Throws `CommandFailure` if no member responds, or if a member rejects the request. */
-  async ask<Name extends RouteName>(route: Name, body?: unknown): Promise<AnswerTo<Name>> {
-    const silent: string[] = [];
+  async request<Name extends RouteName>(route: Name, body?: unknown): Promise<RouteReply<Name>> {
+    const failures: string[] = [];
     for (const address of this.#addresses) {
-      const said = await tryToAsk(address, route, { body });
-      if (said.kind === 'told') {
+      const result = await tryCallRoute(address, route, { body });
+      if (result.kind === 'ok') {
         this.#addresses = [address, ...this.#addresses.filter((other) => other !== address)];
-        return said.answer;
+        return result.value;
       }
-      if (said.kind === 'refused') throw new CommandFailure(said.message);
+      if (result.kind === 'refused') throw new CommandFailure(result.message);
       const name = formatAddress(address);
-      if (said.kind === 'unanswered' && route.startsWith('POST')) {
+      if (result.kind === 'unanswered' && route.startsWith('POST')) {
         throw new CommandFailure(
-          `${name} did not answer (${said.message}), and may have applied the request: check with mini-dynamo members.`,
+          `${name} did not answer (${result.message}), and may have applied the request: check with mini-dynamo members.`,
         );
       }
-      silent.push(`  ${name}: ${said.message}`);
+      failures.push(`  ${name}: ${result.message}`);
     }
-    throw new CommandFailure(['No member answers. Is the cluster up?', ...silent].join('\n'));
+    throw new CommandFailure(['No member answers. Is the cluster up?', ...failures].join('\n'));
   }
 }

@@ -28,10 +28,10 @@ export interface KeyPair {
 }
 
 export async function createAuthority(clusterName: string): Promise<KeyPair> {
-  const key = newKey();
+  const key = generateKey();
   // The `O` field keeps the CA's subject distinct from a node's subject, even if the node has the same name as the cluster.
   // `OU` tells a cluster's CAs apart while one replaces another.
-  const config = configOf(`O = mini-dynamo\nOU = ${randomBytes(4).toString('hex')}\nCN = ${clusterName}`, [
+  const config = buildConfig(`O = mini-dynamo\nOU = ${randomBytes(4).toString('hex')}\nCN = ${clusterName}`, [
     'basicConstraints = critical, CA:TRUE',
     'keyUsage = critical, keyCertSign, cRLSign',
   ]);
@@ -45,23 +45,23 @@ export async function issueCertificate(
   id: string,
   names: readonly string[],
 ): Promise<KeyPair> {
-  const key = newKey();
-  const alternatives = [...new Set(names)].map((name) => `${isIP(name) === 0 ? 'DNS' : 'IP'}:${name}`);
-  const config = configOf(`CN = ${id}`, [
+  const key = generateKey();
+  const altNames = [...new Set(names)].map((name) => `${isIP(name) === 0 ? 'DNS' : 'IP'}:${name}`);
+  const config = buildConfig(`CN = ${id}`, [
     'basicConstraints = critical, CA:FALSE',
     'keyUsage = critical, digitalSignature',
     'extendedKeyUsage = serverAuth, clientAuth',
     'authorityKeyIdentifier = keyid',
-    `subjectAltName = ${alternatives.join(', ')}`,
+    `subjectAltName = ${altNames.join(', ')}`,
   ]);
   const files = { key, config, 'ca.crt': authority.cert, 'ca.key': authority.key };
-  const endMs = Math.min(Date.now() + certificateDays * dayMs, expiryMsOf(authority.cert));
+  const endMs = Math.min(Date.now() + certificateDays * dayMs, certificateExpiryMs(authority.cert));
   const cert = await sign(files, '-cert ca.crt -keyfile ca.key', endMs);
   return { cert, key };
 }
 
 /** When a certificate expires, in milliseconds since the Unix epoch. */
-export function expiryMsOf(cert: string): number {
+export function certificateExpiryMs(cert: string): number {
   return Date.parse(new X509Certificate(cert).validTo);
 }
 
@@ -74,19 +74,19 @@ export function splitCertificates(text: string): readonly string[] {
 }
 
 /** The host names and IP addresses of a certificate. */
-export function namesIn(cert: string): readonly string[] {
+export function subjectAltNames(cert: string): readonly string[] {
   const names = new X509Certificate(cert).subjectAltName ?? '';
   return Array.from(names.matchAll(/(?:DNS|IP Address):([\w.:*-]+)/g), ([, name = '']) =>
     isIP(name) === 6 ? new URL(`http://[${name}]`).hostname.slice(1, -1) : name,
   );
 }
 
-function newKey(): string {
+function generateKey(): string {
   const { privateKey } = generateKeyPairSync('ec', { namedCurve: 'P-256' });
   return privateKey.export({ type: 'pkcs8', format: 'pem' });
 }
 
-function configOf(subject: string, extensions: readonly string[]): string {
+function buildConfig(subject: string, extensions: readonly string[]): string {
   const request = ['[req]', 'prompt = no', 'distinguished_name = subject', '[subject]', subject];
   const signer = [
     '[ca]',

@@ -1,7 +1,7 @@
 /** The step runner of the `smoke` and `demo` commands. Each step checks a statement, and prints it with ✔ or ✘. */
 
 import { errorMessageOf } from '../../core/errors.ts';
-import { say } from '../../program/terminal.ts';
+import { printLine } from '../../program/terminal.ts';
 
 /** Thrown when a step's check fails. The message gives the reason. */
 class StepFailure extends Error {
@@ -16,12 +16,12 @@ export function expect(condition: boolean, reason: string): asserts condition {
   if (!condition) throw new StepFailure(reason);
 }
 
-export class Steps {
+export class StepRunner {
   readonly #write: (line: string) => void;
   #passed = 0;
   #failed = 0;
 
-  constructor(write: (line: string) => void = say) {
+  constructor(write: (line: string) => void = printLine) {
     this.#write = write;
   }
 
@@ -38,15 +38,15 @@ export class Steps {
   }
 
   /** Runs one step and prints the outcome. Resolves to true on success, and never rejects. */
-  async step(sentence: string, action: () => Promise<void>): Promise<boolean> {
+  async step(description: string, action: () => Promise<void>): Promise<boolean> {
     try {
       await action();
       this.#passed += 1;
-      this.#write(`  ✔ ${sentence}`);
+      this.#write(`  ✔ ${description}`);
       return true;
     } catch (error) {
       this.#failed += 1;
-      this.#write(`  ✘ ${sentence}`);
+      this.#write(`  ✘ ${description}`);
       this.#write(`      ${errorMessageOf(error).replaceAll('\n', '\n      ')}`);
       return false;
     }

@@ -1,0 +1,53 @@
+/**
+ * The credentials with which commands authenticate. They come from `--user name:password` or, failing that, from `MINI_DYNAMO_USER`. The
+ * environment variable keeps the password out of the process list.
+ */
+
+import type { Command } from 'commander';
+
+import { UsageFailure } from '../command-failure.ts';
+
+export const credentialsVariable = 'MINI_DYNAMO_USER';
+
+/** The value of `--user`; undefined if the option was not given. */
+let userOption: string | undefined;
+
+/** Adds the `--user` option to a command that sends requests to nodes. */
+export function addUserOption(command: Command): Command {
+  return command
+    .option(
+      '--user <name:password>',
+      `credentials, if authentication is enabled (default: ${credentialsVariable})`,
+    )
+    .hook('preAction', async (_, action) => {
+      const { user } = action.opts<{ readonly user?: string }>();
+      if (user === undefined || user.includes(':')) userOption = user;
+      else userOption = `${user}:${await promptForPassword(user)}`;
+    });
+}
+
+async function promptForPassword(name: string): Promise<string> {
+  if (process.stdin.isTTY) {
+    const { promptSecret } = await import('../secret-input.ts');
+    return await promptSecret(`Password for ${name}: `);
+  }
+  throw new UsageFailure(
+    `A password is required. Pass --user ${name}:<password>, or set ${credentialsVariable} to ${name}:<password>.`,
+  );
+}
+
+/** The `Authorization` header for this process's requests; undefined if no credentials were given. */
+export function getAuthorizationHeader(): string | undefined {
+  const credentials = getCredentials();
+  return (
+    credentials && `Basic ${Buffer.from(`${credentials.name}:${credentials.password}`).toString('base64')}`
+  );
+}
+
+/** The user name and password that this process uses; undefined if none were given. */
+export function getCredentials(): { readonly name: string; readonly password: string } | undefined {
+  const credentials = userOption ?? process.env[credentialsVariable];
+  if (credentials === undefined || credentials === '') return undefined;
+  const [, name = '', password = ''] = /^([^:]*):?([^]*)$/.exec(credentials) ?? [];
+  return { name, password };
+}
